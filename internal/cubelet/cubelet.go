@@ -194,6 +194,7 @@ func claim(run, dir string) error {
 func (c *Cubelet) Run(ctx context.Context) error {
 	c.work.Go(func() { c.tend(ctx) })
 	c.work.Go(func() { c.keepWarm(ctx) })
+	c.work.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool, c.log) })
 	c.report(ctx)
 	err := c.close()
 	if err != nil {

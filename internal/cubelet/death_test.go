@@ -75,7 +75,9 @@ func TestDeathIsNoticed(t *testing.T) {
 // The address of a dead sandbox goes to another, which keeps it when the dead
 // one is deleted.
 func TestADeadSandboxTakesNoNetworkWithIt(t *testing.T) {
-	w := newWorld(t).open().hold()
+	w := newWorld(t)
+	w.cfg.Cubelet.NetworkPool = 0 // the test steers which address is next
+	w.open().hold()
 	before, dead := w.create(request()), w.create(request())
 	w.delete(before.GetSandboxId())
 	check(t, syscall.Kill(w.kernelOf(dead.GetSandboxId()), syscall.SIGKILL))

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/network"
 )
 
 // Leftovers returns what is on this machine of the cubelet of a data
@@ -19,7 +22,21 @@ import (
 func Leftovers(dataDir string) (ofSandboxes, ofHost []string, err error) {
 	l := &looker{dir: filepath.Join(dataDir, "cubelet"), run: "/run/paddock-" + Tag(dataDir), tag: Tag(dataDir)}
 	err = errors.Join(l.processes(), l.mounts(), l.loops(), l.links(), l.groups(), l.files())
+	err = errors.Join(err, l.spareNetworks())
 	return l.sandboxes, l.host, err
+}
+
+// spareNetworks counts pre-made networks that no sandbox has used as the host's.
+func (l *looker) spareNetworks() error {
+	unused, err := network.Unused(l.tag)
+	l.sandboxes = slices.DeleteFunc(l.sandboxes, func(line string) bool {
+		spare := unused[line[strings.LastIndexByte(line, ' ')+1:]]
+		if spare {
+			l.host = append(l.host, line)
+		}
+		return spare
+	})
+	return err
 }
 
 type looker struct {
@@ -85,6 +102,9 @@ func (l *looker) loops() error {
 
 func (l *looker) links() error {
 	links, err := netlink.LinkList()
+	for try := 0; try < 10 && errors.Is(err, netlink.ErrDumpInterrupted); try++ { // spares are made in the background
+		links, err = netlink.LinkList()
+	}
 	for _, one := range links {
 		if strings.HasPrefix(one.Attrs().Name, "pd"+l.tag+"-") {
 			l.sandbox("link %s", one.Attrs().Name)

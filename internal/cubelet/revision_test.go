@@ -75,7 +75,7 @@ func TestARefusalTellsTheTruth(t *testing.T) {
 
 func TestNoNetworkLeftIsAFullHost(t *testing.T) {
 	w := newWorld(t)
-	w.cfg.Cubelet.Subnet = "10.230.0.0/30" // one sandbox's
+	w.cfg.Cubelet.Subnet = "10.230.8.0/30" // one sandbox's
 	w.open().hold()
 	r := request()
 	held := w.made(r)

@@ -34,6 +34,8 @@ const (
 // Reserve chose it.
 var ErrTaken = errors.New("the address was taken meanwhile")
 
+var errExhausted = errors.New("no address is free")
+
 // Pool hands out the networks of one cubelet. It is safe for concurrent use.
 type Pool struct {
 	tag     string
@@ -42,11 +44,13 @@ type Pool struct {
 
 	changing sync.Mutex // held while rules are changed
 	tracked  *tracked
+	refill   chan struct{} // wakes KeepSpares
 
-	mu    sync.Mutex
-	used  map[int]bool
-	ruled map[int]bool // those that may have rules of their own
-	next  int          // where the search goes on, so that addresses are not reused at once
+	mu     sync.Mutex
+	used   map[int]bool
+	ruled  map[int]bool // those that may have rules of their own
+	next   int          // where the search goes on, so that addresses are not reused at once
+	spares []*spare     // oldest first
 }
 
 // Network is one sandbox's.
@@ -64,7 +68,10 @@ func (n Network) Path() string { return filepath.Join(namespaces, n.Name) }
 // The control ports are those of the control plane on machines like this one:
 // no policy opens them in a private network.
 func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
-	return &Pool{tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot}
+	return &Pool{
+		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: make(chan struct{}, 1),
+		used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot,
+	}
 }
 
 func (p *Pool) slots() int           { return 1<<(32-p.subnet.Bits()) - 1 } // the last is the broadcast address
@@ -85,16 +92,40 @@ func (p *Pool) address(slot int) netip.Addr {
 // Gateway is the host's address as every sandbox knows it.
 func (p *Pool) Gateway() netip.Addr { return p.address(1) }
 
-// Reserve chooses a free network for the sandbox called id. Nothing is made.
+// Reserve chooses a free network for the sandbox called id: a spare if there is
+// one. Nothing is made; Create, Release or Destroy must follow.
 // Addresses that this machine reaches by another way are left alone: they
 // belong to its network, or to another cubelet's sandboxes.
 func (p *Pool) Reserve(id string) (Network, error) {
+	p.mu.Lock()
+	n, ok := p.reserveSpareLocked(id)
+	p.mu.Unlock()
+	if ok {
+		return n, nil
+	}
 	taken, err := p.taken()
 	if err != nil {
 		return Network{}, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if n, ok := p.reserveSpareLocked(id); ok { // it may have taken the last address meanwhile
+		return n, nil
+	}
+	if n, err = p.chooseLocked(taken); err != nil {
+		return Network{}, err
+	}
+	n.Name = p.name(id)
+	return n, nil
+}
+
+// chooseLocked marks the next free address as used. The network has no name yet.
+func (p *Pool) chooseLocked(taken []netip.Prefix) (Network, error) {
+	if covers(taken, p.Gateway()) {
+		// The host would take that address for itself, and it is often the router's.
+		return Network{}, fmt.Errorf("%w in %s: a route of this machine leads to its gateway %s; choose another cubelet.subnet",
+			errExhausted, p.subnet, p.Gateway())
+	}
 	last := p.slots()
 	for range last - firstSlot {
 		slot := p.next
@@ -106,9 +137,9 @@ func (p *Pool) Reserve(id string) (Network, error) {
 			continue
 		}
 		p.used[slot] = true
-		return Network{Slot: slot, Name: p.name(id), IP: ip.String()}, nil
+		return Network{Slot: slot, IP: ip.String()}, nil
 	}
-	return Network{}, fmt.Errorf("no address is free in %s: all are used by sandboxes or reached by other routes of this machine", p.subnet)
+	return Network{}, fmt.Errorf("%w in %s: all are used by sandboxes or reached by other routes of this machine", errExhausted, p.subnet)
 }
 
 // Adopt marks a network as used that was made by an earlier process.
@@ -118,17 +149,27 @@ func (p *Pool) Adopt(n Network) {
 	p.used[n.Slot] = true
 }
 
-// Release gives back an address of which nothing was made.
+// Release gives back a network for which Create was not called.
 func (p *Pool) Release(n Network) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	for _, s := range p.spares {
+		if s.Network == n {
+			s.owner = ""
+			return
+		}
+	}
 	delete(p.used, n.Slot)
 }
 
 // taken returns where the machine's routes lead, as far as that is in the
-// subnet. The default route is no claim.
+// subnet. All tables count: VPNs have their own, and the machine's addresses are
+// in the local one. The default route is no claim, nor are the two halves that
+// VPNs replace it with.
 func (p *Pool) taken() ([]netip.Prefix, error) {
-	routes, err := netlink.RouteList(nil, netlink.FAMILY_V4)
+	routes, err := dump(func() ([]netlink.Route, error) {
+		return netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("routes of this machine: %w", err)
 	}
@@ -139,11 +180,24 @@ func (p *Pool) taken() ([]netip.Prefix, error) {
 		}
 		ip, ok := netip.AddrFromSlice(r.Dst.IP.To4())
 		bits, _ := r.Dst.Mask.Size()
-		if d := netip.PrefixFrom(ip, bits); ok && bits > 0 && d.Overlaps(p.subnet) {
+		if r.Table == unix.RT_TABLE_LOCAL && ip == p.Gateway() {
+			continue // every veth has it
+		}
+		if d := netip.PrefixFrom(ip, bits); ok && bits > 1 && d.Overlaps(p.subnet) {
 			list = append(list, d)
 		}
 	}
 	return list, nil
+}
+
+// dump reads a table of the kernel, again when it changed during the read.
+func dump[T any](read func() ([]T, error)) (list []T, err error) {
+	for range 10 {
+		if list, err = read(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return list, err
 }
 
 func covers(list []netip.Prefix, ip netip.Addr) bool {
@@ -157,6 +211,22 @@ func covers(list []netip.Prefix, ip netip.Addr) bool {
 
 // Create makes what Reserve chose, or answers ErrTaken.
 func (p *Pool) Create(n Network) error {
+	if s := p.takeSpare(n); s != nil {
+		if s.err == nil && p.label(s) == nil {
+			return nil
+		}
+		if err := p.remove(n.Name, p.link(n.Slot)); err != nil {
+			return err
+		}
+		if err := p.build(n); err != nil {
+			return err
+		}
+		return p.label(s)
+	}
+	return p.build(n)
+}
+
+func (p *Pool) build(n Network) error {
 	if err := makeNamespace(n.Name); err != nil {
 		return fmt.Errorf("network namespace %s: %w", n.Name, err)
 	}
@@ -177,7 +247,7 @@ func (p *Pool) Create(n Network) error {
 	if err := p.hostEnd(veth.Name, ip, mac); err != nil {
 		return fmt.Errorf("veth %s: %w", veth.Name, err)
 	}
-	h, err := netlink.NewHandleAt(handle)
+	h, err := netlink.NewHandleAt(handle, unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
@@ -319,6 +389,7 @@ const shutTime = 15 * time.Second
 // Destroy removes a network, whole or half made, with its rules, and frees its
 // address.
 func (p *Pool) Destroy(n Network) error {
+	p.takeSpare(n)
 	if err := p.remove(n.Name, p.link(n.Slot)); err != nil {
 		return err
 	}
@@ -361,7 +432,7 @@ func (p *Pool) Sweep(keep []Network) error {
 		names[n.Name], links[p.link(n.Slot)] = true, true
 	}
 	var errs []error
-	list, err := netlink.LinkList()
+	list, err := dump(netlink.LinkList)
 	if err != nil {
 		return err
 	}

@@ -48,23 +48,32 @@ func TestAddressesAreGivenOnce(t *testing.T) {
 
 // Where the machine's routes lead elsewhere, no sandbox may be.
 func TestRoutesOfTheMachineAreLeftAlone(t *testing.T) {
-	lo, err := netlink.LinkByName("lo")
+	newLand(t)
+	up, err := netlink.LinkByName("up")
 	check(t, err)
-	_, lan, err := net.ParseCIDR("10.228.1.0/29")
-	check(t, err)
-	route := &netlink.Route{LinkIndex: lo.Attrs().Index, Dst: lan}
-	check(t, netlink.RouteAdd(route))
-	t.Cleanup(func() { check(t, netlink.RouteDel(route)) })
-	p := pool(t, "f0a2", "10.228.1.0/28")
-	for range 7 {
-		n, err := p.Reserve("i")
+	route := func(to string, table int) {
+		_, dst, err := net.ParseCIDR(to)
 		check(t, err)
-		if ip := netip.MustParseAddr(n.IP); netip.MustParsePrefix(lan.String()).Contains(ip) {
-			t.Errorf("%s is in the machine's network %s", ip, lan)
+		check(t, netlink.RouteAdd(&netlink.Route{LinkIndex: up.Attrs().Index, Dst: dst, Table: table}))
+	}
+	route("10.228.1.8/29", 0)
+	route("10.228.1.4/31", 52) // a VPN's table
+	route("0.0.0.0/1", 0)      // a VPN's default route
+	dress(t, &netlink.Handle{}, "up", "10.228.1.3/32")
+	p := pool(t, "f0a2", "10.228.1.0/28")
+	var n network.Network
+	for _, want := range []string{"10.228.1.2", "10.228.1.6", "10.228.1.7"} {
+		if n, err = p.Reserve("i"); err != nil || n.IP != want {
+			t.Errorf("%+v, %v, want %s", n, err, want)
 		}
 	}
 	if n, err := p.Reserve("i"); err == nil {
 		t.Errorf("one more: %+v", n)
+	}
+	p.Release(n)
+	route("10.228.1.0/31", 0)
+	if n, err := p.Reserve("i"); err == nil {
+		t.Errorf("%+v, although the gateway's address is another machine's", n)
 	}
 }
 

@@ -3,6 +3,7 @@ package network
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -95,9 +96,9 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	return p.nft(ctx, &script, "-f", "-")
 }
 
-// Close removes the rules.
+// Close removes the rules, and spares that were released after KeepSpares ended.
 func (p *Pool) Close(ctx context.Context) error {
-	return p.nft(ctx, strings.NewReader(""), "delete", "table", "inet", p.table())
+	return errors.Join(p.dropSpares(), p.nft(ctx, strings.NewReader(""), "delete", "table", "inet", p.table()))
 }
 
 // nft changes the rules, one change at a time.

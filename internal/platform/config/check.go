@@ -185,6 +185,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.require(err == nil && !ip.IsUnspecified(), "cubelet.host_ip", l.HostIP, "must be an IP address of this host")
 	p, err := netip.ParsePrefix(l.Subnet)
 	k.require(err == nil && p.Addr().Is4() && p.Bits() >= 16 && p.Bits() <= 24 && p == p.Masked(), "cubelet.subnet", l.Subnet, "must be an IPv4 network of /16 to /24, such as 10.231.0.0/16")
+	k.between("cubelet.network_pool", l.NetworkPool, 0, 256)
 	k.require(l.InstanceType != "", "cubelet.instance_type", "unset", "must be a word, such as cubebox")
 	k.path("cubelet.runsc", l.Runsc)
 	for _, at := range l.RedirectTo {

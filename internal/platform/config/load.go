@@ -79,6 +79,7 @@ func Default() Config {
 			HostIP:            "127.0.0.1",
 			InstanceType:      "cubebox",
 			Subnet:            "10.231.0.0/16",
+			NetworkPool:       8,
 			CPUOvercommit:     2,
 			MemOvercommit:     1.25,
 			CreateConcurrency: 100,
