@@ -77,9 +77,7 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Proces
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
 	t := tree{s.Dir}
-	// Without a path of its own, its group is made within the one that it is
-	// started in, and bounded by that.
-	c := s.Join(ctx, d.binary, append(d.common(), "run", "-d", "-b", t.bundle(), "--pid-file", t.pidFile(), s.ID)...)
+	c := d.within(ctx, s, "run", "-d", "-b", t.bundle(), "--pid-file", t.pidFile(), s.ID)
 	c.Stdout, c.Stderr = log, log
 	if err := c.Run(); err != nil {
 		return p, fmt.Errorf("runc run: %w: %s", err, tail(s.Log))
@@ -104,7 +102,9 @@ func (d *Driver) common() []string { return []string{"--root", d.root} }
 // prepare makes the root of s and its bundle. Where it is, is noted before.
 func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox) error {
 	t := tree{s.Dir}
-	if err := os.WriteFile(filepath.Join(d.places, s.ID), []byte(s.Dir), 0o600); err != nil {
+	// A link is whole or absent. A crash could leave a file empty, and Delete would
+	// then unmount relative paths.
+	if err := os.Symlink(s.Dir, filepath.Join(d.places, s.ID)); err != nil {
 		return err
 	}
 	if err := errors.Join(os.MkdirAll(t.bundle(), 0o700), os.MkdirAll(t.root(), 0o755)); err != nil {
@@ -152,6 +152,8 @@ func (d *Driver) writable(ctx context.Context, t tree, s runtime.Sandbox) error 
 		fds[i] = fd
 	}
 	options := fmt.Sprintf("lowerdir=/proc/self/fd/%d,upperdir=/proc/self/fd/%d,workdir=/proc/self/fd/%d", fds[0], fds[1], fds[2])
+	// Whatever the kernel's defaults: Diff needs whole files and directories in the upper layer.
+	options += ",redirect_dir=off,metacopy=off,index=off"
 	if err := unix.Mount("overlay", t.root(), "overlay", unix.MS_NODEV|unix.MS_NOATIME, options); err != nil {
 		return fmt.Errorf("overlay: %w", err)
 	}
@@ -243,9 +245,6 @@ func spec(s runtime.Sandbox, root string) (*specs.Spec, error) {
 	if may == nil {
 		may = sandbox.UsualCapabilities()
 	}
-	if s.Unnamed {
-		may = append(slices.Clone(may), naming)
-	}
 	p := &specs.Spec{
 		Version:  "1.0.2",
 		Hostname: s.Hostname,
@@ -275,6 +274,13 @@ func spec(s runtime.Sandbox, root string) (*specs.Spec, error) {
 	profile, err := seccomp.GetDefaultProfile(p)
 	if err != nil {
 		return nil, fmt.Errorf("system calls: %w", err)
+	}
+	if s.Unnamed {
+		// Added after the filter was derived from the capabilities: the guest drops
+		// the capability, but a filter that allows namespaces would stay.
+		may = append(slices.Clone(may), naming)
+		p.Process.Capabilities = &specs.LinuxCapabilities{Bounding: may, Effective: may, Permitted: may}
+		profile.Syscalls = append(profile.Syscalls, specs.LinuxSyscall{Names: []string{"sethostname"}, Action: specs.ActAllow})
 	}
 	p.Linux.Seccomp = profile
 	return p, nil

@@ -24,6 +24,7 @@ import (
 
 var (
 	_ runtime.Freezer = (*Driver)(nil)
+	_ runtime.Killer  = (*Driver)(nil)
 	_ runtime.Differ  = (*Driver)(nil)
 )
 
@@ -62,7 +63,7 @@ func (d *Driver) Status(_ context.Context, id string) (runtime.Status, bool, err
 		return runtime.Status{}, false, err
 	}
 	if !ok { // it may not have come far
-		_, err := os.Stat(filepath.Join(d.places, id))
+		_, err := os.Lstat(filepath.Join(d.places, id))
 		return runtime.Status{ID: id}, err == nil, nil
 	}
 	st := runtime.Status{ID: id}
@@ -91,8 +92,8 @@ func (d *Driver) List(ctx context.Context) ([]runtime.Status, error) {
 	return list, nil
 }
 
-// Delete ends a sandbox and removes what there is of it: see runtime.Driver.
-func (d *Driver) Delete(ctx context.Context, id string) error {
+// Kill ends a sandbox: see runtime.Killer.
+func (d *Driver) Kill(ctx context.Context, id string) error {
 	s, ok, err := d.read(id)
 	if err == nil && ok {
 		if p, ok := s.process(); ok {
@@ -103,20 +104,28 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("ending sandbox %s: %w", id, err)
 	}
+	return nil
+}
+
+// Delete ends a sandbox and removes what there is of it: see runtime.Driver.
+func (d *Driver) Delete(ctx context.Context, id string) error {
+	if err := d.Kill(ctx, id); err != nil {
+		return err
+	}
 	if _, err := os.Stat(filepath.Join(d.root, id)); err == nil {
 		if err := d.command(ctx, "delete", "--force", id); err != nil {
 			return err
 		}
 	}
-	dir, err := os.ReadFile(filepath.Join(d.places, id))
+	dir, err := os.Readlink(filepath.Join(d.places, id))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	t := tree{string(dir)}
-	if err := errors.Join(mount.Detach(t.root()), mount.Detach(t.layer())); err != nil {
+	t := tree{dir}
+	if err := errors.Join(mount.Detach(t.root()), mount.Detach(t.layer()), removeStrayCgroups(id)); err != nil {
 		return err
 	}
 	return errors.Join(remove(t.image()), remove(filepath.Join(d.places, id)))
@@ -190,7 +199,7 @@ func (s state) freeze(ctx context.Context, frozen bool) error {
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		// Again and again: a process that is made meanwhile may be missed.
 		err := os.WriteFile(file, []byte(words[frozen]), 0)
-		if errors.Is(err, fs.ErrNotExist) && !frozen {
+		if _, gone := os.Stat(file); err != nil && errors.Is(gone, fs.ErrNotExist) && !frozen {
 			return nil // nobody is left to go on
 		}
 		if err != nil {
@@ -222,7 +231,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string) (err error) {
 	if err != nil || !ok {
 		return errors.Join(err, fmt.Errorf("sandbox %s: there is none", id))
 	}
-	dir, err := os.ReadFile(filepath.Join(d.places, id))
+	dir, err := os.Readlink(filepath.Join(d.places, id))
 	if err != nil {
 		return err
 	}
@@ -234,7 +243,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string) (err error) {
 	if s.Config.ReadOnly {
 		return nothing(out)
 	}
-	root, err := os.OpenRoot(tree{string(dir)}.upper())
+	root, err := os.OpenRoot(tree{dir}.upper())
 	if err != nil {
 		return err
 	}

@@ -39,6 +39,14 @@ type Freezer interface {
 	Thaw(ctx context.Context, id string) error
 }
 
+// Killer is a driver whose sandboxes may outlast SIGKILL, as processes in the
+// cgroup v1 freezer do.
+type Killer interface {
+	// Kill ends a sandbox, frozen or not, and waits for that. A sandbox that it
+	// does not know is success.
+	Kill(ctx context.Context, id string) error
+}
+
 // Checkpointer keeps sandboxes with their memory.
 type Checkpointer interface {
 	// Checkpoint writes the memory of a sandbox and all that it wrote into dir,

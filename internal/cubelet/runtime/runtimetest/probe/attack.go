@@ -8,9 +8,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
-	"unsafe"
 )
 
 // bomb starts itself twice, and those do the same, for as long as they can.
@@ -74,22 +74,23 @@ func shout(mib int) error {
 	return nil
 }
 
-// escape tries what would reach the host, and names what it could do.
+// escape tries what would reach the host, and names what it could do. Each
+// attempt stops at the permission check, so one that gets through harms nothing.
 func escape() error {
 	attempts := map[string]func() error{
 		"mount":         func() error { return syscall.Mount("tmpfs", "/root", "tmpfs", 0, "") },
 		"unmount":       func() error { return syscall.Unmount("/proc", syscall.MNT_DETACH) },
-		"sysrq":         func() error { return writeTo("/proc/sysrq-trigger", "h") },
-		"core pattern":  func() error { return writeTo("/proc/sys/kernel/core_pattern", "|/bin/x") },
-		"host memory":   func() error { return readFrom("/dev/mem") },
-		"kernel log":    func() error { return readFrom("/dev/kmsg") },
+		"sysrq":         func() error { return opens("/proc/sysrq-trigger", os.O_WRONLY) },
+		"core pattern":  func() error { return opens("/proc/sys/kernel/core_pattern", os.O_WRONLY) },
+		"host memory":   func() error { return opens("/dev/mem", os.O_RDONLY) },
+		"kernel log":    func() error { return opens("/dev/kmsg", os.O_RDONLY) },
 		"kernel core":   func() error { return readFrom("/proc/kcore") },
 		"block device":  func() error { return device(syscall.S_IFBLK, 7, 0) },
 		"memory device": func() error { return device(syscall.S_IFCHR, 1, 1) },
-		"reboot":        func() error { return syscall.Reboot(syscall.LINUX_REBOOT_CMD_CAD_OFF) },
-		"clock":         func() error { return syscall.Settimeofday(&syscall.Timeval{Sec: time.Now().Unix() + 3600}) },
-		"swap":          func() error { return call(syscall.SYS_SWAPOFF, "/swap") },
-		"module":        func() error { return call(syscall.SYS_DELETE_MODULE, "ext4") },
+		"reboot":        func() error { return call(syscall.SYS_REBOOT) },
+		"clock":         func() error { return call(syscall.SYS_SETTIMEOFDAY) },
+		"swap":          func() error { return call(syscall.SYS_SWAPOFF) },
+		"module":        func() error { return call(syscall.SYS_DELETE_MODULE) },
 		"new namespace": func() error { return syscall.Unshare(syscall.CLONE_NEWNS) },
 		"raw packets":   raw,
 		"host's init":   func() error { return readFrom("/proc/1/root/sbin/init") },
@@ -102,13 +103,12 @@ func escape() error {
 	return nil
 }
 
-func writeTo(path, text string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+func opens(path string, flag int) error {
+	f, err := os.OpenFile(path, flag, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(text)
-	return errors.Join(err, f.Close())
+	return f.Close()
 }
 
 func readFrom(path string) error {
@@ -124,24 +124,43 @@ func readFrom(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// device makes a device and looks whether it can be read.
+// device makes a device and looks whether it can be opened.
 func device(kind uint32, major, minor int) error {
 	path := fmt.Sprintf("/tmp/device-%d-%d", major, minor)
 	if err := syscall.Mknod(path, kind|0o600, major<<8|minor); err != nil {
 		return err
 	}
-	return readFrom(path)
+	return opens(path, os.O_RDONLY)
 }
 
-func call(number uintptr, name string) error {
-	b, err := syscall.BytePtrFromString(name)
-	if err != nil {
-		return err
-	}
-	if _, _, errno := syscall.Syscall(number, uintptr(unsafe.Pointer(b)), 0, 0); errno != 0 {
+// call makes a privileged system call with null arguments. A complaint about
+// those means that the call itself was permitted.
+func call(number uintptr) error {
+	if _, _, errno := syscall.Syscall(number, 0, 0, 0); errno == syscall.EPERM || errno == syscall.ENOSYS {
 		return errno
 	}
 	return nil
+}
+
+// userNamespace starts a process in a new user namespace.
+func userNamespace() error {
+	c := exec.Command("/proc/self/exe", "echo")
+	c.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER}
+	return c.Run()
+}
+
+// scan connects to all addresses at once and prints those that accept.
+func scan(addresses []string) {
+	var all sync.WaitGroup
+	for _, address := range addresses {
+		all.Go(func() {
+			if c, err := net.DialTimeout("tcp", address, 10*time.Second); err == nil {
+				fmt.Println(address)
+				_ = c.Close() // it was opened, which is all that was asked
+			}
+		})
+	}
+	all.Wait()
 }
 
 func raw() error {

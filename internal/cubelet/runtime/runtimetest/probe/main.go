@@ -86,6 +86,12 @@ func run(what, first, second string) error {
 		return inodes(first, number(second))
 	case "escape":
 		return escape()
+	case "userns":
+		return userNamespace()
+	case "die":
+		return syscall.Kill(os.Getpid(), syscall.SIGKILL)
+	case "scan":
+		scan(os.Args[2:])
 	case "shout":
 		return shout(number(first))
 	case "mirror":
