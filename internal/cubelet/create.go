@@ -87,6 +87,9 @@ func (c *Cubelet) admit(e entry) (s *instance, mine bool, err error) {
 		s.waiting++
 		return s, false, nil
 	}
+	if err := c.offers(e); err != nil {
+		return nil, false, err
+	}
 	if err := c.roomLocked(e, host.Resources{}); err != nil {
 		return nil, false, err
 	}
@@ -134,7 +137,7 @@ func same(a, b entry) bool {
 		a.Hostname == b.Hostname && a.User == b.User && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
-		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts)
+		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver
 }
 
 // spawn begins the create. It lives on its own context, since several callers
@@ -350,7 +353,7 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 	switch {
 	case s.from == nil:
 	case s.from.memory:
-		d, ok := c.driver.(runtime.Checkpointer)
+		d, ok := s.driver.(runtime.Checkpointer)
 		if !ok {
 			return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: its runtime has no memory to begin with", s.id)
 		}
@@ -360,7 +363,7 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 			s.box.Layer = filepath.Join(s.from.path, layerFile)
 		}
 	}
-	return c.driver.Start(ctx, s.box)
+	return s.driver.Start(ctx, s.box)
 }
 
 // serve starts the sandbox's command, when its guest knows all that it must,

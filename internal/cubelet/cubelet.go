@@ -27,8 +27,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
-	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -50,15 +48,6 @@ const endTime = time.Minute
 // StopTime is how long Run may take to return when sandboxes end with it.
 const StopTime = endTime + undoTime + 10*time.Second
 
-// driver is what the cubelet asks of the runtime that it was started with.
-type driver interface {
-	runtime.Driver
-	// Reclaim removes what an earlier process left, but for sandboxes to keep.
-	Reclaim(ctx context.Context, keep func(id string) bool) error
-	// Close gives back what the driver itself has.
-	Close() error
-}
-
 // Cubelet is the agent of one host. Make one with Open. It is safe for
 // concurrent use.
 type Cubelet struct {
@@ -69,7 +58,7 @@ type Cubelet struct {
 	dir     string // of everything that outlives the machine's next start
 	run     string // of what does not; its path is short, for sockets
 
-	driver  driver
+	drivers map[string]driver // by name; read-only after Open
 	mounts  *mount.Table
 	cgroups *cgroup.Parent
 	nets    *network.Pool
@@ -126,8 +115,8 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	if c.count, err = openCounter(filepath.Join(dir, "revision")); err != nil {
 		return nil, err
 	}
-	if c.driver, err = runsc.Open(d.Config.Cubelet.Runsc, filepath.Join(c.run, "runsc")); err != nil {
-		return nil, fault.Wrap(fault.ToolMissing, err, "cubelet.runsc")
+	if err := c.openDrivers(); err != nil {
+		return nil, err
 	}
 	if err := c.openParts(ctx, tag); err != nil {
 		return nil, err
@@ -223,7 +212,7 @@ func (c *Cubelet) close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
 	defer cancel()
-	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.driver.Close())
+	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.eachDriver(driver.Close))
 	if late := c.sweepBinds(func(string) bool { return false }); late != nil {
 		return errors.Join(err, late) // what is mounted would be removed with the rest
 	}

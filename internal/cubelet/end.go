@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 )
 
 // Delete ends a sandbox and returns when nothing of it is left. It reports
@@ -105,10 +107,15 @@ func (c *Cubelet) release(ctx context.Context, s *instance) error {
 	defer s.life.Unlock()
 	s.guest.close()
 	// First what uses the rest.
+	if k, ok := s.driver.(runtime.Killer); ok {
+		if err := k.Kill(ctx, s.box.ID); err != nil {
+			return err
+		}
+	}
 	if err := s.group.Destroy(ctx); err != nil {
 		return err
 	}
-	if err := c.driver.Delete(ctx, s.box.ID); err != nil {
+	if err := s.driver.Delete(ctx, s.box.ID); err != nil {
 		return err
 	}
 	if err := c.unbind(s.box.ID); err != nil {

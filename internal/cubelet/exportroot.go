@@ -81,7 +81,7 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 	c.mu.Lock()
 	e, is, ending := s.entry, s.state, s.ending || s.next != nil
 	c.mu.Unlock()
-	differ, ok := c.driver.(runtime.Differ)
+	differ, ok := s.driver.(runtime.Differ)
 	switch {
 	case ending:
 		return "", fault.New(fault.SandboxGone, "sandbox %s went on to another life, or ends", s.id)
@@ -103,7 +103,7 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 // whileStill does something to a sandbox that is frozen meanwhile. The caller
 // has its life.
 func (c *Cubelet) whileStill(ctx context.Context, s *instance, do func(context.Context) error) error {
-	freezer, ok := c.driver.(runtime.Freezer)
+	freezer, ok := s.driver.(runtime.Freezer)
 	if !ok {
 		return do(ctx)
 	}

@@ -85,12 +85,16 @@ func tellWarm(c *cubelet.Cubelet, path string) {
 	_ = os.WriteFile(path, nil, 0o600) // the test misses it
 }
 
+// containerDrivers start fast enough for any test to use them.
+var containerDrivers = []string{"runsc", "oci"}
+
 func settings(dir string) config.Config {
 	c := config.Default()
 	c.DataDir = dir
 	c.Master.Addr = "http://127.0.0.1:1" // nobody
 	c.Cubelet.NodeID = "host-under-test"
 	c.Cubelet.Runsc = os.Getenv("PADDOCK_RUNSC")
+	c.Cubelet.Drivers = containerDrivers
 	c.Cubelet.Subnet = "10.230.0.0/22"
 	c.Cubelet.NetworkPool = 2
 	c.Cubelet.CPUOvercommit = 16
@@ -339,6 +343,7 @@ func (w *world) get(id string) (*hostpb.Sandbox, error) {
 type result struct {
 	code     int
 	signal   string
+	reason   string
 	out, err string
 }
 
@@ -379,7 +384,7 @@ func (w *world) run(start *hostpb.ExecStart, input []byte) (r result, err error)
 		case *hostpb.ExecResponse_Stderr:
 			r.err += string(m.Stderr)
 		case *hostpb.ExecResponse_Exited:
-			r.code, r.signal = int(m.Exited.GetExitCode()), m.Exited.GetSignal()
+			r.code, r.signal, r.reason = int(m.Exited.GetExitCode()), m.Exited.GetSignal(), m.Exited.GetError()
 		}
 	}
 }

@@ -56,6 +56,7 @@ type instance struct {
 	gone  chan struct{} // closed when nothing of it is left
 	abort context.CancelCauseFunc
 
+	driver  driver       // that entry.Driver names
 	carried atomic.Int64 // connections of others to its ports
 
 	// Guarded by Cubelet.mu.
@@ -87,7 +88,7 @@ var (
 func (c *Cubelet) newInstance(e entry) *instance {
 	s := &instance{
 		id: e.ID, entry: e, group: c.cgroups.Group(e.box()), guest: newGuestClient(e.Network.IP, e.AccessToken),
-		state: starting, steps: map[string]time.Duration{}, charged: true,
+		state: starting, steps: map[string]time.Duration{}, charged: true, driver: c.drivers[e.Driver],
 		made: make(chan struct{}), gone: make(chan struct{}), abort: func(error) {},
 	}
 	s.box = c.boxOf(e, s.group)

@@ -23,6 +23,7 @@ type entry struct {
 	Box        string            `json:"box,omitempty"` // see box
 	TemplateID string            `json:"template_id"`
 	ArtifactID string            `json:"artifact_id"`
+	Driver     string            `json:"driver"`
 	Resources  host.Resources    `json:"resources"`
 	Writable   int64             `json:"writable_bytes"`
 	Envs       map[string]string `json:"envs,omitempty"`
@@ -132,6 +133,7 @@ func (j journal) list() (whole []entry, torn []string, err error) {
 			torn = append(torn, n.Name())
 			continue
 		}
+		e.Driver = recordedDriver(e.Driver)
 		whole = append(whole, e)
 	}
 	return whole, torn, nil

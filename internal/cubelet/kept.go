@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -42,11 +41,11 @@ type kept struct {
 // or not at all. The sandbox is frozen meanwhile, and afterwards: thaw it.
 func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory bool) (k kept, err error) {
 	k = kept{Dir: filepath.Base(path), WithMemory: withMemory, Token: s.entry.AccessToken}
-	freezer, _ := c.driver.(runtime.Freezer)
-	differ, ok := c.driver.(runtime.Differ)
-	checkpointer, can := c.driver.(runtime.Checkpointer)
+	freezer, _ := s.driver.(runtime.Freezer)
+	differ, ok := s.driver.(runtime.Differ)
+	checkpointer, can := s.driver.(runtime.Checkpointer)
 	if freezer == nil || !ok || withMemory && !can {
-		return k, fault.New(fault.Unsupported, "sandbox %s: its runtime cannot keep its memory; ask without it", s.id)
+		return k, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot keep its memory; ask without it", s.id, s.entry.Driver)
 	}
 	if err := c.roomToKeep(s, withMemory); err != nil {
 		return k, err
@@ -161,22 +160,29 @@ func heldBytes(pid int, dir string) (n int64) {
 	return n
 }
 
-// occupied is what the files of a directory take of the disk.
+// occupied is what the files of a directory take of the disk. What a runtime has
+// mounted below it is not entered: a sandbox's root would count its template.
 func occupied(dir string) (n int64, err error) {
-	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+	var device uint64
+	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, os.ErrNotExist) {
 			return nil // it was there a moment ago
 		}
 		if err != nil {
 			return err
 		}
-		info, err := d.Info()
+		var st unix.Stat_t
+		err = unix.Lstat(path, &st)
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
-		if st, ok := info.Sys().(*syscall.Stat_t); ok {
-			n += st.Blocks * 512
+		if path == dir {
+			device = st.Dev
 		}
+		if err == nil && d.IsDir() && st.Dev != device {
+			return filepath.SkipDir
+		}
+		n += st.Blocks * 512
 		return err
 	})
 	return n, err
@@ -243,7 +249,7 @@ func (c *Cubelet) keptPath(s *instance, generation int64) string {
 // thaw lets s go on. It must not stay frozen: one that cannot be thawed has
 // ended when it returns an error.
 func (c *Cubelet) thaw(ctx context.Context, s *instance) error {
-	freezer, ok := c.driver.(runtime.Freezer)
+	freezer, ok := s.driver.(runtime.Freezer)
 	if !ok {
 		return nil
 	}

@@ -149,14 +149,19 @@ func (l *looker) files() error {
 			l.sandbox("file %s", n)
 		}
 	}
-	names, err := filepath.Glob(filepath.Join(l.run, "runsc", "*"))
-	for _, n := range names {
-		if filepath.Base(n) != "null-netns" {
-			l.sandbox("file %s", n)
+	for name, kind := range driverKinds {
+		names, err := filepath.Glob(filepath.Join(l.run, name, kind.state))
+		if err != nil {
+			return err
+		}
+		for _, n := range names {
+			if filepath.Base(n) != "null-netns" {
+				l.sandbox("file %s", n)
+			}
 		}
 	}
 	if _, err := os.Stat(l.run); err == nil {
 		l.host = append(l.host, "directory "+l.run)
 	}
-	return err
+	return nil
 }

@@ -174,7 +174,8 @@ func (c *Cubelet) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, undoTime)
 	defer cancel()
 	kept, nets := c.kept()
-	errs := []error{c.driver.Reclaim(ctx, func(id string) bool { return kept[id] }), c.sweepBinds(func(box string) bool { return kept[box] })}
+	keep := func(box string) bool { return kept[box] }
+	errs := []error{c.eachDriver(func(d driver) error { return d.Reclaim(ctx, keep) }), c.sweepBinds(keep)}
 	groups, err := c.cgroups.List()
 	errs = append(errs, err)
 	for _, id := range groups {

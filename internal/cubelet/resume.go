@@ -73,6 +73,9 @@ func (c *Cubelet) nextLocked(s *instance, way phase, generation int64) (*instanc
 		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is being paused still", s.id)
 	}
 	e := s.entry
+	if err := c.offers(e); err != nil {
+		return nil, err
+	}
 	if err := c.roomLocked(e, s.holds()); err != nil {
 		return nil, err
 	}

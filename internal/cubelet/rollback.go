@@ -40,6 +40,9 @@ func (c *Cubelet) backLocked(s *instance, snapshotID string) (*snapshot, error) 
 	}
 	e := s.entry
 	e.Snapshot = snapshotID
+	if err := c.offers(e); err != nil {
+		return nil, err
+	}
 	if _, err := c.originLocked(e); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,7 +122,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 		return nil, serve.GRPCError(err)
 	}
 	i, err := s.c.Create(ctx, entry{
-		Privileges: privileges, HostMounts: mounts,
+		Privileges: privileges, HostMounts: mounts, Driver: cmp.Or(r.GetDriver(), s.c.cfg.Cubelet.DefaultDriver),
 		ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Writable: r.GetWritableBytes(),
 		Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 		Probe:     probe,
@@ -181,7 +182,7 @@ func (c *Cubelet) show(s *instance) *hostpb.Sandbox {
 	m := &hostpb.Sandbox{
 		SandboxId: s.entry.ID, TemplateId: s.entry.TemplateID, ArtifactId: s.entry.ArtifactID, State: wireStates[s.state], Ip: s.entry.Network.IP, Reason: s.reason, StepUs: steps,
 		Resources: wireResources(s.entry.Resources), CreatedAt: timestamppb.New(s.entry.CreatedAt), Generation: s.entry.Generation, Warm: s.entry.Box != "",
-		NetworkRevision: s.entry.NetworkRevision, Driver: driverName,
+		NetworkRevision: s.entry.NetworkRevision, Driver: s.entry.Driver,
 	}
 	if k := s.entry.Kept; k != nil {
 		m.KeptBytes, m.WithMemory = k.Bytes, k.WithMemory

@@ -93,7 +93,7 @@ func (s *Server) ListSnapshots(context.Context, *hostpb.ListSnapshotsRequest) (*
 // wireSnapshot tells what does not change once a snapshot is made.
 func wireSnapshot(k *snapshot) *hostpb.Snapshot {
 	return &hostpb.Snapshot{
-		SnapshotId: k.ID, Driver: driverName, SandboxId: k.SandboxID, TemplateId: k.TemplateID, ArtifactId: k.ArtifactID, WithMemory: k.WithMemory, SizeBytes: k.Bytes,
+		SnapshotId: k.ID, Driver: k.Driver, SandboxId: k.SandboxID, TemplateId: k.TemplateID, ArtifactId: k.ArtifactID, WithMemory: k.WithMemory, SizeBytes: k.Bytes,
 		CreatedAt: timestamppb.New(k.CreatedAt), Resources: wireResources(k.Resources), WritableBytes: k.Writable,
 	}
 }

@@ -26,6 +26,7 @@ type snapshot struct {
 	SandboxID  string         `json:"sandbox_id"`
 	TemplateID string         `json:"template_id"`
 	ArtifactID string         `json:"artifact_id"`
+	Driver     string         `json:"driver"`
 	Resources  host.Resources `json:"resources"` // what one that begins with it needs at least
 	Writable   int64          `json:"writable_bytes"`
 	CreatedAt  time.Time      `json:"created_at"`
@@ -88,7 +89,7 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 		k = newSnapshot()
 		k.ID, k.SandboxID, k.TemplateID, k.ArtifactID, k.WithMemory = id, s.id, s.entry.TemplateID, s.entry.ArtifactID, withMemory
 		k.Resources, k.Writable, k.CreatedAt = s.entry.Resources, s.entry.Writable, time.Now().UTC()
-		k.Privileges, k.HostMounts = s.entry.Privileges, s.entry.HostMounts
+		k.Privileges, k.HostMounts, k.Driver = s.entry.Privileges, s.entry.HostMounts, s.entry.Driver
 		c.snaps[id] = k
 	}
 	c.mu.Unlock()
@@ -221,6 +222,9 @@ func (k *snapshot) fits(e entry) error {
 	switch {
 	case k.ArtifactID != e.ArtifactID:
 		return fault.New(fault.InvalidInput, "snapshot %s is over artifact %s, and sandbox %s over %s", k.ID, k.ArtifactID, e.ID, e.ArtifactID)
+	case k.WithMemory && k.Driver != e.Driver: // the disk alone has one format for all
+		return fault.New(fault.InvalidInput, "snapshot %s has memory that only driver %s can restore, and sandbox %s uses %s",
+			k.ID, k.Driver, e.ID, e.Driver)
 	case !reflect.DeepEqual(k.Privileges, e.Privileges) || !slices.Equal(k.HostMounts, e.HostMounts):
 		return fault.New(fault.InvalidInput, "snapshot %s is of a sandbox with other privileges or directories of the host than sandbox %s", k.ID, e.ID)
 	case e.Writable < k.Writable || k.WithMemory && e.Resources.MemBytes < k.Resources.MemBytes:
@@ -336,6 +340,7 @@ func (c *Cubelet) openSnapshots() error {
 		if err != nil {
 			return fault.Wrap(fault.DataDir, err, "snapshot %s: move it away, and the host starts without it", path)
 		}
+		k.Driver = recordedDriver(k.Driver)
 		close(k.made)
 		c.snaps[k.ID] = k
 	}

@@ -9,9 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// driverName is the runtime of this host's sandboxes.
-const driverName = "runsc"
-
 // Update changes what a sandbox may reach, and which of its ports others may,
 // unless a revision as late holds already. What it may not reach any more it has
 // no connection to when the call returns. The journal comes after the rules: a

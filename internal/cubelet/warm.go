@@ -28,17 +28,20 @@ const (
 // one: what cannot be changed once it has started. It is comparable.
 type shape struct {
 	template, artifact string
+	driver             string
 	writable           int64
 	openFiles          uint64
 }
 
 func shapeOf(e entry) shape {
-	return shape{template: e.TemplateID, artifact: e.ArtifactID, writable: e.Writable, openFiles: e.OpenFiles}
+	return shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles}
 }
 
 // usual reports whether one that waits could be e: nobody has waited with
-// privileges or directories of the host.
-func (e entry) usual() bool { return e.Privileges == nil && len(e.HostMounts) == 0 }
+// privileges or directories of the host, and not every driver can start ahead.
+func (e entry) usual() bool {
+	return e.Privileges == nil && len(e.HostMounts) == 0 && driverKinds[e.Driver].warm
+}
 
 // demand is how often sandboxes of one shape are asked for.
 type demand struct {
@@ -84,7 +87,7 @@ func targets(all map[shape]demand, now time.Time, w config.Warm) map[shape]int {
 	}
 	slices.SortFunc(rows, func(a, b row) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), b.last.Compare(a.last), cmp.Compare(a.template, b.template), cmp.Compare(a.artifact, b.artifact),
-			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles))
+			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver))
 	})
 	given := map[shape]int{}
 	for round := 1; most > 0; round++ {

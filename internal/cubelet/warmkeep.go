@@ -100,7 +100,7 @@ func (c *Cubelet) nextWarm(now time.Time) (e entry, ok bool) {
 	name := id.New("i")
 	return entry{
 		ID: name, TemplateID: best.template, ArtifactID: best.artifact, Writable: best.writable, OpenFiles: best.openFiles,
-		Resources: one, Hostname: name, CreatedAt: now.UTC(),
+		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver,
 	}, ok
 }
 

@@ -204,6 +204,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.within("cubelet.mem_overcommit", l.MemOvercommit, 1, 3)
 	k.between("cubelet.create_concurrency", l.CreateConcurrency, 0, 10_000)
 	l.checkLabels(k)
+	l.checkDrivers(k)
 	k.between("cubelet.max_sandboxes", l.MaxSandboxes, 1, 10_000)
 	k.between("cubelet.warm.max_per_template", l.Warm.MaxPerTemplate, 0, 1000)
 	k.between("cubelet.warm.min_per_template", l.Warm.MinPerTemplate, 0, max(1, l.Warm.MaxPerTemplate))
@@ -214,6 +215,13 @@ func (c *Config) checkCubelet(k *checker) {
 	if k.positive("cubelet.heartbeat_interval", l.HeartbeatInterval) && c.Master.HostStaleAfter > 0 {
 		k.require(l.HeartbeatInterval*2 < c.Master.HostStaleAfter, "cubelet.heartbeat_interval", short(l.HeartbeatInterval), "must be under half of master.host_stale_after, which is "+short(c.Master.HostStaleAfter))
 	}
+}
+
+func (l *Cubelet) checkDrivers(k *checker) {
+	for _, name := range l.Drivers {
+		k.oneOf("cubelet.drivers", name, host.Drivers()...)
+	}
+	k.require(slices.Contains(l.Drivers, l.DefaultDriver), "cubelet.default_driver", l.DefaultDriver, "must be listed in cubelet.drivers")
 }
 
 func (l *Cubelet) checkLabels(k *checker) {

@@ -177,6 +177,9 @@ type Cubelet struct {
 	Labels            []string      `yaml:"labels" env:"PADDOCK_HOST_LABELS" doc:"key=value, for selectors of sandboxes; those that an operator sets at the master stand over them"`
 	Zone              string        `yaml:"zone" env:"PADDOCK_ZONE" doc:"where this host is, for selectors and topology spread"`
 	ClusterLabel      string        `yaml:"cluster_label" env:"PADDOCK_CLUSTER_LABEL" doc:"group of hosts that this one belongs to, for affinity"`
+	Drivers           []string      `yaml:"drivers" env:"PADDOCK_DRIVERS" doc:"runtime drivers that this host offers; oci shares the host's kernel, so list it only if every caller is trusted"`
+	DefaultDriver     string        `yaml:"default_driver" env:"PADDOCK_DEFAULT_DRIVER" doc:"driver of a sandbox whose request and template name none; one of drivers"`
+	Runc              string        `yaml:"runc" env:"PADDOCK_RUNC" doc:"the runtime of the oci driver: a path, or a name in PATH"`
 	Runsc             string        `yaml:"runsc" env:"PADDOCK_RUNSC" doc:"the gVisor runtime; empty: runsc beside this program"`
 	Subnet            string        `yaml:"subnet" env:"PADDOCK_SANDBOX_SUBNET" doc:"addresses of sandboxes, a /16 to /24 that the host does not use"`
 	NetworkPool       int           `yaml:"network_pool" env:"PADDOCK_NETWORK_POOL" doc:"network namespaces made in advance, each with an address of the subnet; 0: every create makes its own"`

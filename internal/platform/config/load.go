@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
 )
 
 // Default returns the settings of a machine that nobody configured.
@@ -78,6 +79,9 @@ func Default() Config {
 			MetricsListen:     "127.0.0.1:9998",
 			HostIP:            "127.0.0.1",
 			InstanceType:      "cubebox",
+			Drivers:           []string{host.DriverRunsc},
+			DefaultDriver:     host.DriverRunsc,
+			Runc:              "runc",
 			Subnet:            "10.231.0.0/16",
 			NetworkPool:       8,
 			CPUOvercommit:     2,

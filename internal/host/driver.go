@@ -1,0 +1,27 @@
+package host
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Names of the runtime drivers, as requests and the configuration spell them.
+const (
+	DriverRunsc   = "runsc"
+	DriverOCI     = "oci"
+	DriverMicroVM = "microvm"
+)
+
+// Drivers returns the name of every runtime driver.
+func Drivers() []string { return []string{DriverRunsc, DriverOCI, DriverMicroVM} }
+
+// CheckDriver returns fault.InvalidInput unless name is a driver or empty,
+// which leaves the choice to the host.
+func CheckDriver(name string) error {
+	if name == "" || slices.Contains(Drivers(), name) {
+		return nil
+	}
+	return fault.New(fault.InvalidInput, "driver %.64q: must be one of %s", name, strings.Join(Drivers(), ", "))
+}
