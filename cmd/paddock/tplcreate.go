@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/lexer"
@@ -25,23 +26,28 @@ type networkFlags struct {
 	internet    bool
 	allow, deny []string
 	closed      bool
+	// Apart, because the first use of a flag empties its variable.
+	allowCIDR, denyCIDR []string
 }
 
 func (n *networkFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.BoolVar(&n.internet, "allow-internet-access", false, "let sandboxes reach every public address")
-	f.StringSliceVar(&n.allow, "allow-out-cidr", nil, "address or network that sandboxes may reach; a private one must be named itself")
+	f.StringSliceVar(&n.allow, "allow-out", nil, "domain (also *.example.com), address or network that sandboxes may reach; private ones only by address")
 	f.BoolVar(&n.closed, "no-public-traffic", false, "the proxy asks for the traffic token of a sandbox, and its guest for its own; -o json shows both")
-	f.StringSliceVar(&n.deny, "deny-out-cidr", nil, "address or network that they may not reach, unless --allow-out-cidr has it")
+	f.StringSliceVar(&n.deny, "deny-out", nil, "domain, address or network that they may not reach, unless --allow-out has it")
+	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "the same as --allow-out")
+	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "the same as --deny-out")
 }
 
 // config returns what the flags say; nil when none was given.
 func (n *networkFlags) config(c *cobra.Command) *cubeapi.NetworkConfig {
 	given := c.Flags().Changed("allow-internet-access")
-	if !given && len(n.allow)+len(n.deny) == 0 && !n.closed {
+	allow, deny := slices.Concat(n.allow, n.allowCIDR), slices.Concat(n.deny, n.denyCIDR)
+	if !given && len(allow)+len(deny) == 0 && !n.closed {
 		return nil
 	}
-	config := &cubeapi.NetworkConfig{AllowOut: n.allow, DenyOut: n.deny}
+	config := &cubeapi.NetworkConfig{AllowOut: allow, DenyOut: deny}
 	if given {
 		config.AllowInternetAccess = &n.internet
 	}

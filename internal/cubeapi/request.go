@@ -4,7 +4,7 @@ package cubeapi
 // says so. Of allowOut and denyOut, allowOut counts.
 type NetworkConfig struct {
 	AllowInternetAccess *bool    `json:"allowInternetAccess,omitempty"` // every public address; default false
-	AllowOut            []string `json:"allowOut,omitempty"`            // addresses or networks of IPv4; a private one must be named itself
+	AllowOut            []string `json:"allowOut,omitempty"`            // domains (also *.example.com), addresses or networks of IPv4; a private one must be named itself
 	DenyOut             []string `json:"denyOut,omitempty"`
 	Rules               []any    `json:"rules,omitempty"` // refused so far
 	// AllowPublicTraffic is whether the proxy lets everybody reach the sandbox's
@@ -17,7 +17,8 @@ type NetworkConfig struct {
 }
 
 // DNSConfig is what a sandbox's resolver is told. Its servers must be reachable
-// by NetworkConfig; without servers, those of the host are taken that are.
+// by NetworkConfig; without servers, those of the host are taken. Under a policy
+// with domains the host asks them on the sandbox's behalf.
 type DNSConfig struct {
 	Servers  []string `json:"servers,omitempty"` // addresses of IPv4, at most 3
 	Searches []string `json:"searches,omitempty"`

@@ -51,7 +51,9 @@ func (c *Cubelet) dress(ctx context.Context, s *instance, kernel runtime.Process
 		return errors.New("it had ended")
 	}
 	var parts errgroup.Group
-	parts.Go(func() error { return c.timed(s, "network", func() error { return c.nets.Permit(ctx, ways(s.entry)) }) })
+	parts.Go(func() error {
+		return c.timed(s, "network", func() error { return c.nets.Permit(ctx, c.ways(s.entry)) })
+	})
 	parts.Go(func() error {
 		return c.timed(s, "cgroup", func() error {
 			return errors.Join(s.group.LimitMemory(s.entry.Resources.MemBytes), s.group.Weigh(100))

@@ -294,7 +294,7 @@ func (c *Cubelet) connect(ctx context.Context, s *instance) error {
 	for try := 0; ; try++ {
 		err := c.nets.Create(s.entry.Network)
 		if err == nil {
-			return c.nets.Permit(ctx, ways(s.entry))
+			return c.nets.Permit(ctx, c.ways(s.entry))
 		}
 		if !errors.Is(err, network.ErrTaken) || try == 7 {
 			return err

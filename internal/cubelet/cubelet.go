@@ -124,6 +124,7 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	if err := c.recover(ctx); err != nil {
 		c.stop()
 		c.work.Wait()
+		c.nets.Stop()
 		return nil, err
 	}
 	return c, nil
@@ -136,6 +137,7 @@ func (c *Cubelet) openParts(ctx context.Context, tag string) error {
 	}
 	ports, plane := c.control(ctx)
 	c.nets = network.New(tag, subnet, ports...)
+	c.nets.Log = c.log
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "rules of the sandboxes' networks")
 	}
@@ -183,7 +185,7 @@ func claim(run, dir string) error {
 func (c *Cubelet) Run(ctx context.Context) error {
 	c.work.Go(func() { c.tend(ctx) })
 	c.work.Go(func() { c.keepWarm(ctx) })
-	c.work.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool, c.log) })
+	c.work.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool) })
 	c.report(ctx)
 	err := c.close()
 	if err != nil {
@@ -207,6 +209,7 @@ func (c *Cubelet) close() error {
 	c.stop()
 	c.work.Wait()
 	c.images.Wait()
+	c.nets.Stop()
 	if c.holding() {
 		return err
 	}

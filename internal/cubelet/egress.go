@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 // resolver is what a sandbox's resolver is told.
@@ -69,11 +71,29 @@ func portOf(u *url.URL) uint16 {
 }
 
 // ways is what e may reach, as the rules want it; empty when that is nothing.
-func ways(e entry) map[network.Network]network.Policy {
+func (c *Cubelet) ways(e entry) map[network.Network]network.Policy {
 	if e.Egress == nil {
 		return nil
 	}
-	return map[network.Network]network.Policy{e.Network: *e.Egress}
+	y := policyOf(e, hostResolver)
+	y.DNS.StateFile = filepath.Join(c.journal.path(e.box()), "resolved.json")
+	return map[network.Network]network.Policy{e.Network: y}
+}
+
+// policyOf is e's policy with its name servers, and those in the machine's file.
+func policyOf(e entry, machine string) network.Policy {
+	if e.Egress == nil {
+		return network.Policy{}
+	}
+	y := *e.Egress
+	y.DNS.HostServers = nameServers(machine)
+	if e.Resolver != nil {
+		for _, s := range e.Resolver.Servers {
+			ip, _ := netip.ParseAddr(s) // what is no address is never asked
+			y.DNS.Servers = append(y.DNS.Servers, ip)
+		}
+	}
+	return y
 }
 
 func egressOf(r *hostpb.Egress) (*network.Policy, error) {
@@ -85,7 +105,26 @@ func egressOf(r *hostpb.Egress) (*network.Policy, error) {
 		return nil, err
 	}
 	deny, err := networks(r.GetDeny())
-	return &network.Policy{Internet: r.GetInternet(), Allow: allow, Deny: deny}, err
+	if err != nil {
+		return nil, err
+	}
+	y := &network.Policy{Internet: r.GetInternet(), Allow: allow, Deny: deny}
+	if y.AllowNames, err = domains(r.GetAllowNames()); err != nil {
+		return nil, err
+	}
+	y.DenyNames, err = domains(r.GetDenyNames())
+	return y, err
+}
+
+func domains(list []string) (all []sandbox.Domain, err error) {
+	for _, s := range list {
+		d, ok := sandbox.ParseDomain(s)
+		if !ok {
+			return nil, fault.New(fault.InvalidInput, "egress %.253q: must be a domain such as example.com or *.example.com", s)
+		}
+		all = append(all, d)
+	}
+	return all, nil
 }
 
 func networks(list []string) (all []netip.Prefix, err error) {
@@ -111,16 +150,23 @@ func resolverOf(r *hostpb.Resolver) (*resolver, error) {
 	return &resolver{Servers: r.GetServers(), Searches: r.GetSearches(), Options: r.GetOptions()}, nil
 }
 
-// resolvConf is the sandbox's /etc/resolv.conf: the servers that it was made
-// with, else those of the machine that it may reach. Without any, programs are
+// resolvConf is the sandbox's /etc/resolv.conf: the host's resolver where the
+// policy needs it, else the servers that it was made with,
+// else those of the machine that it may reach. Without any, programs are
 // told at once that no name is found.
 func resolvConf(e entry, machine string) string {
 	r := resolver{}
 	if e.Resolver != nil {
 		r = *e.Resolver
 	}
-	if len(r.Servers) == 0 && e.Egress != nil {
-		r.Servers = reachable(*e.Egress, machine)
+	if y := policyOf(e, machine); y.UsesResolver() {
+		r.Servers = []string{network.ResolverIP}
+	} else if len(r.Servers) == 0 {
+		for _, ip := range y.DNS.HostServers {
+			if y.Reaches(ip) {
+				r.Servers = append(r.Servers, ip.String())
+			}
+		}
 	}
 	var b strings.Builder
 	for _, s := range r.Servers {
@@ -139,8 +185,8 @@ func resolvConf(e entry, machine string) string {
 	return b.String()
 }
 
-// reachable returns the name servers of the machine that a policy lets through.
-func reachable(y network.Policy, machine string) (servers []string) {
+// nameServers returns those in the resolv.conf of the machine.
+func nameServers(machine string) (servers []netip.Addr) {
 	b, err := os.ReadFile(machine)
 	if err != nil {
 		return nil // a sandbox without names is better than none
@@ -150,8 +196,8 @@ func reachable(y network.Policy, machine string) (servers []string) {
 		if len(f) < 2 || f[0] != "nameserver" {
 			continue
 		}
-		if ip, err := netip.ParseAddr(f[1]); err == nil && y.Reaches(ip) {
-			servers = append(servers, f[1])
+		if ip, err := netip.ParseAddr(f[1]); err == nil {
+			servers = append(servers, ip)
 		}
 	}
 	return servers

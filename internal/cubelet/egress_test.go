@@ -28,8 +28,8 @@ const (
 )
 
 // newOutside makes a world beyond this machine, in a namespace of its own, with
-// a server.
-func newOutside(t *testing.T) {
+// a server, and those that more start in it.
+func newOutside(t *testing.T, more ...func()) {
 	t.Helper()
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -39,6 +39,9 @@ func newOutside(t *testing.T) {
 	there, err := netns.New() // and this thread is in it
 	check(t, err)
 	defer there.Close()
+	for _, start := range more {
+		start()
+	}
 	l, err := net.Listen("tcp4", beyondPort)
 	check(t, errors.Join(err, netns.Set(here)))
 	ended := make(chan struct{})
@@ -145,6 +148,7 @@ func TestABadPolicyIsRefused(t *testing.T) {
 	for _, change := range []func(*hostpb.CreateSandboxRequest){
 		func(r *hostpb.CreateSandboxRequest) { r.Egress = &hostpb.Egress{Allow: []string{"example.org"}} },
 		func(r *hostpb.CreateSandboxRequest) { r.Egress = &hostpb.Egress{Deny: []string{"::/0"}} },
+		func(r *hostpb.CreateSandboxRequest) { r.Egress = &hostpb.Egress{AllowNames: []string{"a.*.org"}} },
 		func(r *hostpb.CreateSandboxRequest) {
 			r.Resolver = &hostpb.Resolver{Servers: []string{"10.0.0.1\nnameserver 10.0.0.2"}}
 		},
@@ -179,7 +183,8 @@ func TestNameServers(t *testing.T) {
 		"shut":               {nil, nil, machine, none},
 		"its own":            {nil, []string{"192.0.2.1"}, machine, "nameserver 192.0.2.1\n"},
 		"the internet":       {&network.Policy{Internet: true}, nil, machine, "nameserver 203.0.113.53\n"},
-		"denied":             {&network.Policy{Internet: true, Deny: nets("203.0.113.0/24")}, nil, machine, none},
+		"denied":             {&network.Policy{Internet: true, Deny: nets("203.0.113.0/24")}, nil, machine, "nameserver 169.254.53.53\n"},
+		"all denied":         {&network.Policy{Internet: true, Deny: nets("0.0.0.0/0")}, nil, machine, none},
 		"allowed":            {&network.Policy{Deny: nets("0.0.0.0/0"), Allow: nets("10.0.0.2/32")}, nil, machine, "nameserver 10.0.0.2\n"},
 		"wider":              {&network.Policy{Allow: nets("0.0.0.0/0", "127.0.0.0/8")}, nil, machine, "nameserver 203.0.113.53\n"},
 		"no file":            {&network.Policy{Internet: true}, nil, machine + ".no", none},

@@ -32,7 +32,7 @@ func (c *Cubelet) recover(ctx context.Context) error {
 	for _, e := range entries {
 		if !e.Released {
 			c.nets.Adopt(e.Network) // no new sandbox may have the address meanwhile
-			maps.Copy(open, ways(e))
+			maps.Copy(open, c.ways(e))
 		}
 	}
 	// The rules were laid anew, without the policies.

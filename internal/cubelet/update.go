@@ -49,11 +49,7 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 // reroute lays the rules of next for a sandbox that runs as before says, and
 // tells it whom to ask for names.
 func (c *Cubelet) reroute(ctx context.Context, s *instance, before, next entry) error {
-	y := network.Policy{}
-	if next.Egress != nil {
-		y = *next.Egress
-	}
-	if err := c.nets.Change(ctx, next.Network, y); err != nil {
+	if err := c.nets.Change(ctx, next.Network, c.ways(next)[next.Network]); err != nil {
 		return err
 	}
 	resolve := resolvConf(next, hostResolver)

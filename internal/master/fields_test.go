@@ -72,15 +72,15 @@ func TestNoFieldIsIgnored(t *testing.T) {
 		`"cube_network_config": {"rules": [{"match": {}}]}`:                                      unsupported,
 		`"cube_network_config": {"maskRequestHost": "x y"}`:                                      bad,
 		`"cube_network_config": {"maskRequestHost": "x/${PORT}"}`:                                bad,
-		`"cube_network_config": {"allowOut": ["api.example.org"]}`:                               unsupported,
-		`"cube_network_config": {"allowOut": ["*.example.org"]}`:                                 unsupported,
+		`"cube_network_config": {"allowOut": ["https://example.org"]}`:                           bad,
+		`"cube_network_config": {"allowOut": ["a.*.example.org"]}`:                               bad,
 		`"cube_network_config": {"allowOut": ["2001:db8::/32"]}`:                                 unsupported,
 		`"cube_network_config": {"allowOut": ["10.0.0.0/33"]}`:                                   bad,
 		`"cube_network_config": {"allowOut": ["169.254.169.254"]}`:                               bad,
 		`"cube_network_config": {"allowOut": ["127.0.0.1/8"]}`:                                   bad,
 		`"cube_network_config": {"denyOut": ["10.0.0.1; drop"]}`:                                 bad,
 		`"cube_network_config": {}, "cubevs_context": {}`:                                        bad,
-		`"cubevs_context": {"allowOut": ["api.example.org"]}`:                                    unsupported,
+		`"cubevs_context": {"allowOut": ["https://example.org"]}`:                                bad,
 		overrides(`"volume_mounts": [{"name": "v", "container_path": "/"}]`):                     bad,
 		overrides(`"volume_mounts": [{"name": "v", "container_path": "/d"}]`):                    unsupported,
 		overrides(`"security_context": {"privileged": true}`):                                    unsupported,
@@ -201,7 +201,12 @@ func TestFieldsReachTheHost(t *testing.T) {
 	if !proto.Equal(got.GetEgress(), want) || got.GetWorkingDir() != "/" || got.GetOpenFiles() != 100 || got.GetResolver().GetServers()[0] != "10.0.0.53" {
 		t.Errorf("the host got %v", got)
 	}
-	for _, bad := range []string{`"cube_network_config": {"allowOut": ["example.org"]}`, `"containers": [{"dns_config": {"servers": ["x"]}}]`, `"containers": [{"command": ["a\u0000"]}]`, `"create_time_env_vars": {"A": "` + strings.Repeat("x", 128<<10) + `"}`, `"requestID": "\u0001"`} {
+	got = ask(`, "cube_network_config": {"allowInternetAccess": false, "allowOut": ["*.Example.org.", "198.51.100.1"], "denyOut": ["ads.example"]}`)
+	want.AllowNames, want.DenyNames = []string{"*.example.org"}, []string{"ads.example"}
+	if !proto.Equal(got.GetEgress(), want) {
+		t.Errorf("with domains the host got %v", got)
+	}
+	for _, bad := range []string{`"cube_network_config": {"allowOut": ["example.org:443"]}`, `"containers": [{"dns_config": {"servers": ["x"]}}]`, `"containers": [{"command": ["a\u0000"]}]`, `"create_time_env_vars": {"A": "` + strings.Repeat("x", 128<<10) + `"}`, `"requestID": "\u0001"`} {
 		for _, path := range []string{cubeapi.PathSandbox, cubeapi.PathSandboxPreview} {
 			var e cubeapi.Envelope
 			if status := r.post(path, `{"template_id": "base", `+bad+`}`, &e); status != http.StatusBadRequest {

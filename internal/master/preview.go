@@ -72,7 +72,11 @@ func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 	r.Containers = []cubeapi.Container{c}
 	r.Network = nil
 	if e := p.egress; e != nil {
-		r.Network = &cubeapi.NetworkConfig{AllowInternetAccess: &e.Internet, AllowOut: e.GetAllow(), DenyOut: e.GetDeny()}
+		r.Network = &cubeapi.NetworkConfig{
+			AllowInternetAccess: &e.Internet,
+			AllowOut:            slices.Concat(e.GetAllow(), e.GetAllowNames()),
+			DenyOut:             slices.Concat(e.GetDeny(), e.GetDenyNames()),
+		}
 	}
 	return &r
 }

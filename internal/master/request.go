@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -99,7 +100,7 @@ func oneNetwork(now, old *cubeapi.NetworkConfig) (one, none *cubeapi.NetworkConf
 	c := *now
 	switch {
 	case len(c.Rules) > 0:
-		return nil, nil, fault.New(fault.Unsupported, "cube_network_config.rules: requests are not looked into; allow or deny addresses")
+		return nil, nil, fault.New(fault.Unsupported, "cube_network_config.rules: requests are not looked into; allow or deny addresses or domains")
 	case len(c.MaskRequestHost) > maxMask || !hostMask.MatchString(strings.ReplaceAll(c.MaskRequestHost, "${PORT}", "1")) && c.MaskRequestHost != "":
 		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config.maskRequestHost %.300q: must be a host, with a port or without; ${PORT} is the port of the sandbox", c.MaskRequestHost)
 	}
@@ -107,7 +108,7 @@ func oneNetwork(now, old *cubeapi.NetworkConfig) (one, none *cubeapi.NetworkConf
 		return nil, nil, err
 	}
 	for _, a := range c.AllowOut {
-		if p := netip.MustParsePrefix(a); unreachable(p) {
+		if p, ok := network(a); ok && unreachable(p) {
 			return nil, nil, fault.New(fault.InvalidInput, "allowOut %s: no sandbox reaches its host's own, link-local or multicast addresses", a)
 		}
 	}
@@ -127,10 +128,7 @@ const maxMask = 253
 // hostMask is a host as requests name it.
 var hostMask = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*(:[0-9]{1,5})?$`)
 
-// hostName is what looks like the name of a host, or of many.
-var hostName = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?$`)
-
-// networks reads addresses and networks of IPv4. Sandboxes have no other, so
+// networks reads domains, and addresses and networks of IPv4. Sandboxes have no other, so
 // IPv6 is denied already, and cannot be allowed.
 func networks(field string, list []string) (all []string, err error) {
 	if len(list) > maxOut {
@@ -138,11 +136,12 @@ func networks(field string, list []string) (all []string, err error) {
 	}
 	for _, s := range list {
 		p, ok := network(s)
+		name, named := sandbox.ParseDomain(s)
 		switch {
-		case !ok && strings.ContainsFunc(s, unicode.IsLetter) && hostName.MatchString(s):
-			return nil, fault.New(fault.Unsupported, "%s %.253q: names are not followed; give addresses or networks such as 192.0.2.0/24", field, s)
+		case named:
+			all = append(all, string(name))
 		case !ok:
-			return nil, fault.New(fault.InvalidInput, "%s %.253q: must be an address or a network such as 192.0.2.0/24", field, s)
+			return nil, fault.New(fault.InvalidInput, "%s %.253q: must be an address, a network such as 192.0.2.0/24, or a domain such as *.example.com", field, s)
 		case p.Addr().Is4():
 			all = append(all, p.Masked().String())
 		case field == "allowOut":
@@ -253,12 +252,25 @@ func egress(t, r *cubeapi.NetworkConfig) *hostpb.Egress {
 		if c.AllowInternetAccess != nil {
 			e.Internet = *c.AllowInternetAccess
 		}
-		e.Allow, e.Deny = append(e.Allow, c.AllowOut...), append(e.Deny, c.DenyOut...)
+		e.Allow, e.AllowNames = sortOut(e.GetAllow(), e.GetAllowNames(), c.AllowOut)
+		e.Deny, e.DenyNames = sortOut(e.GetDeny(), e.GetDenyNames(), c.DenyOut)
 	}
-	if !e.GetInternet() && len(e.GetAllow()) == 0 {
+	if !e.GetInternet() && len(e.GetAllow())+len(e.GetAllowNames()) == 0 {
 		return nil // nothing: whatever is denied is denied already
 	}
 	return e
+}
+
+// sortOut appends each of the checked entries to nets or to names.
+func sortOut(nets, names, entries []string) (allNets, allNames []string) {
+	for _, s := range entries {
+		if _, ok := network(s); ok {
+			nets = append(nets, s)
+		} else {
+			names = append(names, s)
+		}
+	}
+	return nets, names
 }
 
 // checkKind refuses an instance type that no host has, before an image is built

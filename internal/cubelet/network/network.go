@@ -1,7 +1,8 @@
 // Package network gives each sandbox a network namespace of its own, joined to
 // the host by one veth pair. A sandbox can answer its host, and reach what its
 // policy permits: by default nothing, and never the host, a neighbour or the
-// control plane. It must never touch an interface, namespace or table that does
+// control plane; only its DNS queries may be answered by the host.
+// It must never touch an interface, namespace or table that does
 // not carry this cubelet's tag; it turns the machine's forwarding on when the
 // first policy needs it.
 package network
@@ -10,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -36,8 +38,13 @@ var ErrTaken = errors.New("the address was taken meanwhile")
 
 var errExhausted = errors.New("no address is free")
 
-// Pool hands out the networks of one cubelet. It is safe for concurrent use.
+// Pool hands out the networks of one cubelet. It is safe for concurrent use,
+// but calls about the same network must not overlap.
 type Pool struct {
+	// Log hears of what fails in the background. Set it before the first call.
+	Log *slog.Logger
+
+	timing  timing
 	tag     string
 	subnet  netip.Prefix
 	control []uint16
@@ -51,6 +58,8 @@ type Pool struct {
 	ruled  map[int]bool // those that may have rules of their own
 	next   int          // where the search goes on, so that addresses are not reused at once
 	spares []*spare     // oldest first
+
+	resolvers map[int]*resolver // by slot; guarded by mu
 }
 
 // Network is one sandbox's.
@@ -71,6 +80,7 @@ func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
 	return &Pool{
 		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: make(chan struct{}, 1),
 		used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot,
+		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, resolvers: map[int]*resolver{},
 	}
 }
 

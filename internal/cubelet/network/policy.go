@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"text/template"
+
+	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 // Policy is what a sandbox may reach by itself. The zero one is nothing.
@@ -24,10 +26,50 @@ type Policy struct {
 	Internet bool           `json:"internet,omitempty"` // every public address
 	Allow    []netip.Prefix `json:"allow,omitempty"`
 	Deny     []netip.Prefix `json:"deny,omitempty"`
+	// AllowNames open the public addresses that the sandbox resolves them to.
+	// DenyNames do not resolve, and the addresses of those that are no wildcard
+	// are blocked. Here too, what is allowed counts.
+	AllowNames []sandbox.Domain `json:"allow_names,omitempty"`
+	DenyNames  []sandbox.Domain `json:"deny_names,omitempty"`
+	DNS        DNS              `json:"-"`
+}
+
+// DNS is what the resolver of a sandbox needs besides the names.
+type DNS struct {
+	Servers     []netip.Addr // that its request chose; not trusted
+	HostServers []netip.Addr // of this machine, asked when it chose none
+	StateFile   string       // keeps resolved addresses over a restart or a pause; empty: nothing does
+}
+
+// UsesResolver reports whether the sandbox is to ask ResolverIP: when p has
+// names, or opens the internet but no name server, as on a host whose own
+// listens on the loopback.
+func (p Policy) UsesResolver() bool {
+	if p.hasNames() {
+		return !p.Shut()
+	}
+	return p.open() && len(p.DNS.Servers) == 0 && len(p.DNS.HostServers) > 0 && !slices.ContainsFunc(p.DNS.HostServers, p.Reaches)
+}
+
+func (p Policy) hasNames() bool { return len(p.AllowNames)+len(p.DenyNames) > 0 }
+
+// open reports whether public addresses are reached unless they are denied.
+func (p Policy) open() bool {
+	all := func(n netip.Prefix) bool { return n.Bits() == 0 }
+	return slices.ContainsFunc(p.Allow, all) || p.Internet && !slices.ContainsFunc(p.Deny, all)
+}
+
+func (p Policy) denies(name sandbox.Domain) bool {
+	return name.In(p.DenyNames) && !name.In(p.AllowNames)
+}
+
+// resolves reports whether a query for name may leave the host.
+func (p Policy) resolves(name sandbox.Domain) bool {
+	return name.In(p.AllowNames) || !p.denies(name) && (p.open() || len(p.AllowNames) == 0)
 }
 
 // Shut reports whether p lets nothing out.
-func (p Policy) Shut() bool { return !p.Internet && len(p.Allow) == 0 }
+func (p Policy) Shut() bool { return !p.Internet && len(p.Allow)+len(p.AllowNames) == 0 }
 
 // Reaches reports whether p lets a sandbox reach ip, as far as the address
 // alone decides that.
@@ -103,6 +145,7 @@ add chain inet {{.Table}} {{.Chain}}
 flush chain inet {{.Table}} {{.Chain}}
 add rule inet {{.Table}} {{.Chain}} meta nfproto != ipv4 return
 add rule inet {{.Table}} {{.Chain}} ip saddr != {{.IP}} return
+{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} accept{{end}}
 add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
 add rule inet {{.Table}} {{.Chain}} ip daddr @never return
 add rule inet {{.Table}} {{.Chain}} meta l4proto { tcp, udp } ip daddr . th dport @plane return
@@ -110,11 +153,15 @@ add rule inet {{.Table}} {{.Chain}} ip daddr @private meta l4proto { tcp, udp } 
 {{with .Private}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } accept{{end}}
 add rule inet {{.Table}} {{.Chain}} ip daddr @private return
 {{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } accept{{end}}
+{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed accept
+add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_denied return{{end}}
 {{with .Deny}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } return{{end}}
 {{if .Internet}}add rule inet {{.Table}} {{.Chain}} accept{{end}}
 add element inet {{.Table}} policies { "{{.Link}}" : jump {{.Chain}} }
 add element inet {{.Table}} open { "{{.Link}}" }
 add element inet {{.Table}} away { {{.IP}} }
+{{if or .Names .HadResolver}}add element inet {{.Table}} intercepted { "{{.Link}}" }{{end}}
+{{if and .HadResolver (not .Names)}}delete element inet {{.Table}} intercepted { "{{.Link}}" }{{end}}
 `))
 
 var forbid = template.Must(template.New("nft").Parse(`
@@ -128,11 +175,17 @@ delete chain inet {{.Table}} {{.Chain}}
 // sheet is what the scripts of one sandbox are filled with.
 type sheet struct {
 	Table, Chain, Link, IP, Private, Public, Deny string
-	Internet                                      bool
+	Internet, Names, Resolver, HadResolver        bool
+	Gateway                                       netip.Addr
+	Port                                          int // of the resolver
 }
 
+func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
+
 func (p *Pool) sheet(n Network, y Policy) sheet {
-	s := sheet{Table: p.table(), Chain: fmt.Sprintf("s%d", n.Slot), Link: p.link(n.Slot), IP: n.IP, Internet: y.Internet}
+	s := sheet{Table: p.table(), Chain: chainOf(n.Slot), Link: p.link(n.Slot), IP: n.IP, Internet: y.Internet}
+	s.Names, s.Resolver, s.HadResolver = y.hasNames(), y.UsesResolver(), p.resolverOf(n) != nil
+	s.Gateway, s.Port = p.Gateway(), resolverPort
 	var inside, outside []netip.Prefix
 	for _, a := range y.Allow {
 		switch {
@@ -154,8 +207,8 @@ func (p *Pool) sheet(n Network, y Policy) sheet {
 	return s
 }
 
-// Permit lets each sandbox reach what its policy says, all of them at once or,
-// on an error, none. A policy that lets nothing out needs no rule. It takes
+// Permit lets each sandbox reach what its policy says; the rules of all are
+// laid in one step. A policy that lets nothing out needs no rule. It takes
 // the place of an earlier one.
 func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
 	var script bytes.Buffer
@@ -181,7 +234,17 @@ func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
 		p.ruled[slot] = true
 	}
 	p.mu.Unlock()
-	return p.nft(ctx, &script, "-f", "-")
+	for n, y := range policies {
+		if y.UsesResolver() {
+			if err := p.startResolver(ctx, n, y); err != nil {
+				return err
+			}
+		}
+	}
+	if err := p.nft(ctx, &script, "-f", "-"); err != nil {
+		return err
+	}
+	return p.applyNames(ctx, policies)
 }
 
 // Change has a sandbox that runs reach what another policy says, and nothing
@@ -216,6 +279,9 @@ func (p *Pool) shut(ctx context.Context, n Network) error {
 		return err
 	}
 	if err := p.nft(ctx, &clean, "-f", "-"); err != nil {
+		return err
+	}
+	if err := p.dropResolver(n); err != nil {
 		return err
 	}
 	if err := p.tracked.forget(ctx, p.address(n.Slot)); err != nil {

@@ -35,6 +35,12 @@ type land struct{ host, world netns.NsHandle }
 
 func newLand(t *testing.T) land {
 	t.Helper()
+	return landOn(t, netns.New)
+}
+
+// landOn is newLand with the namespace that enterHost moves the thread into.
+func landOn(t *testing.T, enterHost func() (netns.NsHandle, error)) land {
+	t.Helper()
 	runtime.LockOSThread()
 	before, err := netns.Get()
 	check(t, err)
@@ -42,7 +48,7 @@ func newLand(t *testing.T) land {
 	var l land
 	l.world, err = netns.New()
 	check(t, err)
-	l.host, err = netns.New()
+	l.host, err = enterHost()
 	check(t, err)
 	t.Cleanup(func() { check(t, l.world.Close()); check(t, l.host.Close()) })
 	check(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "up"}, PeerName: "down", PeerNamespace: netlink.NsFd(l.world)}))

@@ -49,6 +49,14 @@ table inet {{.Table}} {
 	map policies {
 		type ifname : verdict;
 	}
+	set intercepted {
+		type ifname;
+	}
+	chain dns {
+		type nat hook prerouting priority -110; policy accept;
+		iifname "{{.Links}}*" ip daddr {{.Resolver}} meta l4proto { tcp, udp } th dport 53 redirect to :{{.Port}}
+		iifname @intercepted meta nfproto ipv4 meta l4proto { tcp, udp } th dport 53 redirect to :{{.Port}}
+	}
 	chain from {
 		type filter hook prerouting priority 10; policy accept;
 		iifname "{{.Links}}*" jump shut
@@ -90,6 +98,7 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	}
 	var script bytes.Buffer
 	fill := map[string]string{"Table": p.table(), "Links": p.prefix(), "Never": set(append(slices.Clone(never), p.subnet)), "Private": set(private), "Control": strings.Join(ports, ", "), "Plane": strings.Join(places, ", ")}
+	fill["Resolver"], fill["Port"] = ResolverIP, strconv.Itoa(resolverPort)
 	if err := rules.Execute(&script, fill); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type spare struct {
 // KeepSpares keeps size networks made in advance, for Reserve to hand out, until
 // ctx ends. Then it removes those that nobody reserved. Spares are in no
 // journal: after a crash Sweep removes them, so it must not run beside this.
-func (p *Pool) KeepSpares(ctx context.Context, size int, log *slog.Logger) {
+func (p *Pool) KeepSpares(ctx context.Context, size int) {
 	for ctx.Err() == nil {
 		var retry <-chan time.Time
 		made, err := p.addSpare(size)
@@ -41,7 +41,7 @@ func (p *Pool) KeepSpares(ctx context.Context, size int, log *slog.Logger) {
 			continue
 		case err != nil:
 			if !errors.Is(err, errExhausted) && !errors.Is(err, ErrTaken) {
-				log.WarnContext(ctx, "a spare network cannot be made; creates make their own", slog.String("error", err.Error()))
+				p.Log.WarnContext(ctx, "a spare network cannot be made; creates make their own", slog.String("error", err.Error()))
 			}
 			retry = time.After(spareRetry)
 		}
@@ -52,7 +52,7 @@ func (p *Pool) KeepSpares(ctx context.Context, size int, log *slog.Logger) {
 		}
 	}
 	if err := p.dropSpares(); err != nil {
-		log.ErrorContext(ctx, "spare networks are left until the next start", slog.String("error", err.Error()))
+		p.Log.ErrorContext(ctx, "spare networks are left until the next start", slog.String("error", err.Error()))
 	}
 }
 

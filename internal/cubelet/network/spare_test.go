@@ -3,7 +3,6 @@ package network_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -31,7 +30,7 @@ func keepSpares(t *testing.T, l land, p *network.Pool, size int) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() {
-		done <- inside(l.host, func() error { p.KeepSpares(ctx, size, slog.Default()); return nil })
+		done <- inside(l.host, func() error { p.KeepSpares(ctx, size); return nil })
 	}()
 	stop = sync.OnceFunc(func() { cancel(); check(t, <-done) })
 	t.Cleanup(stop)

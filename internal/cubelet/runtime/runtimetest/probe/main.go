@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -75,7 +76,7 @@ func run(what, first, second string) error {
 		fmt.Println(limit.Max)
 		return err
 	case "dial":
-		dial(first)
+		dial(first, number(cmp.Or(second, "2")))
 	case "serve":
 		return serve(first)
 	case "bomb":
@@ -204,8 +205,8 @@ func fork(n int) error {
 }
 
 // dial says in one word how a connection went.
-func dial(address string) {
-	c, err := net.DialTimeout("tcp", address, 2*time.Second)
+func dial(address string, seconds int) {
+	c, err := net.DialTimeout("tcp", address, time.Duration(seconds)*time.Second)
 	var timeout net.Error
 	switch {
 	case err == nil:
