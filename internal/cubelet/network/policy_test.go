@@ -510,3 +510,34 @@ func TestNobodyJoinsAnothersConversation(t *testing.T) {
 	hears(world, "own")
 	hears(host, "own")
 }
+
+// A machine that routes the subnet to the host does not get past it.
+func TestOnlyTheHostReachesASandbox(t *testing.T) {
+	l := newLand(t)
+	p := pool(t, "f0b8", "10.228.15.0/24")
+	check(t, p.Open(t.Context()))
+	n := made(t, p, "it", network.Policy{Internet: true})
+	ns, err := netns.GetFromPath(n.Path())
+	check(t, err)
+	defer ns.Close()
+	var its net.PacketConn
+	check(t, inside(ns, func() (err error) { its, err = net.ListenPacket("udp4", ":7001"); return err }))
+	defer its.Close()
+	say := func(word string) error {
+		c, err := net.Dial("udp4", n.IP+":7001")
+		if err != nil {
+			return err
+		}
+		_, err = io.WriteString(c, word)
+		return errors.Join(err, c.Close())
+	}
+	check(t, inside(l.world, func() error {
+		return errors.Join(netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(uplink)}), say("world"))
+	}))
+	check(t, say("host"))
+	check(t, its.SetDeadline(time.Now().Add(time.Minute)))
+	buffer := make([]byte, 64)
+	if k, _, err := its.ReadFrom(buffer); err != nil || string(buffer[:k]) != "host" {
+		t.Errorf("it heard %q, %v", buffer[:k], err)
+	}
+}

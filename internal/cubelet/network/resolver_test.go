@@ -431,3 +431,20 @@ func TestAFloodOfQueriesHarmsNoNeighbour(t *testing.T) {
 		check(t, r.p.Destroy(n))
 	})
 }
+
+func TestTheLongestDenyListFitsTheKernel(t *testing.T) {
+	withRig(t, "f0db", func(r *rig) {
+		y := network.Policy{Internet: true}
+		for i := range 256 {
+			var records []string
+			for j := range 17 {
+				records = append(records, fmt.Sprintf("@ 3600 A 203.1.%d.%d", i, j))
+			}
+			name := fmt.Sprintf("n%d.test", i)
+			r.Set(name, records...)
+			y.DenyNames = append(y.DenyNames, sandbox.Domain(name))
+		}
+		r.sandbox("it", y)
+		eventually(t, "4096 blocked addresses", func() bool { return strings.Count(rules(t), "203.1.") == 4096 })
+	})
+}
