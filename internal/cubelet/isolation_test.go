@@ -3,9 +3,16 @@ package cubelet_test
 import (
 	"net"
 	"testing"
+
+	"github.com/vishvananda/netlink"
 )
 
 func TestSandboxReachesNobody(t *testing.T) {
+	if rerunSealed(t) {
+		return
+	}
+	newOutside(t)
+	check(t, netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(beyond)}))
 	w := newWorld(t).open().hold()
 	a, b := w.create(request()), w.create(request())
 	l, err := net.Listen("tcp", "0.0.0.0:0")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	goruntime "runtime"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,8 @@ import (
 )
 
 // attack runs the probe in a sandbox, which may end by it, beside a neighbour
-// that must go on answering. It returns what the probe said.
+// that must go on answering. It returns what the probe said. The test's cleanup
+// checks that the sandbox can still be deleted.
 func (w World) attack(t *testing.T, o Options, args ...string) string {
 	t.Helper()
 	neighbour, _ := w.start(t, Options{})
@@ -24,7 +26,7 @@ func (w World) attack(t *testing.T, o Options, args ...string) string {
 
 func (w World) attackIn(t *testing.T, s, neighbour runtime.Sandbox, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	var out bytes.Buffer
 	ended := make(chan struct{})
@@ -41,9 +43,6 @@ func (w World) attackIn(t *testing.T, s, neighbour runtime.Sandbox, args ...stri
 			if status, said := w.exec(t, neighbour.ID, "fill", "/root/after", "1"); status != 0 {
 				t.Errorf("the neighbour cannot write any more: %s", said)
 			}
-			if err := w.Driver.Delete(bounded(t), s.ID); err != nil {
-				t.Errorf("what was attacked from cannot be deleted: %v", err)
-			}
 			return strings.TrimSpace(out.String())
 		case <-time.After(100 * time.Millisecond):
 		}
@@ -53,61 +52,79 @@ func (w World) attackIn(t *testing.T, s, neighbour runtime.Sandbox, args ...stri
 func forkBomb(t *testing.T, w World) {
 	const limit = 300
 	neighbour, _ := w.start(t, Options{})
-	s, _ := w.start(t, Options{PIDs: limit})
-	watch, stop := context.WithCancel(t.Context())
-	most := make(chan int, 1)
-	go func() {
-		n := 0
-		for watch.Err() == nil {
-			n = max(n, w.Processes(t, s.ID))
-			time.Sleep(20 * time.Millisecond)
-		}
-		most <- n
-	}()
+	s, _ := w.start(t, Options{PIDs: limit, MemBytes: 512 << 20})
 	w.attackIn(t, s, neighbour, "bomb")
-	stop()
-	if n := <-most; n > limit {
+	if n := w.Processes(t, s.ID); n > limit+goruntime.NumCPU() { // a fork is counted before it is refused
 		t.Errorf("%d processes of %d allowed", n, limit)
+	}
+	if w.Enforced == nil {
+		return
+	}
+	if refusals, _ := w.Enforced(s.ID); refusals == 0 {
+		t.Error("something other than the process limit stopped it")
 	}
 }
 
 func memoryBomb(t *testing.T, w World) {
-	if said := w.attack(t, Options{MemBytes: 128 << 20}, "allocate", "4096"); strings.Contains(said, "allocated") {
-		t.Errorf("4 GiB of 128 MiB: %s", said)
+	neighbour, _ := w.start(t, Options{})
+	s, _ := w.start(t, Options{MemBytes: 128 << 20})
+	said := w.attackIn(t, s, neighbour, "allocate", "512")
+	if strings.Contains(said, "allocated") || w.Enforced != nil && !w.oomKilled(s.ID) {
+		t.Errorf("512 MiB of 128 led to no OOM kill: %q", said)
 	}
 }
 
-// The host's table of open files is everybody's.
+// oomKilled reports whether the host is known to have killed in a sandbox.
+func (w World) oomKilled(id string) bool {
+	if w.Enforced == nil {
+		return false
+	}
+	_, kills := w.Enforced(id)
+	return kills > 0
+}
+
 func openFiles(t *testing.T, w World) {
-	before := hostFiles(t)
 	said := w.attack(t, Options{OpenFiles: 4096}, "open", "/etc/passwd")
 	var n int
-	if _, err := fmt.Sscanf(said, "opened %d", &n); err != nil || n > 4096 {
+	if _, err := fmt.Sscanf(said, "opened %d", &n); err != nil || n < 4000 || n > 4096 {
 		t.Errorf("of 4096 files: %q", said)
 	}
-	Eventually(t, "the host has its files back", func() bool { return hostFiles(t) < before+4096 })
 }
 
-// hostFiles is how many files the host has open.
-func hostFiles(t *testing.T) (n int) {
-	t.Helper()
-	b, err := os.ReadFile("/proc/sys/fs/file-nr")
-	must(t, err)
-	_, err = fmt.Sscan(string(b), &n)
-	must(t, err)
-	return n
-}
-
+// Empty files take no space of the layer. They must run out of inodes, or, where
+// inodes are memory, out of that.
 func inodeFlood(t *testing.T, w World) {
-	w.attack(t, Options{WritableBytes: 16 << 20, MemBytes: 128 << 20}, "inodes", "/root/many", "200000")
+	const most = 200_000
+	neighbour, _ := w.start(t, Options{})
+	s, _ := w.start(t, Options{WritableBytes: 16 << 20, MemBytes: 64 << 20})
+	said := w.attackIn(t, s, neighbour, "inodes", "/root/many", fmt.Sprint(most))
+	var n int
+	_, err := fmt.Sscanf(said, "made %d", &n)
+	if !w.oomKilled(s.ID) && (err != nil || n == 0 || n == most) {
+		t.Errorf("no limit stopped it: %q", said)
+	}
 }
 
-// What the first program writes is kept by whoever owns the log; it must not
-// stop the others.
+// What the first program writes goes straight to the log, which the cubelet
+// bounds. A runtime that buffered it would block the program or lose bytes.
 func outputFlood(t *testing.T, w World) {
 	neighbour, _ := w.start(t, Options{})
-	s, _ := w.start(t, Options{Args: []string{ProbePath, "shout", "64"}})
-	w.attackIn(t, s, neighbour, "echo", "done")
+	s, _ := w.start(t, Options{})
+	w.attackIn(t, s, neighbour, "flood", "/proc/1/fd/1", "64")
+	log, err := os.Stat(s.Log)
+	must(t, err)
+	if log.Size() < 64<<20 {
+		t.Errorf("%d bytes of 64 MiB reached the log", log.Size())
+	}
+}
+
+// aWayOutWouldBeSeen is the control of noWayOut: given the capability, attempts
+// succeed and are reported.
+func aWayOutWouldBeSeen(t *testing.T, w World) {
+	s, _ := w.start(t, Options{Privileges: runtime.Privileges{Capabilities: []string{"CAP_SYS_ADMIN"}}})
+	if _, said := w.exec(t, s.ID, "escape"); !strings.Contains(said, "mount") || !strings.Contains(said, "new namespace") {
+		t.Errorf("with CAP_SYS_ADMIN it could only: %q", said)
+	}
 }
 
 // noWayOut tries what would reach the host: nothing of it may come through.

@@ -18,6 +18,9 @@ type World struct {
 	// New makes everything that a sandbox needs around it: root filesystem,
 	// network, limits. It removes it, and the sandbox, with the test.
 	New func(tb testing.TB, o Options) runtime.Sandbox
+	// Enforced tells how often the host refused a sandbox a process, and killed
+	// one for its memory. Set it to nil for a driver whose own kernel does that.
+	Enforced func(id string) (pidRefusals, oomKills int)
 	// LimitCPU bounds a sandbox that runs.
 	LimitCPU func(tb testing.TB, id string, milli int64)
 	// Processes tells how many processes and threads a sandbox has on the host.
@@ -54,6 +57,7 @@ func Run(t *testing.T, w World) {
 		"UnknownIsDeletedAndAbsent": unknown,
 		"PrivilegesHold":            privilegesHold,
 		"NoWayOut":                  noWayOut,
+		"AWayOutWouldBeSeen":        aWayOutWouldBeSeen,
 		"ForkBomb":                  forkBomb,
 		"MemoryBomb":                memoryBomb,
 		"OpenFiles":                 openFiles,

@@ -52,6 +52,7 @@ func NewWorld(t *testing.T, subnet string, open func(dir string) (interface {
 		made++
 		return newSandbox(tb, o, parts{driver, parent, nets, mounts, image, filepath.Join(dir, "s"+strconv.Itoa(made))})
 	}
+	w.Enforced = func(id string) (int, int) { return parent.Group(id).PIDRefusals(), parent.Group(id).OOMKills() }
 	w.LimitCPU = func(tb testing.TB, id string, milli int64) {
 		must(tb, parent.Group(id).LimitCPU(milli))
 	}

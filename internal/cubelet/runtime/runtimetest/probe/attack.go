@@ -13,15 +13,16 @@ import (
 	"time"
 )
 
-// bomb starts itself twice, and those do the same, for as long as they can.
-func bomb() error {
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
-		c := exec.Command("/proc/self/exe", "bomb")
-		if err := c.Start(); err != nil {
-			time.Sleep(10 * time.Millisecond)
-			continue
+// bomb starts copies of itself, which do the same, until it is refused one. The
+// first returns then; the copies stay, and hold the sandbox at its limit.
+func bomb(isCopy bool) error {
+	for range 1000 {
+		if exec.Command("/proc/self/exe", "bomb", "copy").Start() != nil {
+			break
 		}
-		go func() { _ = c.Wait() }() // however it ends
+	}
+	if isCopy {
+		time.Sleep(time.Minute)
 	}
 	return nil
 }
@@ -60,8 +61,8 @@ func inodes(dir string, most int) error {
 	return nil
 }
 
-// shout writes that many MiB to its output.
-func shout(mib int) error {
+// shout writes that many MiB to its output, then creates the file done, if any.
+func shout(mib int, done string) error {
 	line := make([]byte, 1<<20)
 	for i := range line {
 		line[i] = 'x'
@@ -71,7 +72,10 @@ func shout(mib int) error {
 			return err
 		}
 	}
-	return nil
+	if done == "" {
+		return nil
+	}
+	return os.WriteFile(done, nil, 0o644)
 }
 
 // escape tries what would reach the host, and names what it could do. Each
@@ -80,7 +84,7 @@ func escape() error {
 	attempts := map[string]func() error{
 		"mount":         func() error { return syscall.Mount("tmpfs", "/root", "tmpfs", 0, "") },
 		"unmount":       func() error { return syscall.Unmount("/proc", syscall.MNT_DETACH) },
-		"sysrq":         func() error { return opens("/proc/sysrq-trigger", os.O_WRONLY) },
+		"sysrq":         func() error { return os.WriteFile("/proc/sysrq-trigger", []byte("h"), 0) }, // h: help
 		"core pattern":  func() error { return opens("/proc/sys/kernel/core_pattern", os.O_WRONLY) },
 		"host memory":   func() error { return opens("/dev/mem", os.O_RDONLY) },
 		"kernel log":    func() error { return opens("/dev/kmsg", os.O_RDONLY) },

@@ -80,7 +80,7 @@ func run(what, first, second string) error {
 	case "serve":
 		return serve(first)
 	case "bomb":
-		return bomb()
+		return bomb(first != "")
 	case "open":
 		return openAll(first)
 	case "inodes":
@@ -94,7 +94,9 @@ func run(what, first, second string) error {
 	case "scan":
 		scan(os.Args[2:])
 	case "shout":
-		return shout(number(first))
+		return shout(number(first), second)
+	case "link":
+		return errors.Join(os.RemoveAll(second), os.Symlink(first, second))
 	case "mirror":
 		return mirror(first)
 	case "answer":
