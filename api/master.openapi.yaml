@@ -2568,6 +2568,8 @@ components:
           type: string
         signal_number:
           type: integer
+        reason:
+          type: string
       required:
         - code
     ExecProbe:
@@ -2709,6 +2711,8 @@ components:
           type: string
         instance_type:
           type: string
+        driver:
+          type: string
         network_type:
           type: string
         writable_layer_size:
@@ -2829,6 +2833,12 @@ components:
         grpc_port:
           type: integer
         instance_type:
+          type: string
+        drivers:
+          type: array
+          items:
+            type: string
+        default_driver:
           type: string
         zone:
           type: string
@@ -3041,6 +3051,12 @@ components:
         grpc_port:
           type: integer
         instance_type:
+          type: string
+        drivers:
+          type: array
+          items:
+            type: string
+        default_driver:
           type: string
         cluster_label:
           type: string
@@ -3584,6 +3600,8 @@ components:
         template_id:
           type: string
         artifact_id:
+          type: string
+        driver:
           type: string
         instance_type:
           type: string
@@ -4623,6 +4641,8 @@ components:
           type: string
         display_name:
           type: string
+        driver:
+          type: string
         instance_type:
           type: string
         version:
@@ -4668,6 +4688,8 @@ components:
         alias:
           type: string
         display_name:
+          type: string
+        driver:
           type: string
         instance_type:
           type: string
@@ -4750,6 +4772,8 @@ components:
         display_name:
           type: string
         instance_type:
+          type: string
+        driver:
           type: string
         network_type:
           type: string

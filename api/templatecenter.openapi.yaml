@@ -555,6 +555,8 @@ components:
           type: string
         instance_type:
           type: string
+        driver:
+          type: string
         network_type:
           type: string
         writable_layer_size:
@@ -826,6 +828,10 @@ components:
           type: string
         container_path:
           type: string
+        host_path:
+          type: string
+        readonly:
+          type: boolean
   responses:
     Refusal:
       description: "Refused, or failed: the status says how, error.code what."

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -92,7 +94,7 @@ func (a *app) examine(ctx context.Context) []finding {
 		look("configuration", err == nil, first(why, "no faults"), "correct what is named; `paddock config show` prints every setting and who gave it"),
 		look("root", os.Geteuid() == 0, fmt.Sprintf("uid %d", os.Geteuid()), "run it as root: the cubelet mounts images and makes namespaces"),
 	}
-	list = append(list, kernel(ctx)...)
+	list = append(list, kernel(ctx, l.Config)...)
 	list = append(list, programs(ctx, l.Config)...)
 	list = append(list, addresses(ctx, l.Config)...)
 	return append(list, rooms(l.Config)...)
@@ -116,10 +118,10 @@ func tried(check string, err error, good, remedy string) finding {
 
 const inContainer = "; in a container, run it privileged"
 
-func kernel(ctx context.Context) []finding {
+func kernel(ctx context.Context, c config.Config) []finding {
 	kind, groups := cgroup.Check()
 	overlay := tried("overlay", probe.Overlay(), "overlay filesystems can be mounted", "gVisor does without; other runtimes need CONFIG_OVERLAY_FS")
-	overlay.Needed = false
+	overlay.Needed = slices.Contains(c.Cubelet.Drivers, host.DriverOCI)
 	return []finding{
 		tried("namespaces", probe.Namespaces(), "mount, network, pid, ipc and uts can be made", "the kernel needs CONFIG_NAMESPACES and its kinds"+inContainer),
 		tried("cgroups", groups, kind+" with memory, cpu, pids", "mount cgroup v2, or the v1 controllers memory, cpu and pids, writable"+inContainer),
@@ -130,12 +132,20 @@ func kernel(ctx context.Context) []finding {
 	}
 }
 
-func programs(ctx context.Context, c config.Config) []finding {
-	version, err := probe.Runtime(ctx, c.Cubelet.Runsc)
-	return []finding{
-		tried("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` makes bin/runsc; or name one by cubelet.runsc"),
-		tried("guest", probe.Guest(c.TemplateCenter.GuestBinary), c.TemplateCenter.GuestBinary, "`make build` makes bin/paddock-guest; or name one by templatecenter.guest_binary"),
+// programs checks the guest, and the runtime of each driver that is offered.
+func programs(ctx context.Context, c config.Config) (list []finding) {
+	for _, driver := range c.Cubelet.Drivers {
+		switch driver {
+		case host.DriverRunsc:
+			version, err := probe.Runtime(ctx, c.Cubelet.Runsc)
+			list = append(list, tried("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` makes bin/runsc; or name one by cubelet.runsc"))
+		case host.DriverOCI:
+			version, err := probe.Runc(ctx, c.Cubelet.Runc)
+			list = append(list, tried("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or name one by cubelet.runc"))
+		}
 	}
+	guest := c.TemplateCenter.GuestBinary
+	return append(list, tried("guest", probe.Guest(guest), guest, "`make build` makes bin/paddock-guest; or name one by templatecenter.guest_binary"))
 }
 
 func addresses(ctx context.Context, c config.Config) []finding {

@@ -208,6 +208,9 @@ func (s *session) outcome(cause error, exit cubeapi.ExecExit, err error) error {
 		return err
 	case exit.Signal != "":
 		fmt.Fprintln(s.talk, "ended by signal:", exit.Signal)
+		if exit.Reason != "" {
+			fmt.Fprintln(s.talk, exit.Reason)
+		}
 		return bySignal(exit.SignalNumber)
 	case exit.Code != 0:
 		return exitStatus(exit.Code)

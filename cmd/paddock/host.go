@@ -91,6 +91,8 @@ func printHost(w io.Writer, h *cubeapi.Host) {
 	line("node_id", "%s", h.NodeID)
 	line("address", "%s:%d", h.HostIP, h.GRPCPort)
 	line("instance_type", "%s", h.InstanceType)
+	some("drivers", strings.Join(h.Drivers, ", "))
+	some("default_driver", h.DefaultDriver)
 	some("version", h.Version)
 	line("health", "%s", h.Health)
 	some("reason", h.Reason)

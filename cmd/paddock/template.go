@@ -47,6 +47,9 @@ func (a *app) with(do func(*cubeapi.Client) error) error {
 
 func printTemplate(w io.Writer, t cubeapi.Template) {
 	fmt.Fprintf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
+	if t.Driver != "" {
+		fmt.Fprintf(w, "driver:\t%s\n", t.Driver)
+	}
 	if t.LastError != "" {
 		fmt.Fprintf(w, "error:\t%s\n", t.LastError)
 	}
@@ -130,6 +133,7 @@ func (a *app) fromImageCommand() *cobra.Command {
 	f.StringVar(&r.Alias, "alias", "", "stable name of the template")
 	f.StringVar(&r.DisplayName, "name", "", "as --alias")
 	f.StringVar(&r.WritableLayerSize, "writable-layer-size", "1Gi", "size of each sandbox's private layer")
+	f.StringVar(&r.Driver, "driver", "", "runtime of its sandboxes: runsc, oci or microvm (default: the host's)")
 	f.StringVar(&r.InstanceType, "instance-type", "", "kind of host (default cubebox)")
 	f.StringVar(&r.NetworkType, "network-type", "", "kind of network: tap, the default, is the only one")
 	f.StringVar(&r.Backend, "backend", "", "where hosts keep what sandboxes write: xfs, the default, is the only one")

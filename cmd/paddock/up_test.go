@@ -82,7 +82,7 @@ func startUp(t *testing.T) *up {
 log: {level: debug, format: json}
 master: {listen: %s, sweep_interval: 500ms, host_stale_after: 5s}
 templatecenter: {listen: %s, guest_binary: %s}
-cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16}
+cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16, drivers: [runsc, oci]}
 proxy: {listen: %s}
 `, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy), 0o600))
 	ctx, cancel := context.WithCancel(context.Background())

@@ -8,18 +8,20 @@ import (
 
 // HostRegisterRequest is a cubelet's first word.
 type HostRegisterRequest struct {
-	RequestID    string            `json:"requestID"`
-	NodeID       string            `json:"node_id" api:"required"`
-	HostIP       string            `json:"host_ip" api:"required"`
-	GRPCPort     int               `json:"grpc_port" api:"required"`
-	InstanceType string            `json:"instance_type" api:"required"`
-	ClusterLabel string            `json:"cluster_label,omitempty"`
-	Zone         string            `json:"zone,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty"`
-	Capacity     host.Resources    `json:"capacity"`
-	Allocatable  host.Resources    `json:"allocatable"`
-	Version      string            `json:"version"`
-	Revision     int64             `json:"revision,omitempty"` // the host's count; what it counted lower is of an earlier life
+	RequestID     string            `json:"requestID"`
+	NodeID        string            `json:"node_id" api:"required"`
+	HostIP        string            `json:"host_ip" api:"required"`
+	GRPCPort      int               `json:"grpc_port" api:"required"`
+	InstanceType  string            `json:"instance_type" api:"required"`
+	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that it offers; none: runsc
+	DefaultDriver string            `json:"default_driver,omitempty"` // of sandboxes that name none
+	ClusterLabel  string            `json:"cluster_label,omitempty"`
+	Zone          string            `json:"zone,omitempty"`
+	Labels        map[string]string `json:"labels,omitempty"`
+	Capacity      host.Resources    `json:"capacity"`
+	Allocatable   host.Resources    `json:"allocatable"`
+	Version       string            `json:"version"`
+	Revision      int64             `json:"revision,omitempty"` // the host's count; what it counted lower is of an earlier life
 }
 
 // UnmarshalJSON also takes the spellings of other cubelets: memory in MiB, and
@@ -189,30 +191,32 @@ type HostQuotaState struct {
 
 // Host is a host as shown.
 type Host struct {
-	NodeID       string            `json:"node_id"`
-	HostIP       string            `json:"host_ip"`
-	GRPCPort     int               `json:"grpc_port"`
-	InstanceType string            `json:"instance_type"`
-	Zone         string            `json:"zone,omitempty"`
-	ClusterLabel string            `json:"cluster_label,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty"`
-	OwnLabels    map[string]string `json:"operator_labels,omitempty"` // those of Labels that operators set
-	Version      string            `json:"version,omitempty"`
-	Health       string            `json:"health"`
-	Reason       string            `json:"reason,omitempty"`
-	Cordoned     bool              `json:"cordoned"`
-	Drain        *HostDrain        `json:"drain,omitempty"`
-	Capacity     host.Resources    `json:"capacity"`
-	Allocatable  host.Resources    `json:"allocatable"`
-	Allocated    host.Resources    `json:"allocated"`
-	Sandboxes    int               `json:"sandboxes"`
-	Artifacts    []string          `json:"local_templates,omitempty"`
-	CPUUtil      float64           `json:"cpu_util"`
-	Usage        HostUsage         `json:"usage"`
-	Revision     int64             `json:"revision,omitempty"`
-	Quota        *HostQuotaState   `json:"quota,omitempty"`
-	RegisteredAt string            `json:"registered_at,omitempty"`
-	HeartbeatAt  string            `json:"heartbeat_at,omitempty"`
+	NodeID        string            `json:"node_id"`
+	HostIP        string            `json:"host_ip"`
+	GRPCPort      int               `json:"grpc_port"`
+	InstanceType  string            `json:"instance_type"`
+	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that it offers
+	DefaultDriver string            `json:"default_driver,omitempty"` // of sandboxes that name none
+	Zone          string            `json:"zone,omitempty"`
+	ClusterLabel  string            `json:"cluster_label,omitempty"`
+	Labels        map[string]string `json:"labels,omitempty"`
+	OwnLabels     map[string]string `json:"operator_labels,omitempty"` // those of Labels that operators set
+	Version       string            `json:"version,omitempty"`
+	Health        string            `json:"health"`
+	Reason        string            `json:"reason,omitempty"`
+	Cordoned      bool              `json:"cordoned"`
+	Drain         *HostDrain        `json:"drain,omitempty"`
+	Capacity      host.Resources    `json:"capacity"`
+	Allocatable   host.Resources    `json:"allocatable"`
+	Allocated     host.Resources    `json:"allocated"`
+	Sandboxes     int               `json:"sandboxes"`
+	Artifacts     []string          `json:"local_templates,omitempty"`
+	CPUUtil       float64           `json:"cpu_util"`
+	Usage         HostUsage         `json:"usage"`
+	Revision      int64             `json:"revision,omitempty"`
+	Quota         *HostQuotaState   `json:"quota,omitempty"`
+	RegisteredAt  string            `json:"registered_at,omitempty"`
+	HeartbeatAt   string            `json:"heartbeat_at,omitempty"`
 }
 
 // HostListAnswer carries all hosts.

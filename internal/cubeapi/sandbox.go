@@ -222,6 +222,7 @@ type ExecExit struct {
 	Code         int    `json:"code"`
 	Signal       string `json:"signal,omitempty"`        // the name of the signal that ended it
 	SignalNumber int    `json:"signal_number,omitempty"` // 0: none did, or it is not known
+	Reason       string `json:"reason,omitempty"`        // why it was killed, if the host knows; begins with a word such as oom
 }
 
 // ExecSignalRequest sends a signal, 1 to 64, to a process that an ExecEvent

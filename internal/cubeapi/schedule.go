@@ -56,6 +56,7 @@ type NearestFit struct {
 type Placement struct {
 	TemplateID   string            `json:"template_id,omitempty"`
 	ArtifactID   string            `json:"artifact_id,omitempty"`
+	Driver       string            `json:"driver,omitempty"`
 	InstanceType string            `json:"instance_type,omitempty"`
 	Resources    host.Resources    `json:"resources"`
 	Labels       map[string]string `json:"labels,omitempty"`

@@ -11,6 +11,7 @@ type FromImageRequest struct {
 	Alias             string             `json:"alias,omitempty"`
 	DisplayName       string             `json:"display_name,omitempty"`  // as alias, for older tools
 	InstanceType      string             `json:"instance_type,omitempty"` // default cubebox
+	Driver            string             `json:"driver,omitempty"`        // the runtime of its sandboxes; default: that of their host
 	NetworkType       string             `json:"network_type,omitempty"`  // tap, the default, is the only one
 	WritableLayerSize string             `json:"writable_layer_size"`     // 1G, 20Gi, 512Mi; a bare number counts in Gi
 	ExposedPorts      []int              `json:"exposed_ports,omitempty"`
@@ -144,6 +145,7 @@ type Template struct {
 	TemplateID    string        `json:"template_id,omitempty"`
 	Alias         string        `json:"alias,omitempty"`
 	DisplayName   string        `json:"display_name,omitempty"` // the same as alias, for older tools
+	Driver        string        `json:"driver,omitempty"`
 	InstanceType  string        `json:"instance_type,omitempty"`
 	Version       string        `json:"version,omitempty"` // always v2
 	Status        string        `json:"status,omitempty"`

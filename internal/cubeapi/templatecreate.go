@@ -10,6 +10,7 @@ type TemplateCreateRequest struct {
 	Alias        string              `json:"alias,omitempty"`
 	DisplayName  string              `json:"display_name,omitempty"` // as alias, for older tools
 	InstanceType string              `json:"instance_type,omitempty"`
+	Driver       string              `json:"driver,omitempty"` // the runtime of its sandboxes; default: that of their host
 	NetworkType  string              `json:"network_type,omitempty"`
 	Scope        []string            `json:"distribution_scope,omitempty"`
 	Containers   []TemplateContainer `json:"containers" api:"required"` // one

@@ -108,6 +108,7 @@ func (c *Cubelet) registration(physical host.Resources) cubeapi.HostRegisterRequ
 	return cubeapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
 		Capacity: physical, Allocatable: c.room, Version: c.version, Revision: c.count.next,
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver,
 	}
 }
 

@@ -25,3 +25,17 @@ func CheckDriver(name string) error {
 	}
 	return fault.New(fault.InvalidInput, "driver %.64q: must be one of %s", name, strings.Join(Drivers(), ", "))
 }
+
+// OfferedDrivers returns the drivers that the host starts sandboxes with. A
+// cubelet that reports none is older than the choice, and has runsc.
+func (r *Registration) OfferedDrivers() []string {
+	if len(r.Drivers) == 0 {
+		return []string{DriverRunsc}
+	}
+	return r.Drivers
+}
+
+// Offers reports whether the host can serve a request for driver; empty: any.
+func (r *Registration) Offers(driver string) bool {
+	return driver == "" || slices.Contains(r.OfferedDrivers(), driver)
+}

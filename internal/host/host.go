@@ -38,16 +38,18 @@ func (r Resources) Fits(room Resources) bool {
 // Registration is what a cubelet says about its host when it starts. The host
 // reports Allocatable: over-commit is decided there and nowhere else.
 type Registration struct {
-	ID           ID
-	IP           string // where others reach it
-	GRPCPort     int
-	InstanceType string
-	ClusterLabel string
-	Zone         string
-	Labels       map[string]string
-	Capacity     Resources
-	Allocatable  Resources
-	Version      string // of the cubelet
+	ID            ID
+	IP            string // where others reach it
+	GRPCPort      int
+	InstanceType  string
+	ClusterLabel  string
+	Zone          string
+	Labels        map[string]string
+	Drivers       []string // see OfferedDrivers
+	DefaultDriver string   // of requests that name none
+	Capacity      Resources
+	Allocatable   Resources
+	Version       string // of the cubelet
 	// Revision is the host's count when it registered: what it counted lower
 	// is of an earlier life.
 	Revision int64

@@ -88,12 +88,13 @@ func (m *Master) scoreBatch(ctx context.Context, b *batch) error {
 	type shape struct {
 		template  template.ID
 		kind      string
+		driver    string
 		resources host.Resources
 	}
 	asked := map[shape]map[host.ID]float64{}
 	for _, p := range b.parts {
 		q := &p.t.request
-		s := shape{q.Template, q.InstanceType, q.Resources}
+		s := shape{q.Template, q.InstanceType, q.Driver, q.Resources}
 		scores, ok := asked[s]
 		if !ok {
 			if err := m.score(ctx, b.rules, q); err != nil {
@@ -301,6 +302,7 @@ func (m *Master) makeBatch(ctx context.Context, b *batch, truths []*hostpb.HostT
 				verdicts[i], p.err = v, err
 				if err == nil {
 					p.made, p.row.IP, truths[i] = true, made.GetSandbox().GetIp(), made.GetTruth()
+					p.row.Life.Driver = made.GetSandbox().GetDriver()
 				}
 				return nil
 			})

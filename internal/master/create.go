@@ -133,7 +133,7 @@ func (m *Master) create(whole context.Context, who tenant, req cubeapi.SandboxCr
 		if err := m.step("master.create.after_host"); err != nil {
 			return p.row, f, nil, err
 		}
-		p.row.IP = made.GetSandbox().GetIp()
+		p.row.IP, p.row.Life.Driver = made.GetSandbox().GetIp(), made.GetSandbox().GetDriver()
 		err = m.started(ctx, &p.row)
 	}
 	if err != nil {

@@ -105,6 +105,7 @@ func showDecision(d *scheduler.Decision, refused error) cubeapi.Decision {
 func showPlacement(r *scheduler.Request, tenant string) cubeapi.Placement {
 	p := cubeapi.Placement{
 		TemplateID: string(r.Template), ArtifactID: string(r.Artifact), InstanceType: r.InstanceType, Resources: r.Resources, Labels: r.Labels,
+		Driver:   r.Driver,
 		Affinity: showAffinity(r.Affinity), Direct: string(r.Direct), Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
 	}
 	for _, id := range r.Scope {

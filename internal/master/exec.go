@@ -303,7 +303,10 @@ func execEvent(m *hostpb.ExecResponse) cubeapi.ExecEvent {
 	case *hostpb.ExecResponse_Stderr:
 		return cubeapi.ExecEvent{Stderr: m.Stderr}
 	case *hostpb.ExecResponse_Exited:
-		return cubeapi.ExecEvent{Exit: &cubeapi.ExecExit{Code: int(m.Exited.GetExitCode()), Signal: m.Exited.GetSignal(), SignalNumber: int(m.Exited.GetSignalNumber())}}
+		return cubeapi.ExecEvent{Exit: &cubeapi.ExecExit{
+			Code: int(m.Exited.GetExitCode()), Signal: m.Exited.GetSignal(), SignalNumber: int(m.Exited.GetSignalNumber()),
+			Reason: m.Exited.GetError(),
+		}}
 	}
 	return cubeapi.ExecEvent{}
 }

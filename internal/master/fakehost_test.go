@@ -1,6 +1,7 @@
 package master_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -40,6 +41,7 @@ type fakeHost struct {
 	tell   *cubeapi.HostClient
 
 	mu        sync.Mutex
+	drivers   []string
 	room      host.Resources
 	zone      string // when it registers
 	artifacts map[string]bool
@@ -70,10 +72,10 @@ type fakeHost struct {
 var plenty = host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: 1 << 40, Slots: 100}
 
 // host starts a host that reports to the master until the test ends.
-func (r *rig) host(i int, room host.Resources) *fakeHost {
+func (r *rig) host(i int, room host.Resources, drivers ...string) *fakeHost {
 	r.t.Helper()
 	h := &fakeHost{
-		t: r.t, id: hostID(i), room: room, tell: cubeapi.NewHostClient(r.front.URL, hostToken),
+		t: r.t, id: hostID(i), room: room, drivers: drivers, tell: cubeapi.NewHostClient(r.front.URL, hostToken),
 		artifacts: map[string]bool{}, boxes: map[string]*hostpb.Sandbox{}, files: map[string][]byte{}, calls: map[string]int{}, life: newFakeLife(),
 	}
 	h.listen("127.0.0.1:0")
@@ -210,6 +212,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, cubeapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", Revision: h.count64(),
+		Drivers: h.drivers,
 	})
 }
 
@@ -397,7 +400,7 @@ func (h *fakeHost) admit(q *hostpb.CreateSandboxRequest) (*hostpb.Sandbox, *host
 	}
 	b := &hostpb.Sandbox{
 		SandboxId: q.GetSandboxId(), TemplateId: q.GetTemplateId(), ArtifactId: q.GetArtifactId(), State: hostpb.SandboxState_SANDBOX_STATE_RUNNING,
-		Generation: q.GetGeneration(), NetworkRevision: q.GetNetworkRevision(), Driver: "runsc", Ip: "10.0.0.2", Resources: q.GetResources(), StepUs: map[string]int64{"runtime": 1500},
+		Generation: q.GetGeneration(), NetworkRevision: q.GetNetworkRevision(), Driver: cmp.Or(q.GetDriver(), "runsc"), Ip: "10.0.0.2", Resources: q.GetResources(), StepUs: map[string]int64{"runtime": 1500},
 	}
 	if h.boxes == nil {
 		h.boxes = map[string]*hostpb.Sandbox{}

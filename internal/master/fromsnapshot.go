@@ -60,7 +60,7 @@ func (p *plan) inherit() error {
 	if r.Timeout == nil {
 		r.Timeout = was.Timeout
 	}
-	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, was.Driver), cmp.Or(r.InstanceType, was.InstanceType)
+	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, r.Secure || was.Secure
 	r.Envs, r.Annotations = laidOver(was.Envs, r.Envs), laidOver(was.Annotations, r.Annotations)
 	delete(r.Annotations, cubeapi.AnnotationTemplate)

@@ -14,6 +14,7 @@ const (
 	// maxAmount is over what any machine has, and far from where sums overflow.
 	maxAmount    = 1 << 56
 	maxHostWord  = 128
+	maxDrivers   = 16
 	maxHostHolds = 10_000 // artifacts
 )
 
@@ -30,6 +31,11 @@ func checkHost(r cubeapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "instance_type must have 1 to %d characters", maxKind)
 	case len(r.Version) > maxHostWord:
 		return fault.New(fault.InvalidInput, "version must have at most %d characters", maxHostWord)
+	// Not checked against our own names: a newer cubelet may have more.
+	case len(r.Drivers) > maxDrivers || slices.ContainsFunc(r.Drivers, func(d string) bool { return len(d) > maxKind || !isName(d) }):
+		return fault.New(fault.InvalidInput, "drivers must be at most %d names of at most %d characters", maxDrivers, maxKind)
+	case r.DefaultDriver != "" && !slices.Contains(r.Drivers, r.DefaultDriver):
+		return fault.New(fault.InvalidInput, "default_driver %.64q is not one of drivers", r.DefaultDriver)
 	case r.Revision < 0:
 		return fault.New(fault.InvalidInput, "revision %d: it counts from 0", r.Revision)
 	}

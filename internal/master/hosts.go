@@ -2,6 +2,7 @@ package master
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -39,6 +40,7 @@ func (m *Master) serveRegister(w http.ResponseWriter, r *http.Request) {
 			return sandboxdb.PutHost(r.Context(), tx, host.Registration{
 				ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 				Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
+				Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
 			})
 		})
 	}

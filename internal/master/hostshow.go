@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -14,6 +15,7 @@ func (m *Master) showHost(f host.Facts, now time.Time) cubeapi.Host {
 		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OwnLabels: f.Wish.Labels, Version: f.Registration.Version,
 		Health: string(health), Reason: whyUnfit(f, health, now), Cordoned: f.Cordoned, Capacity: f.Capacity, Allocatable: f.Allocatable, Allocated: f.Allocated, Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
 		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: stamp(f.HeardAt),
+		Drivers: f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc),
 		Usage: cubeapi.HostUsage{
 			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20, DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,
 			Creating: f.Usage.Creating, CreateLimit: f.Usage.CreateLimit, MaxSandboxes: f.Usage.MaxSandboxes,

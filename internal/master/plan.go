@@ -41,9 +41,6 @@ const (
 	forever    = -1                 // a timeout that never comes
 	maxTimeout = 365 * 24 * 60 * 60 // in seconds
 
-	// driverRunsc is the runtime of all hosts.
-	driverRunsc = "runsc"
-
 	// creator holds the submissions of creates.
 	creator = "sandbox_create"
 )
@@ -68,6 +65,7 @@ type plan struct {
 
 	from sandbox.Snapshot // that it begins with; zero: its template alone
 
+	driver           string // empty: the default of its host
 	workingDir, user string
 	probe            *sandbox.Probe // nil: the template has none
 
@@ -86,7 +84,7 @@ func (p *plan) order() *hostpb.CreateSandboxRequest {
 		SandboxId: string(p.row.ID), TemplateId: string(p.template.ID), ArtifactId: string(p.artifact.ID), WritableBytes: p.writable, Envs: p.envs, Command: p.command, Metadata: p.row.Metadata,
 		WorkingDir: p.workingDir, User: p.user, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: probeMessage(p.probe),
 		Privileges: p.privileges, Mounts: p.mounts,
-		Driver: p.req.Driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Life.AccessToken, Generation: int64(p.row.Life.Generation), NetworkRevision: p.row.Life.Revision,
+		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Life.AccessToken, Generation: int64(p.row.Life.Generation), NetworkRevision: p.row.Life.Revision,
 		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
 	}
 }
@@ -261,10 +259,8 @@ func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 		return fault.New(fault.InvalidInput, "snapshot_id and template_id: a sandbox begins with the one or with the other")
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id and ins_id or ins_ip: the snapshot's own host is taken")
-	case r.Driver != "" && r.Driver != driverRunsc:
-		return fault.New(fault.Unsupported, "driver %.64q: %s is the only one", r.Driver, driverRunsc)
 	}
-	if err := errors.Join(checkTimeout(r.Timeout), checkOnTimeout(r.OnTimeout)); err != nil {
+	if err := errors.Join(checkTimeout(r.Timeout), checkOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver)); err != nil {
 		return err
 	}
 	if r.SnapshotID != "" {
@@ -313,6 +309,7 @@ func (p *plan) merge() error {
 	}
 	// It may run again with the transaction, so it begins from nothing.
 	p.envs, p.ports, p.workingDir, p.user = map[string]string{}, nil, p.artifact.WorkingDir, p.artifact.User
+	p.driver = cmp.Or(p.req.Driver, t.Driver)
 	run := program{p.artifact.Entrypoint, p.artifact.Cmd}
 	for _, kv := range p.artifact.Env {
 		if k, v, ok := strings.Cut(kv, "="); ok && k != "" {

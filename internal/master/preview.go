@@ -51,7 +51,7 @@ func (m *Master) preview(ctx context.Context, req cubeapi.SandboxCreateRequest) 
 func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 	r := p.req
 	r.TemplateID, r.InstanceType, r.Labels, r.Envs = string(p.template.ID), p.kind(), p.row.Metadata, nil
-	r.Annotations = p.annotations
+	r.Annotations, r.Driver = p.annotations, p.driver
 	c := cubeapi.Container{
 		Command: p.command, WorkingDir: p.workingDir,
 		Resources: &cubeapi.Quantity{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},

@@ -221,14 +221,15 @@ func (m *Master) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.Redo
 }
 
 // fit returns the healthy hosts that a template is meant for: those of its
-// scope or its instance type, and those that have a replica already.
+// scope or its instance type, if they offer its driver, and those that have a
+// replica already.
 func (m *Master) fit(all []host.Facts, req cubeapi.FromImageRequest, now time.Time, has func(host.ID) bool) (list []host.Facts) {
 	for _, f := range all {
 		wanted := f.InstanceType == req.InstanceType
 		if len(req.DistributionScope) > 0 {
 			wanted = slices.Contains(req.DistributionScope, string(f.ID)) || slices.Contains(req.DistributionScope, f.IP)
 		}
-		if (wanted || has(f.ID)) && host.HealthOf(f, now, m.cfg.Master.HostStaleAfter) == host.Healthy {
+		if (wanted && f.Offers(req.Driver) || has(f.ID)) && host.HealthOf(f, now, m.cfg.Master.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}

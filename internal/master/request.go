@@ -273,19 +273,22 @@ func sortOut(nets, names, entries []string) (allNets, allNames []string) {
 	return nets, names
 }
 
-// checkKind refuses an instance type that no host has, before an image is built
+// checkKind refuses an instance type or driver that no host has, before an image is built
 // for it. Hosts that are up may only be about to say so.
-func (m *Master) checkKind(ctx context.Context, tx *store.Tx, kind string) error {
+func (m *Master) checkKind(ctx context.Context, tx *store.Tx, kind, driver string) error {
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil || len(all) == 0 || time.Since(m.began) < m.pace.hostGrace {
 		return err
 	}
 	var kinds []string
 	for _, f := range all {
-		if f.InstanceType == kind {
+		if f.InstanceType == kind && f.Offers(driver) {
 			return nil
 		}
 		kinds = append(kinds, f.InstanceType)
+	}
+	if slices.Contains(kinds, kind) {
+		return fault.New(fault.DriverMissing, "no host of instance_type %s offers driver %s", kind, driver)
 	}
 	slices.Sort(kinds)
 	return fault.New(fault.NoTemplateHosts, "instance_type %.64q: no host serves it; hosts serve %s", kind, strings.Join(slices.Compact(kinds), ", "))

@@ -250,7 +250,10 @@ func (m *Master) inScope(all []host.Facts, req cubeapi.FromImageRequest, now tim
 		if len(req.DistributionScope) > 0 {
 			wanted = slices.Contains(req.DistributionScope, string(f.ID)) || slices.Contains(req.DistributionScope, f.IP)
 		}
-		if wanted && host.HealthOf(f, now, m.cfg.Master.HostStaleAfter) == host.Healthy {
+		if wanted && !f.Offers(req.Driver) && len(req.DistributionScope) > 0 {
+			return nil, fault.New(fault.DriverMissing, "host %s of distribution_scope does not offer driver %s", f.ID, req.Driver)
+		}
+		if wanted && f.Offers(req.Driver) && host.HealthOf(f, now, m.cfg.Master.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}
@@ -260,7 +263,11 @@ func (m *Master) inScope(all []host.Facts, req cubeapi.FromImageRequest, now tim
 		}
 	}
 	if len(list) == 0 {
-		return nil, fault.New(fault.NoTemplateHosts, "none of %d hosts is healthy and serves instance_type %s", len(all), req.InstanceType)
+		kind := req.InstanceType
+		if req.Driver != "" {
+			kind += " with driver " + req.Driver
+		}
+		return nil, fault.New(fault.NoTemplateHosts, "none of %d hosts is healthy and serves instance_type %s", len(all), kind)
 	}
 	return list, nil
 }

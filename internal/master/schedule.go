@@ -109,7 +109,7 @@ func (m *Master) tryOut(ctx context.Context, req cubeapi.SandboxCreateRequest, s
 // noHostFits reports whether err is a decision, and not the lack of one.
 func noHostFits(err error) bool {
 	code := fault.Of(err)
-	return code == fault.NoHost || code == fault.NoCapacity
+	return code == fault.NoHost || code == fault.NoCapacity || code == fault.DriverMissing
 }
 
 // serveSchedule says where a create would go, and why nowhere else.

@@ -105,7 +105,7 @@ func eventOf(a sandboxdb.Asked, began time.Time) (sim.Event, error) {
 	p := d.Request
 	e := sim.Event{
 		At: a.At.Sub(began), Sandbox: a.SandboxID, Tenant: p.Tenant, TemplateID: template.ID(p.TemplateID), Artifact: template.ArtifactID(p.ArtifactID),
-		Kind: p.InstanceType, Size: p.Resources, Labels: p.Labels, Refused: !a.Ran && (a.Kind == sandboxdb.DecisionRefused || !a.Ended.IsZero()),
+		Kind: p.InstanceType, Driver: p.Driver, Size: p.Resources, Labels: p.Labels, Refused: !a.Ran && (a.Kind == sandboxdb.DecisionRefused || !a.Ended.IsZero()),
 	}
 	if a.Ran && !a.Ended.IsZero() {
 		e.Life = max(1, a.Ended.Sub(a.At))

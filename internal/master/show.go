@@ -44,9 +44,10 @@ func showTemplate(d template.Definition) cubeapi.Template {
 	if d.Digest != "" {
 		info += "@" + d.Digest
 	}
+	k, _ := keptOf(d.Request) // a request that cannot be read must not hide its template
 	return cubeapi.Template{
 		TemplateID: string(d.ID), Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: cubeapi.TemplateStatus.Word(d.State), LastError: d.Error,
-		ArtifactID: string(d.ArtifactID), CreatedAt: stamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID),
+		ArtifactID: string(d.ArtifactID), CreatedAt: stamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver,
 	}
 }
 
@@ -58,7 +59,7 @@ func showPending(j template.Job) cubeapi.Template {
 		d.State, d.Error = template.Failed, j.Error
 	}
 	if k, err := keptOf(j.Request); err == nil {
-		d.InstanceType = k.InstanceType
+		d.InstanceType, d.Request = k.InstanceType, j.Request
 	}
 	return showTemplate(d)
 }

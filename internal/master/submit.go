@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -101,7 +102,7 @@ func normaliseSpec(r *cubeapi.FromImageRequest) error {
 	case r.RegistryPassword != "" && r.RegistryUsername == "":
 		return fault.New(fault.InvalidInput, "registry_password without registry_username")
 	}
-	if err := checkFields(r); err != nil {
+	if err := firstOf(checkFields(r), host.CheckDriver(r.Driver)); err != nil {
 		return err
 	}
 	if r.Alias != "" {
@@ -335,7 +336,7 @@ func sameRequest(old template.Job, stored []byte) error {
 // host of the scope that is unknown or not healthy. It is looked at again at the
 // end, since a build takes its time.
 func (m *Master) checkRows(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest) error {
-	if err := m.checkKind(ctx, tx, req.InstanceType); err != nil || len(req.DistributionScope) == 0 {
+	if err := m.checkKind(ctx, tx, req.InstanceType, req.Driver); err != nil || len(req.DistributionScope) == 0 {
 		return err
 	}
 	all, err := sandboxdb.ListHosts(ctx, tx)

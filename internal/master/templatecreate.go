@@ -205,7 +205,7 @@ func asBuild(r cubeapi.TemplateCreateRequest) (k kept, err error) {
 	k.Labels, k.ArtifactID, k.claims = r.Labels, c.Image.Image, c.Image.Annotations
 	k.FromImageRequest = cubeapi.FromImageRequest{
 		RequestID: r.RequestID, Alias: r.Alias, DisplayName: r.DisplayName, InstanceType: r.InstanceType, NetworkType: r.NetworkType, DistributionScope: r.Scope,
-		Network: r.Network, OldNetwork: r.OldNetwork, WritableLayerSize: c.Image.WritableLayerSize,
+		Network: r.Network, OldNetwork: r.OldNetwork, WritableLayerSize: c.Image.WritableLayerSize, Driver: r.Driver,
 	}
 	// The writable layer may be told of at four places, which must agree.
 	for place, size := range map[string]string{"annotations": r.Annotations[cubeapi.AnnotationWritable], "image.annotations": c.Image.Annotations[cubeapi.AnnotationWritable], "volumes": ""} {

@@ -74,7 +74,7 @@ func annotations(r, t map[string]string) map[string]string {
 func (p *plan) request() (scheduler.Request, error) {
 	r := scheduler.Request{
 		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.bytes(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.kind(),
-		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.breakers,
+		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.breakers, Driver: p.driver,
 	}
 	for _, s := range p.req.Scope {
 		r.Scope = append(r.Scope, host.ID(s))

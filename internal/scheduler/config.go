@@ -121,7 +121,7 @@ var guards = []string{"cpu", "mem", "disk", "slots", "template_locality", "realt
 // only hosts that hold it be chosen.
 func DefaultConfig() Config {
 	return Config{
-		Prefilters: []string{"excluded", "breaker", "health", "scope", "instance_type", "affinity", "topology_spread", "scarce", "mvm_limit"},
+		Prefilters: []string{"excluded", "breaker", "health", "scope", "instance_type", "driver", "affinity", "topology_spread", "scarce", "mvm_limit"},
 		Filters:    []string{"template_locality", "cpu", "mem", "disk", "slots"},
 		Scores:     []Weighted{{"least_allocated", 1}, {"template_locality", 0.5}, {"create_pressure", 0.5}, {"affinity_score", 1}, {"topology_spread", 1}},
 		Pick:       "highest",

@@ -38,7 +38,7 @@ type cycle struct {
 	scarce                  words // who has something scarce that was not asked for
 	preferred               []words
 	spreads                 []spreading
-	holders, kind           *set
+	holders, kind, driver   *set
 	pressure                []int32 // creates of this template, by lane
 
 	running  []int // indexes of the filters that run
@@ -84,6 +84,9 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	}
 	c.holders, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.kind, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
+	if c.driver = nil; r.Driver != "" {
+		c.driver, _ = v.tags.get(tag{kind: tagDriver, value: r.Driver})
+	}
 	c.direct[0] = r.Direct
 	if r.Direct != "" {
 		c.scope = c.named(c.scope, c.direct[:], false)
@@ -107,7 +110,7 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 
 // end lets go of what c need not keep.
 func (c *cycle) end() {
-	c.view, c.ledger, c.req, c.p, c.h, c.holders, c.kind, c.barred, c.explains = nil, nil, nil, nil, nil, nil, nil, nil, nil
+	c.view, c.ledger, c.req, c.p, c.h, c.holders, c.kind, c.driver, c.barred, c.explains = nil, nil, nil, nil, nil, nil, nil, nil, nil, nil
 }
 
 func (s *Scheduler) profileOf(r *Request) *profile {

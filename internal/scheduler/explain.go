@@ -96,6 +96,9 @@ func (c *cycle) parts(n int32) []Part {
 // refusal tells apart a fleet that may not be used from one that is full: the
 // first needs an operator, the second only time or another host.
 func (c *cycle) refusal(d *Decision) error {
+	if c.req.Driver != "" && c.driver == nil && c.view.Len() > 0 {
+		return fault.New(fault.DriverMissing, "place sandbox %s: none of %d hosts offers driver %s", c.req.Sandbox, c.view.Len(), c.req.Driver)
+	}
 	code, parts := fault.NoHost, []string{}
 	for _, o := range d.Out {
 		parts = append(parts, fmt.Sprintf("%s %d", o.Plugin, o.Hosts))

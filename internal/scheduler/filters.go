@@ -61,6 +61,16 @@ var filters = map[string]filter{
 			return fmt.Sprintf("serves %s, not %s", c.p.facts[i].InstanceType, c.req.InstanceType)
 		},
 	},
+	"driver": {
+		direct: true,
+		pass: func(c *cycle, m uint64) uint64 {
+			if c.req.Driver == "" {
+				return m
+			}
+			return m & c.driver.word(c.k)
+		},
+		why: func(c *cycle, _ int) string { return "does not offer driver " + c.req.Driver },
+	},
 	"affinity": {
 		pass: func(c *cycle, m uint64) uint64 {
 			if len(c.selected) == 0 {

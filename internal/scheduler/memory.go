@@ -11,6 +11,7 @@ type shape struct {
 	prof     *profile
 	artifact template.ArtifactID
 	kind     string
+	driver   string
 	ask      [dims]int64
 	relaxed  int
 }
@@ -70,7 +71,7 @@ func (c *cycle) memory(relaxed int) *memory {
 		return nil
 	}
 	l := c.ledger
-	key := shape{c.prof, r.Artifact, r.InstanceType, c.ask, relaxed}
+	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, c.ask, relaxed}
 	m := l.known[key]
 	if m == nil {
 		// One that never comes again is not worth the writing down.

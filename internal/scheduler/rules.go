@@ -318,7 +318,7 @@ func (r *Rules) doubts() []string {
 			all = append(all, fmt.Sprintf("scheduler.filter.enable_filters leaves out %s: hosts refuse what they have no room for, and creates are tried in vain", g))
 		}
 	}
-	for _, g := range []string{"excluded", "breaker", "health", "affinity"} {
+	for _, g := range []string{"excluded", "breaker", "health", "affinity", "driver"} {
 		if !slices.Contains(r.Scheduler.Prefilters, g) {
 			all = append(all, fmt.Sprintf("scheduler.prefilters leaves out %s: hosts are chosen that should not be", g))
 		}

@@ -39,7 +39,7 @@ func TestEmptyRulesAreTheDefaults(t *testing.T) {
 const whole = `
 scheduler:
   base: cluster
-  prefilters: [excluded, breaker, health, scope, instance_type, affinity, topology_spread, scarce, mvm_limit, node_safety]
+  prefilters: [excluded, breaker, health, scope, instance_type, driver, affinity, topology_spread, scarce, mvm_limit, node_safety]
   filter:
     enable_filters: [template_locality, cpu, mem, disk, slots, realtime_create_num]
     relax: [template_locality]
@@ -116,7 +116,7 @@ func TestEveryKeyIsTaken(t *testing.T) {
 	r := rules(t, whole)
 	c := r.Scheduler
 	for what, ok := range map[string]bool{
-		"prefilters":  len(c.Prefilters) == 10 && c.Prefilters[9] == "node_safety",
+		"prefilters":  len(c.Prefilters) == 11 && c.Prefilters[10] == "node_safety",
 		"filters":     len(c.Filters) == 6 && c.Filters[5] == "realtime_create_num" && c.Relax[0] == "template_locality",
 		"scarce":      len(c.Scarce) == 2 && c.Scarce[1].Values[1] == "2",
 		"limits":      c.Limits.MaxCPUUtil == 75.5 && c.Limits.MemReserved == 4096<<20 && c.Limits.MemReservedByType["large"] == "0.05" && c.Limits.MaxSandboxes == 500 && c.Limits.MaxByType["large"] == 20,

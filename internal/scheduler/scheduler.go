@@ -33,6 +33,7 @@ type Request struct {
 	Artifact     template.ArtifactID // empty: no template, so locality says nothing
 	ImageBytes   int64               // of the artifact; 0: unknown
 	InstanceType string              // empty: any
+	Driver       string              // the runtime that the host must offer; empty: any
 	Labels       map[string]string   // choose the profile
 	Resources    host.Resources
 	Affinity     *Affinity
@@ -133,7 +134,8 @@ func (s *Scheduler) charge(d *Decision, l *Ledger, r *Request, now time.Time) {
 
 // Decide returns the host for r, or fault.NoHost when no host may be chosen at
 // all, or fault.NoCapacity when some may but none has room. The message counts
-// the refusals by plugin, and tells what the nearest host lacks.
+// the refusals by plugin, and tells what the nearest host lacks. When no
+// host of the fleet offers r's driver, it is fault.DriverMissing.
 func (s *Scheduler) Decide(v *View, l *Ledger, r Request, now time.Time) (Decision, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -61,6 +61,7 @@ func TestEveryFilterDropsAndSaysWhy(t *testing.T) {
 		"cordoned host":     {host: func(h *host.Facts) { h.Cordoned = true }, plugin: "health", reason: "cordoned", code: fault.NoHost},
 		"failed before":     {ask: func(r *scheduler.Request) { r.Exclude = []host.ID{"h1"} }, plugin: "excluded", reason: "earlier attempt", code: fault.NoHost},
 		"out of scope":      {ask: func(r *scheduler.Request) { r.Scope = []host.ID{"h2"} }, plugin: "scope", reason: "scope", code: fault.NoHost},
+		"other driver":      {ask: func(r *scheduler.Request) { r.Driver = "oci" }, plugin: "driver", reason: "does not offer driver oci", code: fault.DriverMissing},
 		"other type":        {ask: func(r *scheduler.Request) { r.InstanceType = "gpu" }, plugin: "instance_type", reason: "serves cubebox, not gpu", code: fault.NoHost},
 		"lacks the image":   {ask: func(r *scheduler.Request) { r.Artifact = "rfs-b" }, plugin: "template_locality", reason: "rfs-b", code: fault.NoHost},
 		"too little cpu":    {ask: func(r *scheduler.Request) { r.Resources.MilliCPU = 10_001 }, plugin: "cpu", reason: "1m short", code: fault.NoCapacity},

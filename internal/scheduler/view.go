@@ -41,6 +41,7 @@ type tagKind uint8
 
 const (
 	tagType tagKind = iota
+	tagDriver
 	tagArtifact
 	tagLabel // key and value
 	tagKey   // has the label, whatever its value
@@ -306,8 +307,11 @@ const (
 var builtInLabels = []string{LabelZone, LabelCluster, LabelCPUType, LabelMemory, LabelCores, LabelInstanceType}
 
 func tagsOf(h *host.Facts) []tag {
-	tags := make([]tag, 0, 2+2*len(builtInLabels)+2*len(h.Labels)+len(h.Artifacts))
+	tags := make([]tag, 0, 2+len(h.Drivers)+2*len(builtInLabels)+2*len(h.Labels)+len(h.Artifacts))
 	tags = append(tags, tag{kind: tagType, value: h.InstanceType})
+	for _, d := range h.OfferedDrivers() {
+		tags = append(tags, tag{kind: tagDriver, value: d})
+	}
 	label := func(key, value string) {
 		tags = append(tags, tag{tagLabel, key, value}, tag{kind: tagKey, key: key})
 	}
@@ -337,7 +341,7 @@ func tagsOf(h *host.Facts) []tag {
 func sameTags(a, b *host.Facts) bool {
 	return a.InstanceType == b.InstanceType && a.Zone == b.Zone && a.ClusterLabel == b.ClusterLabel && a.Usage.CPUType == b.Usage.CPUType &&
 		a.Allocatable.MemBytes == b.Allocatable.MemBytes && a.Allocatable.MilliCPU == b.Allocatable.MilliCPU &&
-		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts)
+		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers)
 }
 
 // Len returns how many hosts are in the view.

@@ -493,6 +493,7 @@ func specOf(r cubeapi.FromImageRequest, im *rootfs.Image) (string, error) {
 		}
 		overrides = append(overrides, network...)
 	}
+	overrides = append(overrides, r.Driver...) // none leaves older fingerprints as they are
 	return template.SpecFingerprint(template.Spec{
 		ImageDigest: im.Digest, GuestSHA256: im.GuestSHA256(), CASHA256: im.CASHA256(), WritableLayerSize: r.WritableLayerSize, ExposedPorts: strings.Join(words, ":"),
 		InstanceType: r.InstanceType, NetworkType: r.NetworkType, Overrides: string(overrides),

@@ -152,6 +152,22 @@ func Runtime(ctx context.Context, path string) (version string, err error) {
 	return version, nil
 }
 
+// Runc asks the runtime of the oci driver for its version, and looks for the
+// program that formats that driver's writable layers.
+func Runc(ctx context.Context, path string) (version string, err error) {
+	out, err := output(ctx, path, "--version")
+	if err != nil {
+		return "", err
+	}
+	first, _, _ := strings.Cut(out, "\n")
+	version, ok := strings.CutPrefix(first, "runc version ")
+	if !ok {
+		return "", fmt.Errorf("%s --version says %.80q: it is not runc", path, first)
+	}
+	_, err = exec.LookPath("mke2fs")
+	return version, err
+}
+
 const (
 	gvisor    = "gvisor.dev/gvisor"
 	unstamped = "VERSION_MISSING" // what a runsc says that was built as a Go module

@@ -26,6 +26,7 @@ type Event struct {
 	Template   int                 `json:"template,omitempty"` // 0: none, or named
 	TemplateID template.ID         `json:"template_id,omitempty"`
 	Artifact   template.ArtifactID `json:"artifact_id,omitempty"`
+	Driver     string              `json:"driver,omitempty"`
 	Kind       string              `json:"instance_type,omitempty"`
 	Size       host.Resources      `json:"resources"`
 	Labels     map[string]string   `json:"labels,omitempty"`
@@ -181,6 +182,7 @@ func Live(trace []Event) {
 type machine struct {
 	ID           host.ID           `json:"node_id"`
 	Kind         string            `json:"instance_type,omitempty"`
+	Drivers      []string          `json:"drivers,omitempty"`
 	Cluster      string            `json:"cluster_label,omitempty"`
 	Zone         string            `json:"zone,omitempty"`
 	CPUType      string            `json:"cpu_type,omitempty"`
@@ -211,7 +213,7 @@ func ReadFleet(r io.Reader) ([]host.Facts, error) {
 		}
 		seen[m.ID] = true
 		all = append(all, host.Facts{
-			Registration: host.Registration{ID: m.ID, InstanceType: m.Kind, ClusterLabel: m.Cluster, Zone: m.Zone, Labels: m.Labels, Capacity: m.Capacity, Allocatable: m.Allocatable},
+			Registration: host.Registration{ID: m.ID, InstanceType: m.Kind, Drivers: m.Drivers, ClusterLabel: m.Cluster, Zone: m.Zone, Labels: m.Labels, Capacity: m.Capacity, Allocatable: m.Allocatable},
 			Status:       host.Status{Ready: m.Ready, Artifacts: m.Artifacts, Usage: host.Usage{CPUType: m.CPUType, MaxSandboxes: m.MaxSandboxes, CreateLimit: m.CreateLimit}},
 			Cordoned:     m.Cordoned, HeardAt: epoch,
 		})
@@ -225,7 +227,7 @@ func WriteFleet(w io.Writer, hosts []host.Facts) error {
 	for _, h := range hosts {
 		m := machine{
 			ID: h.ID, Kind: h.InstanceType, Cluster: h.ClusterLabel, Zone: h.Zone, CPUType: h.Usage.CPUType, Labels: h.Labels, Capacity: h.Capacity, Allocatable: h.Allocatable,
-			Artifacts: h.Artifacts, Ready: h.Ready, Cordoned: h.Cordoned, MaxSandboxes: h.Usage.MaxSandboxes, CreateLimit: h.Usage.CreateLimit,
+			Drivers: h.Drivers, Artifacts: h.Artifacts, Ready: h.Ready, Cordoned: h.Cordoned, MaxSandboxes: h.Usage.MaxSandboxes, CreateLimit: h.Usage.CreateLimit,
 		}
 		m.Capacity = cmp.Or(m.Capacity, h.Allocatable)
 		if err := e.Encode(m); err != nil {

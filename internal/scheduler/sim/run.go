@@ -226,7 +226,7 @@ func (p *play) report(batch int) {
 func (p *play) arrive(e *Event, m *master, where *scheduler.Affinity) {
 	p.asked[e.Tenant]++
 	c := &create{Event: e, master: m}
-	c.request = scheduler.Request{Sandbox: e.Sandbox, InstanceType: e.Kind, Resources: e.Size, Labels: e.Labels, Scope: e.Scope, Affinity: where, Breakers: m.breakers}
+	c.request = scheduler.Request{Sandbox: e.Sandbox, InstanceType: e.Kind, Driver: e.Driver, Resources: e.Size, Labels: e.Labels, Scope: e.Scope, Affinity: where, Breakers: m.breakers}
 	c.request.Template, c.request.Artifact = e.ids()
 	t := scheduler.Ticket{ID: string(e.Sandbox), Tenant: e.Tenant, InstanceType: e.Kind}
 	if e.Deadline > 0 {
