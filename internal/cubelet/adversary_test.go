@@ -4,45 +4,23 @@ import (
 	"errors"
 	"net"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
-// sealedEnv marks a test process that has a network namespace of its own.
-const sealedEnv = "PADDOCK_TEST_SEALED"
-
-// rerunSealed runs the calling test again in a network namespace with no way
-// out, so that no packet leaves the machine even if the firewall fails. It
-// returns false in that second run.
-func rerunSealed(t *testing.T) bool {
-	t.Helper()
-	if os.Getenv(sealedEnv) != "" {
-		dress(t, &netlink.Handle{}, "lo")
-		return false
-	}
-	c := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.v", "-test.timeout=10m", "-test.run=^"+t.Name()+"$")
-	c.Env = append(os.Environ(), sealedEnv+"=1")
-	c.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	if out, err := c.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
-		t.Errorf("%v\n%s", err, out)
-	}
-	return true
-}
-
 // A sandbox with internet access scans addresses at which something does
 // listen, and finds the public server alone.
 func TestAScanFindsOnlyThePublicServer(t *testing.T) {
-	if rerunSealed(t) {
+	if !networktest.Isolated(t) {
 		return
 	}
 	const metadata, private, hostIP = "169.254.169.254", "192.168.77.7", "203.0.113.1"

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 )
 
 func TestSandboxReachesNobody(t *testing.T) {
-	if rerunSealed(t) {
+	if !networktest.Isolated(t) {
 		return
 	}
 	newOutside(t)
