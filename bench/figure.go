@@ -53,6 +53,11 @@ func P50(all []time.Duration) float64 {
 	return float64(d) / float64(time.Millisecond)
 }
 
+// P99 returns the 99th percentile in milliseconds, by nearest rank: of fewer than 100 durations, the longest.
+func P99(all []time.Duration) float64 {
+	return float64(slices.Sorted(slices.Values(all))[(len(all)*99+99)/100-1]) / float64(time.Millisecond)
+}
+
 // Range tells the spread of durations, for notes.
 func Range(all []time.Duration) string {
 	return fmt.Sprintf("%d-%d ms", slices.Min(all).Milliseconds(), slices.Max(all).Milliseconds())

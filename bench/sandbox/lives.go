@@ -2,82 +2,103 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"path/filepath"
-	"time"
 
-	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
-// warmTries bounds the creates of which some find nothing that waits.
-const warmTries = 5
-
-// lives are the durations of what becomes of a sandbox.
-type lives struct{ warm, remove, pause, resume, snapshot []time.Duration }
-
-func measureLives(ctx context.Context, bin string, n int) (_ []bench.Figure, err error) {
-	if bin, err = filepath.Abs(bin); err != nil {
-		return nil, err
-	}
-	r, err := newRig(ctx, bin, true)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if late := r.close(); err == nil {
-			err = late
-		}
-	}()
-	var l lives
-	for try := 0; len(l.warm) < n; try++ {
-		if try == warmTries*(n+1) {
-			return nil, fmt.Errorf("of %d creates only %d found a sandbox that waited", try, len(l.warm))
-		}
-		if err := l.round(ctx, r); err != nil {
-			return nil, err
-		}
-	}
-	figure := func(name string, all []time.Duration, note string) bench.Figure {
-		return bench.Figure{Name: "sandbox." + name, Value: bench.P50(all), Unit: "ms", N: len(all), Note: "p50 through the master, " + note + "; " + bench.Range(all)}
-	}
-	return []bench.Figure{
-		figure("create_warm_p50_ms", l.warm, "one at a time, of those that found one waiting"),
-		figure("delete_p50_ms", l.remove, "until it is gone"),
-		figure("pause_ms", l.pause, "with memory, idle"),
-		figure("resume_ms", l.resume, "with memory, until it is usable"),
-		figure("snapshot_ms", l.snapshot, "with memory, of a running one"),
-	}, nil
+// slowStart computes a table before it serves, as an interpreter that imports its libraries does. The table stays in memory.
+var slowStart = &cubeapi.ContainerOverride{
+	Command: []string{"/bin/busybox", "awk", `BEGIN { for (i = 0; i < 500000; i++) t[i % 50000] += i; system("/bin/busybox httpd -f -p 8000") }`},
+	Probe:   &cubeapi.Probe{Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 8000}}, PeriodMS: 20},
 }
 
-func (l *lives) round(ctx context.Context, r *rig) error {
-	began := time.Now()
-	box, err := r.api.CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: template})
-	if err != nil {
-		return fmt.Errorf("create: %w", err)
+func measureRestore(ctx context.Context, r *rig) error {
+	if err := r.makeTemplate(ctx, "slow", slowStart); err != nil {
+		return err
 	}
-	if _, waited := box.ExtInfo["step-claim"]; waited {
-		l.warm = append(l.warm, time.Since(began))
+	if err := restoreVsCold(ctx, r, "sandbox.restore_vs_cold", template, "no program", "/bin/true"); err != nil {
+		return err
+	}
+	if err := restoreVsCold(ctx, r, "sandbox.restore_vs_cold_slow", "slow", "a program that computes before it serves",
+		"/bin/busybox", "wget", "-qO-", "http://127.0.0.1:8000/etc/hostname"); err != nil {
+		return err
+	}
+	return measureLives(ctx, r)
+}
+
+// restoreVsCold creates from a template and from a memory snapshot of it in turn. check must succeed in every sandbox.
+func restoreVsCold(ctx context.Context, r *rig, name, alias, note string, check ...string) error {
+	model, err := r.api.CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: alias})
+	if err != nil {
+		return err
+	}
+	kept, err := r.api.Snapshot(ctx, cubeapi.SnapshotRequest{SandboxID: model.SandboxID})
+	if err != nil {
+		return err
+	}
+	var took [2]samples
+	for range r.rounds {
+		for i, q := range []cubeapi.SandboxCreateRequest{{SnapshotID: kept.SnapshotID}, {TemplateID: alias}} {
+			box, err := r.create(ctx, q, &took[i])
+			if err != nil {
+				return err
+			}
+			if err := errors.Join(r.exec(ctx, box.SandboxID, check...), r.api.DeleteSandbox(ctx, box.SandboxID)); err != nil {
+				return err
+			}
+		}
+	}
+	r.ratio(name, took[0], took[1], "create from a memory snapshot over a cold create; "+note)
+	return nil
+}
+
+func measureLives(ctx context.Context, r *rig) error {
+	box, err := r.api.CreateSandbox(ctx, plain)
+	if err != nil {
+		return err
 	}
 	id := box.SandboxID
-	var kept *cubeapi.Snapshot
-	for _, step := range []struct {
-		into *[]time.Duration
-		do   func() error
-	}{
-		{&l.pause, func() error { _, err := r.api.Pause(ctx, cubeapi.PauseRequest{SandboxID: id}); return err }},
-		{&l.resume, func() error { _, err := r.api.Resume(ctx, cubeapi.ResumeRequest{SandboxID: id}); return err }},
-		{&l.snapshot, func() (err error) {
-			kept, err = r.api.Snapshot(ctx, cubeapi.SnapshotRequest{SandboxID: id})
-			return err
-		}},
-		{&l.remove, func() error { return r.api.DeleteSandbox(ctx, id) }},
-	} {
-		began := time.Now()
-		if err := step.do(); err != nil {
+	var snapshot, pause, resume samples
+	for range r.rounds {
+		if err := errors.Join(
+			snapshot.take(func() error { _, err := r.api.Snapshot(ctx, cubeapi.SnapshotRequest{SandboxID: id}); return err }),
+			pause.take(func() error { _, err := r.api.Pause(ctx, cubeapi.PauseRequest{SandboxID: id}); return err }),
+			resume.take(func() error { _, err := r.api.Resume(ctx, cubeapi.ResumeRequest{SandboxID: id}); return err }),
+		); err != nil {
 			return err
 		}
-		*step.into = append(*step.into, time.Since(began))
 	}
-	return r.api.DeleteSnapshot(ctx, kept.SnapshotID)
+	r.median("sandbox.snapshot_ms", snapshot, "with memory, of an idle sandbox that goes on")
+	r.median("sandbox.pause_ms", pause, "with memory")
+	r.median("sandbox.resume_ms", resume, "with memory, until it is usable")
+	return nil
+}
+
+func measureClone(ctx context.Context, r *rig) error {
+	model, err := r.api.CreateSandbox(ctx, sized("250m", "128Mi"))
+	if err != nil {
+		return err
+	}
+	if err := r.exec(ctx, model.SandboxID, "/bin/sh", "-c", "echo >/mark"); err != nil {
+		return err
+	}
+	var wall samples
+	var ids []string
+	if err := wall.take(func() error {
+		made, err := r.api.Clone(ctx, cubeapi.CloneRequest{SandboxID: model.SandboxID, Count: r.clones})
+		for _, one := range made.Data {
+			ids = append(ids, one.SandboxID)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	marked := func(ctx context.Context, id string) error { return r.exec(ctx, id, "/bin/busybox", "cat", "/mark") }
+	if err := each(ctx, ids, marked); err != nil {
+		return err
+	}
+	r.median(fmt.Sprintf("sandbox.clone_%d_wall_ms", len(ids)), wall, "one call, snapshot included, until all are usable; "+r.driver)
+	return nil
 }

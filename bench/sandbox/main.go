@@ -1,122 +1,149 @@
-// Command sandbox measures what Paddock adds to its runtime: a create and an
-// exec against the runtime's own start and exec of the same bundle, in the
-// same run; and what becomes of sandboxes: creates that find one waiting, pauses,
-// resumes and snapshots. It must never measure ours and the peer's at different times.
+// Command sandbox measures sandboxes on one host, through the real binaries: creates, execs, snapshots, memory, the
+// proxy, and what crashes leave behind. It must never measure ours and the peer's in different runs, and never
+// count or touch what belongs to another Paddock on the machine.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
+type options struct {
+	bin, driver string
+	rounds      int
+	levels      []int // of concurrency
+	warmCreates int
+	clones      int
+	densityMiB  int
+	cycles      int
+	killEvery   int
+	limit       time.Duration
+	figures     *[]bench.Figure
+}
+
+// family is figures that are measured on one rig.
+type family struct {
+	name    string
+	gVisor  bool // its peer is runsc, or it needs memory snapshots
+	measure func(context.Context, options) error
+}
+
+var families = []family{
+	{"cold", true, onUp(measureCold)},
+	{"warm", false, measureWarm},
+	{"restore", true, onUp(measureRestore)},
+	{"clone", false, onUp(measureClone)},
+	{"idle", true, onUp(measureIdle)},
+	{"density", false, onUp(measureDensity)},
+	{"proxy", false, onUp(measureProxy)},
+	{"leaks", false, measureLeaks},
+}
+
 func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "Error:", err)
+		os.Exit(1)
+	}
+}
+
+func run() (err error) {
+	o := options{figures: new([]bench.Figure)}
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	n := flag.Int("n", 11, "rounds")
-	bin := flag.String("bin", "bin", "directory of paddock, paddock-guest and runsc")
+	only := flag.String("only", "", "families, with commas: cold, warm, restore, clone, idle, density, proxy, leaks (default all)")
+	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
+	flag.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
+	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; cold, restore and idle need runsc")
+	flag.IntVar(&o.rounds, "n", 11, "cold, restore, idle, proxy: rounds")
+	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
+	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
+	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
+	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
+	flag.IntVar(&o.killEvery, "kill-every", 50, "leaks: mean number of cycles between two kill -9 of the cubelet")
+	flag.DurationVar(&o.limit, "time", time.Hour, "density, leaks: stop creating after this time, and report what was done")
 	flag.Parse()
+	for word := range strings.SplitSeq(*levels, ",") {
+		n, err := strconv.Atoi(word)
+		if err != nil {
+			return fmt.Errorf("-concurrent: %w", err)
+		}
+		o.levels = append(o.levels, n)
+	}
+	if min(o.rounds, o.warmCreates, o.clones, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+		return errors.New("every count and size must be at least 1")
+	}
+	chosen, err := choose(*only, o.driver)
+	if err != nil {
+		return err
+	}
+	if o.bin, err = filepath.Abs(o.bin); err != nil {
+		return err
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	figures, err := measure(ctx, *bin, *n)
-	if err == nil {
-		var more []bench.Figure
-		more, err = measureLives(ctx, *bin, *n)
-		figures = append(figures, more...)
+	// A family that fails does not cost the figures of the others.
+	var errs []error
+	for _, f := range chosen {
+		began := time.Now()
+		if err := f.measure(ctx, o); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", f.name, err))
+		}
+		fmt.Fprintf(os.Stderr, "%s took %s\n", f.name, time.Since(began).Round(time.Second))
 	}
-	if err == nil {
-		err = bench.Print(os.Stdout, *asJSON, figures...)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1) //nolint:gocritic // stop frees nothing that the exit does not
-	}
+	return errors.Join(append(errs, bench.Print(os.Stdout, *asJSON, *o.figures...))...)
 }
 
-// samples are the durations of one run.
-type samples struct{ create, start, exec, runtimeExec []time.Duration }
-
-func measure(ctx context.Context, bin string, n int) (_ []bench.Figure, err error) {
-	if n < 1 {
-		return nil, fmt.Errorf("-n %d: at least one round is needed", n)
+// choose returns the families named in only; without a name, all that the driver can run.
+func choose(only, driver string) (chosen []family, err error) {
+	able := slices.DeleteFunc(slices.Clone(families), func(f family) bool { return f.gVisor && driver != "runsc" })
+	if only == "" {
+		return able, nil
 	}
-	bin, err = filepath.Abs(bin)
-	if err != nil {
-		return nil, err
-	}
-	r, err := newRig(ctx, bin, false)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if late := r.close(); err == nil {
-			err = late
+	for name := range strings.SplitSeq(only, ",") {
+		i := slices.IndexFunc(able, func(f family) bool { return f.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("-only: driver %s has no family %q; see -help", driver, name)
 		}
-	}()
-	var s samples
-	// The first of each warms caches and is not counted.
-	for i := range n + 1 {
-		if err := round(ctx, r, &s, i > 0); err != nil {
-			return nil, err
-		}
+		chosen = append(chosen, able[i])
 	}
-	return s.figures(), nil
+	return chosen, nil
 }
 
-// round does each thing once, ours beside the peer's.
-func round(ctx context.Context, r *rig, s *samples, counts bool) error {
-	keep := func(into *[]time.Duration, d time.Duration) {
-		if counts {
-			*into = append(*into, d)
-		}
-	}
+func (o options) report(name string, value float64, unit string, n int, note string) {
+	*o.figures = append(*o.figures, bench.Figure{Name: name, Value: value, Unit: unit, N: n, Note: note})
+}
+
+func (o options) median(name string, s samples, note string) {
+	o.report(name, bench.P50(s), "ms", len(s), note+"; "+bench.Range(s))
+}
+
+// ratio reports the median of a over that of b.
+func (o options) ratio(name string, a, b samples, note string) {
+	o.report(name, bench.P50(a)/bench.P50(b), "x", len(a), fmt.Sprintf("%.1f over %.1f ms: %s", bench.P50(a), bench.P50(b), note))
+}
+
+// samples are the durations of one operation.
+type samples []time.Duration
+
+// settleTime passes before a sample, so that it does not pay for what the one before left running.
+const settleTime = 50 * time.Millisecond
+
+// take times do.
+func (s *samples) take(do func() error) error {
+	time.Sleep(settleTime)
 	began := time.Now()
-	box, err := r.api.CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: template})
-	if err != nil {
-		return fmt.Errorf("create: %w", err)
-	}
-	keep(&s.create, time.Since(began))
-	peer, took, err := r.startPeer(ctx, box.SandboxID)
-	if err != nil {
-		return fmt.Errorf("runsc run: %w", err)
-	}
-	keep(&s.start, took)
-
-	began = time.Now()
-	exit, err := r.api.Exec(ctx, cubeapi.ExecRequest{SandboxID: box.SandboxID, Command: []string{"/bin/true"}}, io.Discard, io.Discard)
-	if err != nil || exit.Code != 0 {
-		return fmt.Errorf("exec: status %d, %w", exit.Code, err)
-	}
-	keep(&s.exec, time.Since(began))
-	took, err = peer.exec(ctx, "/bin/true")
-	if err != nil {
-		return fmt.Errorf("runsc exec: %w", err)
-	}
-	keep(&s.runtimeExec, took)
-	r.peer = nil
-	if err := peer.end(ctx); err != nil {
-		return fmt.Errorf("runsc delete: %w", err)
-	}
-	return r.api.DeleteSandbox(ctx, box.SandboxID)
-}
-
-func (s samples) figures() []bench.Figure {
-	create, start, exec, peer := bench.P50(s.create), bench.P50(s.start), bench.P50(s.exec), bench.P50(s.runtimeExec)
-	n := len(s.create)
-	return []bench.Figure{
-		{Name: "sandbox.create_vs_runtime", Value: create / start, Unit: "x", N: n, Note: "p50 create-to-usable through the master over p50 `runsc run` of the same bundle; bound 1.3"},
-		{Name: "sandbox.create_ms", Value: create, Unit: "ms", N: n, Note: "p50; " + bench.Range(s.create)},
-		{Name: "sandbox.runtime_start_ms", Value: start, Unit: "ms", N: n, Note: "p50 of the peer; " + bench.Range(s.start)},
-		{Name: "sandbox.exec_vs_runtime", Value: exec / peer, Unit: "x", N: n, Note: "p50 exec of /bin/true through the master over p50 `runsc exec`; bound 3"},
-		{Name: "sandbox.exec_ms", Value: exec, Unit: "ms", N: n, Note: "p50; " + bench.Range(s.exec)},
-		{Name: "sandbox.runtime_exec_ms", Value: peer, Unit: "ms", N: n, Note: "p50 of the peer; " + bench.Range(s.runtimeExec)},
-	}
+	err := do()
+	*s = append(*s, time.Since(began))
+	return err
 }

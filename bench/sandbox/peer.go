@@ -8,57 +8,87 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 )
 
 // peer is a sandbox that the runtime alone runs, of the bundle that Paddock
 // made for one of its own.
 type peer struct {
 	runsc, id, dir, netns string
+	group                 *cgroup.Group // nil: it runs in none of its own
 }
 
-// startPeer starts the bundle of the sandbox called id once more, without
-// Paddock: no journal, no limits, no waiting for the guest. Only the runtime's
-// own start is timed.
-func (r *rig) startPeer(ctx context.Context, id string) (*peer, time.Duration, error) {
-	r.peers++
+// withPeer prepares the bundle of the sandbox called id for a start without Paddock, calls do, and removes the peer.
+// program, if any, runs in place of the guest.
+func (r *rig) withPeer(ctx context.Context, id string, program []string, do func(*peer) error) (err error) {
 	p := &peer{
-		runsc: filepath.Join(r.bin, "runsc"), id: fmt.Sprintf("b%024x", r.peers),
-		dir: filepath.Join(r.dir, fmt.Sprintf("peer%d", r.peers)), netns: fmt.Sprintf("paddock-bench-%d-%d", os.Getpid(), r.peers),
+		runsc: filepath.Join(r.bin, "runsc"), id: fmt.Sprintf("b%024x", os.Getpid()),
+		dir: filepath.Join(r.dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
 	}
 	if err := command(ctx, "ip", "netns", "add", p.netns); err != nil {
-		return nil, 0, err
+		return err
 	}
-	r.peer = p // from here on there is something to end
-	if err := r.copyBundle(id, p); err != nil {
-		return nil, 0, err
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTime)
+		defer cancel()
+		err = errors.Join(err, p.end(ctx))
+	}()
+	// The runtime has the same interfaces to take over as in a sandbox of ours. They lead nowhere.
+	for _, line := range []string{"link set lo up", "link add eth0 type veth peer name far", "addr add 192.0.2.2/24 dev eth0", "link set eth0 up"} {
+		if err := command(ctx, "ip", append([]string{"-n", p.netns}, strings.Fields(line)...)...); err != nil {
+			return err
+		}
 	}
+	if err := r.copyBundle(id, p, program); err != nil {
+		return err
+	}
+	return do(p)
+}
+
+// start is the runtime's own start: no journal, no limits, no waiting for the guest.
+func (p *peer) start(ctx context.Context) error {
 	log, err := os.Create(filepath.Join(p.dir, "log"))
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
 	defer log.Close()
-	start := exec.CommandContext(ctx, p.runsc, p.args("run", "-detach", "-bundle", p.dir, p.id)...)
-	start.Stdout, start.Stderr = log, log // it is handed on to the sandbox, so it must be a file
-	began := time.Now()
-	err = start.Run()
-	return p, time.Since(began), err
+	launch := exec.CommandContext
+	if p.group != nil {
+		launch = p.group.Command
+	}
+	c := launch(ctx, p.runsc, p.args("run", "-detach", "-bundle", p.dir, p.id)...)
+	c.Stdout, c.Stderr = log, log // it is handed on to the sandbox, so it must be a file
+	if err := c.Run(); err != nil {
+		return fmt.Errorf("runsc run: %w", err)
+	}
+	return nil
+}
+
+// awaitGuest returns when the guest has logged that it listens.
+func (p *peer) awaitGuest(ctx context.Context) error {
+	return poll(ctx, time.Millisecond, func() bool {
+		b, err := os.ReadFile(filepath.Join(p.dir, "log"))
+		return err == nil && strings.Contains(string(b), "paddock-guest serves")
+	})
 }
 
 // args are the flags with which the cubelet runs a sandbox, and words.
 func (p *peer) args(words ...string) []string {
 	return append([]string{
 		"--root", filepath.Join(p.dir, "state"), "--ignore-cgroups", "--network=sandbox", "--platform=systrap", "--allow-rootfs-tar-annotation", "--allow-suid", "--host-settings=ignore",
-		fmt.Sprintf("--overlay2=root:dir=%s,size=%d", filepath.Join(p.dir, "upper"), 1<<30),
+		fmt.Sprintf("--overlay2=root:dir=%s,size=%d", filepath.Join(p.dir, "upper"), writable),
 	}, words...)
 }
 
 // copyBundle gives p the bundle of a sandbox of the rig's Paddock, in a
 // network namespace of its own.
-func (r *rig) copyBundle(id string, p *peer) error {
+func (r *rig) copyBundle(id string, p *peer, program []string) error {
 	for _, dir := range []string{"state", "upper"} {
 		if err := os.MkdirAll(filepath.Join(p.dir, dir), 0o700); err != nil {
 			return err
@@ -83,6 +113,9 @@ func (r *rig) copyBundle(id string, p *peer) error {
 	if err := json.Unmarshal(b, &spec); err != nil {
 		return err
 	}
+	if program != nil {
+		spec.Process.Args = program
+	}
 	for i, n := range spec.Linux.Namespaces {
 		if n.Type == specs.NetworkNamespace {
 			spec.Linux.Namespaces[i].Path = "/run/netns/" + p.netns
@@ -94,18 +127,14 @@ func (r *rig) copyBundle(id string, p *peer) error {
 	return os.WriteFile(filepath.Join(p.dir, "config.json"), b, 0o600)
 }
 
-// exec runs a program by the runtime's own exec and tells how long it took.
-func (p *peer) exec(ctx context.Context, program string) (time.Duration, error) {
-	began := time.Now()
-	err := command(ctx, p.runsc, p.args("exec", p.id, program)...)
-	return time.Since(began), err
-}
-
 // end removes the peer and all that it had.
 func (p *peer) end(ctx context.Context) error {
 	errs := []error{
 		command(ctx, p.runsc, p.args("delete", "-force", p.id)...),
 		command(ctx, "ip", "netns", "delete", p.netns),
+	}
+	if p.group != nil {
+		errs = append(errs, p.group.Destroy(ctx))
 	}
 	// The runtime leaves an empty network namespace mounted in its state.
 	err := unix.Unmount(filepath.Join(p.dir, "state", "null-netns"), unix.MNT_DETACH)

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	stdlog "log"
 	"net"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
@@ -18,157 +15,138 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
-	"github.com/google/go-containerregistry/pkg/v1/empty"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/remote"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 )
 
 const (
-	template  = "bench"
-	startTime = time.Minute // for everything that happens once
+	template = "bench"
+	writable = 64 << 20        // bytes of each writable layer: hundreds must fit the disk
+	waitTime = 3 * time.Minute // bounds every wait
 )
 
-// rig is a whole Paddock with one template.
+// rig is a whole Paddock with one template. Warm pools are off unless a family turns them on.
 type rig struct {
-	bin, dir string
-	api      *cubeapi.Client
-	up       *exec.Cmd
-	images   *httptest.Server
-	peers    int
-	peer     *peer // the one that runs
-	warm     bool  // sandboxes wait for creates
+	options
+	dir, data     string
+	image         string
+	master, proxy string // host:port
+	env           []string
+	roles         map[string]*exec.Cmd
+	api           *cubeapi.Client
 }
 
-func newRig(ctx context.Context, bin string, warm bool) (_ *rig, err error) {
+// withRig runs do on a new rig of the given roles and settings, and removes the rig.
+func withRig(ctx context.Context, o options, roles, env []string, do func(context.Context, *rig) error) (err error) {
 	dir, err := os.MkdirTemp("", "paddock-bench-")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r := &rig{bin: bin, dir: dir, warm: warm}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, r.close())
+	r := &rig{options: o, dir: dir, data: filepath.Join(dir, "data"), roles: map[string]*exec.Cmd{}}
+	defer func() { err = errors.Join(err, r.close()) }()
+	images := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
+	defer images.Close()
+	r.image = strings.TrimPrefix(images.URL, "http://") + "/bench:1"
+	if err := errors.Join(push(ctx, r.image), r.configure(ctx, env)); err != nil {
+		return err
+	}
+	for _, role := range roles {
+		if err := r.start(role); err != nil {
+			return err
 		}
-	}()
-	ctx, cancel := context.WithTimeout(ctx, startTime)
-	defer cancel()
-	r.images = httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
-	image := strings.TrimPrefix(r.images.URL, "http://") + "/bench:1"
-	if err := push(ctx, image); err != nil {
-		return nil, err
-	}
-	if err := r.start(ctx); err != nil {
-		return nil, err
-	}
-	return r, r.makeTemplate(ctx, image)
-}
-
-// push makes an image of busybox and puts it where the rig's Paddock finds it.
-func push(ctx context.Context, image string) error {
-	layer, err := tarball.LayerFromOpener(busybox)
-	if err != nil {
-		return err
-	}
-	img, err := mutate.AppendLayers(empty.Image, layer)
-	if err != nil {
-		return err
-	}
-	config, err := img.ConfigFile()
-	if err != nil {
-		return err
-	}
-	config = config.DeepCopy()
-	config.OS, config.Architecture = "linux", "amd64"
-	if img, err = mutate.ConfigFile(img, config); err != nil {
-		return err
-	}
-	ref, err := name.ParseReference(image, name.Insecure)
-	if err != nil {
-		return err
-	}
-	return remote.Write(ref, img, remote.WithContext(ctx))
-}
-
-func busybox() (io.ReadCloser, error) {
-	program, err := os.ReadFile("/bin/busybox")
-	if err != nil {
-		return nil, fmt.Errorf("the package busybox-static is needed: %w", err)
-	}
-	var b bytes.Buffer
-	w := tar.NewWriter(&b)
-	for _, h := range []*tar.Header{
-		{Name: "bin/", Typeflag: tar.TypeDir, Mode: 0o755},
-		{Name: "bin/busybox", Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(program))},
-		{Name: "bin/true", Typeflag: tar.TypeSymlink, Linkname: "busybox"},
-		{Name: "bin/sh", Typeflag: tar.TypeSymlink, Linkname: "busybox"},
-	} {
-		if err := w.WriteHeader(h); err != nil {
-			return nil, err
-		}
-		if h.Size > 0 {
-			if _, err := w.Write(program); err != nil {
-				return nil, err
-			}
+		// The first role makes the secrets and the database that the others share.
+		if err := r.await(ctx, "the master", func() bool {
+			left, err := datadir.ReadClient(r.data)
+			r.api = cubeapi.NewClient(left.Address, left.APIKey)
+			return err == nil
+		}); err != nil {
+			return err
 		}
 	}
-	return io.NopCloser(&b), w.Close()
+	if err := r.await(ctx, "a healthy host", func() bool {
+		hosts, err := r.api.Hosts(ctx)
+		return err == nil && len(hosts) == 1 && hosts[0].Health == "healthy"
+	}); err != nil {
+		return err
+	}
+	if err := r.makeTemplate(ctx, template, nil); err != nil {
+		return err
+	}
+	return do(ctx, r)
 }
 
-// start runs `paddock up` on addresses of its own until a host is healthy.
-func (r *rig) start(ctx context.Context) error {
-	var free [4]string
+// onUp makes a family of a measurement that needs a plain `paddock up`.
+func onUp(do func(context.Context, *rig) error) func(context.Context, options) error {
+	return func(ctx context.Context, o options) error { return withRig(ctx, o, []string{"up"}, nil, do) }
+}
+
+// configure chooses addresses, and lifts the limits that would refuse hundreds of sandboxes on a small machine.
+func (r *rig) configure(ctx context.Context, env []string) error {
+	var free [5]string
 	for i := range free {
 		l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
 		}
+		defer l.Close()
 		free[i] = l.Addr().String()
-		if err := l.Close(); err != nil {
-			return err
-		}
 	}
-	data := filepath.Join(r.dir, "data")
-	log, err := os.Create(filepath.Join(r.dir, "log"))
-	if err != nil {
-		return err
-	}
-	r.up = exec.Command(filepath.Join(r.bin, "paddock"), "up") //nolint:noctx // it is stopped by close, with a signal
-	r.up.Env = append(os.Environ(), "PADDOCK_DATA_DIR="+data, "PADDOCK_MASTER_LISTEN="+free[0], "CUBE_TEMPLATE_CENTER_LISTEN="+free[1], "PADDOCK_CUBELET_LISTEN="+free[2], "PADDOCK_PROXY_LISTEN="+free[3])
-	if !r.warm {
-		r.up.Env = append(r.up.Env, "PADDOCK_WARM_MAX_PER_TEMPLATE=0")
-	}
-	r.up.Stdout, r.up.Stderr = log, log
-	r.up.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this program, which stops it in order
-	err = r.up.Start()
-	if err = errors.Join(err, log.Close()); err != nil {
-		return err
-	}
-	return r.await(ctx, "a healthy host", func() bool {
-		left, err := datadir.ReadClient(data)
-		if err != nil {
-			return false
-		}
-		r.api = cubeapi.NewClient(left.Address, left.APIKey)
-		hosts, err := r.api.Hosts(ctx)
-		return err == nil && len(hosts) == 1 && hosts[0].Health == "healthy"
-	})
+	r.master, r.proxy = free[0], free[1]
+	r.env = append(os.Environ(),
+		"PADDOCK_DATA_DIR="+r.data, "PADDOCK_MASTER_LISTEN="+r.master, "PADDOCK_PROXY_LISTEN="+r.proxy,
+		"CUBE_TEMPLATE_CENTER_LISTEN="+free[2], "PADDOCK_CUBELET_LISTEN="+free[3], "PADDOCK_CUBELET_METRICS_LISTEN="+free[4],
+		"PADDOCK_ON_STOP=kill", "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_DRIVERS="+r.driver, "PADDOCK_DEFAULT_DRIVER="+r.driver,
+		"PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_MEM_OVERCOMMIT=3", "PADDOCK_MAX_SANDBOXES=4096",
+		"PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=4m")
+	r.env = append(r.env, env...)
+	return nil
 }
 
-func (r *rig) makeTemplate(ctx context.Context, image string) error {
-	j, err := r.api.FromImage(ctx, cubeapi.FromImageRequest{SourceImageRef: image, Alias: template, WritableLayerSize: "1Gi"})
+func (r *rig) start(role string) error {
+	log, err := os.OpenFile(filepath.Join(r.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	id := j.JobID
+	defer log.Close()
+	c := exec.Command(filepath.Join(r.bin, "paddock"), role) //nolint:noctx // stop ends it, with a signal
+	c.Env, c.Stdout, c.Stderr = r.env, log, log
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this program, which stops it in order
+	if err := c.Start(); err != nil {
+		return err
+	}
+	r.roles[role] = c
+	return nil
+}
+
+// stop signals a role, if it was started, and waits for its end. Any other end than the one asked for is an error.
+func (r *rig) stop(role string, signal syscall.Signal) error {
+	c := r.roles[role]
+	if c == nil {
+		return nil
+	}
+	delete(r.roles, role)
+	force := time.AfterFunc(waitTime, func() { _ = c.Process.Kill() }) // Wait tells
+	defer force.Stop()
+	err := errors.Join(c.Process.Signal(signal), c.Wait())
+	if err == nil || signal == syscall.SIGKILL && !c.ProcessState.Exited() {
+		return nil
+	}
+	return fmt.Errorf("paddock %s: %w\n%s", role, err, r.logTail())
+}
+
+func (r *rig) makeTemplate(ctx context.Context, alias string, o *cubeapi.ContainerOverride) error {
+	j, err := r.api.FromImage(ctx, cubeapi.FromImageRequest{
+		SourceImageRef: r.image, Alias: alias, WritableLayerSize: fmt.Sprintf("%dMi", writable>>20), Overrides: o,
+	})
+	if err != nil {
+		return err
+	}
 	err = r.await(ctx, "the template", func() bool {
-		now, err := r.api.Job(ctx, id)
-		if err == nil {
+		if now, err := r.api.Job(ctx, j.JobID); err == nil {
 			j = now
 		}
 		return j.Status == cubeapi.StatusReady || j.Status == cubeapi.StatusFailed
@@ -180,35 +158,77 @@ func (r *rig) makeTemplate(ctx context.Context, image string) error {
 }
 
 func (r *rig) await(ctx context.Context, what string, ok func() bool) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
+	if err := poll(ctx, 50*time.Millisecond, ok); err != nil {
+		return fmt.Errorf("waiting for %s: %w\n%s", what, err, r.logTail())
+	}
+	return nil
+}
+
+func poll(ctx context.Context, every time.Duration, ok func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, waitTime)
+	defer cancel()
 	for !ok() {
-		select {
-		case <-ctx.Done():
-			log, err := os.ReadFile(filepath.Join(r.dir, "log"))
-			return errors.Join(fmt.Errorf("%s did not come: %w\n%s", what, ctx.Err(), log), err)
-		case <-tick.C:
+		if err := sleep(ctx, every); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+func (r *rig) logTail() string {
+	b, err := os.ReadFile(filepath.Join(r.dir, "log"))
+	if err != nil {
+		return err.Error()
+	}
+	return fault.ClipEnd(string(b), 4<<10)
+}
+
 // close ends all that the rig started and removes its files.
 func (r *rig) close() error {
 	var errs []error
-	if r.peer != nil {
-		errs = append(errs, r.peer.end(context.Background()))
-	}
-	if r.up != nil && r.up.Process != nil {
-		force := time.AfterFunc(startTime, func() { _ = r.up.Process.Kill() }) // Wait tells
-		errs = append(errs, r.up.Process.Signal(syscall.SIGTERM), r.up.Wait())
-		force.Stop()
-	}
-	if r.images != nil {
-		r.images.Close()
-	}
-	if client, ok := http.DefaultTransport.(*http.Transport); ok {
-		client.CloseIdleConnections()
+	for _, role := range []string{"up", "cubelet", "templatecenter", "master"} {
+		errs = append(errs, r.stop(role, syscall.SIGTERM))
 	}
 	return errors.Join(append(errs, os.RemoveAll(r.dir))...)
+}
+
+// plain asks for a sandbox with the default resources.
+var plain = cubeapi.SandboxCreateRequest{TemplateID: template}
+
+// sized asks for a sandbox of which many fit the host.
+func sized(cpu, mem string) cubeapi.SandboxCreateRequest {
+	q := plain
+	q.Containers = []cubeapi.Container{{Resources: &cubeapi.Quantity{CPU: cpu, Mem: mem}}}
+	return q
+}
+
+// exec runs a command through the master; it must succeed.
+func (r *rig) exec(ctx context.Context, id string, command ...string) error {
+	exit, err := r.api.Exec(ctx, cubeapi.ExecRequest{SandboxID: id, Command: command}, io.Discard, io.Discard)
+	if err == nil && exit.Code != 0 {
+		err = fmt.Errorf("%s in sandbox %s: exit status %d", command[0], id, exit.Code)
+	}
+	return err
+}
+
+// answers proves that a sandbox is usable.
+func (r *rig) answers(ctx context.Context, id string) error { return r.exec(ctx, id, "/bin/true") }
+
+// each calls do for every sandbox, several at a time.
+func each(ctx context.Context, ids []string, do func(context.Context, string) error) error {
+	var all errgroup.Group
+	all.SetLimit(16)
+	for _, id := range ids {
+		all.Go(func() error { return do(ctx, id) })
+	}
+	return all.Wait()
 }

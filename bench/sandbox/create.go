@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+// steps are the durations that the cubelet reports for the steps of creates.
+type steps map[string]samples
+
+// add takes the steps of one create, and returns them.
+func (s steps) add(box cubeapi.SandboxAnswer) map[string]time.Duration {
+	one := map[string]time.Duration{}
+	for key, ms := range box.ExtInfo {
+		name, ok := strings.CutPrefix(key, "step-")
+		if d, err := time.ParseDuration(ms + "ms"); ok && err == nil {
+			s[name], one[name] = append(s[name], d), d
+		}
+	}
+	return one
+}
+
+func (s steps) String() string {
+	var words []string
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		words = append(words, fmt.Sprintf("%s %.1f", name, bench.P50(s[name])))
+	}
+	return "steps: " + strings.Join(words, ", ")
+}
+
+// create makes a sandbox and adds the time from the call until it is usable to into.
+func (r *rig) create(ctx context.Context, q cubeapi.SandboxCreateRequest, into *samples) (box cubeapi.SandboxAnswer, err error) {
+	err = into.take(func() error {
+		box, err = r.api.CreateSandbox(ctx, q)
+		return err
+	})
+	return box, err
+}
+
+// side is the samples of either Paddock or the peer.
+type side struct{ start, firstExec, exec samples }
+
+// execs times the first exec of a sandbox apart from the later ones.
+func (s *side) execs(exec func() error) error {
+	return errors.Join(s.firstExec.take(exec), s.exec.take(exec), s.exec.take(exec))
+}
+
+func measureCold(ctx context.Context, r *rig) error {
+	var ours, theirs side
+	var first, listens, overhead, remove samples
+	parts := steps{}
+	// This one stays: both sides then find the template mounted and cached.
+	model, err := r.create(ctx, plain, &first)
+	if err != nil {
+		return err
+	}
+	for i := range r.rounds {
+		box, err := r.create(ctx, plain, &ours.start)
+		if err != nil {
+			return err
+		}
+		took := parts.add(box)
+		overhead = append(overhead, took["total"]-took["runtime"]-took["guest"])
+		if err := errors.Join(
+			ours.execs(func() error { return r.answers(ctx, box.SandboxID) }),
+			remove.take(func() error { return r.api.DeleteSandbox(ctx, box.SandboxID) }),
+		); err != nil {
+			return err
+		}
+		if err := r.withPeer(ctx, model.SandboxID, nil, func(p *peer) error {
+			if err := theirs.start.take(func() error { return p.start(ctx) }); err != nil {
+				return err
+			}
+			began := time.Now()
+			if err := p.awaitGuest(ctx); err != nil {
+				return err
+			}
+			listens = append(listens, theirs.start[i]+time.Since(began))
+			return theirs.execs(func() error { return command(ctx, p.runsc, p.args("exec", p.id, "/bin/true")...) })
+		}); err != nil {
+			return err
+		}
+	}
+	r.ratio("sandbox.create_cold_vs_runtime", ours.start, theirs.start, "API call to usable, over `runsc run -detach` of the same bundle; bound 1.3")
+	r.ratio("sandbox.create_cold_vs_runtime_ready", ours.start, listens, "the same, with the peer timed until its guest listens")
+	r.median("sandbox.create_cold_ms", ours.start, parts.String())
+	r.median("sandbox.create_first_ms", first, "the host's first create, which mounts the template")
+	r.median("sandbox.cubelet_overhead_ms", overhead, "a cold create in the cubelet, less the starts of runtime and guest")
+	r.ratio("sandbox.exec_vs_runtime", ours.exec, theirs.exec, "/bin/true through master, cubelet and guest, over `runsc exec`; bound 1.0")
+	r.ratio("sandbox.exec_first_vs_runtime", ours.firstExec, theirs.firstExec, "the same for the first exec of a sandbox")
+	r.median("sandbox.delete_p50_ms", remove, "API call until nothing of it is left")
+	return nil
+}
+
+func measureWarm(ctx context.Context, o options) error {
+	for _, level := range o.levels {
+		env := []string{
+			"PADDOCK_WARM_MAX_PER_TEMPLATE=1", "PADDOCK_WARM_MEMORY_MIB=1000000",
+			fmt.Sprintf("PADDOCK_WARM_TEMPLATES=%s=%d", template, level), fmt.Sprintf("PADDOCK_WARM_MAX_TOTAL=%d", level),
+		}
+		if err := withRig(ctx, o, []string{"up"}, env, func(ctx context.Context, r *rig) error { return warmBursts(ctx, r, level) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warmBursts sends level creates at once to a full pool, again and again. Every create counts, and must be a warm one.
+func warmBursts(ctx context.Context, r *rig, level int) error {
+	var all samples
+	parts := steps{}
+	for len(all) < r.warmCreates {
+		if err := r.await(ctx, "a full warm pool", func() bool {
+			var page strings.Builder
+			err := get(ctx, "http://"+r.master+cubeapi.PathMetrics, "", &page)
+			return err == nil && strings.Contains(page.String(), fmt.Sprintf("\npaddock_warm_ready_sandboxes %d\n", level))
+		}); err != nil {
+			return err
+		}
+		boxes, took := make([]cubeapi.SandboxAnswer, level), make([]samples, level)
+		var burst errgroup.Group
+		for i := range level {
+			burst.Go(func() (err error) {
+				boxes[i], err = r.create(ctx, sized("500m", "256Mi"), &took[i])
+				return err
+			})
+		}
+		if err := burst.Wait(); err != nil {
+			return err
+		}
+		var ids []string
+		for i, box := range boxes {
+			if _, cold := parts.add(box)["runtime"]; cold {
+				return fmt.Errorf("sandbox %s was started cold although the pool was full", box.SandboxID)
+			}
+			ids, all = append(ids, box.SandboxID), append(all, took[i]...)
+		}
+		if err := errors.Join(each(ctx, ids, r.answers), each(ctx, ids, r.api.DeleteSandbox)); err != nil {
+			return err
+		}
+	}
+	suffix, note := "", fmt.Sprintf("API call to usable, %d at once", level)
+	if level > 1 {
+		suffix = fmt.Sprintf(".c%d", level)
+	}
+	r.median("sandbox.create_warm_p50_ms"+suffix, all, note+"; "+parts.String())
+	r.report("sandbox.create_warm_p99_ms"+suffix, bench.P99(all), "ms", len(all), note)
+	return nil
+}

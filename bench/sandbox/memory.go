@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+)
+
+const mb = 1e6
+
+// memory is what the cgroups of sandboxes are charged, in bytes: runtime, guest and kernel memory, less inactive file cache.
+func (r *rig) memory(ctx context.Context, ids ...string) (sum int64, err error) {
+	for some := range slices.Chunk(ids, 50) {
+		list, err := r.api.Usage(ctx, some...)
+		if err != nil {
+			return 0, err
+		}
+		if len(list) != len(some) {
+			return 0, fmt.Errorf("only %d of %d sandboxes report their usage", len(list), len(some))
+		}
+		for _, u := range list {
+			sum += u.MemBytes
+		}
+	}
+	return sum, nil
+}
+
+func measureIdle(ctx context.Context, r *rig) (err error) {
+	const rest = 300 * time.Millisecond
+	model, err := r.api.CreateSandbox(ctx, plain) // it is charged the file cache that all share
+	if err != nil {
+		return err
+	}
+	parent, err := cgroup.Open(fmt.Sprintf("paddock-bench-%d", os.Getpid()))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, parent.Remove()) }()
+	ours, theirs := make([]int64, r.rounds), make([]int64, r.rounds)
+	for i := range r.rounds {
+		box, err := r.api.CreateSandbox(ctx, plain)
+		if err != nil {
+			return err
+		}
+		if err := r.withPeer(ctx, model.SandboxID, []string{"/bin/busybox", "sleep", "600"}, func(p *peer) (err error) {
+			p.group = parent.Group(p.id)
+			if err := errors.Join(p.group.Create(cgroup.Limits{}), p.start(ctx), sleep(ctx, rest)); err != nil {
+				return err
+			}
+			theirs[i] = p.group.Usage().MemBytes
+			ours[i], err = r.memory(ctx, box.SandboxID)
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	slices.Sort(ours)
+	slices.Sort(theirs)
+	r.report("sandbox.idle_overhead_mb", float64(ours[r.rounds/2])/mb, "MB", r.rounds, "all that the cgroup of an idle sandbox is charged")
+	r.report("sandbox.idle_runtime_mb", float64(theirs[r.rounds/2])/mb, "MB", r.rounds, "the peer: runsc alone, with sleep in place of the guest")
+	return nil
+}
+
+// resident is the resident memory of `paddock up`, in bytes.
+func (r *rig) resident() (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", r.roles["up"].Process.Pid))
+	if err != nil {
+		return 0, err
+	}
+	var size, pages int64
+	_, err = fmt.Sscan(string(b), &size, &pages)
+	return pages * int64(os.Getpagesize()), err
+}
+
+// measureDensity adds sandboxes until the budget is full. Nothing is extrapolated: those it reports ran at once,
+// and each answered after the last one was made.
+func measureDensity(ctx context.Context, r *rig) error {
+	budget, until := int64(r.densityMiB)<<20, time.Now().Add(r.limit)
+	var ids []string
+	var used, one int64
+	weigh := func() error {
+		boxes, err := r.memory(ctx, ids...)
+		own, late := r.resident()
+		used, one = boxes+own, max(1, boxes/int64(max(1, len(ids))))
+		return errors.Join(err, late)
+	}
+	limit := "memory"
+	for more := 1; more > 0; more = min(4*runtime.NumCPU(), int((budget-used)/one)) {
+		if time.Now().After(until) {
+			limit = "-time, NOT by memory"
+			break
+		}
+		made, err := r.api.CreateSandboxes(ctx, cubeapi.SandboxBatchRequest{SandboxCreateRequest: sized("50m", "64Mi"), Count: more})
+		if err != nil {
+			limit = "a failed create, NOT by memory: " + err.Error()
+			break
+		}
+		for _, box := range made.Data {
+			ids = append(ids, box.SandboxID)
+		}
+		if err := weigh(); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(each(ctx, ids, r.answers), weigh()); err != nil {
+		return err
+	}
+	for used > budget && len(ids) > 0 { // answering has taken memory, too
+		over := min(len(ids), int((used-budget)/one)+1)
+		gone := ids[:over]
+		ids = ids[over:]
+		if err := errors.Join(each(ctx, gone, r.api.DeleteSandbox), weigh()); err != nil {
+			return err
+		}
+	}
+	r.report("sandbox.density", float64(len(ids)), "count", 1, fmt.Sprintf(
+		"live at once under %s, each answered an exec; %d of %d MiB with Paddock's own; limited by %s", r.driver, used>>20, r.densityMiB, limit))
+	return nil
+}
