@@ -87,6 +87,7 @@ type HostStatusRequest struct {
 	// Allocatable is what it lets sandboxes have by now; absent: as it registered.
 	Allocatable   *host.Resources `json:"allocatable,omitempty"`
 	Warm          map[string]int  `json:"warm,omitempty"`           // sandboxes that wait for a create, by template id
+	KeepWarm      []string        `json:"keep_warm,omitempty"`      // aliases or ids of templates for the answer to resolve
 	QuotaRevision int64           `json:"quota_revision,omitempty"` // of the quota that it follows
 	MetricAgeMS   int64           `json:"metric_age_ms,omitempty"`  // how long ago it measured: no clocks are compared
 	HostUsage
@@ -135,7 +136,19 @@ type HostQuota = host.Quota
 // HostStatusAnswer tells a host what operators want of it.
 type HostStatusAnswer struct {
 	Envelope
-	Quota *HostQuota `json:"quota,omitempty"`
+	Quota *HostQuota     `json:"quota,omitempty"`
+	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
+}
+
+// WarmTemplate is what a host needs to start sandboxes of a template before the first create.
+type WarmTemplate struct {
+	Name          string `json:"name"`              // as the host asked
+	Refused       string `json:"refused,omitempty"` // why it cannot be kept warm; then the rest is absent
+	TemplateID    string `json:"template_id,omitempty"`
+	ArtifactID    string `json:"artifact_id,omitempty"`
+	Driver        string `json:"driver,omitempty"` // absent: the host's default
+	WritableBytes int64  `json:"writable_bytes,omitempty"`
+	OpenFiles     uint64 `json:"open_files,omitempty"`
 }
 
 // HostLabelsRequest changes the labels that operators give a host.

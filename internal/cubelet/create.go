@@ -157,7 +157,7 @@ func (c *Cubelet) spawn(ctx context.Context, s *instance) {
 		defer unhook()
 		began := time.Now()
 		s.life.Lock()
-		err := c.make(own, s)
+		err := c.timed(s, "total", func() error { return c.make(own, s) })
 		s.life.Unlock()
 		c.begun(s)
 		defer c.tendSoon()

@@ -102,6 +102,8 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 		warm:    newWarmth(), passages: map[string]*passage{}, snaps: map[string]*snapshot{},
 	}
 	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, RedirectTo: d.Config.Redirects()})
+	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that a create could claim now."}, c.warmReady))
 	c.base, c.stop = context.WithCancel(context.WithoutCancel(ctx))
 	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots"} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {

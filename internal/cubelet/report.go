@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -91,9 +93,13 @@ func (c *Cubelet) tell(ctx context.Context, client *cubeapi.HostClient, register
 		return err
 	}
 	status.CPUUtil = load.since()
+	status.KeepWarm = slices.Sorted(maps.Keys(c.cfg.Cubelet.Warm.Minimums()))
 	answer, err := client.Exchange(ctx, host.ID(c.cfg.Cubelet.NodeID), status)
 	if errors.Is(err, fault.HostUnknown) {
 		*registered = false
+	}
+	if err == nil {
+		c.followWarmPolicy(ctx, answer.Warm, status.Artifacts)
 	}
 	if err == nil && answer.Quota != nil {
 		c.follow(ctx, *answer.Quota)

@@ -47,6 +47,7 @@ func (e entry) usual() bool {
 type demand struct {
 	level float64 // creates, each counting less as time goes on
 	last  time.Time
+	floor int // the operator's minimum
 }
 
 // at is the level at a later time.
@@ -55,20 +56,20 @@ func (d demand) at(now time.Time) float64 {
 }
 
 // met counts a create.
-func (d demand) met(now time.Time) demand { return demand{d.at(now) + 1, now} }
+func (d demand) met(now time.Time) demand { return demand{d.at(now) + 1, now, d.floor} }
 
 // want is how many of one shape are to wait: half as many as there were
-// creates of late.
+// creates of late, and at least the operator's minimum.
 func (d demand) want(now time.Time, w config.Warm) int {
 	if d.last.IsZero() || now.Sub(d.last) > warmKept {
-		return 0
+		return d.floor
 	}
 	// A create long ago is worth none by itself, but the least.
 	n := int(math.Ceil(d.at(now)/2 - 0.01))
-	return min(max(n, w.MinPerTemplate), w.MaxPerTemplate)
+	return max(d.floor, min(max(n, w.MinPerTemplate), w.MaxPerTemplate))
 }
 
-// targets is how many of each shape are to wait: one of each first, those most
+// targets is how many of each shape are to wait: the operator's minimums, then one of each, those most
 // asked for before the others, and then what they want, until the host has as
 // many as it may.
 func targets(all map[shape]demand, now time.Time, w config.Warm) map[shape]int {
@@ -90,18 +91,19 @@ func targets(all map[shape]demand, now time.Time, w config.Warm) map[shape]int {
 			cmp.Compare(a.writable, b.writable), cmp.Compare(a.openFiles, b.openFiles), cmp.Compare(a.driver, b.driver))
 	})
 	given := map[shape]int{}
-	for round := 1; most > 0; round++ {
-		before := most
-		for _, r := range rows {
-			if r.want >= round && most > 0 {
-				given[r.shape]++
-				most--
+	deal := func(limit func(row) int) {
+		for before := -1; most != before; {
+			before = most
+			for _, r := range rows {
+				if given[r.shape] < limit(r) && most > 0 {
+					given[r.shape]++
+					most--
+				}
 			}
 		}
-		if most == before {
-			break
-		}
 	}
+	deal(func(r row) int { return all[r.shape].floor })
+	deal(func(r row) int { return r.want })
 	return given
 }
 
@@ -111,6 +113,8 @@ type warmth struct {
 	all    map[string]*instance // by box, also those that start or end
 	wake   chan struct{}
 	rest   time.Time // none is started before
+
+	refused map[string]string // why templates of the policy have no pool, as last logged
 }
 
 func newWarmth() warmth {
@@ -128,7 +132,7 @@ func (c *Cubelet) demandLocked(e entry) {
 	if len(c.warm.demand) > warmShapes {
 		least := s
 		for other, d := range c.warm.demand {
-			if d.at(now) < c.warm.demand[least].at(now) {
+			if d.floor == 0 && d.at(now) < c.warm.demand[least].at(now) {
 				least = other
 			}
 		}

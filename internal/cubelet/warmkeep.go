@@ -52,7 +52,7 @@ func (c *Cubelet) coolDown(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for s, d := range c.warm.demand {
-		if now.Sub(d.last) > warmKept {
+		if d.floor == 0 && now.Sub(d.last) > warmKept {
 			delete(c.warm.demand, s)
 		}
 	}
@@ -68,6 +68,16 @@ func (c *Cubelet) coolDown(now time.Time) {
 		}
 	}
 	c.metrics.warm.Set(float64(len(c.warm.all)))
+}
+
+// warmReady is how many sandboxes a create could claim now.
+func (c *Cubelet) warmReady() (n float64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, one := range c.warmCountLocked() {
+		n += float64(one)
+	}
+	return n
 }
 
 // nextWarm says what to start next; ok is false when there is nothing to
@@ -160,8 +170,8 @@ func (c *Cubelet) startWarm(ctx context.Context, e entry) {
 		c.tellSoon()
 	}
 	// A slow start tells that the machine has other work: then it gets less of
-	// this.
-	if took := time.Since(began); took > warmSlow {
+	// this, unless the operator has asked for the pool.
+	if took := time.Since(began); took > warmSlow && c.warm.demand[shapeOf(e)].floor == 0 {
 		c.warm.rest = later(c.warm.rest, time.Now().Add(4*took))
 	}
 }

@@ -55,6 +55,10 @@ func (m *Master) serveStatus(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = checkStatus(req)
 	}
+	var warm []cubeapi.WarmTemplate
+	if err == nil {
+		warm, err = m.warmTemplates(r.Context(), req.KeepWarm)
+	}
 	id := host.ID(r.PathValue("node_id"))
 	status := statusOf(req)
 	var wish host.Wish
@@ -72,7 +76,7 @@ func (m *Master) serveStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m.fleet.heard(id, status)
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(named(r, req.RequestID)), Quota: &wish.Quota})
+	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(named(r, req.RequestID)), Quota: &wish.Quota, Warm: warm})
 }
 
 func statusOf(q cubeapi.HostStatusRequest) host.Status {

@@ -154,6 +154,8 @@ type Warm struct {
 	MinPerTemplate int `yaml:"min_per_template" env:"PADDOCK_WARM_MIN_PER_TEMPLATE" doc:"how many wait at least, from the first create of a template on until there was none for an hour"`
 	MaxTotal       int `yaml:"max_total" env:"PADDOCK_WARM_MAX_TOTAL" doc:"sandboxes of all templates that wait"`
 	MemoryMiB      int `yaml:"memory_mib" env:"PADDOCK_WARM_MEMORY_MIB" doc:"memory that all that wait may have; it is given up when creates need it"`
+
+	Templates []string `yaml:"templates" env:"PADDOCK_WARM_TEMPLATES" doc:"minimum pool sizes, as python=8, by alias or id; kept without any demand, and also above max_per_template"`
 }
 
 // Proxy brings requests to the ports of sandboxes.
