@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 )
@@ -21,6 +20,7 @@ import (
 // made for one of its own.
 type peer struct {
 	runsc, id, dir, netns string
+	state                 string        // shared by all peers, as by our sandboxes: the runtime keeps a namespace there for reuse
 	group                 *cgroup.Group // nil: it runs in none of its own
 }
 
@@ -29,7 +29,7 @@ type peer struct {
 func (r *rig) withPeer(ctx context.Context, id string, program []string, do func(*peer) error) (err error) {
 	p := &peer{
 		runsc: filepath.Join(r.bin, "runsc"), id: fmt.Sprintf("b%024x", os.Getpid()),
-		dir: filepath.Join(r.dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
+		state: r.peerState(), dir: filepath.Join(r.dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
 	}
 	if err := command(ctx, "ip", "netns", "add", p.netns); err != nil {
 		return err
@@ -50,6 +50,8 @@ func (r *rig) withPeer(ctx context.Context, id string, program []string, do func
 	}
 	return do(p)
 }
+
+func (r *rig) peerState() string { return filepath.Join(r.dir, "runsc") }
 
 // start is the runtime's own start: no journal, no limits, no waiting for the guest.
 func (p *peer) start(ctx context.Context) error {
@@ -81,7 +83,7 @@ func (p *peer) awaitGuest(ctx context.Context) error {
 // args are the flags with which the cubelet runs a sandbox, and words.
 func (p *peer) args(words ...string) []string {
 	return append([]string{
-		"--root", filepath.Join(p.dir, "state"), "--ignore-cgroups", "--network=sandbox", "--platform=systrap", "--allow-rootfs-tar-annotation", "--allow-suid", "--host-settings=ignore",
+		"--root", p.state, "--ignore-cgroups", "--network=sandbox", "--platform=systrap", "--allow-rootfs-tar-annotation", "--allow-suid", "--host-settings=ignore",
 		fmt.Sprintf("--overlay2=root:dir=%s,size=%d", filepath.Join(p.dir, "upper"), writable),
 	}, words...)
 }
@@ -89,10 +91,8 @@ func (p *peer) args(words ...string) []string {
 // copyBundle gives p the bundle of a sandbox of the rig's Paddock, in a
 // network namespace of its own.
 func (r *rig) copyBundle(id string, p *peer, program []string) error {
-	for _, dir := range []string{"state", "upper"} {
-		if err := os.MkdirAll(filepath.Join(p.dir, dir), 0o700); err != nil {
-			return err
-		}
+	if err := os.MkdirAll(filepath.Join(p.dir, "upper"), 0o700); err != nil {
+		return err
 	}
 	var found []string
 	for _, below := range []string{"bundle", "*/bundle"} {
@@ -135,11 +135,6 @@ func (p *peer) end(ctx context.Context) error {
 	}
 	if p.group != nil {
 		errs = append(errs, p.group.Destroy(ctx))
-	}
-	// The runtime leaves an empty network namespace mounted in its state.
-	err := unix.Unmount(filepath.Join(p.dir, "state", "null-netns"), unix.MNT_DETACH)
-	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
-		errs = append(errs, err)
 	}
 	return errors.Join(append(errs, os.RemoveAll(p.dir))...)
 }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 )
@@ -198,7 +199,7 @@ func (r *rig) close() error {
 	for _, role := range []string{"up", "cubelet", "templatecenter", "master"} {
 		errs = append(errs, r.stop(role, syscall.SIGTERM))
 	}
-	return errors.Join(append(errs, os.RemoveAll(r.dir))...)
+	return errors.Join(append(errs, mount.DetachBelow(r.peerState()), os.RemoveAll(r.dir))...)
 }
 
 // plain asks for a sandbox with the default resources.
