@@ -33,10 +33,11 @@ type Options struct {
 // Store is an open database. It is safe for concurrent use.
 type Store struct {
 	pools
-	d    dialect
-	log  *slog.Logger
-	file string        // of SQLite's database; named locks are beside it
-	turn chan struct{} // of those that write, where only one may; nil: all may
+	cache *prepared // nil for a database server
+	d     dialect
+	log   *slog.Logger
+	file  string        // of SQLite's database; named locks are beside it
+	turn  chan struct{} // of those that write, where only one may; nil: all may
 }
 
 // Open connects, and brings the schema up to date unless it may not. It
@@ -70,6 +71,9 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
+	}
+	if d.oneWriter {
+		s.cache = &prepared{db: p.db, byText: map[string]*sql.Stmt{}}
 	}
 	return s, nil
 }
@@ -127,6 +131,9 @@ type Tx struct {
 	d     *dialect
 	reads bool // and does nothing else
 	moves [][]any
+
+	cache      *prepared
+	unprepared []string // queries that the cache lacked
 }
 
 // Moved notes that a row changes its state. It is logged once the transaction
@@ -193,7 +200,7 @@ func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error
 			_ = raw.Rollback()
 		}
 	}()
-	tx := &Tx{tx: raw, d: &s.d, reads: o.ReadOnly}
+	tx := &Tx{tx: raw, d: &s.d, reads: o.ReadOnly, cache: s.cache}
 	if tx.Now, err = tx.clock(ctx); err != nil {
 		return err
 	}
@@ -203,6 +210,7 @@ func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error
 	err = raw.Commit()
 	committed = err == nil
 	if committed {
+		s.cache.learn(ctx, tx.unprepared)
 		for _, m := range tx.moves {
 			s.log.InfoContext(ctx, "state changed", m...)
 		}
@@ -239,7 +247,7 @@ func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (int64, error
 	if tx.reads { // SQLite would let it
 		return 0, fault.New(fault.Bug, "%s in a View", verb(query))
 	}
-	r, err := tx.tx.ExecContext(ctx, query, args...)
+	r, err := tx.exec(ctx, query, args)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", verb(query), err)
 	}
@@ -265,7 +273,7 @@ func (tx *Tx) Insert(ctx context.Context, taken error, query string, args ...any
 
 // Row reads one row into dest; ok is false when there is none.
 func (tx *Tx) Row(ctx context.Context, query string, args []any, dest ...any) (ok bool, err error) {
-	err = tx.tx.QueryRowContext(ctx, query, args...).Scan(dest...)
+	err = tx.queryRow(ctx, query, args).Scan(dest...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
@@ -285,7 +293,7 @@ func Marks(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), "
 
 // Collect reads all rows of a query.
 func Collect[T any](ctx context.Context, tx *Tx, scan func(Scanner) (T, error), query string, args ...any) (list []T, err error) {
-	rows, err := tx.tx.QueryContext(ctx, query, args...)
+	rows, err := tx.query(ctx, query, args)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", verb(query), err)
 	}
