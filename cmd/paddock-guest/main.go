@@ -1,5 +1,12 @@
 // Command paddock-guest is the agent inside every sandbox: its first process,
 // and the server of its API.
+//
+// Every cold create waits for its start, and system calls are expensive under gVisor: the Go runtime's that serve
+// nothing here are turned off.
+//
+//go:debug decoratemappings=0
+//go:debug updatemaxprocs=0
+//go:debug multipathtcp=0
 package main
 
 import (

@@ -38,7 +38,7 @@ func (c *Cubelet) claim(ctx context.Context, s *instance) error {
 
 // dress gives what waits its name, limits, network and settings.
 func (c *Cubelet) dress(ctx context.Context, s *instance, kernel runtime.Process) error {
-	if err := c.timed(s, "claim", func() error { return c.journal.put(s.entry) }); err != nil {
+	if err := c.timed(s, "claim", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
 	}
 	c.mu.Lock()

@@ -257,7 +257,7 @@ func (c *Cubelet) tellLife(ctx context.Context, s *instance) error {
 // build makes a sandbox up to where its guest answers. What needs nothing of
 // each other is done at once.
 func (c *Cubelet) build(ctx context.Context, s *instance) error {
-	if err := c.timed(s, "journal", func() error { return c.journal.put(s.entry) }); err != nil {
+	if err := c.timed(s, "journal", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.create.journal"); err != nil {
@@ -372,6 +372,7 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 func (c *Cubelet) serve(ctx context.Context, s *instance) error {
 	c.mu.Lock()
 	s.built = true
+	c.warm.rest = later(c.warm.rest, time.Now().Add(warmAfterCreate))
 	c.mu.Unlock()
 	c.tendSoon()
 	if err := c.timed(s, "command", func() error { return c.command(ctx, s) }); err != nil {
@@ -391,9 +392,10 @@ func (c *Cubelet) serve(ctx context.Context, s *instance) error {
 	c.mu.Lock()
 	s.entry.Steps = maps.Clone(s.steps)
 	c.mu.Unlock()
-	if err := c.timed(s, "confirm", func() error { return c.journal.put(s.entry) }); err != nil {
+	if err := c.timed(s, "confirm", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
 	}
+	c.syncSoon(s.box.ID)
 	return point(ctx, "cubelet.create.confirm")
 }
 

@@ -105,7 +105,7 @@ func (g *guestClient) close() { g.http.CloseIdleConnections() }
 // fraction of a second and every wait adds to it. The first questions wait
 // only shortly, since one that was lost is repeated by the kernel much later.
 func (g *guestClient) ready(ctx context.Context) error {
-	pause, patience := firstPause, firstPatience
+	began, pause, patience := time.Now(), firstPause, firstPatience
 	for {
 		err := g.health(ctx, patience)
 		if err == nil {
@@ -115,7 +115,8 @@ func (g *guestClient) ready(ctx context.Context) error {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: the last answer was: %w", context.Cause(ctx), err)
 		case <-time.After(pause):
-			pause, patience = min(longestPause, pause*3/2), min(longestPatience, patience*2)
+			// A pause adds at most a twentieth to the time waited.
+			pause, patience = min(longestPause, max(firstPause, time.Since(began)/20)), min(longestPatience, patience*2)
 		}
 	}
 }
@@ -149,6 +150,10 @@ type settings struct {
 	NewLife  string `json:"newLife,omitempty"`
 	Hostname string `json:"hostname,omitempty"`
 	Resolver string `json:"resolvConf,omitempty"`
+
+	// Interim names a warm guest until its claim, which then finds the code paged in. It is not Hostname with a
+	// flag: an older guest would ignore the flag and take no second name.
+	Interim string `json:"interimHostname,omitempty"`
 }
 
 func (g *guestClient) init(ctx context.Context, s settings) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -104,7 +105,55 @@ type journal struct{ dir string }
 func (j journal) path(box string) string { return filepath.Join(j.dir, box) }
 
 // put writes e so that it is there after a crash.
-func (j journal) put(e entry) error {
+func (j journal) put(e entry) error { return j.write(e, durable.Replace) }
+
+// note writes e so that it outlives this process, without waiting for the disk. After a crash of the machine the
+// entry may be torn, and is then removed with its directory.
+func (j journal) note(e entry) error {
+	return j.write(e, func(path string, b []byte) error {
+		if err := os.WriteFile(path+".new", b, 0o600); err != nil {
+			return err
+		}
+		return os.Rename(path+".new", path)
+	})
+}
+
+// sync makes what note wrote durable. An entry that was removed meanwhile is no error.
+func (j journal) sync(box string) error {
+	f, err := os.Open(filepath.Join(j.path(box), journalFile))
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close(), durable.SyncDir(j.path(box)))
+	}
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// record journals a step of the start of s. A new sandbox does not wait for the disk: a crash of the machine takes
+// all that its entry names. One with saved state does, since that state must be found again.
+func (c *Cubelet) record(s *instance) error {
+	if s.from != nil {
+		return c.journal.put(s.entry)
+	}
+	return c.journal.note(s.entry)
+}
+
+// syncDelay keeps a sync out of the way of the create's answer, whose commit may be on the same disk.
+const syncDelay = 20 * time.Millisecond
+
+// syncSoon makes an entry durable behind its create, so that the host can report the sandbox's end after a power loss.
+// Until then it is the master's reconciler that would find it missing.
+func (c *Cubelet) syncSoon(box string) {
+	c.work.Go(func() {
+		pause(c.base, syncDelay)
+		if err := c.journal.sync(box); err != nil {
+			c.log.ErrorContext(c.base, "a journal entry cannot be synced", slog.String("sandbox_id", box), slog.String("error", err.Error()))
+		}
+	})
+}
+
+func (j journal) write(e entry, replace func(path string, b []byte) error) error {
 	dir := j.path(e.box())
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -113,7 +162,7 @@ func (j journal) put(e entry) error {
 	if err != nil {
 		return err
 	}
-	return durable.Replace(filepath.Join(dir, journalFile), b)
+	return replace(filepath.Join(dir, journalFile), b)
 }
 
 // list returns every entry, and the names of directories without a whole one:

@@ -19,6 +19,8 @@ const (
 	// warmSlow is a start's duration on a machine with nothing else to do,
 	// amply: what takes longer says how busy it is.
 	warmSlow = time.Second
+	// warmAfterCreate delays a refill until the create's answer is out: a start would take the CPUs from it.
+	warmAfterCreate = 20 * time.Millisecond
 	// warmFailed is the pause after a start that failed.
 	warmFailed = 10 * time.Second
 	// warmSpare is what the machine's memory must have free beside one more.
@@ -30,11 +32,10 @@ func (c *Cubelet) keepWarm(ctx context.Context) {
 	if c.cfg.Cubelet.Warm.MaxPerTemplate == 0 {
 		return
 	}
-	tick := time.NewTicker(warmEvery)
-	defer tick.Stop()
 	for {
-		c.coolDown(time.Now())
-		if e, ok := c.nextWarm(time.Now()); ok && ctx.Err() == nil {
+		now := time.Now()
+		c.coolDown(now)
+		if e, ok := c.nextWarm(now); ok && memoryToSpare() && ctx.Err() == nil {
 			c.startWarm(ctx, e)
 			continue
 		}
@@ -42,9 +43,19 @@ func (c *Cubelet) keepWarm(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-c.warm.wake:
-		case <-tick.C:
+		case <-time.After(c.warmPause(now)):
 		}
 	}
+}
+
+// warmPause is how long to wait after a look at the pools that began at now.
+func (c *Cubelet) warmPause(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.warm.rest.After(now) {
+		return min(warmEvery, c.warm.rest.Sub(now))
+	}
+	return warmEvery
 }
 
 // coolDown ends those that wait for nobody, and forgets old demand.
@@ -92,9 +103,6 @@ func (c *Cubelet) nextWarm(now time.Time) (e entry, ok bool) {
 	if left := c.room.Sub(c.usedLocked()).Sub(c.warmUsedLocked()); !one.Fits(left) {
 		return e, false
 	}
-	if free, err := memory("MemAvailable"); err != nil || free < warmMem+warmSpare {
-		return e, false
-	}
 	short := targets(c.warm.demand, now, c.cfg.Cubelet.Warm)
 	for _, w := range c.warm.all {
 		if !w.ending {
@@ -112,6 +120,11 @@ func (c *Cubelet) nextWarm(now time.Time) (e entry, ok bool) {
 		ID: name, TemplateID: best.template, ArtifactID: best.artifact, Writable: best.writable, OpenFiles: best.openFiles,
 		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver,
 	}, ok
+}
+
+func memoryToSpare() bool {
+	free, err := memory("MemAvailable")
+	return err == nil && free >= warmMem+warmSpare
 }
 
 // buildingLocked reports whether a create has the machine start something. One
@@ -152,6 +165,11 @@ func (c *Cubelet) startWarm(ctx context.Context, e entry) {
 	began := time.Now()
 	w.life.Lock()
 	err = errors.Join(c.build(own, w), fail.Point("cubelet.warm.started"))
+	if err == nil {
+		err = w.whileAlive(own, func(ctx context.Context) error {
+			return w.guest.init(ctx, settings{Interim: e.Hostname})
+		})
+	}
 	w.life.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,13 +30,14 @@ func checkHostname(name string) error {
 }
 
 // rename gives the sandbox its name: to the kernel, where it lets us, and in
-// /etc/hostname and /etc/hosts, where most programs look.
-func (g *Guest) rename(name string) error {
+// /etc/hostname and /etc/hosts, where most programs look. After the final
+// name the kernel takes no other.
+func (g *Guest) rename(name string, final bool) error {
 	if g.init { // else the name is another's
 		if err := unix.Sethostname([]byte(name)); err != nil && !errors.Is(err, unix.EPERM) && !errors.Is(err, unix.ENOSYS) {
 			return ofFile("hostname", err)
 		}
-		if err := giveUpNaming(); err != nil {
+		if err := giveUpNaming(final); err != nil {
 			return ofFile("capabilities", err)
 		}
 	}
@@ -66,8 +67,8 @@ func (g *Guest) resolveBy(text string) error {
 // giveUpNaming drops the capability that the name took, on every thread and
 // for good, before any program of the sandbox's is started. A guest that was
 // started before its sandbox had a name is given it for this; others never had
-// it.
-func giveUpNaming() error {
+// it. Before the final name only the bounding set loses it.
+func giveUpNaming(final bool) error {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var sets [2]unix.CapUserData
 	if err := unix.Capget(&header, &sets[0]); err != nil {
@@ -79,8 +80,13 @@ func giveUpNaming() error {
 	}
 	// What is executed later has at most what the bounding set has. A capability
 	// is each thread's own.
-	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, unix.CAP_SYS_ADMIN, 0); errno != 0 {
-		return errno
+	if has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, unix.CAP_SYS_ADMIN, 0, 0, 0); err != nil || has != 0 {
+		if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, unix.CAP_SYS_ADMIN, 0); errno != 0 {
+			return errno
+		}
+	}
+	if !final {
+		return nil
 	}
 	sets[0].Effective &^= naming
 	sets[0].Permitted &^= naming

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/json"
@@ -73,6 +74,8 @@ type initRequest struct {
 	Hostname *string `json:"hostname"`
 	Resolver *string `json:"resolvConf"` // the whole /etc/resolv.conf
 	NewLife  string  `json:"newLife"`    // names the life that begins; as before: it goes on
+	// Interim is the hostname of a sandbox in a warm pool, which will be named once more.
+	Interim *string `json:"interimHostname"`
 }
 
 // configure answers POST /init: variables are added to those known, the rest
@@ -107,8 +110,9 @@ func (g *Guest) apply(m initRequest, shown string) error {
 			return err
 		}
 	}
-	if m.Hostname != nil {
-		if err := checkHostname(*m.Hostname); err != nil {
+	name := cmp.Or(m.Hostname, m.Interim)
+	if name != nil {
+		if err := checkHostname(*name); err != nil {
 			return err
 		}
 	}
@@ -154,10 +158,10 @@ func (g *Guest) apply(m initRequest, shown string) error {
 			return err
 		}
 	}
-	if m.Hostname == nil {
+	if name == nil {
 		return nil
 	}
-	return g.rename(*m.Hostname)
+	return g.rename(*name, m.Hostname != nil)
 }
 
 // correct sets a clock that stood still while the sandbox's memory was stored.

@@ -103,14 +103,15 @@ func (t *Table) ref(name string, by int) *entry {
 	return e
 }
 
+// mounted compares devices. The mount table grows with every sandbox, and all creates of a template would wait
+// while it is read.
 func (t *Table) mounted(target string) (bool, error) {
-	all, err := below(t.dir)
-	for _, m := range all {
-		if m == target {
-			return true, nil
-		}
+	var at, above unix.Stat_t
+	err := errors.Join(unix.Stat(target, &at), unix.Stat(t.dir, &above))
+	if errors.Is(err, unix.ENOENT) {
+		return false, nil
 	}
-	return false, err
+	return at.Dev != above.Dev, err
 }
 
 // attach mounts the ext4 image at path read-only at target, through a loop

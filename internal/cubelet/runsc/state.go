@@ -156,11 +156,10 @@ func (d *Driver) Close() error {
 // another just before it died.
 func (d *Driver) kill(ctx context.Context, which func(id string) bool) error {
 	for pause := time.Millisecond; ; pause = min(2*pause, 20*time.Millisecond) {
-		all, err := d.processes()
+		all, err := d.processes(which)
 		if err != nil {
 			return err
 		}
-		all = slices.DeleteFunc(all, func(p owned) bool { return !which(p.sandbox) })
 		if len(all) == 0 {
 			return nil
 		}
@@ -177,31 +176,27 @@ func (d *Driver) kill(ctx context.Context, which func(id string) bool) error {
 	}
 }
 
-// owned is a process that was started with the driver's root.
-type owned struct {
-	runtime.Process
-	sandbox string
-}
-
-// processes returns every process of the driver, found by its root in their
+// processes returns the processes of the sandboxes that which names, found by the root in their
 // arguments. No other process has a reason to name it.
-func (d *Driver) processes() ([]owned, error) {
+func (d *Driver) processes(which func(id string) bool) ([]runtime.Process, error) {
 	names, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err
 	}
-	var list []owned
+	var list []runtime.Process
 	for _, n := range names {
 		pid, err := strconv.Atoi(n.Name())
 		if err != nil {
 			continue
 		}
-		p, ok := runtime.Find(pid)
-		if !ok {
+		// Most are not wanted, and cost one read. The arguments are read again once the process is pinned:
+		// its number may have been reused.
+		id, ok := d.sandboxOf(arguments(pid))
+		if !ok || !which(id) {
 			continue
 		}
-		if id, ok := d.sandboxOf(arguments(pid)); ok {
-			list = append(list, owned{p, id})
+		if p, ok := runtime.Find(pid); ok && d.started(pid, id) {
+			list = append(list, p)
 		}
 	}
 	return list, nil

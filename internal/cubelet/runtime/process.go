@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,13 +38,13 @@ func Find(pid int) (p Process, ok bool) {
 
 // boot names this start of the machine: a number and a time of birth may meet
 // again after the next.
-func boot() string {
+var boot = sync.OnceValue(func() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
 	}
 	return strings.TrimSpace(string(b))
-}
+})
 
 // Alive reports whether p still runs.
 func (p Process) Alive() bool {
