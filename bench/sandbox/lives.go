@@ -11,7 +11,7 @@ import (
 // slowStart computes a table before it serves, as an interpreter that imports its libraries does. The table stays in memory.
 var slowStart = &cubeapi.ContainerOverride{
 	Command: []string{"/bin/busybox", "awk", `BEGIN { for (i = 0; i < 500000; i++) t[i % 50000] += i; system("/bin/busybox httpd -f -p 8000") }`},
-	Probe:   &cubeapi.Probe{Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 8000}}, PeriodMS: 20},
+	Probe:   &cubeapi.Probe{Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 8000}}, PeriodMS: 50},
 }
 
 func measureRestore(ctx context.Context, r *rig) error {
