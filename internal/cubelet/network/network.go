@@ -348,7 +348,7 @@ func single(ip netip.Addr) *net.IPNet {
 
 // makeNamespace makes a named namespace without leaving a thread in it.
 func makeNamespace(name string) error {
-	if err := os.MkdirAll(namespaces, 0o755); err != nil {
+	if err := shareDir(namespaces); err != nil {
 		return err
 	}
 	path := filepath.Join(namespaces, name)
