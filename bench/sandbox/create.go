@@ -120,11 +120,7 @@ func warmBursts(ctx context.Context, r *rig, level int) error {
 	var all samples
 	parts := steps{}
 	for len(all) < r.warmCreates {
-		if err := r.await(ctx, "a full warm pool", func() bool {
-			var page strings.Builder
-			err := get(ctx, "http://"+r.master+cubeapi.PathMetrics, "", &page)
-			return err == nil && strings.Contains(page.String(), fmt.Sprintf("\npaddock_warm_ready_sandboxes %d\n", level))
-		}); err != nil {
+		if err := r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", level); err != nil {
 			return err
 		}
 		boxes, took := make([]cubeapi.SandboxAnswer, level), make([]samples, level)

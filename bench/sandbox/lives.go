@@ -25,7 +25,34 @@ func measureRestore(ctx context.Context, r *rig) error {
 		"/bin/busybox", "wget", "-qO-", "http://127.0.0.1:8000/etc/hostname"); err != nil {
 		return err
 	}
-	return measureLives(ctx, r)
+	return errors.Join(measureLives(ctx, r), measureCheckpointed(ctx, r))
+}
+
+// measureCheckpointed times plain creates of the slow program once the host has checkpointed its start by itself.
+func measureCheckpointed(ctx context.Context, r *rig) error {
+	if _, err := r.api.SetAlias(ctx, "slow", "cached"); err != nil {
+		return err
+	}
+	const learning = 10 // creates, at most
+	var restored samples
+	for try := 0; len(restored) < r.rounds; try++ {
+		if try == r.rounds+learning {
+			return fmt.Errorf("only %d of %d creates were restored from a checkpoint", len(restored), try)
+		}
+		var took samples
+		box, err := r.create(ctx, cubeapi.SandboxCreateRequest{TemplateID: "cached"}, &took)
+		if err != nil {
+			return err
+		}
+		if _, started := box.ExtInfo["step-probe"]; !started {
+			restored = append(restored, took...)
+		}
+		if err := r.api.DeleteSandbox(ctx, box.SandboxID); err != nil {
+			return err
+		}
+	}
+	r.median("sandbox.create_checkpointed_ms", restored, "a plain create of the slow program, listed in checkpoint_templates")
+	return nil
 }
 
 // restoreVsCold creates from a template and from a memory snapshot of it in turn. check must succeed in every sandbox.

@@ -43,7 +43,7 @@ type family struct {
 var families = []family{
 	{"cold", true, onUp(measureCold)},
 	{"warm", false, measureWarm},
-	{"restore", true, onUp(measureRestore)},
+	{"restore", true, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
 	{"clone", false, onUp(measureClone)},
 	{"idle", true, onUp(measureIdle)},
 	{"density", false, onUp(measureDensity)},

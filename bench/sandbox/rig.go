@@ -80,9 +80,9 @@ func withRig(ctx context.Context, o options, roles, env []string, do func(contex
 	return do(ctx, r)
 }
 
-// onUp makes a family of a measurement that needs a plain `paddock up`.
-func onUp(do func(context.Context, *rig) error) func(context.Context, options) error {
-	return func(ctx context.Context, o options) error { return withRig(ctx, o, []string{"up"}, nil, do) }
+// onUp makes a family of a measurement that needs one `paddock up` with these settings.
+func onUp(do func(context.Context, *rig) error, env ...string) func(context.Context, options) error {
+	return func(ctx context.Context, o options) error { return withRig(ctx, o, []string{"up"}, env, do) }
 }
 
 // configure chooses addresses, and lifts the limits that would refuse hundreds of sandboxes on a small machine.
@@ -163,6 +163,14 @@ func (r *rig) await(ctx context.Context, what string, ok func() bool) error {
 		return fmt.Errorf("waiting for %s: %w\n%s", what, err, r.logTail())
 	}
 	return nil
+}
+
+func (r *rig) awaitGauge(ctx context.Context, name string, value int) error {
+	line := fmt.Sprintf("%s %d", name, value)
+	return r.await(ctx, line, func() bool {
+		var page strings.Builder
+		return get(ctx, "http://"+r.master+cubeapi.PathMetrics, "", &page) == nil && strings.Contains(page.String(), "\n"+line+"\n")
+	})
 }
 
 func poll(ctx context.Context, every time.Duration, ok func() bool) error {

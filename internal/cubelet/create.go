@@ -64,6 +64,9 @@ func (c *Cubelet) Create(ctx context.Context, e entry) (*instance, error) {
 		if errors.Is(err, errAbandoned) && ctx.Err() == nil {
 			continue // the callers before us gave it up, we do not
 		}
+		if ctx.Err() == nil && c.restoreFailed(s) {
+			continue
+		}
 		return s, err
 	}
 }
@@ -114,10 +117,10 @@ func (c *Cubelet) admit(e entry) (s *instance, mine bool, err error) {
 		s.ahead, s.guest = w, w.guest.showing(e.AccessToken)
 	}
 	s.waiting = 1
-	if from != nil {
-		s.from = from
+	s.from = from
+	if e.Snapshot != "" {
 		c.snaps[e.Snapshot].refs++
-	} else if e.usual() {
+	} else if from == nil && e.usual() {
 		c.demandLocked(e)
 	}
 	c.live[e.ID] = s
@@ -160,6 +163,7 @@ func (c *Cubelet) spawn(ctx context.Context, s *instance) {
 		err := c.timed(s, "total", func() error { return c.make(own, s) })
 		s.life.Unlock()
 		c.begun(s)
+		c.learnStart(s, err)
 		defer c.tendSoon()
 		if err == nil {
 			c.metrics.create.Observe(time.Since(began).Seconds())

@@ -71,9 +71,10 @@ type Cubelet struct {
 	work sync.WaitGroup // every goroutine of ours
 	news chan struct{}  // wakes the report
 
-	mu   sync.Mutex
-	live map[string]*instance
-	warm warmth
+	mu     sync.Mutex
+	live   map[string]*instance
+	warm   warmth
+	starts startCache
 	// passages are the sandboxes that go from one life to the next, and snaps
 	// what was kept of sandboxes for others to begin with.
 	passages map[string]*passage
@@ -104,8 +105,14 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, RedirectTo: d.Config.Redirects()})
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that a create could claim now."}, c.warmReady))
+	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "paddock_start_checkpoints", Help: "Checkpoints of slow starts."}, c.startCheckpoints))
 	c.base, c.stop = context.WithCancel(context.WithoutCancel(ctx))
-	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots"} {
+	c.starts.known = map[startKey]*cachedStart{}
+	if err := os.RemoveAll(filepath.Join(dir, startsDir)); err != nil {
+		return nil, fault.Wrap(fault.DataDir, err, "cubelet")
+	}
+	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots", startsDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return nil, fault.Wrap(fault.DataDir, err, "cubelet")
 		}

@@ -267,6 +267,7 @@ type origin struct {
 	path   string
 	memory bool
 	token  string // see kept.Token
+	cached bool   // it is of the startCache: nobody asked for it
 }
 
 func (o *origin) withMemory() bool { return o != nil && o.memory }

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -93,7 +91,7 @@ func (c *Cubelet) tell(ctx context.Context, client *cubeapi.HostClient, register
 		return err
 	}
 	status.CPUUtil = load.since()
-	status.KeepWarm = slices.Sorted(maps.Keys(c.cfg.Cubelet.Warm.Minimums()))
+	status.KeepWarm = c.cfg.Cubelet.Warm.Names()
 	answer, err := client.Exchange(ctx, host.ID(c.cfg.Cubelet.NodeID), status)
 	if errors.Is(err, fault.HostUnknown) {
 		*registered = false

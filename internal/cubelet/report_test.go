@@ -25,6 +25,7 @@ type books struct {
 	quota      *host.Quota // told with each answer; nil: none is
 	revisions  []int64     // of the reports since the last registration
 	tokens     map[string]bool
+	templates  map[string]cubeapi.WarmTemplate // by name
 }
 
 func (b *books) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
@@ -44,8 +45,12 @@ func (b *books) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		b.last = cubeapi.HostStatusRequest{}
 		_ = json.NewDecoder(r.Body).Decode(&b.last)
 		b.reports++
+		var warm []cubeapi.WarmTemplate
+		for _, name := range b.last.KeepWarm {
+			warm = append(warm, b.templates[name])
+		}
 		b.revisions = append(b.revisions, b.last.Revision)
-		serve.WriteJSON(rw, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(""), Quota: b.quota})
+		serve.WriteJSON(rw, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(""), Quota: b.quota, Warm: warm})
 		return
 	default:
 		http.NotFound(rw, r)

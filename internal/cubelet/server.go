@@ -50,6 +50,7 @@ func (c *Cubelet) removeArtifact(ctx context.Context, id string) error {
 		return err
 	}
 	c.mu.Lock()
+	c.forgetStartsLocked(func(k *cachedStart) bool { return k.artifact == id })
 	for s := range c.warm.demand {
 		if s.artifact == id {
 			delete(c.warm.demand, s)

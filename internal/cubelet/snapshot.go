@@ -202,7 +202,7 @@ func (c *Cubelet) snapshotOfKept(k *snapshot, from, path string, has kept) error
 // originLocked returns what the sandbox of e begins with; nil: its template.
 func (c *Cubelet) originLocked(e entry) (*origin, error) {
 	if e.Snapshot == "" {
-		return nil, nil
+		return c.cachedStartLocked(e), nil
 	}
 	k, ok := c.snaps[e.Snapshot]
 	switch {

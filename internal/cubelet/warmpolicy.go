@@ -9,11 +9,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
-// followWarmPolicy sets the minimum pool sizes of cubelet.warm.templates, as the master has resolved the names:
+// followWarmPolicy applies cubelet.warm.templates and checkpoint_templates, as the master has resolved the names:
 // a pool follows its alias to a new template. held lists the artifacts on this host.
 func (c *Cubelet) followWarmPolicy(ctx context.Context, resolved []cubeapi.WarmTemplate, held []string) {
 	minimums := c.cfg.Cubelet.Warm.Minimums()
-	if len(minimums) == 0 {
+	if len(c.cfg.Cubelet.Warm.Names()) == 0 {
 		return
 	}
 	defer c.tendSoon()
@@ -24,7 +24,11 @@ func (c *Cubelet) followWarmPolicy(ctx context.Context, resolved []cubeapi.WarmT
 		c.warm.demand[s] = d
 	}
 	refused := map[string]string{}
+	c.starts.allowed = map[string]bool{}
 	for _, t := range resolved {
+		if t.Refused == "" && slices.Contains(c.cfg.Cubelet.Warm.CheckpointTemplates, t.Name) {
+			c.starts.allowed[t.TemplateID] = true
+		}
 		s, why := c.warmShape(t, held)
 		if why == "" {
 			d := c.warm.demand[s]
@@ -37,6 +41,7 @@ func (c *Cubelet) followWarmPolicy(ctx context.Context, resolved []cubeapi.WarmT
 		}
 	}
 	c.warm.refused = refused
+	c.forgetStartsLocked(func(k *cachedStart) bool { return !c.starts.allowed[k.template] })
 }
 
 // warmShape returns the pool that serves plain creates of t, or why there can be none.

@@ -155,7 +155,8 @@ type Warm struct {
 	MaxTotal       int `yaml:"max_total" env:"PADDOCK_WARM_MAX_TOTAL" doc:"sandboxes of all templates that wait"`
 	MemoryMiB      int `yaml:"memory_mib" env:"PADDOCK_WARM_MEMORY_MIB" doc:"memory that all that wait may have; it is given up when creates need it"`
 
-	Templates []string `yaml:"templates" env:"PADDOCK_WARM_TEMPLATES" doc:"minimum pool sizes, as python=8, by alias or id; kept without any demand, and also above max_per_template"`
+	Templates           []string `yaml:"templates" env:"PADDOCK_WARM_TEMPLATES" doc:"minimum pool sizes, as python=8, by alias or id; kept without any demand, and also above max_per_template"`
+	CheckpointTemplates []string `yaml:"checkpoint_templates" env:"PADDOCK_CHECKPOINT_TEMPLATES" doc:"aliases or ids of templates whose slow start may be replaced by a restore; their sandboxes then share the program's random state, see guides/speed.md"`
 }
 
 // Proxy brings requests to the ports of sandboxes.

@@ -1,10 +1,12 @@
 package config
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 )
 
-// MaxWarmTemplates bounds cubelet.warm.templates: the master resolves each name at every heartbeat.
+// MaxWarmTemplates bounds Warm.Names: the master resolves each name at every heartbeat.
 const MaxWarmTemplates = 64
 
 // Minimums returns the minimum pool size by template alias or id. Malformed entries are left out.
@@ -18,6 +20,13 @@ func (w Warm) Minimums() map[string]int {
 	return sizes
 }
 
+// Names returns every template that the settings name, once.
+func (w Warm) Names() []string {
+	names := slices.AppendSeq(slices.Clone(w.CheckpointTemplates), maps.Keys(w.Minimums()))
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 func warmEntry(entry string) (name string, n int, ok bool) {
 	name, count, _ := cutLast(entry, "=")
 	n, err := strconv.Atoi(count)
@@ -26,6 +35,8 @@ func warmEntry(entry string) (name string, n int, ok bool) {
 
 func (w Warm) checkTemplates(k *checker) {
 	const key = "cubelet.warm.templates"
+	named := len(w.Names())
+	k.require(named <= MaxWarmTemplates, key, strconv.Itoa(named), "must name at most 64 templates, with checkpoint_templates")
 	if len(w.Templates) == 0 {
 		return
 	}
@@ -37,7 +48,6 @@ func (w Warm) checkTemplates(k *checker) {
 	for _, n := range w.Minimums() {
 		sum += n
 	}
-	k.require(len(w.Templates) <= MaxWarmTemplates, key, strconv.Itoa(len(w.Templates)), "must have at most 64 entries")
 	k.require(sum <= w.MaxTotal, key, strconv.Itoa(sum), "must not add up to more than cubelet.warm.max_total")
 	k.require(w.MaxPerTemplate > 0, key, w.Templates[0], "needs warm pools, which cubelet.warm.max_per_template 0 turns off")
 }

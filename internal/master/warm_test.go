@@ -1,0 +1,32 @@
+package master_test
+
+import (
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+// A pool is of use only if it was started with what a create will ask for.
+func TestAHostIsToldWhatToKeepWarm(t *testing.T) {
+	r, h := lively(t, sqlite(t))
+	r.template(alias("strict"), func(q *cubeapi.FromImageRequest) {
+		q.Overrides = &cubeapi.ContainerOverride{Security: &cubeapi.SecurityContext{NoNewPrivs: true}}
+	})
+	_, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box"})
+	must(t, err)
+	var want cubeapi.WarmTemplate
+	h.set(func(h *fakeHost) {
+		q := h.created[len(h.created)-1]
+		want = cubeapi.WarmTemplate{
+			Name: "box", TemplateID: q.GetTemplateId(), ArtifactID: q.GetArtifactId(), Driver: q.GetDriver(),
+			WritableBytes: q.GetWritableBytes(), OpenFiles: q.GetOpenFiles(),
+		}
+	})
+	h.hush()
+	report := cubeapi.HostStatusRequest{Ready: true, Revision: h.next(), KeepWarm: []string{"box", "missing", "strict"}}
+	answer, err := h.tell.Exchange(t.Context(), h.id, report)
+	must(t, err)
+	if got := answer.Warm; len(got) != 3 || got[0] != want || got[1].Refused == "" || got[2].Refused == "" {
+		t.Errorf("%+v, want %+v and two refusals", got, want)
+	}
+}
