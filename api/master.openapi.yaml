@@ -3095,6 +3095,10 @@ components:
             type: string
         quota:
           $ref: "#/components/schemas/Quota"
+        warm:
+          type: array
+          items:
+            $ref: "#/components/schemas/WarmTemplate"
       required:
         - requestID
         - ret
@@ -3126,6 +3130,10 @@ components:
           type: object
           additionalProperties:
             type: integer
+        keep_warm:
+          type: array
+          items:
+            type: string
         quota_revision:
           type: integer
           format: int64
@@ -5030,6 +5038,27 @@ components:
           type: string
       required:
         - sandbox_id
+    WarmTemplate:
+      type: object
+      properties:
+        name:
+          type: string
+        refused:
+          type: string
+        template_id:
+          type: string
+        artifact_id:
+          type: string
+        driver:
+          type: string
+        writable_bytes:
+          type: integer
+          format: int64
+        open_files:
+          type: integer
+          format: int64
+      required:
+        - name
   responses:
     Refusal:
       description: "Refused, or failed: the status says how, error.code what."
