@@ -119,6 +119,10 @@ func measureWarm(ctx context.Context, o options) error {
 func warmBursts(ctx context.Context, r *rig, level int) error {
 	var all samples
 	parts := steps{}
+	q := sized("500m", "256Mi")
+	if r.egress {
+		q.Network = ruled().Network
+	}
 	for len(all) < r.warmCreates {
 		if err := r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", level); err != nil {
 			return err
@@ -127,7 +131,7 @@ func warmBursts(ctx context.Context, r *rig, level int) error {
 		var burst errgroup.Group
 		for i := range level {
 			burst.Go(func() (err error) {
-				boxes[i], err = r.create(ctx, sized("500m", "256Mi"), &took[i])
+				boxes[i], err = r.create(ctx, q, &took[i])
 				return err
 			})
 		}
@@ -146,6 +150,9 @@ func warmBursts(ctx context.Context, r *rig, level int) error {
 		}
 	}
 	suffix, note := "", fmt.Sprintf("API call to usable, %d at once", level)
+	if r.egress {
+		note += ", with an egress policy"
+	}
 	if level > 1 {
 		suffix = fmt.Sprintf(".c%d", level)
 	}

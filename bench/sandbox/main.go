@@ -25,6 +25,7 @@ type options struct {
 	rounds      int
 	levels      []int // of concurrency
 	warmCreates int
+	egress      bool
 	clones      int
 	densityMiB  int
 	cycles      int
@@ -67,6 +68,7 @@ func run() (err error) {
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; cold, restore and idle need runsc")
 	flag.IntVar(&o.rounds, "n", 11, "cold, restore, idle, proxy: rounds")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
+	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
 	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
