@@ -50,6 +50,7 @@ type Pool struct {
 	control []uint16
 
 	changing sync.Mutex // held while rules are changed
+	batch    batcher
 	tracked  *tracked
 	refill   chan struct{} // wakes KeepSpares
 

@@ -241,7 +241,7 @@ func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
 			}
 		}
 	}
-	if err := p.nft(ctx, &script, "-f", "-"); err != nil {
+	if err := p.apply(ctx, script.String()); err != nil {
 		return err
 	}
 	return p.applyNames(ctx, policies)
@@ -278,7 +278,7 @@ func (p *Pool) shut(ctx context.Context, n Network) error {
 	if _, err := script.WriteTo(&clean); err != nil {
 		return err
 	}
-	if err := p.nft(ctx, &clean, "-f", "-"); err != nil {
+	if err := p.apply(ctx, clean.String()); err != nil {
 		return err
 	}
 	if err := p.dropResolver(n); err != nil {
