@@ -122,5 +122,5 @@ func measureDensity(ctx context.Context, r *rig) error {
 	}
 	r.report("sandbox.density", float64(len(ids)), "count", 1, fmt.Sprintf(
 		"live at once under %s, each answered an exec; %d of %d MiB with Paddock's own; limited by %s", r.driver, used>>20, r.densityMiB, limit))
-	return nil
+	return each(ctx, ids, r.api.DeleteSandbox) // hundreds may take longer than the cubelet has for its stop
 }
