@@ -46,7 +46,7 @@ func Open(name string) (*Parent, error) {
 	p := &Parent{name: name, v2: unified()}
 	if p.v2 {
 		p.folders = []string{filepath.Join(root, name)}
-		if err := enable(root); err != nil {
+		if err := enableRoot(); err != nil {
 			return nil, err
 		}
 	} else {
@@ -107,10 +107,6 @@ func writable(folder string) error {
 func unified() bool {
 	var s unix.Statfs_t
 	return unix.Statfs(root, &s) == nil && s.Type == unix.CGROUP2_SUPER_MAGIC
-}
-
-func enable(folder string) error {
-	return write(folder, "cgroup.subtree_control", "+cpu +memory +pids")
 }
 
 func write(folder, file, value string) error {
@@ -174,7 +170,7 @@ func (p *Parent) Remove() error {
 // is set by LimitCPU once the sandbox has started, so that its start is not
 // slowed.
 func (g *Group) Create(l Limits) error {
-	for _, f := range g.folders {
+	for _, f := range g.joined() {
 		if err := os.MkdirAll(f, 0o755); err != nil {
 			return err
 		}
@@ -192,10 +188,10 @@ func (g *Group) Create(l Limits) error {
 // LimitMemory bounds the group's memory. A bound below what the group has
 // already is refused where the kernel cannot take it back.
 func (g *Group) LimitMemory(bytes int64) error {
-	folder, value := g.folder("memory"), strconv.FormatInt(bytes, 10)
 	if g.v2 {
-		return errors.Join(write(folder, "memory.max", value), optional(write(folder, "memory.swap.max", "0")))
+		return g.limitMemoryV2(bytes)
 	}
+	folder, value := g.folder("memory"), strconv.FormatInt(bytes, 10)
 	// Memory, and memory with swap: the second must never be the lower one, so
 	// which comes first depends on the way.
 	memory := func() error { return write(folder, "memory.limit_in_bytes", value) }
@@ -242,8 +238,16 @@ func (g *Group) Command(ctx context.Context, name string, args ...string) *exec.
 	// A shell joins the group and becomes the program: on v1 there is no call
 	// that starts a process inside a group.
 	const join = `n=$1; shift; while [ "$n" -gt 0 ]; do echo $$ >"$1/cgroup.procs" || exit 125; shift; n=$((n-1)); done; exec "$@"`
-	list := append([]string{"-c", join, "sh", strconv.Itoa(len(g.folders))}, g.folders...)
+	list := append([]string{"-c", join, "sh", strconv.Itoa(len(g.folders))}, g.joined()...)
 	return exec.CommandContext(ctx, "/bin/sh", append(append(list, name), args...)...)
+}
+
+// joined returns the folders that Command puts a process into.
+func (g *Group) joined() []string {
+	if g.v2 {
+		return []string{filepath.Join(g.folders[0], leaf)}
+	}
+	return g.folders
 }
 
 // tree returns a folder of the kernel's and those below it, which a runtime may
@@ -296,7 +300,8 @@ func (g *Group) Processes() ([]int, error) {
 			return nil, err
 		}
 		for _, word := range strings.Fields(string(b)) {
-			if pid, err := strconv.Atoi(word); err == nil && !seen[pid] {
+			// v2 lists a process of another PID namespace as 0, which kill takes for our own process group.
+			if pid, err := strconv.Atoi(word); err == nil && pid > 0 && !seen[pid] {
 				seen[pid] = true
 				pids = append(pids, pid)
 			}
@@ -316,11 +321,12 @@ func (g *Group) OOMKills() int {
 // PIDRefusals returns how often the group was refused another process.
 func (g *Group) PIDRefusals() int { return g.counter("pids", "pids.events", "max ") }
 
-// counter reads one number of a file of the kernel's; 0 when there is none. On
-// v1 the kernel counts for the group alone in which it happens.
+// counter reads one number of a file of the kernel's; 0 when there is none. The
+// kernel counts for the group alone in which it happens, unless the file has a
+// ".local" twin, which pids.events lacks on older v2 kernels too.
 func (g *Group) counter(controller, file, key string) (sum int) {
 	folders := []string{g.folder(controller)}
-	if !g.v2 {
+	if _, err := os.Stat(filepath.Join(folders[0], file+".local")); err != nil {
 		if all, err := tree(folders[0]); err == nil {
 			folders = all
 		}

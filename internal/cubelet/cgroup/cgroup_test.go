@@ -27,7 +27,7 @@ func parent(t *testing.T) *cgroup.Parent {
 }
 
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -60,7 +60,7 @@ func TestGroupBoundsAndHoldsItsProcesses(t *testing.T) {
 		t.Errorf("cpu quota %s", got)
 	}
 	// A program, and what it starts, is inside from the beginning.
-	c := g.Command(bounded(t), "/bin/sh", "-c", "sleep 600 & sleep 600")
+	c := g.Command(bounded(t), "/bin/sh", "-c", "sleep 600 & sleep 600 & wait")
 	check(t, c.Start())
 	var pids []int
 	for len(pids) < 3 {
@@ -89,8 +89,7 @@ func TestMemoryIsCounted(t *testing.T) {
 	if n := g.OOMKills(); n != 0 {
 		t.Fatalf("%d kills of nobody", n)
 	}
-	// The shell keeps the whole of it in one variable.
-	err := g.Command(bounded(t), "/bin/sh", "-c", `x=$(head -c 64000000 /dev/zero | tr '\0' x); echo ${#x}`).Run()
+	err := g.Command(bounded(t), "/bin/sh", "-c", "dd if=/dev/zero of=/dev/null bs=64M count=1").Run()
 	if n := g.OOMKills(); err == nil || n == 0 {
 		t.Errorf("64 MB of 16 MiB: %v, %d kills", err, n)
 	}
@@ -100,7 +99,7 @@ func TestMemoryIsCounted(t *testing.T) {
 func TestProcessesAreCounted(t *testing.T) {
 	g := parent(t).Group("many")
 	check(t, g.Create(cgroup.Limits{PIDs: 5}))
-	_ = g.Command(bounded(t), "/bin/sh", "-c", "for i in 1 2 3 4 5 6 7 8; do sleep 1 & done; wait").Run() // it cannot fork so often
+	_ = g.Command(bounded(t), "/bin/sh", "-c", "for i in 1 2 3 4 5 6 7 8; do sleep 600 & done").Run() // it cannot fork so often
 	if g.PIDRefusals() == 0 {
 		t.Error("8 processes of 5, and no refusal")
 	}

@@ -20,8 +20,8 @@ type Usage struct {
 func (g *Group) Usage() Usage {
 	u := Usage{OOMKills: int64(g.OOMKills()), Processes: g.number("pids", "pids.current")}
 	if g.v2 {
-		u.CPUMicros = int64(g.counter("cpu", "cpu.stat", "usage_usec "))
-		u.MemBytes = max(0, g.number("memory", "memory.current")-int64(g.counter("memory", "memory.stat", "inactive_file ")))
+		u.CPUMicros = g.stat("cpu", "usage_usec ")
+		u.MemBytes = max(0, g.number("memory", "memory.current")-g.stat("memory", "inactive_file "))
 		return u
 	}
 	if n := g.number("cpu", "cpuacct.usage"); n > 0 { // in nanoseconds
@@ -33,8 +33,13 @@ func (g *Group) Usage() Usage {
 			u.CPUMicros += processMicros(pid)
 		}
 	}
-	u.MemBytes = max(0, g.number("memory", "memory.usage_in_bytes")-int64(g.counter("memory", "memory.stat", "total_inactive_file ")))
+	u.MemBytes = max(0, g.number("memory", "memory.usage_in_bytes")-g.stat("memory", "total_inactive_file "))
 	return u
+}
+
+// stat reads a statistic that already includes the groups below.
+func (g *Group) stat(controller, key string) int64 {
+	return int64(number(filepath.Join(g.folder(controller), controller+".stat"), key))
 }
 
 // number reads a file that holds one; 0 when there is none.
