@@ -15,6 +15,7 @@ build: ## Build paddock, the guest and the runtime into bin/
 	@scripts/setup.sh run
 	@$(GO_BUILD) -ldflags "-s -w -X main.version=$(VERSION)" -o bin/paddock ./cmd/paddock
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-guest ./cmd/paddock-guest
+	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-vminit ./cmd/paddock-vminit
 	@$(GO_BUILD) -o bin/pushimage ./test/pushimage
 
 demo: build ## A real image becomes a running sandbox [IMAGE=ref] [ROLES=split]

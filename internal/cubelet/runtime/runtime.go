@@ -91,6 +91,11 @@ type Sandbox struct {
 
 	Mounts []Mount // of the host, as its operator allows
 
+	// For a driver that builds a virtual machine: the ext4 file behind RootFS,
+	// shared like it, and the limits that Join enforces, to size the machine by.
+	Image                    string
+	MemBytes, MilliCPU, PIDs int64
+
 	// Join returns a command that runs inside the sandbox's limits from its
 	// first instruction.
 	Join func(ctx context.Context, name string, args ...string) *exec.Cmd

@@ -211,6 +211,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.between("cubelet.warm.max_total", l.Warm.MaxTotal, 0, 10_000)
 	k.between("cubelet.warm.memory_mib", l.Warm.MemoryMiB, 0, 1<<30)
 	l.Warm.checkTemplates(k)
+	k.oneOf("cubelet.microvm.accel", l.MicroVM.Accel, "auto", "kvm", "tcg")
 	k.positive("cubelet.start_timeout", l.StartTimeout)
 	k.oneOf("cubelet.on_stop", l.OnStop, "keep", "kill")
 	if k.positive("cubelet.heartbeat_interval", l.HeartbeatInterval) && c.Master.HostStaleAfter > 0 {

@@ -148,6 +148,14 @@ type ImagePolicy struct {
 	Capabilities string `yaml:"capabilities" env:"PADDOCK_IMAGE_CAPABILITIES" doc:"file capabilities: allow, strip or refuse"`
 }
 
+// MicroVM configures the microvm runtime driver.
+type MicroVM struct {
+	Accel     string `yaml:"accel" env:"PADDOCK_MICROVM_ACCEL" doc:"kvm; tcg, which is emulation: slow, and no security boundary; or auto: kvm where QEMU can use it, else tcg"`
+	QEMU      string `yaml:"qemu" env:"PADDOCK_MICROVM_QEMU" doc:"QEMU for x86-64, executable by every user: a path, or a name in PATH"`
+	KernelDir string `yaml:"kernel_dir" env:"PADDOCK_MICROVM_KERNEL_DIR" doc:"holds vmlinuz and modules/ of the virtual machines; empty: microvm beside this program"`
+	Init      string `yaml:"init" env:"PADDOCK_MICROVM_INIT" doc:"path of the virtual machines' init; empty: paddock-vminit beside this program"`
+}
+
 // Warm is how many sandboxes a host starts before anybody asks.
 type Warm struct {
 	MaxPerTemplate int `yaml:"max_per_template" env:"PADDOCK_WARM_MAX_PER_TEMPLATE" doc:"sandboxes of one template that wait for a create; one waits after a create of it, more while creates come often; 0: none"`
@@ -193,6 +201,7 @@ type Cubelet struct {
 	HeartbeatInterval time.Duration `yaml:"heartbeat_interval" env:"PADDOCK_HEARTBEAT_INTERVAL" doc:"pause between two status reports"`
 	StartTimeout      time.Duration `yaml:"start_timeout" env:"PADDOCK_START_TIMEOUT" doc:"bound on a sandbox's start until its guest answers"`
 	RedirectTo        []string      `yaml:"redirect_to" env:"PADDOCK_REDIRECT_TO" doc:"host:port of object stores on private addresses to which a download may be led; that of artifact_store.s3.endpoint is one of them"`
+	MicroVM           MicroVM       `yaml:"microvm"`
 	Warm              Warm          `yaml:"warm"`
 	// What sandboxes may ask this host for beyond what each has.
 	CapabilitiesAllowed []string `yaml:"capabilities_allowed" env:"PADDOCK_CAPABILITIES_ALLOWED" doc:"capabilities, as CAP_NET_ADMIN, that sandboxes may ask for beyond the usual ones of containers"`

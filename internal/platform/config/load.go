@@ -89,6 +89,7 @@ func Default() Config {
 			CreateConcurrency: 100,
 			MaxSandboxes:      256,
 			HeartbeatInterval: 2 * time.Second,
+			MicroVM:           MicroVM{Accel: "auto", QEMU: "qemu-system-x86_64"},
 			StartTimeout:      30 * time.Second,
 			Warm:              Warm{MaxPerTemplate: 4, MinPerTemplate: 1, MaxTotal: 16, MemoryMiB: 8192},
 			OnStop:            "keep",
@@ -191,6 +192,8 @@ func derive(c *Config) {
 	}
 	if exe, err := os.Executable(); err == nil {
 		set(&c.TemplateCenter.GuestBinary, filepath.Join(filepath.Dir(exe), "paddock-guest"))
+		set(&c.Cubelet.MicroVM.KernelDir, filepath.Join(filepath.Dir(exe), "microvm"))
+		set(&c.Cubelet.MicroVM.Init, filepath.Join(filepath.Dir(exe), "paddock-vminit"))
 		set(&c.Cubelet.Runsc, filepath.Join(filepath.Dir(exe), "runsc"))
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 // ProbePath is where an image has the program of the tests.
@@ -105,4 +107,17 @@ func Runsc(tb testing.TB) string {
 		tb.Fatalf("the tests need the runtime: %v; `make build` makes it, or set PADDOCK_RUNSC", err)
 	}
 	return path
+}
+
+// MicroVM returns the settings of the microvm driver for tests: a fresh init, the
+// kernel in bin/microvm of this module, and emulation, which every machine has.
+func MicroVM(tb testing.TB) config.MicroVM {
+	tb.Helper()
+	mod, err := exec.Command("go", "env", "GOMOD").Output()
+	must(tb, err)
+	c := config.Default().Cubelet.MicroVM
+	c.Accel = "tcg"
+	c.KernelDir = filepath.Join(filepath.Dir(string(mod)), "bin", "microvm")
+	c.Init = Build(tb, tb.TempDir(), "cmd/paddock-vminit")
+	return c
 }

@@ -25,6 +25,8 @@ type World struct {
 	LimitCPU func(tb testing.TB, id string, milli int64)
 	// Processes tells how many processes and threads a sandbox has on the host.
 	Processes func(tb testing.TB, id string) int
+
+	shared *[]started // what start returns before it starts any: see RunShared
 }
 
 // Options of one sandbox. Zero is a default that is enough.
@@ -78,13 +80,18 @@ func Run(t *testing.T, w World) {
 }
 
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // an emulated boot on a busy machine
 	t.Cleanup(cancel)
 	return ctx
 }
 
 func (w World) start(t *testing.T, o Options) (runtime.Sandbox, runtime.Process) {
 	t.Helper()
+	if w.shared != nil && len(*w.shared) > 0 {
+		next := (*w.shared)[0]
+		*w.shared = (*w.shared)[1:]
+		return next.sandbox, next.process
+	}
 	if o.Args == nil {
 		o.Args = []string{ProbePath, "sleep", "3600"}
 	}

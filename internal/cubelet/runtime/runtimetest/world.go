@@ -120,6 +120,7 @@ func newSandbox(tb testing.TB, o Options, p parts) runtime.Sandbox {
 		},
 	}
 	s.Layer, s.Privileges, s.Mounts, s.OpenFiles = o.Layer, o.Privileges, o.Mounts, o.OpenFiles
+	s.Image, s.MemBytes, s.PIDs = p.image, limits.MemBytes, limits.PIDs
 	if s.WritableBytes == 0 {
 		s.WritableBytes = 64 << 20
 	}

@@ -1,0 +1,183 @@
+package vminit
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	newRoot = "/sandbox"
+	cgroups = "/sys/fs/cgroup"
+	// reserve is the memory in bytes that the sandbox leaves to the kernel and init.
+	reserve = 12 << 20
+	// inert are the flags of a file system that holds no programs or devices.
+	inert = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+)
+
+type mountPoint struct {
+	source, target, kind string
+	flags                uintptr
+	options              string
+}
+
+func mountAll(list []mountPoint) error {
+	for _, m := range list {
+		if m.flags&unix.MS_BIND == 0 {
+			if err := os.MkdirAll(m.target, 0o755); err != nil {
+				return err
+			}
+		}
+		if err := unix.Mount(m.source, m.target, m.kind, m.flags, m.options); err != nil {
+			return fmt.Errorf("mount %s at %s: %w", m.source, m.target, err)
+		}
+	}
+	return nil
+}
+
+// mountKernel mounts what init itself needs; the sandbox sees none of it.
+func mountKernel() error {
+	return mountAll([]mountPoint{
+		{"dev", "/dev", "devtmpfs", 0, ""},
+		{"proc", "/proc", "proc", inert, ""},
+		{"sysfs", "/sys", "sysfs", inert, ""},
+		{"cgroup2", cgroups, "cgroup2", inert, ""},
+	})
+}
+
+func loadModules() error {
+	list, err := os.ReadDir(ModulesDir)
+	if err != nil {
+		return err
+	}
+	for _, m := range list {
+		f, err := os.Open(filepath.Join(ModulesDir, m.Name()))
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(unix.FinitModule(int(f.Fd()), "", 0), f.Close()); err != nil {
+			return fmt.Errorf("module %s: %w", m.Name(), err)
+		}
+	}
+	return os.RemoveAll(ModulesDir) // the initramfs is memory
+}
+
+// mountRoot lays the second disk over the first.
+func mountRoot() error {
+	err := mountAll([]mountPoint{
+		{"/dev/vda", "/template", "ext4", unix.MS_RDONLY, "noload"},
+		{"/dev/vdb", "/layer", "ext4", unix.MS_NOATIME, "discard,noinit_itable"},
+	})
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(os.Mkdir("/layer/up", 0o755), os.Mkdir("/layer/work", 0o700)); err != nil {
+		return err
+	}
+	const layers = "lowerdir=/template,upperdir=/layer/up,workdir=/layer/work"
+	return mountAll([]mountPoint{{"overlay", newRoot, "overlay", unix.MS_NODEV | unix.MS_NOATIME, layers}})
+}
+
+// switchRoot completes the sandbox's root and makes it that of this process.
+// Everything writable is nodev, so that CAP_MKNOD gives no access to the disks.
+func switchRoot() error {
+	if err := os.Chdir(newRoot); err != nil {
+		return err
+	}
+	const readOnly = unix.MS_BIND | unix.MS_REMOUNT | unix.MS_RDONLY | inert
+	err := mountAll([]mountPoint{
+		{"proc", "proc", "proc", inert, ""},
+		{"proc/sys", "proc/sys", "", unix.MS_BIND, ""},
+		{"proc/sys", "proc/sys", "", readOnly, ""},
+		{"proc/sysrq-trigger", "proc/sysrq-trigger", "", unix.MS_BIND, ""},
+		{"proc/sysrq-trigger", "proc/sysrq-trigger", "", readOnly, ""},
+		{"sysfs", "sys", "sysfs", inert | unix.MS_RDONLY, ""},
+		{"tmpfs", "dev", "tmpfs", inert, "mode=755,size=1m"},
+		{"devpts", "dev/pts", "devpts", inert &^ unix.MS_NODEV, "ptmxmode=0666,mode=0620"},
+		{"shm", "dev/shm", "tmpfs", inert, "mode=1777,size=64m"},
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"dev/null", "dev/zero", "dev/full", "dev/random", "dev/urandom", "dev/tty"} {
+		err = errors.Join(err, os.WriteFile(name, nil, 0o600), unix.Mount("/"+name, name, "", unix.MS_BIND, ""))
+	}
+	const fd = "/proc/self/fd"
+	for name, to := range map[string]string{"ptmx": "pts/ptmx", "fd": fd, "stdin": fd + "/0", "stdout": fd + "/1", "stderr": fd + "/2"} {
+		err = errors.Join(err, os.Symlink(to, "dev/"+name))
+	}
+	if err != nil {
+		return fmt.Errorf("/dev: %w", err)
+	}
+	// Moved over the initramfs: breaking out of the chroot leads back into it.
+	return os.NewSyscallError("switch_root", errors.Join(unix.Mount(".", "/", "", unix.MS_MOVE, ""), unix.Chroot(".")))
+}
+
+func (s Spec) writeFiles() error {
+	for _, f := range s.Files {
+		var err error
+		if f.Dir {
+			err = os.MkdirAll(f.Path, 0o700)
+		} else { // removed first: resolv.conf is a dangling link in many images
+			err = errors.Join(os.RemoveAll(f.Path), os.WriteFile(f.Path, f.Data, 0o600))
+		}
+		if err := errors.Join(err, unix.Chmod(f.Path, uint32(f.Mode))); err != nil {
+			return fmt.Errorf("/%s: %w", f.Path, err)
+		}
+	}
+	return nil
+}
+
+// connect gives the machine the sandbox's name, address and default route.
+func (s Spec) connect() error {
+	lo, err := netlink.LinkByName("lo")
+	if err != nil {
+		return fmt.Errorf("lo: %w", err)
+	}
+	eth, err := netlink.LinkByName("eth0")
+	if err != nil {
+		return fmt.Errorf("eth0: %w", err)
+	}
+	n, index := s.Network, eth.Attrs().Index
+	err = errors.Join(
+		unix.Sethostname([]byte(s.Hostname)),
+		netlink.LinkSetUp(lo),
+		netlink.AddrAdd(eth, &netlink.Addr{IPNet: netlink.NewIPNet(n.IP)}),
+		netlink.LinkSetUp(eth),
+		netlink.RouteAdd(&netlink.Route{LinkIndex: index, Gw: n.Gateway, Flags: int(netlink.FLAG_ONLINK)}),
+		netlink.NeighSet(&netlink.Neigh{LinkIndex: index, State: netlink.NUD_PERMANENT, IP: n.Gateway, HardwareAddr: n.GatewayMAC}),
+	)
+	if err != nil {
+		return fmt.Errorf("network: %w", err)
+	}
+	return nil
+}
+
+// makeCgroup returns a descriptor of the cgroup for the sandbox's processes,
+// which keeps them from starving the kernel and init.
+func (s Spec) makeCgroup() (int, error) {
+	var info unix.Sysinfo_t
+	if err := unix.Sysinfo(&info); err != nil {
+		return 0, err
+	}
+	pids := "max"
+	if s.PIDs > 0 {
+		pids = strconv.FormatInt(s.PIDs, 10)
+	}
+	const group = cgroups + "/sandbox"
+	err := errors.Join(
+		os.WriteFile(cgroups+"/cgroup.subtree_control", []byte("+memory +pids"), 0),
+		os.Mkdir(group, 0o755),
+		os.WriteFile(group+"/memory.max", fmt.Append(nil, info.Freeram*uint64(info.Unit)-reserve), 0),
+		os.WriteFile(group+"/pids.max", []byte(pids), 0),
+	)
+	if err != nil {
+		return 0, err
+	}
+	return unix.Open(group, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+}
