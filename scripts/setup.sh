@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Installs what building, testing and the demo need and this machine lacks.
 # It can be run again at any time; when all is there it takes a moment.
-# usage: setup.sh run|test|bench|check
+# usage: setup.sh run|microvm|test|bench|check (microvm: run, with QEMU and a kernel)
 . "$(dirname "$0")/lib.sh"
-level=${1:-run}
+level=${1:-run} microvm=1
+[ "$level" != run ] || microvm=
+[ "$level" != microvm ] || level=run
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/runsc/go.mod") # the highest of our modules
 
 [ "$(id -u)" = 0 ] || die "run as root: packages are installed, and sandboxes need mounts and namespaces"
@@ -14,6 +16,7 @@ have=$(GOTOOLCHAIN=local go env GOVERSION)
 packages=(ca-certificates iproute2 nftables mmdebstrap docker-registry runc e2fsprogs)
 [ "$level" = run ] || packages+=(gcc libc6-dev mariadb-server redis-server busybox-static skopeo umoci zstd)
 [ "$level" = run ] || command -v npm >/dev/null || packages+=(nodejs npm)
+[ -z "$microvm" ] || packages+=(qemu-system-x86 kmod xz-utils)
 missing=()
 for p in "${packages[@]}"; do
 	dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing+=("$p")
@@ -28,6 +31,8 @@ if [ ${#missing[@]} -gt 0 ]; then
 	quiet "package lists" apt-get update -q
 	quiet "packages: ${missing[*]}" apt-get install -y -q --no-install-recommends "${missing[@]}"
 fi
+
+[ -z "$microvm" ] || [ -s "$ROOT/bin/microvm/version" ] || quiet "kernel for microVMs" "$ROOT/scripts/kernel.sh" "$ROOT/bin/microvm"
 
 # tool MODULE-DIR PACKAGE NAME: built once for each pin.
 tool() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/oci"
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
@@ -37,6 +38,8 @@ type driverKind struct {
 	// warm: a sandbox can be started ahead, and be given its hostname and memory
 	// limit afterwards.
 	warm bool
+	// check, if set, refuses what the driver cannot run, before anything is made.
+	check func(entry) error
 }
 
 // driverKinds is the table of runtime drivers, by their names in package host.
@@ -49,6 +52,19 @@ var driverKinds = map[string]driverKind{
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return oci.Open(cfg.Runc, dir) },
 		setting: "cubelet.runc", state: "*/*", warm: true,
 	},
+	host.DriverMicroVM: {
+		open:    func(cfg config.Cubelet, dir string) (driver, error) { return microvm.Open(cfg.MicroVM, dir) },
+		setting: "cubelet.microvm", state: "*", check: checkMicroVM,
+	},
+}
+
+// checkMicroVM describes e before its mounts and layer have paths: only their
+// presence matters.
+func checkMicroVM(e entry) error {
+	may, _ := e.Privileges.runtimePrivileges()
+	return microvm.Check(runtime.Sandbox{
+		ID: e.ID, MemBytes: e.Resources.MemBytes, Privileges: may, Mounts: make([]runtime.Mount, len(e.HostMounts)), Layer: e.Snapshot,
+	})
 }
 
 // recordedDriver is the driver of a journal entry or snapshot on disk. Records
@@ -83,10 +99,13 @@ func (c *Cubelet) openDrivers() error {
 }
 
 // offers returns fault.DriverMissing unless the operator allows e's driver to
-// start sandboxes.
+// start sandboxes, and fault.Unsupported if that driver cannot run e.
 func (c *Cubelet) offers(e entry) error {
 	l := c.cfg.Cubelet
 	if slices.Contains(l.Drivers, e.Driver) {
+		if check := driverKinds[e.Driver].check; check != nil {
+			return check(e)
+		}
 		return nil
 	}
 	return fault.New(fault.DriverMissing, "sandbox %s needs driver %.64q, and host %s offers %s",

@@ -109,6 +109,7 @@ func (c *Cubelet) boxOf(e entry, group *cgroup.Group) runtime.Sandbox {
 		ID:         e.box(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
 		Args: []string{guestPath}, Env: env,
 		Log: filepath.Join(dir, "log"), Files: files(e), Join: group.Command, OpenFiles: e.OpenFiles,
+		Image: c.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs,
 	}
 }
 

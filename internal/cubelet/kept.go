@@ -44,7 +44,10 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	freezer, _ := s.driver.(runtime.Freezer)
 	differ, ok := s.driver.(runtime.Differ)
 	checkpointer, can := s.driver.(runtime.Checkpointer)
-	if freezer == nil || !ok || withMemory && !can {
+	if freezer == nil || !ok {
+		return k, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot pause or snapshot; use another driver", s.id, s.entry.Driver)
+	}
+	if withMemory && !can {
 		return k, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot keep its memory; ask without it", s.id, s.entry.Driver)
 	}
 	if err := c.roomToKeep(s, withMemory); err != nil {

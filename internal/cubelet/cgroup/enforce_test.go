@@ -102,7 +102,9 @@ func TestRuncStaysInsideTheGroup(t *testing.T) {
 		"linux": {"namespaces": [{"type": "pid"}, {"type": "mount"}]}
 	}`), 0o600))
 	state, name := t.TempDir(), fmt.Sprint("paddock-test-", os.Getpid())
-	t.Cleanup(func() { check(t, exec.CommandContext(bounded(t), "runc", "--root", state, "delete", "--force", name).Run()) })
+	t.Cleanup(func() {
+		check(t, exec.CommandContext(bounded(t), "runc", "--root", state, "delete", "--force", name).Run())
+	})
 	// The container forks once runc has ended, which would die of a refused thread.
 	check(t, syscall.Mkfifo(filepath.Join(dir, "go"), 0o600))
 	background(t, g, fmt.Sprintf("cd %s && runc --root %s run -d %s && echo >go", dir, state, name))

@@ -77,7 +77,8 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Proces
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
 	t := tree{s.Dir}
-	c := d.within(ctx, s, "run", "-d", "-b", t.bundle(), "--pid-file", t.pidFile(), s.ID)
+	// runc makes a cgroup below its own on v1, and beside it on v2: Join's limits cover both.
+	c := s.Join(ctx, d.binary, append(d.common(), "run", "-d", "-b", t.bundle(), "--pid-file", t.pidFile(), s.ID)...)
 	c.Stdout, c.Stderr = log, log
 	if err := c.Run(); err != nil {
 		return p, fmt.Errorf("runc run: %w: %s", err, tail(s.Log))
