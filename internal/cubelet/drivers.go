@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/oci"
@@ -118,4 +119,27 @@ func (c *Cubelet) eachDriver(do func(driver) error) (err error) {
 		err = errors.Join(err, do(d))
 	}
 	return err
+}
+
+// enforcerTime bounds one question to a runtime.Enforcer.
+const enforcerTime = 10 * time.Second
+
+// watchOOM returns a function that reports whether a process of s is known to have
+// been killed for its memory since this call.
+func (s *instance) watchOOM(ctx context.Context) func() bool {
+	count := func() (kills int, known bool) {
+		inside, ok := s.driver.(runtime.Enforcer)
+		if !ok {
+			return s.group.OOMKills(), true
+		}
+		ctx, cancel := context.WithTimeout(ctx, enforcerTime)
+		defer cancel()
+		_, kills, err := inside.Enforced(ctx, s.box.ID)
+		return kills, err == nil
+	}
+	before, known := count()
+	return func() bool {
+		now, _ := count() // 0 if unknown
+		return known && now > before
+	}
 }

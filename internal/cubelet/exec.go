@@ -50,7 +50,7 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 		}
 		return stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Started{Started: &hostpb.ExecStarted{Pid: pid}}})
 	}
-	oomKills := i.group.OOMKills()
+	oomKilled := i.watchOOM(ctx)
 	events, err := i.guest.start(ctx, request, start.GetUser())
 	if err != nil {
 		return s.c.explain(i, err)
@@ -73,8 +73,8 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 			go feed(ctx, stream, i.guest, pid, start.GetTerminal() != nil)
 		}
 		if m := execMessage(e); m != nil {
-			// The host's kernel kills single processes, and the guest cannot see why.
-			if end := m.GetExited(); end.GetSignalNumber() == int32(syscall.SIGKILL) && i.group.OOMKills() > oomKills {
+			// A Linux kernel kills single processes, and the guest cannot see why.
+			if end := m.GetExited(); end.GetSignalNumber() == int32(syscall.SIGKILL) && oomKilled() {
 				end.Error = "oom: the sandbox reached its memory limit"
 			}
 			if err := stream.Send(m); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
-// One emulated boot: refusals, adoption, files, exec, the network policy and ports.
+// One emulated boot: refusals, adoption, files, exec, the network policy, OOM and ports.
 func TestAMicroVMIsASandboxLikeAnyOther(t *testing.T) {
 	newOutside(t)
 	w := newWorld(t)
@@ -53,6 +53,9 @@ func TestAMicroVMIsASandboxLikeAnyOther(t *testing.T) {
 		if got := w.exec(id, "probe", "dial", address+beyondPort); got.out != want {
 			t.Errorf("%s: %+v, want %s", address, got, want)
 		}
+	}
+	if got := w.exec(id, "probe", "allocate", "512"); got.signal != "killed" || !strings.HasPrefix(got.reason, "oom") {
+		t.Errorf("512 MiB of 256: %+v", got)
 	}
 	var c carried
 	runtimetest.Eventually(t, "its program listens", func() bool {

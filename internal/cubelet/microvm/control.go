@@ -34,6 +34,18 @@ func (d *Driver) converse(ctx context.Context, id, socket string, talk func(net.
 // runtime.Driver. Calls for one sandbox take turns, and the program outlives a
 // cancelled call.
 func (d *Driver) Exec(ctx context.Context, id string, c runtime.Command) (status int, err error) {
+	last, err := d.call(ctx, id, c)
+	return last.Status, err
+}
+
+// Enforced asks the machine's init: see runtime.Enforcer.
+func (d *Driver) Enforced(ctx context.Context, id string) (pidRefusals, oomKills int, err error) {
+	last, err := d.call(ctx, id, runtime.Command{})
+	return last.PIDRefusals, last.OOMKills, err
+}
+
+// call sends init one request and returns the last reply to it.
+func (d *Driver) call(ctx context.Context, id string, c runtime.Command) (last vminit.Reply, err error) {
 	request := vminit.Request{ID: rand.Text(), Args: c.Args}
 	err = d.converse(ctx, id, controlSocket, func(conn net.Conn) (failed error) {
 		if err := vminit.Send(conn, request); err != nil {
@@ -43,7 +55,7 @@ func (d *Driver) Exec(ctx context.Context, id string, c runtime.Command) (status
 			if r.ID != request.ID {
 				return true // for a caller that gave up
 			}
-			status, failed = r.Status, errors.Join(forward(c.Stdout, r.Stdout), forward(c.Stderr, r.Stderr))
+			last, failed = r, errors.Join(forward(c.Stdout, r.Stdout), forward(c.Stderr, r.Stderr))
 			if r.Error != "" {
 				failed = errors.New(fault.ClipEnd(r.Error, 600))
 			}
@@ -51,7 +63,7 @@ func (d *Driver) Exec(ctx context.Context, id string, c runtime.Command) (status
 		})
 		return cmp.Or(err, failed)
 	})
-	return status, err
+	return last, err
 }
 
 func forward(w io.Writer, b []byte) (err error) {

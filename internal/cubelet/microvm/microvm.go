@@ -29,7 +29,7 @@ const (
 	controlSocket = "control"
 )
 
-// Driver implements runtime.Driver and runtime.Freezer. All its state is in
+// Driver implements runtime.Driver, Freezer and Enforcer. All its state is in
 // files, so a later process takes over the machines of an earlier one.
 type Driver struct {
 	cfg  config.MicroVM
@@ -37,8 +37,9 @@ type Driver struct {
 }
 
 var (
-	_ runtime.Driver  = (*Driver)(nil)
-	_ runtime.Freezer = (*Driver)(nil)
+	_ runtime.Driver   = (*Driver)(nil)
+	_ runtime.Enforcer = (*Driver)(nil)
+	_ runtime.Freezer  = (*Driver)(nil)
 )
 
 // Open returns a driver that keeps its state in root, which must be its alone and
@@ -97,7 +98,7 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Proces
 	if err != nil {
 		return p, errors.Join(err, p.Kill()) // Delete would not find it
 	}
-	if _, err := d.Exec(ctx, s.ID, runtime.Command{}); err != nil {
+	if _, err := d.call(ctx, s.ID, runtime.Command{}); err != nil {
 		return p, fmt.Errorf("booting: %w; the log ends with %q", err, logTail(s.Log))
 	}
 	return p, nil

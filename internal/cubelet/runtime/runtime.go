@@ -47,6 +47,14 @@ type Killer interface {
 	Kill(ctx context.Context, id string) error
 }
 
+// Enforcer is a driver whose sandboxes meet their limits in a kernel of their own,
+// where the host's cgroup does not see it.
+type Enforcer interface {
+	// Enforced returns how often that kernel refused a fork, and killed a process
+	// for its memory. The sandbox may lie.
+	Enforced(ctx context.Context, id string) (pidRefusals, oomKills int, err error)
+}
+
 // Checkpointer keeps sandboxes with their memory.
 type Checkpointer interface {
 	// Checkpoint writes the memory of a sandbox and all that it wrote into dir,

@@ -56,6 +56,8 @@ type Reply struct {
 	Done           bool
 	Status         int    // 128+n after signal n
 	Error          string // the program could not be started
+
+	PIDRefusals, OOMKills int // of the whole sandbox since its start
 }
 
 // maxMessage bounds one line in bytes: the host must not trust the machine.

@@ -62,6 +62,7 @@ func (s server) serve() error {
 		go func() { // ends with its program
 			status, err := s.exec(r)
 			reply := Reply{ID: r.ID, Done: true, Status: status}
+			reply.PIDRefusals, reply.OOMKills = events("pids", "max"), events("memory", "oom_kill")
 			if err != nil {
 				reply.Error = err.Error()
 			}

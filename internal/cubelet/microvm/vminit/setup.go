@@ -6,14 +6,16 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
 const (
-	newRoot = "/sandbox"
-	cgroups = "/sys/fs/cgroup"
+	newRoot  = "/sandbox"
+	cgroups  = "/sys/fs/cgroup"
+	groupDir = cgroups + "/sandbox"
 	// reserve is the memory in bytes that the sandbox leaves to the kernel and init.
 	reserve = 12 << 20
 	// inert are the flags of a file system that holds no programs or devices.
@@ -169,15 +171,25 @@ func (s Spec) makeCgroup() (int, error) {
 	if s.PIDs > 0 {
 		pids = strconv.FormatInt(s.PIDs, 10)
 	}
-	const group = cgroups + "/sandbox"
 	err := errors.Join(
 		os.WriteFile(cgroups+"/cgroup.subtree_control", []byte("+memory +pids"), 0),
-		os.Mkdir(group, 0o755),
-		os.WriteFile(group+"/memory.max", fmt.Append(nil, info.Freeram*uint64(info.Unit)-reserve), 0),
-		os.WriteFile(group+"/pids.max", []byte(pids), 0),
+		os.Mkdir(groupDir, 0o755),
+		os.WriteFile(groupDir+"/memory.max", fmt.Append(nil, info.Freeram*uint64(info.Unit)-reserve), 0),
+		os.WriteFile(groupDir+"/pids.max", []byte(pids), 0),
 	)
 	if err != nil {
 		return 0, err
 	}
-	return unix.Open(group, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	return unix.Open(groupDir, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+}
+
+// events reads one counter of the sandbox's cgroup; 0 if there is none.
+func events(controller, key string) (n int) {
+	b, _ := os.ReadFile(groupDir + "/" + controller + ".events") // then there are no lines
+	for line := range strings.Lines(string(b)) {
+		if _, err := fmt.Sscanf(line, key+" %d", &n); err == nil {
+			break
+		}
+	}
+	return n
 }
