@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -142,6 +143,9 @@ func programs(ctx context.Context, c config.Config) (list []finding) {
 		case host.DriverOCI:
 			version, err := probe.Runc(ctx, c.Cubelet.Runc)
 			list = append(list, tried("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or name one by cubelet.runc"))
+		case host.DriverMicroVM:
+			vm := c.Cubelet.MicroVM
+			list = append(list, tried("driver microvm", microvm.Installed(vm), vm.QEMU+", "+vm.KernelDir, "scripts/setup.sh microvm; see cubelet.microvm"))
 		}
 	}
 	guest := c.TemplateCenter.GuestBinary

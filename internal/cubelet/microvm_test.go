@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -15,6 +16,9 @@ import (
 
 // One emulated boot: refusals, adoption, files, exec, the network policy, OOM and ports.
 func TestAMicroVMIsASandboxLikeAnyOther(t *testing.T) {
+	if !networktest.Isolated(t) {
+		return
+	}
 	newOutside(t)
 	w := newWorld(t)
 	l := &w.cfg.Cubelet

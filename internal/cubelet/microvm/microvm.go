@@ -45,19 +45,27 @@ var (
 // Open returns a driver that keeps its state in root, which must be its alone and
 // short enough for socket paths. It fails if a program or the kernel is missing.
 func Open(cfg config.MicroVM, root string) (*Driver, error) {
-	for _, program := range []string{cfg.QEMU, cfg.Init, "setpriv", "mke2fs"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return nil, err
-		}
+	if err := Installed(cfg); err != nil {
+		return nil, err
 	}
-	d := &Driver{cfg, root}
-	if _, err := os.Stat(d.kernel()); err != nil {
-		return nil, fmt.Errorf("%w: `scripts/setup.sh microvm` fetches a kernel", err)
-	}
-	return d, os.MkdirAll(root, 0o700)
+	return &Driver{cfg, root}, os.MkdirAll(root, 0o700)
 }
 
-func (d *Driver) kernel() string { return filepath.Join(d.cfg.KernelDir, "vmlinuz") }
+// Installed returns an error that names the first program or file that is missing.
+func Installed(cfg config.MicroVM) error {
+	for _, program := range []string{cfg.QEMU, cfg.Init, "setpriv", "mke2fs"} {
+		if _, err := exec.LookPath(program); err != nil {
+			return err
+		}
+	}
+	if _, err := os.Stat(kernel(cfg)); err != nil {
+		return fmt.Errorf("%w: `scripts/setup.sh microvm` fetches a kernel", err)
+	}
+	_, err := os.Stat("/dev/net/tun")
+	return err
+}
+
+func kernel(cfg config.MicroVM) string { return filepath.Join(cfg.KernelDir, "vmlinuz") }
 
 // Check returns fault.Unsupported if s asks for what this driver cannot do.
 func Check(s runtime.Sandbox) error {

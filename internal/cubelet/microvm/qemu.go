@@ -50,7 +50,7 @@ func (d *Driver) launch(ctx context.Context, s runtime.Sandbox) (p runtime.Proce
 	var network vminit.Network
 	openers := []func() (*os.File, error){
 		fdTap:       func() (f *os.File, err error) { f, network, err = attachTap(s.NetNS); return f, err },
-		fdKernel:    func() (*os.File, error) { return os.Open(d.kernel()) },
+		fdKernel:    func() (*os.File, error) { return os.Open(kernel(d.cfg)) },
 		fdInitramfs: func() (*os.File, error) { return d.initramfs(specOf(s, network)) },
 		fdTemplate:  func() (*os.File, error) { return os.Open(s.Image) },
 		fdLayer:     func() (*os.File, error) { return writableDisk(ctx, s) },

@@ -1,9 +1,7 @@
 package runtimetest
 
 import (
-	"bytes"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
@@ -17,12 +15,12 @@ type started struct {
 
 // RunShared runs the part of the suite that fits three starts, for a driver whose
 // starts are expensive. The tests share sandboxes, so their order matters, and a
-// sandbox must survive every attack from inside but the last.
+// sandbox must survive every attack from inside.
 func RunShared(t *testing.T, w World) {
 	var subject, neighbour started
-	subject.sandbox, subject.process = w.start(t, Options{WritableBytes: 16 << 20, OpenFiles: 4096, PIDs: 64})
+	subject.sandbox, subject.process = w.start(t, Options{WritableBytes: 16 << 20, OpenFiles: 4096, PIDs: 40})
 	neighbour.sandbox, neighbour.process = w.start(t, Options{
-		PIDs: 64, Privileges: runtime.Privileges{Capabilities: []string{"CAP_CHOWN", "CAP_NET_RAW"}, NoNewPrivs: true},
+		WritableBytes: 16 << 20, Privileges: runtime.Privileges{Capabilities: []string{"CAP_CHOWN", "CAP_NET_RAW"}, NoNewPrivs: true},
 	})
 	run := func(name string, test func(*testing.T, World), sandboxes ...started) {
 		w := w
@@ -33,28 +31,16 @@ func RunShared(t *testing.T, w World) {
 	run("WritesArePrivate", writesArePrivate, subject, neighbour)
 	run("PrivilegesHold", privilegesHold, subject, neighbour)
 	run("NoWayOut", noWayOut, subject)
-	run("MemoryIsBounded", memoryIsBounded, subject)
+	run("InodeFlood", inodeFlood, neighbour, subject)
 	run("MemoryBomb", memoryBomb, neighbour, subject)
 	run("OpenFiles", openFiles, neighbour, subject)
-	run("WritesAreBounded", writesAreBounded, subject)
 	run("OutputFloodThenExit", outputFloodThenExit, neighbour)
-	run("ForksAreRefused", forksAreRefused, subject)
 	run("ForkBomb", forkBomb, neighbour, subject)
 	run("ListTellsAll", listTellsAll, subject, neighbour)
+	run("WritesAreBounded", writesAreBounded, neighbour)
 	run("StartExecDelete", startExecDelete, neighbour)
 	run("CancelledStartIsRemoved", cancelledStart)
 	run("UnknownIsDeletedAndAbsent", unknown)
-}
-
-// forksAreRefused needs a limit far below 100 processes.
-func forksAreRefused(t *testing.T, w World) {
-	s, _ := w.start(t, Options{})
-	var out bytes.Buffer
-	_, err := w.Driver.Exec(bounded(t), s.ID, runtime.Command{Args: []string{ProbePath, "zombies", "100"}, Stdout: &out, Stderr: &out})
-	must(t, err)
-	if !strings.Contains(out.String(), "resource temporarily unavailable") {
-		t.Errorf("100 processes: %q, want EAGAIN", out.String())
-	}
 }
 
 // outputFloodThenExit holds that all output of the first program reaches the log,

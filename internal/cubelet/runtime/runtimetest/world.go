@@ -53,6 +53,15 @@ func NewWorld(t *testing.T, subnet string, open func(dir string) (interface {
 		return newSandbox(tb, o, parts{driver, parent, nets, mounts, image, filepath.Join(dir, "s"+strconv.Itoa(made))})
 	}
 	w.Enforced = func(id string) (int, int) { return parent.Group(id).PIDRefusals(), parent.Group(id).OOMKills() }
+	if inside, ok := driver.(runtime.Enforcer); ok {
+		w.Enforced = func(id string) (int, int) {
+			refusals, kills, err := inside.Enforced(bounded(t), id)
+			if err != nil {
+				t.Error(err)
+			}
+			return refusals, kills
+		}
+	}
 	w.LimitCPU = func(tb testing.TB, id string, milli int64) {
 		must(tb, parent.Group(id).LimitCPU(milli))
 	}
