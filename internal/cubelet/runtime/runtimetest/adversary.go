@@ -34,6 +34,10 @@ func (w World) attackIn(t *testing.T, s, neighbour runtime.Sandbox, args ...stri
 		defer close(ended)
 		_, _ = w.Driver.Exec(ctx, s.ID, runtime.Command{Args: append([]string{ProbePath}, args...), Stdout: &out}) // the sandbox may end with it
 	}()
+	pause := 100 * time.Millisecond
+	if w.shared != nil {
+		pause = 3 * time.Second // under emulation the questions would cost as much as the attack
+	}
 	for n := 0; ; n++ {
 		if status, said := w.exec(t, neighbour.ID, "echo", fmt.Sprint(n)); status != 0 || said != fmt.Sprint(n) {
 			t.Fatalf("the neighbour answers with status %d and %q", status, said)
@@ -44,7 +48,7 @@ func (w World) attackIn(t *testing.T, s, neighbour runtime.Sandbox, args ...stri
 				t.Errorf("the neighbour cannot write any more: %s", said)
 			}
 			return strings.TrimSpace(out.String())
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(pause):
 		}
 	}
 }

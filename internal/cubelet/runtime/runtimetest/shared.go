@@ -18,7 +18,7 @@ type started struct {
 // sandbox must survive every attack from inside.
 func RunShared(t *testing.T, w World) {
 	var subject, neighbour started
-	subject.sandbox, subject.process = w.start(t, Options{WritableBytes: 16 << 20, OpenFiles: 4096, PIDs: 40})
+	subject.sandbox, subject.process = w.start(t, Options{WritableBytes: 2 << 20, OpenFiles: 4096, PIDs: 40})
 	neighbour.sandbox, neighbour.process = w.start(t, Options{
 		WritableBytes: 16 << 20, Privileges: runtime.Privileges{Capabilities: []string{"CAP_CHOWN", "CAP_NET_RAW"}, NoNewPrivs: true},
 	})
