@@ -7,3 +7,8 @@ import "time"
 func (p *Pool) SetTiming(grace time.Duration) {
 	p.timing = timing{grace: grace, refresh: 20 * time.Millisecond, first: time.Minute}
 }
+
+// SetFlowLimits sets the limits of the policies that are permitted from now on.
+func (p *Pool) SetFlowLimits(open, perSecond, burst int) {
+	p.flows = flowLimits{Open: open, PerSecond: perSecond, Burst: burst}
+}

@@ -45,6 +45,7 @@ type Pool struct {
 	Log *slog.Logger
 
 	timing  timing
+	flows   flowLimits
 	tag     string
 	subnet  netip.Prefix
 	control []uint16
@@ -81,7 +82,7 @@ func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
 	return &Pool{
 		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: make(chan struct{}, 1),
 		used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot,
-		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, resolvers: map[int]*resolver{},
+		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, flows: defaultFlows, resolvers: map[int]*resolver{},
 	}
 }
 

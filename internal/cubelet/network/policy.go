@@ -138,6 +138,13 @@ func set(list []netip.Prefix) string {
 	return strings.Join(words, ", ")
 }
 
+// flowLimits bound one sandbox's share of the host's conntrack table. Open alone
+// would not: the kernel leaves closed TCP connections out of that count, yet
+// tracks them for two more minutes.
+type flowLimits struct{ Open, PerSecond, Burst int }
+
+var defaultFlows = flowLimits{Open: 4096, PerSecond: 200, Burst: 4096}
+
 // permit is the chain of one sandbox: what it accepts goes out, what it returns
 // from is refused. Replies never come here.
 var permit = template.Must(template.New("nft").Parse(`
@@ -145,6 +152,8 @@ add chain inet {{.Table}} {{.Chain}}
 flush chain inet {{.Table}} {{.Chain}}
 add rule inet {{.Table}} {{.Chain}} meta nfproto != ipv4 return
 add rule inet {{.Table}} {{.Chain}} ip saddr != {{.IP}} return
+add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 limit rate over {{.Flows.PerSecond}}/second burst {{.Flows.Burst}} packets drop
+add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.Flows.Open}} return
 {{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} accept{{end}}
 add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
 add rule inet {{.Table}} {{.Chain}} ip daddr @never return
@@ -178,6 +187,7 @@ type sheet struct {
 	Internet, Names, Resolver, HadResolver        bool
 	Gateway                                       netip.Addr
 	Port                                          int // of the resolver
+	Flows                                         flowLimits
 }
 
 func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
@@ -185,7 +195,7 @@ func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
 func (p *Pool) sheet(n Network, y Policy) sheet {
 	s := sheet{Table: p.table(), Chain: chainOf(n.Slot), Link: p.link(n.Slot), IP: n.IP, Internet: y.Internet}
 	s.Names, s.Resolver, s.HadResolver = y.hasNames(), y.UsesResolver(), p.resolverOf(n) != nil
-	s.Gateway, s.Port = p.Gateway(), resolverPort
+	s.Gateway, s.Port, s.Flows = p.Gateway(), resolverPort, p.flows
 	var inside, outside []netip.Prefix
 	for _, a := range y.Allow {
 		switch {
