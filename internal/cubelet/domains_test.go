@@ -57,3 +57,30 @@ func TestASandboxReachesDomains(t *testing.T) {
 	w.delete(i)
 	w.mustBeEmpty()
 }
+
+// A warm sandbox was started with no policy and no resolver: it gets both at its claim.
+func TestAWarmSandboxReachesDomains(t *testing.T) {
+	if !networktest.Isolated(t) {
+		return
+	}
+	var server *networktest.NameServer
+	newOutside(t, func() { server = networktest.NewNameServer(t, "0.0.0.0") })
+	server.Set("one.test", "@ 900 A "+beyond)
+	server.Set("two.test", "@ 900 A "+beyondToo)
+	w := newWorld(t).warmly(1).open().hold()
+	w.delete(w.create(request()).GetSandboxId())
+	w.awaitWarm(1)
+	r := request()
+	r.Egress, r.Resolver = &hostpb.Egress{AllowNames: []string{"one.test"}}, &hostpb.Resolver{Servers: []string{beyond}}
+	s := w.create(r)
+	if !waited(s) {
+		t.Fatalf("not from the warm pool: %v", s.GetStepUs())
+	}
+	for _, c := range [][2]string{{beyond, "refused"}, {"one.test", "connected"}, {"two.test", "no such host"}, {beyondToo, "refused"}} {
+		if got := w.exec(s.GetSandboxId(), "probe", "dial", c[0]+beyondPort, "30"); !strings.Contains(got.out, c[1]) {
+			t.Errorf("%s: %+v, want %s", c[0], got, c[1])
+		}
+	}
+	w.delete(s.GetSandboxId())
+	w.cool()
+}
