@@ -72,6 +72,10 @@ func (p *packer) add(name string, info fs.FileInfo) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
+	// What Unpack would refuse, with the "./" and "/" that an archive may add. This also bounds the recursion.
+	if _, err := cleanName("./" + name + "/"); err != nil {
+		return err
+	}
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return fault.New(fault.Bug, "%s has no inode", name)
