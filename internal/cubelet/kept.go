@@ -65,7 +65,7 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	if err := freezer.Freeze(ctx, s.box.ID); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", s.id)
 	}
-	if err := differ.Diff(ctx, s.box.ID, filepath.Join(draft, layerFile)); err != nil {
+	if err := differ.Diff(ctx, s.box.ID, filepath.Join(draft, layerFile), s.entry.layerLimit()); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", s.id)
 	}
 	if withMemory {
@@ -79,6 +79,10 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	}
 	return k, c.finish(&k, draft, path, &k)
 }
+
+// layerLimit bounds the archive of what a sandbox wrote, in bytes. The size of its
+// writable layer does not: holes take no room there. The factor is for headers.
+func (e entry) layerLimit() int64 { return 2 * e.Writable }
 
 // finish makes a draft last, with what is told of it, and gives it its name.
 func (c *Cubelet) finish(k *kept, draft, path string, told any) (err error) {

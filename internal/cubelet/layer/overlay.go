@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // overlayRecords begin those of an overlay's own.
@@ -20,9 +21,23 @@ const overlayRecords = "SCHILY.xattr.trusted.overlay."
 // through; a removed name is a device without a number.
 const opaqueRecord = "SCHILY.xattr.trusted.overlay.opaque"
 
-// FromOverlay turns an archive of what an overlay has written into a layer.
-func FromOverlay(ctx context.Context, in io.Reader, out io.Writer) error {
-	r, w := tar.NewReader(in), tar.NewWriter(out)
+// limitedWriter refuses the write that would exceed limit.
+type limitedWriter struct {
+	out            io.Writer
+	written, limit int64
+}
+
+func (w *limitedWriter) Write(p []byte) (int, error) {
+	if w.written += int64(len(p)); w.written > w.limit {
+		return 0, fault.New(fault.ArchiveRefused, "the changed files take more than %d MiB; sparse ones count at full size", w.limit>>20)
+	}
+	return w.out.Write(p)
+}
+
+// FromOverlay turns an archive of what an overlay has written into a layer of at
+// most limit bytes; a larger one is fault.ArchiveRefused.
+func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) error {
+	r, w := tar.NewReader(in), tar.NewWriter(&limitedWriter{out: out, limit: limit})
 	for {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -41,6 +56,7 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer) error {
 		_, hidden := h.PAXRecords[opaqueRecord]
 		h.PAXRecords = maps.Clone(h.PAXRecords)
 		maps.DeleteFunc(h.PAXRecords, func(key, _ string) bool { return strings.HasPrefix(key, overlayRecords) })
+		h.Xattrs = nil //nolint:staticcheck // the reader's copy of the records, which the writer would put back
 		h.Name, h.Format = name, tar.FormatPAX
 		switch {
 		case h.Typeflag == tar.TypeChar && h.Devmajor == 0 && h.Devminor == 0:

@@ -226,7 +226,7 @@ func isFrozen(file, told string) (bool, error) {
 }
 
 // Diff tells what a sandbox changed: see runtime.Differ.
-func (d *Driver) Diff(ctx context.Context, id, path string) (err error) {
+func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
 	s, ok, err := d.read(id)
 	if err != nil || !ok {
 		return errors.Join(err, fmt.Errorf("sandbox %s: there is none", id))
@@ -255,7 +255,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string) (err error) {
 		_, err := treetar.Pack(ctx, pack, root, treetar.PackOptions{Owners: true, Attributes: true})
 		_ = pack.CloseWithError(err) // never fails
 	}()
-	err = layer.FromOverlay(ctx, packed, out)
+	err = layer.FromOverlay(ctx, packed, out, limit)
 	_ = packed.CloseWithError(err) // ends the packing, if it goes on
 	<-done
 	return err

@@ -42,9 +42,14 @@ func (d *Driver) Thaw(ctx context.Context, id string) error {
 
 // command runs one command of the runtime's.
 func (d *Driver) command(ctx context.Context, args ...string) error {
+	return d.commandWith(ctx, nil, args...)
+}
+
+// commandWith is command with files as the descriptors from 3 on.
+func (d *Driver) commandWith(ctx context.Context, files []*os.File, args ...string) error {
 	var words bytes.Buffer
 	c := exec.CommandContext(ctx, d.binary, append(d.common(), args...)...)
-	c.Stdout, c.Stderr = &words, &words
+	c.Stdout, c.Stderr, c.ExtraFiles = &words, &words, files
 	if err := c.Run(); err != nil {
 		return fmt.Errorf("runsc %s: %w: %s", args[0], errors.Join(ctx.Err(), err), bytes.TrimSpace(words.Bytes()))
 	}
@@ -93,29 +98,33 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 }
 
 // Diff writes what a sandbox changed: see runtime.Differ.
-func (d *Driver) Diff(ctx context.Context, id, path string) (err error) {
+func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
 	if s, ok, err := d.read(id); err == nil && ok && s.Spec.Root.ReadOnly {
 		return nothing(path)
 	}
-	raw := path + ".raw"
-	defer func() {
-		if late := os.Remove(raw); late != nil && !errors.Is(late, os.ErrNotExist) {
-			err = errors.Join(err, late)
-		}
-	}()
-	if err := d.command(ctx, "tar", "rootfs-upper", "-file", raw, id); err != nil {
-		return err
-	}
-	in, err := os.Open(raw)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
 	out, err := os.OpenFile(filepath.Clean(path), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	return errors.Join(layer.FromOverlay(ctx, in, out), out.Close())
+	defer func() {
+		if err = errors.Join(err, out.Close()); err != nil {
+			err = errors.Join(err, os.Remove(path))
+		}
+	}()
+	// The sandbox's kernel writes the archive itself. Given a file, it would go on
+	// without a bound, even after the command was killed.
+	packed, pack, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = packed.Close() })()
+	done := make(chan error, 1)
+	go func() {
+		done <- errors.Join(d.commandWith(ctx, []*os.File{pack}, "tar", "rootfs-upper", "-file", "/proc/self/fd/3", id), pack.Close())
+	}()
+	err = layer.FromOverlay(ctx, packed, out, limit)
+	_ = packed.Close() // ends the packing, if it goes on
+	return errors.Join(err, <-done)
 }
 
 // nothing writes the layer of a root that cannot be written.

@@ -73,7 +73,8 @@ type Differ interface {
 	// Diff writes all that a sandbox changed over its RootFS into a tar file at
 	// path, as OCI layers have it: a removed name is a whiteout. What is Laid is
 	// left out. The sandbox may run, or be frozen. Sandbox.Layer takes such a file.
-	Diff(ctx context.Context, id, path string) error
+	// It fails rather than write more than limit bytes.
+	Diff(ctx context.Context, id, path string, limit int64) error
 }
 
 // Sandbox is what to run. Every path belongs to this sandbox alone, but

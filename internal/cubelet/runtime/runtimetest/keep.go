@@ -67,7 +67,7 @@ func diff(t *testing.T, w World, d runtime.Differ) {
 	}
 	dir := t.TempDir()
 	layer := filepath.Join(dir, "layer.tar")
-	must(t, d.Diff(bounded(t), s.ID, layer))
+	must(t, d.Diff(bounded(t), s.ID, layer, 1<<30))
 	want := []string{"etc/.wh.group", "root/pipe", "root/mine", "root/sub/", "root/sub/.wh..wh..opq", "root/sub/link", "root/sub/new"}
 	has := map[string]*tar.Header{}
 	for _, h := range headers(t, layer) {
@@ -117,11 +117,11 @@ func diff(t *testing.T, w World, d runtime.Differ) {
 	}
 	changed(n.ID)
 	again := filepath.Join(dir, "again.tar")
-	must(t, d.Diff(bounded(t), n.ID, again))
+	must(t, d.Diff(bounded(t), n.ID, again, 1<<30))
 	third, _ := w.start(t, Options{Layer: again})
 	changed(third.ID)
 
-	if err := d.Diff(bounded(t), "i00000000000000000000000f", filepath.Join(dir, "none")); err == nil {
+	if err := d.Diff(bounded(t), "i00000000000000000000000f", filepath.Join(dir, "none"), 1<<30); err == nil {
 		t.Error("one that is not there can be told of")
 	}
 	left, err = os.ReadDir(dir)
@@ -207,7 +207,7 @@ func checkpoint(t *testing.T, w World, d runtime.Checkpointer) {
 	if f, ok := d.(runtime.Freezer); ok {
 		must(t, f.Freeze(bounded(t), last.ID))
 		if d, ok := d.(runtime.Differ); ok {
-			must(t, d.Diff(bounded(t), last.ID, filepath.Join(dir, "frozen.tar")))
+			must(t, d.Diff(bounded(t), last.ID, filepath.Join(dir, "frozen.tar"), 1<<30))
 		}
 		still := filepath.Join(dir, "still")
 		must(t, os.Mkdir(still, 0o700))

@@ -64,6 +64,9 @@ func run(what, first, second string) error {
 		return err
 	case "fill":
 		return fill(first, number(second))
+	case "sparse":
+		err := errors.Join(os.WriteFile(first, nil, 0o600), os.Truncate(first, int64(number(second))<<20))
+		fmt.Println(err)
 	case "allocate":
 		return allocate(number(first))
 	case "spin":
