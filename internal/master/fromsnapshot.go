@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"regexp"
 
@@ -39,11 +40,29 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	return p.inherit()
 }
 
+// snapshotRequest is what a snapshot stores of its sandbox: the create request, and
+// the network as updates have left it. Older snapshots lack the latter.
+type snapshotRequest struct {
+	cubeapi.SandboxCreateRequest
+	Current *reaches `json:"current_network,omitempty"`
+}
+
+func snapshotRequestOf(s sandbox.Sandbox) ([]byte, error) {
+	if len(s.Life.Network) == 0 {
+		return s.Request, nil
+	}
+	var r snapshotRequest
+	if err := errors.Join(json.Unmarshal(s.Request, &r.SandboxCreateRequest), json.Unmarshal(s.Life.Network, &r.Current)); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
+	}
+	return json.Marshal(r)
+}
+
 // inherit takes from the sandbox of the snapshot what the request does not say:
 // the program and its size, what it reaches, and how it lives. Labels are each
 // sandbox's own.
 func (p *plan) inherit() error {
-	var was cubeapi.SandboxCreateRequest
+	var was snapshotRequest
 	if err := json.Unmarshal(p.from.Request, &was); err != nil {
 		return fault.Wrap(fault.Bug, err, "stored request of snapshot %s", p.from.ID)
 	}
@@ -51,8 +70,11 @@ func (p *plan) inherit() error {
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
 	}
+	if _, own := r.Annotations[cubeapi.AnnotationPorts]; !own {
+		p.portsFrom = was.Current
+	}
 	if r.Network == nil {
-		r.Network = was.Network
+		r.Network, p.policyFrom = was.Network, was.Current
 	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // what is not public does not become so by itself
 		reach := *r.Network
 		reach.AllowPublicTraffic, r.Network = was.Network.AllowPublicTraffic, &reach

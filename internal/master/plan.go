@@ -64,6 +64,8 @@ type plan struct {
 	who         string            // the tenant
 
 	from sandbox.Snapshot // that it begins with; zero: its template alone
+	// The snapshot's network, where the request does not give its own. It replaces the template's, as an update does.
+	policyFrom, portsFrom *reaches
 
 	driver           string // empty: the default of its host
 	workingDir, user string
@@ -372,6 +374,15 @@ func (p *plan) live(t kept) (err error) {
 		l.Timeout = within(*p.req.Timeout)
 	}
 	reach := together(t.Network, p.req.Network)
+	if p.policyFrom != nil {
+		reach = p.policyFrom.Config
+		if p.egress, err = p.policyFrom.egress(); err != nil {
+			return err
+		}
+	}
+	if p.portsFrom != nil {
+		p.ports = p.portsFrom.Ports
+	}
 	closed := reach != nil && reach.AllowPublicTraffic != nil && !*reach.AllowPublicTraffic
 	if p.req.Secure || closed { // the guest's port needs no traffic token
 		l.AccessToken = token()

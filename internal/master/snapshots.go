@@ -98,9 +98,13 @@ func (m *Master) snapshot(whole context.Context, req cubeapi.SnapshotRequest, la
 	if err = hostFault(ctx, err, s.HostID); err != nil {
 		return n, err
 	}
+	request, err := snapshotRequestOf(s)
+	if err != nil {
+		return n, err
+	}
 	fresh := sandbox.Snapshot{
 		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: artifactIn(shown.GetSandbox()), HostID: s.HostID,
-		Driver: shown.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: s.Request,
+		Driver: shown.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: request,
 	}
 	err = m.update(ctx, func(tx *store.Tx) error {
 		add := func() ([]byte, error) {

@@ -273,3 +273,37 @@ func TestManyCallersOfOneLife(t *testing.T) {
 		}
 	})
 }
+
+// What an update took from a sandbox, its clones and theirs do not get back.
+func TestClonesHaveTheUpdatedNetwork(t *testing.T) {
+	r, h := lively(t, sqlite(t))
+	yes, no := true, false
+	open := &cubeapi.NetworkConfig{AllowInternetAccess: &yes}
+	a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box", Network: open})
+	must(t, err)
+	id := a.SandboxID
+	_, err = r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{
+		SandboxID: id, Network: &cubeapi.NetworkConfig{AllowInternetAccess: &no}, Ports: &[]int32{81},
+	})
+	must(t, err)
+	has := func(id string, internet bool) {
+		t.Helper()
+		all := h.orders()
+		o := all[slices.IndexFunc(all, func(o *hostpb.CreateSandboxRequest) bool { return o.GetSandboxId() == id })]
+		if o.GetEgress().GetInternet() != internet || *r.info(id).Network.AllowInternetAccess != internet ||
+			!slices.Equal(o.GetExposedPorts(), []int32{81, 49983}) {
+			t.Errorf("egress %v, ports %v; want internet: %t", o.GetEgress(), o.GetExposedPorts(), internet)
+		}
+	}
+	for range 2 {
+		clones, err := r.api.Clone(t.Context(), cubeapi.CloneRequest{SandboxID: id, Count: 2})
+		must(t, err)
+		for _, c := range clones.Data {
+			id = c.SandboxID
+			has(id, false)
+		}
+	}
+	a, err = r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: r.snapshot(id).SnapshotID, Network: open})
+	must(t, err)
+	has(a.SandboxID, true)
+}
