@@ -30,6 +30,8 @@ type Route struct {
 	// TokenSHA256, in hex, is of the token that requests must have, but those to
 	// the guest's port, which has one of its own; empty: none.
 	TokenSHA256 string `json:"traffic_token_sha256,omitempty"`
+	// AccessSHA256, in hex, is of the guest's token; set only with TokenSHA256.
+	AccessSHA256 string `json:"access_token_sha256,omitempty"`
 	// MaskHost is what a sandbox gets for the host that a request names; empty:
 	// that. It may have the port in it, as ${PORT}.
 	MaskHost string `json:"mask_request_host,omitempty"`

@@ -2,6 +2,8 @@ package master_test
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"io"
 	"net/http"
 	"strings"
@@ -120,6 +122,9 @@ func TestTrafficTokensAreMade(t *testing.T) {
 	if route.TokenSHA256 == "" || strings.Contains(route.TokenSHA256, a.Sandbox.TrafficToken) || route.MaskHost != "app.example:${PORT}" || route.HostPort == 0 {
 		t.Errorf("route: %+v", route)
 	}
+	if sum := sha256.Sum256([]byte(a.Sandbox.AccessToken)); route.AccessSHA256 != hex.EncodeToString(sum[:]) {
+		t.Errorf("sum of the access token: %q", route.AccessSHA256)
+	}
 	_, err = r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{SandboxID: a.SandboxID, Network: &cubeapi.NetworkConfig{}})
 	must(t, err)
 	if now, err := h.tell.Route(t.Context(), a.SandboxID); err != nil || now.TokenSHA256 != route.TokenSHA256 {
@@ -136,5 +141,16 @@ func TestTrafficTokensAreMade(t *testing.T) {
 	must(t, err)
 	if route, err := h.tell.Route(t.Context(), open.SandboxID); err != nil || route.TokenSHA256 != "" || open.Sandbox.TrafficToken != "" {
 		t.Errorf("a public one: %+v, %v", route, err)
+	}
+}
+
+// No list means every port, so the list with the guest's port alone must not become empty.
+func TestClosingAllPortsDoesNotOpenThem(t *testing.T) {
+	r, h := lively(t, sqlite(t))
+	id := r.live()
+	_, err := r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{SandboxID: id, Ports: &[]int32{}})
+	must(t, err)
+	if route, err := h.tell.Route(t.Context(), id); err != nil || len(route.Ports) != 1 || route.Ports[0] != 49983 {
+		t.Errorf("route: %+v, %v", route, err)
 	}
 }

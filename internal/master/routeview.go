@@ -53,13 +53,15 @@ func (m *Master) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Ro
 			AutoResume: s.Life.AutoResume,
 		}
 		for _, p := range n.Ports {
-			if p != guestPort {
+			if p != guestPort || len(n.Ports) == 1 { // an empty list would mean every port
 				route.Ports = append(route.Ports, p)
 			}
 		}
 		if s.Life.TrafficToken != "" {
 			sum := sha256.Sum256([]byte(s.Life.TrafficToken))
 			route.TokenSHA256 = hex.EncodeToString(sum[:])
+			sum = sha256.Sum256([]byte(s.Life.AccessToken))
+			route.AccessSHA256 = hex.EncodeToString(sum[:])
 		}
 		if n.Config != nil {
 			route.MaskHost = n.Config.MaskRequestHost

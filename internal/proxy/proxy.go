@@ -32,6 +32,7 @@ import (
 
 const (
 	guestPort = 49983
+	maxHeader = 128 << 10 // bytes of a sandbox's response header, which is held in memory
 	dialTime  = 3 * time.Second
 	idleTime  = 60 * time.Second // of a connection to a sandbox that nobody uses
 	soon      = 1                // seconds after which a sandbox on its way may be there
@@ -74,6 +75,7 @@ func New(d Deps) *Proxy {
 	d.Metrics.MustRegister(p.count)
 	p.routes.changed = p.heard
 	p.plain = &http.Transport{DialContext: p.dial, MaxIdleConnsPerHost: 32, MaxIdleConns: 4096, IdleConnTimeout: idleTime, DisableCompression: true}
+	p.plain.MaxResponseHeaderBytes = maxHeader
 	p.framed = p.plain.Clone()
 	p.framed.Protocols = new(http.Protocols)
 	p.framed.Protocols.SetUnencryptedHTTP2(true)
@@ -128,7 +130,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	one, ok := p.streams.add(t.id, route.Generation, cancel)
+	one, ok := p.streams.add(t.id, route.Generation, authorized(route, r, t.port), cancel)
 	if !ok {
 		p.refuse(w, r, t, refusal{http.StatusTooManyRequests, "The sandbox has too many open requests", soon, fault.ProxyBusy})
 		return
@@ -153,7 +155,7 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 	if err == nil && !admits(route, r, t.port) {
 		return route, &refusal{http.StatusForbidden, "The sandbox asks for its traffic token in header " + headersToken[0], 0, fault.TrafficToken}
 	}
-	if err == nil && (route.Status == "PAUSED" || route.Status == "PAUSING") && route.AutoResume {
+	if err == nil && (route.Status == "PAUSED" || route.Status == "PAUSING") && route.AutoResume && authorized(route, r, t.port) {
 		route, err = p.wake(ctx, t.id)
 	}
 	switch {

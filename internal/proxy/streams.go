@@ -18,6 +18,7 @@ const (
 type stream struct {
 	id         string
 	generation int64
+	use        bool // it extends the sandbox's timeout
 	cut        context.CancelCauseFunc
 }
 
@@ -37,19 +38,21 @@ func newStreams(most, each int) *streams {
 
 // add counts a request to a life of a sandbox; ok is false when there are too
 // many.
-func (s *streams) add(id string, generation int64, cut context.CancelCauseFunc) (one *stream, ok bool) {
+func (s *streams) add(id string, generation int64, use bool, cut context.CancelCauseFunc) (one *stream, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.total >= s.most || len(s.open[id]) >= s.mostEach {
 		return nil, false
 	}
-	one = &stream{id, generation, cut}
+	one = &stream{id, generation, use, cut}
 	if s.open[id] == nil {
 		s.open[id] = map[*stream]struct{}{}
 	}
 	s.open[id][one] = struct{}{}
 	s.total++
-	s.used[id] = time.Now()
+	if use {
+		s.used[id] = time.Now()
+	}
 	return one, true
 }
 
@@ -61,7 +64,9 @@ func (s *streams) remove(one *stream) {
 		delete(s.open, one.id)
 	}
 	s.total--
-	s.used[one.id] = time.Now()
+	if one.use {
+		s.used[one.id] = time.Now()
+	}
 }
 
 // busy are the sandboxes with open requests.
@@ -96,8 +101,13 @@ func (s *streams) cut(id string, but int64, why error) {
 func (s *streams) take(now time.Time) (seen []cubeapi.Seen) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id := range s.open {
-		s.used[id] = now
+	for id, open := range s.open {
+		for one := range open {
+			if one.use {
+				s.used[id] = now
+				break
+			}
+		}
 	}
 	for id, at := range s.used {
 		seen = append(seen, cubeapi.Seen{SandboxID: id, AgoUS: now.Sub(at).Microseconds()})

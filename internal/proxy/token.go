@@ -15,13 +15,21 @@ var headersToken = []string{"E2b-Traffic-Access-Token", "Cube-Traffic-Access-Tok
 // admits reports whether a request may be led to a port: to the guest's, which
 // asks for a token of its own, every one.
 func admits(route cubeapi.Route, r *http.Request, port int) bool {
-	if route.TokenSHA256 == "" || port == guestPort {
-		return true
-	}
-	for _, name := range headersToken {
+	return port == guestPort || authorized(route, r, port)
+}
+
+// authorized reports whether the sandbox is public or the request has a token for
+// that port. Only such a request wakes a sandbox or counts as its use.
+func authorized(route cubeapi.Route, r *http.Request, port int) bool {
+	return route.TokenSHA256 == "" || hasToken(r, route.TokenSHA256, headersToken...) ||
+		port == guestPort && hasToken(r, route.AccessSHA256, "X-Access-Token")
+}
+
+func hasToken(r *http.Request, sha256Hex string, headers ...string) bool {
+	for _, name := range headers {
 		for _, given := range r.Header.Values(name) {
 			sum := sha256.Sum256([]byte(given))
-			if subtle.ConstantTimeCompare([]byte(hex.EncodeToString(sum[:])), []byte(route.TokenSHA256)) == 1 {
+			if subtle.ConstantTimeCompare([]byte(hex.EncodeToString(sum[:])), []byte(sha256Hex)) == 1 {
 				return true
 			}
 		}
