@@ -3981,6 +3981,8 @@ components:
           type: boolean
         traffic_token_sha256:
           type: string
+        access_token_sha256:
+          type: string
         mask_request_host:
           type: string
       required:
