@@ -17,7 +17,11 @@ import (
 // With UPDATE=1 in the environment it writes the file instead.
 func Diagram[S, E ~string, F any](t *testing.T, m *fsm.Machine[S, E, F], path string) {
 	t.Helper()
-	want := "# The life of a " + strings.ReplaceAll(m.Name(), "_", " ") + "\n\nPrinted from the table in the code; do not edit. `UPDATE=1 go test ./...` writes it anew.\n\n```mermaid\n" + m.Mermaid() + "```\n"
+	article := "a "
+	if strings.ContainsAny(m.Name()[:1], "aeiou") {
+		article = "an "
+	}
+	want := "# The life of " + article + strings.ReplaceAll(m.Name(), "_", " ") + "\n\nPrinted from the table in the code; do not edit. `UPDATE=1 go test ./...` writes it anew.\n\n```mermaid\n" + m.Mermaid() + "```\n"
 	if os.Getenv("UPDATE") == "1" {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -40,10 +44,16 @@ func Diagram[S, E ~string, F any](t *testing.T, m *fsm.Machine[S, E, F], path st
 // dialect, joined) does not name exactly m's states, in its column `state`.
 func Check[S, E ~string, F any](t *testing.T, m *fsm.Machine[S, E, F], schema, table string) {
 	t.Helper()
+	CheckColumn(t, m, schema, table, "state")
+}
+
+// CheckColumn is Check for a table that keeps the states of several machines.
+func CheckColumn[S, E ~string, F any](t *testing.T, m *fsm.Machine[S, E, F], schema, table, column string) {
+	t.Helper()
 	// A later migration may have replaced the constraint: the last one counts.
-	lists := regexp.MustCompile(`(?i)CONSTRAINT `+table+`_state_valid CHECK \(state IN \(([^)]*)\)\)`).FindAllStringSubmatch(schema, -1)
+	lists := regexp.MustCompile(`(?i)CONSTRAINT `+table+`_`+column+`_valid CHECK \(`+column+` IN \(([^)]*)\)\)`).FindAllStringSubmatch(schema, -1)
 	if lists == nil {
-		t.Fatalf("no CONSTRAINT %s_state_valid CHECK (state IN (...)) in the schema", table)
+		t.Fatalf("no CONSTRAINT %s_%s_valid CHECK (%[2]s IN (...)) in the schema", table, column)
 	}
 	list := lists[len(lists)-1]
 	var got []string

@@ -1,0 +1,138 @@
+package workspace
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Scope is an operation with all that it works on.
+type Scope struct {
+	*Change
+	Op         *Operation
+	Project    *Project
+	Workspaces []*Aggregate
+	Effects    []*Effect
+}
+
+func (s *Scope) facts() (f OperationFacts) {
+	for _, e := range s.Effects {
+		if e.ReconciledEpoch != s.Op.Epoch {
+			f.Unreconciled++
+		}
+	}
+	return f
+}
+
+// Advance takes a claimed operation to its next step if there is proof that
+// the present one is done, and finishes it after the last. last is its latest
+// execution, or nil.
+func (s *Scope) Advance(t *Tenant, last *Execution) error {
+	o := s.Op
+	if err := o.try(s.Change, OnOpAdvanced, s.facts()); err != nil {
+		return err
+	}
+	for _, a := range s.Workspaces {
+		if err := a.notForced(); err != nil {
+			return err
+		}
+		if err := s.complete(a, last); err != nil {
+			return fmt.Errorf("step %s of workspace %s: %w", o.Step, a.W.ID, err)
+		}
+	}
+	o.Deferred, o.ErrorCode = time.Time{}, ""
+	w, list := s.Workspaces[0].W, steps[o.Kind]
+	for _, o.Step = range list[slices.Index(list, o.Step)+1:] {
+		if o.Step == StepPlugin {
+			o.PluginInput, o.Selection = w.installsDue(t, true), t.Version
+		}
+		skipped := o.Step == StepClone && w.Checkout != "" || o.Step == StepPlugin && o.PluginInput == nil
+		if !skipped && o.Step != StepDone {
+			return nil
+		}
+	}
+	return s.finish()
+}
+
+// complete checks the proof of the present step for one Workspace, and applies it.
+func (s *Scope) complete(a *Aggregate, last *Execution) error {
+	w := a.W
+	if kind, has := effectOf[s.Op.Step]; has && (kind != SandboxTerminate || w.Sandbox != nil) {
+		if e := s.effect(kind, w.ID); e == nil || e.State != EffectSucceeded {
+			return fault.EffectIncomplete
+		}
+	}
+	switch s.Op.Step {
+	case StepSandbox:
+		a.moveSandbox(OnSandboxEnsured)
+	case StepNode:
+		if !a.Node.ready(s.Now) {
+			return fault.NodeNotReady
+		}
+		a.moveSandbox(OnSandboxNodeReady)
+	case StepClone:
+		if !last.endedIn(CloneReady) || a.Node == nil {
+			return fault.CloneIncomplete
+		}
+		w.BaseCommit, w.Checkout = last.Result.Commit, last.ID
+		w.Version++
+	case StepPlugin:
+		if !last.endedIn(PluginsResult) {
+			return fault.PluginIncomplete
+		}
+	case StepQuiesce:
+		if w.Sandbox != nil && !a.Node.idle(s.Now, w.AdmissionEpoch) {
+			return fault.IdleUnconfirmed
+		}
+	case StepTerminate:
+		if a.sandboxGone(); s.Op.Kind == Restart {
+			a.rebind()
+		}
+	}
+	return nil
+}
+
+func (s *Scope) finish() error {
+	conclude(OnOpFinished, "", s.Workspaces...)
+	for _, a := range s.Workspaces {
+		switch a.W.State {
+		case Starting:
+			if !a.Node.ready(s.Now) {
+				return fault.New(fault.NodeNotReady, "open workspace %s", a.W.ID)
+			}
+			a.move(OnOpened)
+			s.Project.move(s.Change, OnProjectOpened)
+			if a.Run != nil {
+				a.runProvisioned()
+			}
+		case Stopping:
+			a.move(OnStopped)
+		case Deleting:
+			if a.move(OnDeleted); a.Run != nil {
+				a.runReleased()
+			}
+		}
+	}
+	if s.Op.Kind == DeleteProject {
+		s.Project.move(s.Change, OnProjectDeleted)
+	}
+	return nil
+}
+
+// Refuse fails a quiescing operation because a Node is busy. Every Workspace of
+// it goes on as it is.
+func (s *Scope) Refuse() error {
+	for _, a := range s.Workspaces {
+		if err := a.notForced(); err != nil {
+			return err
+		}
+		a.keep()
+	}
+	conclude(OnOpFailed, ReasonInUse, s.Workspaces...)
+	if s.Op.Kind == DeleteProject {
+		s.Project.move(s.Change, OnProjectKept)
+	}
+	return nil
+}

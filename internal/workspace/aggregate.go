@@ -1,0 +1,133 @@
+// Package workspace holds the rules of Workspaces and of the control contract.
+//
+// The unit of consistency is the Aggregate: one Workspace with whatever is
+// unfinished in it. A rule changes records in memory and notes in a Change what
+// it added; the caller stores all of that, or none of it when the rule refuses.
+// So a refused rule may leave its records half changed. This package must never
+// do I/O or read a clock.
+package workspace
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/fsm"
+)
+
+// Change is what rules are given and what they add, in one transaction.
+type Change struct {
+	Now      time.Time     // the database's clock
+	NewID    func() string // a fresh UUID
+	Delivers bool          // there is an object store for Revisions
+
+	Added   []any    // pointers to new records
+	Signals []Signal // to publish after the commit
+	Moves   []Move   // to log after the commit
+	// Defect is set when a rule raised an event that its machine refuses. Nothing
+	// of such a change may be stored.
+	Defect error
+}
+
+// Move is one step of a state machine.
+type Move struct{ Machine, ID, Event, From, To string }
+
+// Signal says that looking is worthwhile. It carries no authority.
+type Signal struct {
+	Kind SignalKind
+	ID   string
+}
+
+// SignalKind is what a signal is about.
+type SignalKind string
+
+// The kinds of signals, with what their ID names.
+const (
+	WorkAvailable          SignalKind = "work_available"           // a run
+	OperationAvailable     SignalKind = "operation_available"      // an operation
+	ThreadCommandAvailable SignalKind = "thread_command_available" // a run
+	RuntimeControlChanged  SignalKind = "runtime_control_changed"  // a Workspace
+	LeaseChanged           SignalKind = "lease_changed"            // nothing; it ends streams and is not sent on them
+)
+
+// Signal notes a signal, once however often it is raised.
+func (c *Change) Signal(kind SignalKind, id string) {
+	if s := (Signal{kind, id}); !slices.Contains(c.Signals, s) {
+		c.Signals = append(c.Signals, s)
+	}
+}
+
+func add[T any](c *Change, record *T) *T {
+	c.Added = append(c.Added, record)
+	return record
+}
+
+// try is the only place where a state changes. It answers with the refusal of
+// the table or of its guard.
+func try[I, S, E ~string, F any](c *Change, m *fsm.Machine[S, E, F], id I, state *S, on E, facts F) error {
+	to, err := m.Step(*state, on, facts)
+	if err != nil {
+		return err
+	}
+	c.Moves = append(c.Moves, Move{m.Name(), string(id), string(on), string(*state), string(to)})
+	*state = to
+	return nil
+}
+
+// move is try for an event that the rule knows to be possible.
+func move[I, S, E ~string, F any](c *Change, m *fsm.Machine[S, E, F], id I, state *S, on E) {
+	var none F
+	if err := try(c, m, id, state, on, none); err != nil {
+		c.Defect = cmp.Or(c.Defect, fault.Wrap(fault.Bug, err, "%s %s", m.Name(), id))
+	}
+}
+
+// Aggregate is a Workspace with the records that it points to. Each is nil
+// when the Workspace has none.
+type Aggregate struct {
+	*Change
+	W         *Workspace
+	Node      *Node      // the incarnation that has not ended
+	Op        *Operation // the unfinished one
+	Pending   *Execution // the one that awaits its result
+	ForceStop *ForceStop // the unfinished one
+	Run       *Run       // that owns the Workspace
+}
+
+// Settle draws the conclusions of time and of the aggregate's other records,
+// and brings the Workspace's pointers up to date. It is applied after loading
+// and before storing. It is deterministic, so a read can show an expired
+// control session as the next write will find it, without writing.
+func (a *Aggregate) Settle() {
+	w := a.W
+	if w.State == Unavailable && a.Node.ready(a.Now) {
+		a.move(OnOpened)
+	}
+	a.settleControl()
+	w.Node, w.Operation, w.Pending, w.ForceStop = "", "", "", ""
+	if a.Node != nil {
+		w.Node = a.Node.ID
+	}
+	if a.Op != nil {
+		w.Operation = a.Op.ID
+	}
+	if a.Pending != nil {
+		w.Pending = a.Pending.ID
+	}
+	if a.ForceStop != nil {
+		w.ForceStop = a.ForceStop.ID
+	}
+}
+
+// CheckVersion compares the version that a caller sent with the record's:
+// fault.VersionRequired without one, fault.VersionConflict for another.
+func CheckVersion(sent, current int64) error {
+	switch {
+	case sent <= 0:
+		return fault.New(fault.VersionRequired, "version %d", sent)
+	case sent != current:
+		return fault.New(fault.VersionConflict, "version %d, now %d", sent, current)
+	}
+	return nil
+}

@@ -1,0 +1,211 @@
+package workspace
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	maxPlugins = 64 // selected by one tenant
+	maxTargets = 16 // of one plugin
+)
+
+// Plugin is one version of a plugin. To install it has either Universal or
+// Targets; to remove it has neither.
+type Plugin struct {
+	ID        string // namespace/identifier
+	Version   string
+	Universal *Download           `json:",omitempty"`
+	Targets   []Download          `json:",omitempty"`
+	Agent     *AgentConfiguration `json:",omitempty"`
+}
+
+// Download is a plugin's package.
+type Download struct {
+	Target string // a target triple; empty in a universal one
+	URL    string
+	SHA256 string
+}
+
+// AgentConfiguration identifies the declaration that an agent plugin came with.
+type AgentConfiguration struct{ AgentID, DeclarationDigest string }
+
+// CatalogEntry is a plugin that a tenant can select. It never changes.
+type CatalogEntry struct {
+	Tenant TenantID
+	Plugin
+}
+
+// Check refuses a plugin that no Node could install, with fault.InvalidInput.
+func (p Plugin) Check() error {
+	downloads := p.Targets
+	switch {
+	case !pluginForm.MatchString(p.ID):
+		return fault.New(fault.InvalidInput, "plugin id %.64q must be namespace/identifier, in lowercase", p.ID)
+	case (p.Universal == nil) == (len(p.Targets) == 0) || len(p.Targets) > maxTargets:
+		return fault.New(fault.InvalidInput, "plugin %s must have a universal download or 1 to %d targets", p.ID, maxTargets)
+	case p.Agent != nil && (!ValidID(p.Agent.AgentID) || !ValidID(p.Agent.DeclarationDigest)):
+		return fault.New(fault.InvalidInput, "the agent configuration of plugin %s must have an id and a digest", p.ID)
+	case p.Universal != nil:
+		downloads = []Download{*p.Universal}
+	}
+	for _, d := range downloads {
+		u, err := url.Parse(d.URL)
+		if err != nil || len(d.URL) > 1024 || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || !sha256Form.MatchString(d.SHA256) {
+			return fault.New(fault.InvalidInput, "each download of plugin %s must have an http(s) URL of at most 1024 bytes without credentials, and a SHA-256", p.ID)
+		}
+		if p.Universal == nil && !ValidID(d.Target) || p.Universal != nil && d.Target != "" {
+			return fault.New(fault.InvalidInput, "plugin %s: every download but a universal one names its target", p.ID)
+		}
+	}
+	return checkName("the plugin's version", p.Version)
+}
+
+func (t *Tenant) plugin(id string) (at int, selected bool) {
+	return slices.BinarySearchFunc(t.Plugins, id, func(p Plugin, id string) int { return cmp.Compare(p.ID, id) })
+}
+
+// Select has p installed in the tenant's Workspaces, in place of another version.
+func (t *Tenant) Select(p Plugin) error {
+	switch at, selected := t.plugin(p.ID); {
+	case selected:
+		t.Plugins[at] = p
+	case len(t.Plugins) >= maxPlugins:
+		return fault.New(fault.LimitReached, "%d plugins are selected", len(t.Plugins))
+	default:
+		t.Plugins = slices.Insert(t.Plugins, at, p)
+	}
+	t.Version++
+	return nil
+}
+
+// Deselect has a plugin removed from the tenant's Workspaces.
+func (t *Tenant) Deselect(id string) error {
+	at, selected := t.plugin(id)
+	if !selected {
+		return fault.New(fault.NoSuchThing, "selected plugin %.64q", id)
+	}
+	t.Plugins = slices.Delete(t.Plugins, at, at+1)
+	t.Version++
+	return nil
+}
+
+// PluginInstance is what a Workspace's Node last reported of a plugin.
+type PluginInstance struct {
+	Version   string
+	Failure   Reason // empty: it is installed
+	Selection int64  // for which it was tried
+}
+
+// installsDue returns what w lacks of t's selection, or nil. What failed is
+// tried once for each selection, and again at each start.
+func (w *Workspace) installsDue(t *Tenant, starting bool) *Input {
+	var due []Plugin
+	for _, p := range t.Plugins {
+		if has := w.Plugins[p.ID]; has.Version != p.Version || has.Failure != "" && (starting || has.Selection < t.Version) {
+			due = append(due, p)
+		}
+	}
+	return pluginInput(InstallPlugins, due)
+}
+
+func (w *Workspace) removalsDue(t *Tenant) *Input {
+	var due []Plugin
+	for _, id := range slices.Sorted(maps.Keys(w.Plugins)) {
+		if _, selected := t.plugin(id); !selected && w.Plugins[id].Selection < t.Version {
+			due = append(due, Plugin{ID: id, Version: w.Plugins[id].Version})
+		}
+	}
+	return pluginInput(RemovePlugins, due)
+}
+
+func pluginInput(kind ExecutionKind, due []Plugin) *Input {
+	if len(due) == 0 {
+		return nil
+	}
+	return &Input{Kind: kind, Plugins: due}
+}
+
+// TakesPlugins reports whether w's plugins may be changed now. A run keeps those
+// that it began with.
+func (w *Workspace) TakesPlugins() bool {
+	return w.State == Ready && w.Control.State == ControlIdle && w.Run == ""
+}
+
+// MaintainPlugins begins the next operation that brings a ready, unused
+// Workspace to its tenant's selection, or notes that none is needed.
+func (a *Aggregate) MaintainPlugins(t *Tenant) {
+	w := a.W
+	if !w.TakesPlugins() {
+		return
+	}
+	kind, due := RemovePlugin, w.removalsDue(t)
+	if due == nil {
+		kind, due = InstallPlugin, w.installsDue(t, false)
+	}
+	if due == nil {
+		w.PluginsSeen = t.Version
+		return
+	}
+	o := begin(kind, "", a)
+	o.PluginInput, o.Selection = due, t.Version
+}
+
+// PluginItem is what became of one plugin in an execution.
+type PluginItem struct {
+	ID      string
+	Outcome PluginOutcome
+	Version string // that was installed
+	Reason  Reason // for which it failed
+}
+
+// PluginOutcome is the kind of a PluginItem.
+type PluginOutcome string
+
+// The outcomes for one plugin.
+const (
+	PluginInstalled PluginOutcome = "installed"
+	PluginRemoved   PluginOutcome = "removed"
+	PluginFailed    PluginOutcome = "failed"
+)
+
+var pluginFailures = []Reason{"download_failed", "checksum_mismatch", "no_matching_target", "invalid_package", "install_failed", "plugin_in_use"}
+
+// checkItems holds items, sorted by id, against the plan.
+func checkItems(in Input, items []PluginItem) error {
+	if len(items) != len(in.Plugins) {
+		return fault.New(fault.InvalidPluginEvidence, "%d items for %d plugins", len(items), len(in.Plugins))
+	}
+	for i, p := range in.Plugins {
+		want := PluginItem{ID: p.ID, Outcome: PluginInstalled, Version: p.Version}
+		switch got := items[i]; {
+		case got.Outcome == PluginFailed && !slices.Contains(pluginFailures, got.Reason):
+			return fault.New(fault.InvalidResult, "plugin %s: reason %.64q", p.ID, got.Reason)
+		case got.Outcome == PluginFailed:
+			want = PluginItem{ID: p.ID, Outcome: PluginFailed, Reason: got.Reason}
+		case in.Kind == RemovePlugins:
+			want = PluginItem{ID: p.ID, Outcome: PluginRemoved}
+		}
+		if items[i] != want {
+			return fault.New(fault.InvalidPluginEvidence, "plugin %s at version %s", p.ID, p.Version)
+		}
+	}
+	return nil
+}
+
+func (w *Workspace) applyPlugins(e *Execution, selection int64) {
+	if w.Plugins == nil {
+		w.Plugins = map[string]PluginInstance{}
+	}
+	for i, item := range e.Result.Items {
+		if item.Outcome == PluginRemoved {
+			delete(w.Plugins, item.ID)
+			continue
+		}
+		w.Plugins[item.ID] = PluginInstance{Version: e.Input.Plugins[i].Version, Failure: item.Reason, Selection: selection}
+	}
+}
