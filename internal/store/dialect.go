@@ -17,6 +17,8 @@ type dialect struct {
 	name      string
 	read      sql.TxOptions // of a View: it sees one moment
 	shared    string        // ends a read whose rows must not change before the commit
+	exclusive string        // ends a read whose rows nobody else may lock before the commit
+	skip      string        // follows exclusive: rows that another has locked are left out
 	now       string        // reads the database's clock, in microseconds since 1970; empty: it is ours
 	maxConns  int
 	oneWriter bool             // at a time, in the whole database
@@ -50,11 +52,13 @@ var sqliteDialect = dialect{
 }
 
 var mysqlDialect = dialect{
-	name:     "mysql",
-	read:     sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true},
-	shared:   " LOCK IN SHARE MODE", // the spelling that MySQL 8 and MariaDB both take
-	now:      "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
-	maxConns: 32,
+	name:      "mysql",
+	read:      sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true},
+	shared:    " LOCK IN SHARE MODE", // the spelling that MySQL 8 and MariaDB both take
+	exclusive: " FOR UPDATE",
+	skip:      " SKIP LOCKED",
+	now:       "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
+	maxConns:  32,
 	unique: func(err error) bool {
 		var e *mysql.MySQLError
 		return errors.As(err, &e) && e.Number == 1062

@@ -66,14 +66,60 @@ func (tx *Tx) Release(ctx context.Context, f lease.Fence) error {
 // the lease row as it is until that transaction ends: whoever takes over
 // waits, and then sees all that was written.
 func (tx *Tx) Guard(ctx context.Context, f lease.Fence) error {
-	l, _, err := tx.leaseRow(ctx, f.Subject, tx.d.shared)
+	_, err := tx.standing(ctx, f, tx.d.shared)
+	return err
+}
+
+// Standing is Guard without the lock, and returns the lease. It protects no
+// write: those that follow it carry Fenced.
+func (tx *Tx) Standing(ctx context.Context, f lease.Fence) (lease.Lease, error) {
+	return tx.standing(ctx, f, "")
+}
+
+func (tx *Tx) standing(ctx context.Context, f lease.Fence, lock string) (lease.Lease, error) {
+	l, _, err := tx.leaseRow(ctx, f.Subject, lock)
 	if err == nil && (l.Fence() != f || !l.Until.After(tx.Now)) {
 		err = fault.StaleController
 	}
 	if err != nil {
-		return fmt.Errorf("guard %s at epoch %d, now %d: %w", f.Subject, f.Epoch, l.Epoch, err)
+		return l, fmt.Errorf("guard %s at epoch %d, now %d: %w", f.Subject, f.Epoch, l.Epoch, err)
 	}
-	return nil
+	return l, nil
+}
+
+// Fenced returns the end of a SELECT that finds one row while f stands and none
+// afterwards, for use inside a write. It locks as Guard does, but only from that
+// write on: a transaction that waits for other rows holds up no renewal.
+func (tx *Tx) Fenced(f lease.Fence) (from string, args []any) {
+	now := tx.d.now
+	args = []any{[]byte(f.Subject), []byte(f.Holder), int64(f.Epoch)}
+	if now == "" {
+		now, args = "?", append(args, tx.Now.UnixMicro())
+	}
+	return ` FROM lease WHERE subject = ? AND holder = ? AND epoch = ? AND until_us > ` + now + tx.d.shared, args
+}
+
+// ChangeLease locks the lease on subject and replaces it by what decide returns.
+// A subject that nobody has had is at epoch 0. The clock is read again behind the
+// lock, so that no decision is made by an earlier time than the one before it.
+func (tx *Tx) ChangeLease(ctx context.Context, subject string, decide func(lease.Lease) (lease.Lease, error)) (lease.Lease, error) {
+	was, found, err := tx.leaseRow(ctx, subject, tx.d.exclusive)
+	if err != nil {
+		return was, err
+	}
+	if tx.Now, err = tx.clock(ctx); err != nil {
+		return was, err
+	}
+	l, err := decide(was)
+	if err != nil || l == was {
+		return l, err
+	}
+	query := `UPDATE lease SET holder = ?, epoch = ?, until_us = ? WHERE subject = ?`
+	if !found {
+		query = `INSERT INTO lease (holder, epoch, until_us, subject) VALUES (?, ?, ?, ?)`
+	}
+	_, err = tx.ExecUnique(ctx, ErrLostRace, query, []byte(l.Holder), int64(l.Epoch), l.Until.UnixMicro(), []byte(subject))
+	return l, err
 }
 
 // LeaseOf returns the lease on a subject as its row says; found is false when

@@ -138,7 +138,7 @@ func (s *Store) claim(ctx context.Context, topic string) (m Message, found bool,
 		n, err := tx.Exec(ctx, `UPDATE outbox SET claimed_until_us = ?, attempts = attempts + 1 WHERE id = ? AND attempts = ? AND claimed_until_us <= ?`,
 			tx.Now.Add(claimTime).UnixMicro(), m.ID, m.Attempts, now)
 		if err == nil && n == 0 {
-			err = errLostRace
+			err = ErrLostRace
 		}
 		m.Attempts++
 		return err

@@ -1,8 +1,8 @@
 // Package store runs transactions on the system's database.
 //
 // Update is the only way to write. Statements live here and in the packages
-// below (templatedb, sandboxdb), each written once in what SQLite and MySQL
-// read alike; what differs between the two is a field of dialect. The clock is
+// below (templatedb, sandboxdb, workspacedb), each written once in what SQLite and
+// MySQL read alike; what differs between the two is a field of dialect. The clock is
 // the database's, read once in each transaction. This package must never know
 // a transport, and a transaction must never wait for anything but the
 // database.
@@ -152,13 +152,13 @@ func (s *Store) View(ctx context.Context, fn func(tx *Tx) error) error {
 	return s.run(ctx, s.d.read, fn)
 }
 
-// errLostRace asks for the transaction to be run again.
-var errLostRace = fmt.Errorf("lost a race: %w", fault.VersionConflict)
+// ErrLostRace asks for the transaction to be run again.
+var ErrLostRace = fmt.Errorf("lost a race: %w", fault.VersionConflict)
 
 func (s *Store) run(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error) error {
 	for try := 1; ; try++ {
 		err := s.once(ctx, o, fn)
-		if err == nil || !errors.Is(err, errLostRace) && !s.d.again(err) || try == maxTries {
+		if err == nil || !errors.Is(err, ErrLostRace) && !s.d.again(err) || try == maxTries {
 			return s.coded(ctx, err)
 		}
 		// A random pause, growing to 100 ms: losers must not meet again.
@@ -274,6 +274,19 @@ func (tx *Tx) Row(ctx context.Context, query string, args []any, dest ...any) (o
 	}
 	return true, nil
 }
+
+// ForUpdate ends a query whose rows are locked until the commit. In a View, which
+// sees one moment anyway, it locks nothing.
+func (tx *Tx) ForUpdate() string {
+	if tx.reads {
+		return ""
+	}
+	return tx.d.exclusive
+}
+
+// SkipLocked is ForUpdate for a query of an Update that leaves out what it would
+// have to wait for.
+func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 
 // Scanner is a row that can be read.
 type Scanner interface {

@@ -33,6 +33,11 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 	}
 	answer, err := do()
 	if err != nil {
+		// do may have waited for its twin, and been refused for what that one wrote.
+		// If this look fails too, do's own error says more.
+		if _, twin, _ := tx.submission(ctx, s); twin {
+			err = ErrLostRace
+		}
 		return nil, err
 	}
 	if answer == nil {
@@ -40,7 +45,7 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 	}
 	// The same submission may have been committed by another call meanwhile:
 	// run again, this one finds its answer.
-	err = tx.Insert(ctx, errLostRace, `INSERT INTO submission (holder, id, fingerprint, answer, created_us) VALUES (?, ?, ?, ?, ?)`,
+	err = tx.Insert(ctx, ErrLostRace, `INSERT INTO submission (holder, id, fingerprint, answer, created_us) VALUES (?, ?, ?, ?, ?)`,
 		[]byte(s.Holder), []byte(s.ID), s.Fingerprint, answer, tx.Now.UnixMicro())
 	return answer, err
 }

@@ -1,0 +1,175 @@
+package workspacedb
+
+import (
+	"context"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Page asks for at most Limit records after a cursor; the empty one is the start.
+type Page struct {
+	After string
+	Limit int
+}
+
+// List is one page. Next is the cursor of the following one, and empty on the last.
+type List[T any] struct {
+	Items []T
+	Next  string
+}
+
+// pageBy lists by a unique column, whose value cursor returns. Rows in which it
+// is null are left out.
+func (t Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by string, cursor func(*T) string, where string, args ...any) (List[*T], error) {
+	items, err := t.list(ctx, u, `WHERE `+where+` AND `+by+` > ? ORDER BY `+by+` LIMIT ?`, append(args, bounded(p.After), p.Limit+1)...)
+	if len(items) <= p.Limit {
+		return List[*T]{Items: items}, err
+	}
+	return List[*T]{Items: items[:p.Limit], Next: cursor(items[p.Limit-1])}, err
+}
+
+// page lists by id, which for Cloud's own ids is by age.
+func (t Table[I, T]) page(ctx context.Context, u *Unit, p Page, where string, args ...any) (List[*T], error) {
+	return t.pageBy(ctx, u, p, "id", func(r *T) string { return string(t.id(r)) }, where, args...)
+}
+
+// Members lists a tenant's members.
+func (u *Unit) Members(ctx context.Context, t workspace.TenantID, p Page) (List[*workspace.Member], error) {
+	return Members.page(ctx, u, p, `tenant_id = ?`, t)
+}
+
+// OtherAdmin returns an active administrator who is not user, or nil.
+func (u *Unit) OtherAdmin(ctx context.Context, t workspace.TenantID, user workspace.UserID) (*workspace.Member, error) {
+	return Members.first(ctx, u, `WHERE tenant_id = ? AND active_admin = 1 AND id <> ? LIMIT 1`, t, MemberKey(t, user))
+}
+
+// Catalog lists the plugins that a tenant can select.
+func (u *Unit) Catalog(ctx context.Context, t workspace.TenantID, p Page) (List[*workspace.CatalogEntry], error) {
+	return Catalog.page(ctx, u, p, `tenant_id = ?`, t)
+}
+
+// Projects lists a tenant's Projects that are not deleted.
+func (u *Unit) Projects(ctx context.Context, t workspace.TenantID, p Page) (List[*workspace.Project], error) {
+	return Projects.page(ctx, u, p, `tenant_id = ? AND state <> ?`, t, workspace.ProjectDeleted)
+}
+
+// VisibleWorkspaces lists a Project's live Workspaces but those of runs.
+func (u *Unit) VisibleWorkspaces(ctx context.Context, id workspace.ProjectID, p Page) (List[*workspace.Workspace], error) {
+	return Workspaces.page(ctx, u, p, `live_project_id = ? AND run_id IS NULL`, id)
+}
+
+// VisibleOperations lists a Project's operations but those of runs.
+func (u *Unit) VisibleOperations(ctx context.Context, id workspace.ProjectID, p Page) (List[*workspace.Operation], error) {
+	return Operations.page(ctx, u, p, `project_id = ? AND NOT EXISTS (SELECT 1 FROM run r WHERE r.workspace_id = t.workspace_id)`, id)
+}
+
+// Runs lists the runs of an issue or a workflow that are not deleted.
+func (u *Unit) Runs(ctx context.Context, t workspace.TenantID, kind workspace.RunKind, subject string, p Page) (List[*workspace.Run], error) {
+	return Runs.page(ctx, u, p, `tenant_id = ? AND subject = ? AND kind = ? AND deleted = 0`, t, bounded(subject), kind)
+}
+
+// Entries returns at most limit entries of a thread, behind the one numbered after.
+func (u *Unit) Entries(ctx context.Context, r *workspace.Run, after int64, limit int) ([]*workspace.Entry, error) {
+	return Entries.list(ctx, u, `WHERE id > ? AND id <= ? ORDER BY id LIMIT ?`, entryKey(r.ID, after), entryKey(r.ID, r.Thread.Length), limit)
+}
+
+func sandboxOf(w *workspace.Workspace) string { return string(w.Sandbox.ID) }
+
+// WithLiveSandbox lists the Workspaces that have a live sandbox, by its id.
+func (u *Unit) WithLiveSandbox(ctx context.Context, p Page) (List[*workspace.Workspace], error) {
+	return Workspaces.pageBy(ctx, u, p, "sandbox_id", sandboxOf, `sandbox_id IS NOT NULL`)
+}
+
+// Controlled lists the Workspaces that have a Node and a control that is not idle.
+func (u *Unit) Controlled(ctx context.Context, p Page) (List[*workspace.Workspace], error) {
+	return Workspaces.page(ctx, u, p, `control_state <> ? AND id IN (SELECT live_workspace_id FROM node WHERE live_workspace_id > '')`,
+		workspace.ControlIdle)
+}
+
+// Pending lists the executions without a result on one Node, or on all.
+func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (List[*workspace.Execution], error) {
+	return Executions.pageBy(ctx, u, p, "live_workspace_id", func(e *workspace.Execution) string { return string(e.Workspace) },
+		`(? OR node_id = ?)`, node == "", bounded(node))
+}
+
+// UnfinishedForceStops lists the force stops that await their confirmation.
+func (u *Unit) UnfinishedForceStops(ctx context.Context, p Page) (List[*workspace.ForceStop], error) {
+	return ForceStops.pageBy(ctx, u, p, "live_workspace_id", func(f *workspace.ForceStop) string { return string(f.Workspace) },
+		`live_workspace_id IS NOT NULL`)
+}
+
+// LastForceStop returns a Workspace's latest force stop, or nil.
+func (u *Unit) LastForceStop(ctx context.Context, w workspace.ID) (*workspace.ForceStop, error) {
+	return ForceStops.first(ctx, u, `WHERE workspace_id = ? ORDER BY live_workspace_id IS NULL, id DESC LIMIT 1`, w)
+}
+
+// Effects returns those of an operation, oldest first.
+func (u *Unit) Effects(ctx context.Context, o workspace.OperationID) ([]*workspace.Effect, error) {
+	return Effects.list(ctx, u, `WHERE operation_id = ? ORDER BY id`, o)
+}
+
+// Incarnation returns the record of one start of a sandbox's Node, or nil.
+func (u *Unit) Incarnation(ctx context.Context, s workspace.SandboxID, i workspace.Incarnation) (*workspace.Node, error) {
+	return Nodes.first(ctx, u, `WHERE sandbox_id = ? AND incarnation = ?`, s, i)
+}
+
+// Preload reads the records of many ids in few queries, so that Find has them.
+func (t Table[I, T]) Preload(ctx context.Context, u *Unit, ids []I) error {
+	for some := range slices.Chunk(slices.DeleteFunc(slices.Clone(ids), func(id I) bool { return id == "" }), 500) {
+		if _, err := t.list(ctx, u, `WHERE id IN (`+store.Marks(len(some))+`)`, values(some)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// All returns the records that ids name, in their order.
+func (t Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err error) {
+	err = t.Preload(ctx, u, ids)
+	for _, id := range ids {
+		if r := u.byKey[key{t.name, string(id)}]; r != nil {
+			all = append(all, r.record.(*T))
+		}
+	}
+	return all, err
+}
+
+func values[I ~string](ids []I) (args []any) {
+	for _, id := range ids {
+		args = append(args, bounded(id))
+	}
+	return args
+}
+
+func ids[I ~string](ctx context.Context, u *Unit, query string, args ...any) ([]I, error) {
+	return store.Collect(ctx, u.tx, func(s store.Scanner) (I, error) {
+		var id string
+		err := s.Scan(&id)
+		return I(id), err
+	}, query, args...)
+}
+
+// LiveWorkspaces returns a Project's, in the order in which they are locked.
+func (u *Unit) LiveWorkspaces(ctx context.Context, p workspace.ProjectID) ([]workspace.ID, error) {
+	return ids[workspace.ID](ctx, u, `SELECT id FROM workspace WHERE live_project_id = ? ORDER BY id`, p)
+}
+
+// HeldBy returns the Workspaces in which a user has a control session.
+func (u *Unit) HeldBy(ctx context.Context, t workspace.TenantID, user workspace.UserID) ([]workspace.ID, error) {
+	return ids[workspace.ID](ctx, u, `SELECT id FROM workspace WHERE holder_id = ? AND tenant_id = ? ORDER BY id`, user, t)
+}
+
+// Due returns a page of the Workspaces that a sweep has work in: their run's
+// tick has come, or they lag behind their tenant's plugins.
+func (u *Unit) Due(ctx context.Context, p Page) ([]workspace.ID, error) {
+	return ids[workspace.ID](ctx, u, `SELECT id FROM (SELECT workspace_id AS id FROM run WHERE tick_us <= ?
+		UNION ALL SELECT w.id FROM tenant t JOIN workspace w ON w.tenant_id = t.id AND w.plugins_seen < t.plugins_version) due
+		WHERE id > ? ORDER BY id LIMIT ?`, u.tx.Now.UnixMicro(), p.After, p.Limit)
+}
+
+// LockIfFree returns a Workspace locked, or nil when another has its lock.
+func (u *Unit) LockIfFree(ctx context.Context, id workspace.ID) (*workspace.Workspace, error) {
+	return Workspaces.first(ctx, u, `WHERE id = ?`+u.tx.SkipLocked(), id)
+}

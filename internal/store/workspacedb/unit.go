@@ -1,0 +1,205 @@
+// Package workspacedb keeps the records of package workspace.
+//
+// A Unit is a unit of work: it reads each record once, lets rules change it in
+// memory, and writes what differs at the end, each row by compare-and-set and
+// under the caller's fence. This package must never decide anything about a
+// record, and nothing but Flush writes.
+package workspacedb
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Unit is the records of one transaction. Two reads of a record give one pointer.
+type Unit struct {
+	tx    *store.Tx
+	rows  []*row // as they were met: what a row replaces or refers to comes before it
+	byKey map[key]*row
+}
+
+type key struct{ table, id string }
+
+// row is a record with what the database has of it.
+type row struct {
+	key
+	record  any
+	derive  func() []column
+	rev     int64 // 0: it is not stored yet
+	body    []byte
+	columns []column
+}
+
+type column struct {
+	name  string
+	value any // comparable
+}
+
+// NewUnit begins a unit of work in tx.
+func NewUnit(tx *store.Tx) *Unit { return &Unit{tx: tx, byKey: map[key]*row{}} }
+
+// Table keeps the records of one type by ids of one type.
+type Table[I ~string, T any] struct {
+	name    string
+	id      func(*T) I
+	columns func(*T) []column
+}
+
+func (t Table[I, T]) track(u *Unit, record *T) *row {
+	r := &row{key: key{t.name, string(t.id(record))}, record: record, derive: func() []column { return t.columns(record) }}
+	u.rows, u.byKey[r.key] = append(u.rows, r), r
+	return r
+}
+
+func (t Table[I, T]) add(u *Unit, record any) bool {
+	mine, ok := record.(*T)
+	if ok {
+		t.track(u, mine)
+	}
+	return ok
+}
+
+// list reads the records that rest selects; it calls their table t.
+func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any) ([]*T, error) {
+	return store.Collect(ctx, u.tx, func(s store.Scanner) (*T, error) {
+		var rev int64
+		var body []byte
+		if err := s.Scan(&rev, &body); err != nil {
+			return nil, err
+		}
+		record := new(T)
+		if err := json.Unmarshal(body, record); err != nil {
+			return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
+		}
+		if r := u.byKey[key{t.name, string(t.id(record))}]; r != nil {
+			if r.rev != rev { // it was first read without its lock, and has changed since
+				return nil, store.ErrLostRace
+			}
+			return r.record.(*T), nil
+		}
+		r := t.track(u, record)
+		r.rev, r.body, r.columns = rev, body, r.derive()
+		return record, nil
+	}, `SELECT t.rev, t.body FROM `+t.name+` t `+rest, args...)
+}
+
+func (t Table[I, T]) first(ctx context.Context, u *Unit, rest string, args ...any) (*T, error) {
+	list, err := t.list(ctx, u, rest, args...)
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	return list[0], nil
+}
+
+// maxKey is the most bytes of any id. A longer one is not worth a query, and
+// might not fit into one.
+const maxKey = 400
+
+// Find returns a record, or nil. The empty id names none.
+func (t Table[I, T]) Find(ctx context.Context, u *Unit, id I) (*T, error) {
+	if id == "" || len(id) > maxKey {
+		return nil, nil
+	}
+	if r := u.byKey[key{t.name, string(id)}]; r != nil {
+		return r.record.(*T), nil
+	}
+	return t.first(ctx, u, `WHERE t.id = ?`, string(id))
+}
+
+// Get returns a record, or fault.NoSuchThing.
+func (t Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
+	record, err := t.Find(ctx, u, id)
+	if err == nil && record == nil {
+		err = t.Missing(id)
+	}
+	return record, err
+}
+
+// Missing is the error for an id that names nothing, or nothing that the caller
+// may know of.
+func (t Table[I, T]) Missing(id I) error { return fault.New(fault.NoSuchThing, "%s %.64q", t.name, id) }
+
+// Lock is Get that keeps other writers of the record waiting until the commit.
+func (t Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
+	record, err := t.first(ctx, u, `WHERE t.id = ?`+u.tx.ForUpdate(), bounded(id))
+	if err == nil && record == nil {
+		err = t.Missing(id)
+	}
+	return record, err
+}
+
+// LockWorkspace locks the Workspace that a record belongs to, which guards the
+// record too: read it afterwards.
+func (t Table[I, T]) LockWorkspace(ctx context.Context, u *Unit, id I) (*workspace.Workspace, error) {
+	w, err := Workspaces.first(ctx, u, `WHERE t.id = (SELECT workspace_id FROM `+t.name+` WHERE id = ?)`+u.tx.ForUpdate(), bounded(id))
+	if err == nil && w == nil {
+		err = t.Missing(id)
+	}
+	return w, err
+}
+
+// bounded cuts an id to a length that still matches nothing if it was too long.
+func bounded[I ~string](id I) string { return string(id[:min(len(id), maxKey+1)]) }
+
+// Flush stores the added records and those that changed, and ends the unit.
+// With a fence, each statement carries it. A row that another has written or
+// added, or a fence that has fallen, is store.ErrLostRace: the next try meets
+// the reason in its proper order.
+func (u *Unit) Flush(ctx context.Context, added []any, fence *lease.Fence) (written int, err error) {
+	for _, record := range added {
+		if !slices.ContainsFunc(adders, func(add func(*Unit, any) bool) bool { return add(u, record) }) {
+			return 0, fault.New(fault.Bug, "no table keeps a %T", record)
+		}
+	}
+	var fenced string
+	var fenceArgs []any
+	if fence != nil {
+		fenced, fenceArgs = u.tx.Fenced(*fence)
+	}
+	for _, r := range u.rows {
+		body, err := json.Marshal(r.record)
+		if err != nil {
+			return written, fault.Wrap(fault.Bug, err, "%s %q", r.table, r.id)
+		}
+		if bytes.Equal(body, r.body) {
+			continue
+		}
+		query, args := r.statement(body, fenced)
+		n, err := u.tx.ExecUnique(ctx, store.ErrLostRace, query, append(args, fenceArgs...)...)
+		if err == nil && n == 0 {
+			err = store.ErrLostRace
+		}
+		if err != nil {
+			return written, fmt.Errorf("%s %q: %w", r.table, r.id, err)
+		}
+		written++
+	}
+	return written, nil
+}
+
+func (r *row) statement(body []byte, fenced string) (query string, args []any) {
+	names, args := []string{"rev", "body"}, []any{r.rev + 1, body}
+	for i, c := range r.derive() {
+		if r.rev == 0 || c != r.columns[i] { // an unchanged column costs its indexes nothing
+			names, args = append(names, c.name), append(args, c.value)
+		}
+	}
+	args = append(args, r.id)
+	if r.rev == 0 {
+		return `INSERT INTO ` + r.table + ` (` + strings.Join(names, ", ") + `, id) SELECT ` + store.Marks(len(args)) + fenced, args
+	}
+	query = `UPDATE ` + r.table + ` SET ` + strings.Join(names, " = ?, ") + ` = ? WHERE id = ? AND rev = ?`
+	if fenced != "" {
+		query += ` AND EXISTS (SELECT 1` + fenced + `)`
+	}
+	return query, append(args, r.rev)
+}
