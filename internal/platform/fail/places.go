@@ -14,6 +14,8 @@ var places = []string{
 	"blobcache.synced",
 	"blobcache.write",
 	"blobcache.written",
+	"control.committed",
+	"control.written",
 	"cubelet.artifact.chunk",
 	"cubelet.artifact.verified",
 	"cubelet.claim.init",

@@ -1,0 +1,170 @@
+// Package core runs the transactions of Workspaces: the calls of the control
+// contract, those of users, and the sweep.
+//
+// Each call is a struct with a typed answer. It locks the Workspaces that it
+// changes and no others, has package workspace decide, and stores the outcome in
+// one short transaction. Locks are taken in the order tenant, Project, Workspaces
+// by id, lease. This package must never know a transport, and never call the
+// object store or publish a signal inside a transaction.
+package core
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"reflect"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+const (
+	// DefaultLeaseTTL is how long the controller's lease lasts without a renewal.
+	DefaultLeaseTTL = 30 * time.Second
+	// callTime bounds a transaction with all its tries; stock clients wait as long.
+	callTime = 10 * time.Second
+)
+
+// ObjectStore keeps Revisions.
+type ObjectStore interface {
+	// GrantUpload signs the creation of key; a sha256 in hex, if given, binds its content.
+	GrantUpload(ctx context.Context, key, sha256 string, life time.Duration) (workspace.Grant, error)
+	// GrantDownload signs a read of key.
+	GrantDownload(ctx context.Context, key string, life time.Duration) (workspace.Grant, error)
+	// Verify reports whether o is there as declared. An error means that it cannot tell.
+	Verify(ctx context.Context, o workspace.StoredObject) (bool, error)
+}
+
+// Publisher takes the signals of commits. Publish must not block.
+type Publisher interface {
+	Publish(workspace.Signal)
+}
+
+// Store is the authority on Workspaces. It keeps nothing in memory, so any
+// number of them may share a database. It is safe for concurrent use.
+type Store struct {
+	DB       *store.Store
+	Objects  ObjectStore   // nil: runs deliver no Revisions
+	Signals  Publisher     // nil: nobody listens
+	LeaseTTL time.Duration // 0: DefaultLeaseTTL
+	CallTime time.Duration // of one transaction; 0: ten seconds
+	Log      *slog.Logger  // nil: silent
+}
+
+// Page asks for a part of a list.
+type Page = workspacedb.Page
+
+// List is a part of a list, with the cursor of the next.
+type List[T any] = workspacedb.List[T]
+
+// None is the answer of a call that has nothing to say.
+type None struct{}
+
+// txn is one try of one transaction.
+type txn struct {
+	*workspace.Change
+	s     *Store
+	tx    *store.Tx
+	u     *workspacedb.Unit
+	opens map[workspace.ID]*workspace.Aggregate
+
+	from    Envelope          // of a controller's call
+	lease   lease.Lease       // its lease, once that is checked
+	verdict workspace.Verdict // on its Revision
+	by      workspace.Member  // of a user's call
+}
+
+// transact runs fn, again if it loses a race, and publishes its signals.
+func (s *Store) transact(ctx context.Context, writes bool, fn func(context.Context, *txn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.CallTime, callTime))
+	defer cancel()
+	run := s.DB.View
+	if writes {
+		run = s.DB.Update
+	}
+	var t *txn
+	err := run(ctx, func(tx *store.Tx) error {
+		change := &workspace.Change{Now: tx.Now.UTC(), NewID: newID, Delivers: s.Objects != nil}
+		t = &txn{Change: change, s: s, tx: tx, u: workspacedb.NewUnit(tx), opens: map[workspace.ID]*workspace.Aggregate{}}
+		return fn(ctx, t)
+	})
+	if errors.Is(err, store.ErrLostRace) { // every time: that is load, and no fault of the caller's version
+		return fault.New(fault.StoreUnavailable, "too many writers at once (%s)", err.Error())
+	}
+	if err == nil && writes && s.Signals != nil {
+		for _, signal := range t.Signals {
+			s.Signals.Publish(signal)
+		}
+	}
+	return err
+}
+
+func newID() string { return uuid.Must(uuid.NewV7()).String() } // crypto/rand ends the program rather than fail
+
+// flush stores what the rules have done, under fence unless that is nil.
+func (t *txn) flush(ctx context.Context, fence *lease.Fence) error {
+	for _, a := range t.opens {
+		a.Settle()
+	}
+	if t.Defect != nil {
+		return t.Defect
+	}
+	for _, m := range t.Moves {
+		t.tx.Moved(m.Machine, m.ID, m.Event, m.From, m.To)
+	}
+	written, err := t.u.Flush(ctx, t.Added, fence)
+	if err == nil && written == 0 && fence != nil { // no statement carried it, and the answer is still to be kept
+		return t.tx.Guard(ctx, *fence)
+	}
+	return err
+}
+
+// once runs do, which fills answer, or fills it with what the same submission
+// was answered before. id and content may be any values that JSON can write.
+func (t *txn) once(ctx context.Context, namespace string, id, content, answer any, do func() error) error {
+	key, errID := digest(id)
+	fingerprint, errContent := digest(content)
+	if err := cmp.Or(errID, errContent); err != nil {
+		return err
+	}
+	replayed := true
+	kept, err := t.tx.Once(ctx, store.Submission{Holder: namespace, ID: hex.EncodeToString(key), Fingerprint: fingerprint}, func() ([]byte, error) {
+		replayed = false
+		if err := do(); err != nil {
+			return nil, err
+		}
+		b, err := json.Marshal(answer)
+		return b, defect(err)
+	})
+	if err != nil || !replayed {
+		return err
+	}
+	reflect.ValueOf(answer).Elem().SetZero() // an earlier try may have filled it
+	return defect(json.Unmarshal(kept, answer))
+}
+
+func digest(v any) ([]byte, error) {
+	h := sha256.New()
+	err := json.NewEncoder(h).Encode(v)
+	return h.Sum(nil), defect(err)
+}
+
+// defect keeps an error of our own encoding from passing for one of the database.
+func defect(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fault.Wrap(fault.Bug, err, "encode a submission")
+}
+
+func actionOf(call any) string { return reflect.TypeOf(call).Name() }

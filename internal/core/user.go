@@ -1,0 +1,108 @@
+package core
+
+import (
+	"context"
+	"errors"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Caller is a user whom the transport has authenticated, and the tenant that
+// the request is about.
+type Caller struct {
+	Tenant workspace.TenantID
+	User   workspace.UserID
+	Key    string // of idempotency; every write needs one
+}
+
+// access says what a user's request does, and who may make it.
+type access struct{ writes, admin, stranger bool }
+
+var (
+	viewing       = access{}
+	changing      = access{writes: true}
+	administering = access{writes: true, admin: true}
+	founding      = access{writes: true, stranger: true}
+)
+
+// Bounds of the pages that users ask for.
+const (
+	UsualUserPage = 50
+	MaxUserPage   = 100
+)
+
+// Request is one request of a user, with the type of its answer.
+type Request[A any] interface {
+	access() access
+	run(context.Context, *txn) (A, error)
+}
+
+// Ask runs a user's request in one transaction: membership first, then the
+// replay of its key, then its own rules. Whatever is another tenant's is
+// fault.NoSuchThing, as is the tenant itself to who is no active member.
+func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, error) {
+	var answer, none A
+	may := req.access()
+	err := s.transact(ctx, may.writes, func(ctx context.Context, t *txn) (err error) {
+		if err := t.admit(ctx, by, may); err != nil {
+			return err
+		}
+		if !may.writes {
+			answer, err = req.run(ctx, t)
+			return err
+		}
+		if !workspace.ValidID(by.Key) {
+			return fault.New(fault.InvalidSubmission, "idempotency key of %d bytes", len(by.Key))
+		}
+		return t.once(ctx, "workspace-api", by, []any{actionOf(req), req}, &answer, func() (err error) {
+			if answer, err = req.run(ctx, t); err != nil {
+				return err
+			}
+			return t.flush(ctx, nil)
+		})
+	})
+	if errors.Is(err, fault.SubmissionReused) {
+		err = fault.New(fault.IdempotencyConflict, "key %q", by.Key)
+	}
+	if err != nil {
+		return none, err
+	}
+	return answer, nil
+}
+
+func (t *txn) admit(ctx context.Context, by Caller, may access) error {
+	switch t.by = (workspace.Member{Tenant: by.Tenant, User: by.User}); {
+	case !workspace.ValidID(by.User):
+		return fault.New(fault.Unauthenticated, "the credential names no user of 1 to %d bytes", workspace.MaxID)
+	case may.stranger:
+		return nil
+	case !workspace.IsUUID(by.Tenant):
+		return workspacedb.Tenants.Missing(by.Tenant)
+	case may.admin: // they take turns, or two could remove each other
+		if _, err := workspacedb.Tenants.Lock(ctx, t.u, by.Tenant); err != nil {
+			return err
+		}
+	}
+	m, err := workspacedb.Members.Find(ctx, t.u, workspacedb.MemberKey(by.Tenant, by.User))
+	switch {
+	case err != nil:
+		return err
+	case !m.Active():
+		return workspacedb.Tenants.Missing(by.Tenant)
+	case may.admin && !m.Admin:
+		return fault.New(fault.AdminRequired, "user %q", by.User)
+	}
+	t.by = *m
+	return nil
+}
+
+// paged reads one page of a user's list.
+func paged[I, T any](ctx context.Context, of I, p Page, read func(context.Context, I, Page) (List[T], error)) (List[T], error) {
+	p, err := limited(p, UsualUserPage, MaxUserPage)
+	if err != nil {
+		return List[T]{}, err
+	}
+	return read(ctx, of, p)
+}
