@@ -3,7 +3,7 @@ plugins:
   - local: protoc-gen-go
     out: .
     opt: module=github.com/paddock-dev/paddock
-  # Cubelets speak gRPC.
+  # Cubelets and the control contract speak gRPC.
   - local: protoc-gen-go-grpc
     out: .
     opt: module=github.com/paddock-dev/paddock
@@ -19,8 +19,16 @@ plugins:
       - package_suffix
     exclude_types:
       - paddock.host.v1.HostService
+      - ora.cloud.internal.v1.ControllerLeaseService
+      - ora.cloud.internal.v1.WorkspaceOperationService
+      - ora.cloud.internal.v1.NodeReportService
+      - ora.cloud.internal.v1.ExecutionService
+      - ora.cloud.internal.v1.AgentRunService
+      - ora.cloud.internal.v1.RuntimeControlService
+      - ora.cloud.internal.v1.ControlSignalService
 inputs:
   - directory: proto
     paths:
       - proto/paddock
       - proto/envd
+      - proto/ora

@@ -9,13 +9,15 @@ formatted() {
 	out=$(git ls-files '*.go' | grep -v '\.pb\.go$\|\.connect\.go$' | xargs gofumpt -l)
 	[ -z "$out" ] || { echo "run gofumpt -w on: $out"; return 1; }
 }
-generated() {
-	local before after
-	before=$(git ls-files -s internal/hostpb internal/envdpb | sha256sum)$(cat internal/hostpb/* internal/envdpb/* | sha256sum)
-	buf lint && buf generate || return 1
-	after=$(git ls-files -s internal/hostpb internal/envdpb | sha256sum)$(cat internal/hostpb/* internal/envdpb/* | sha256sum)
-	[ "$before" = "$after" ] || { echo "generated code was stale: run make generate"; return 1; }
-}
+# Generating elsewhere also finds files whose .proto is gone.
+generated() (
+	out=$(mktemp -d)
+	trap 'rm -rf "$out"' EXIT
+	buf lint && buf generate -o "$out" || return 1
+	for dir in internal/*pb; do
+		diff -rq -x '*_test.go' -x testdata "$dir" "$out/$dir" || { echo "generated code is stale: run make generate"; return 1; }
+	done
+)
 tidy() {
 	for dir in . tools tools/runsc; do (cd $dir && go mod tidy -diff) || return 1; done
 }
@@ -31,6 +33,7 @@ vulnerable() {
 quiet "format" formatted
 quiet "vet" go vet ./...
 quiet "generated code" generated
+quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb
 quiet "modules" tidy
 quiet "golangci-lint" golangci-lint run ./...
 quiet "staticcheck" staticcheck ./...
