@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
+	"modernc.org/sqlite"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -44,11 +45,11 @@ func connectSQLite(path string) (dialect, pools, error) {
 	// failing in the middle. Readers see the last commit and wait for nobody.
 	source := "file:" + (&url.URL{Path: path}).EscapedPath() +
 		"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=foreign_keys(1)"
-	db, err := sql.Open("sqlite", source)
+	inner, err := sqlite.NewConnector(source)
 	if err != nil {
 		return dialect{}, pools{}, badDSN("the driver does not take it")
 	}
-	return sqliteDialect, pools{db: db}, nil
+	return sqliteDialect, pools{db: sql.OpenDB(preparing{inner})}, nil
 }
 
 func connectMySQL(source string) (dialect, pools, error) {
