@@ -88,7 +88,11 @@ func (c RecordDispatch) owner(ctx context.Context, t *txn) (*workspace.Aggregate
 		a, _, err := owned(ctx, t, workspacedb.Runs, workspace.RunID(c.Owner))
 		return a, nil, err
 	}
-	return owned(ctx, t, workspacedb.Operations, workspace.OperationID(c.Owner))
+	a, o, err := owned(ctx, t, workspacedb.Operations, workspace.OperationID(c.Owner))
+	if err != nil {
+		return nil, nil, err
+	}
+	return a, o, t.u.Load(ctx, workspacedb.Executions.Ref(c.ID), workspacedb.Executions.Ref(o.LastExecution()), workspacedb.Projects.Ref(o.Project))
 }
 
 func (t *txn) execution(ctx context.Context, owner workspace.OwnerID, id workspace.ExecutionID) (*workspace.Aggregate, *workspace.Execution, error) {

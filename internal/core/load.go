@@ -2,32 +2,37 @@ package core
 
 import (
 	"context"
-	"errors"
+	"slices"
 
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// open reads the aggregate of w, which a writer has locked.
-func (t *txn) open(ctx context.Context, w *workspace.Workspace) (a *workspace.Aggregate, err error) {
-	if a = t.opens[w.ID]; a != nil {
+// parts names the records of w's aggregate.
+func parts(w *workspace.Workspace) []workspacedb.Ref {
+	return []workspacedb.Ref{
+		workspacedb.Nodes.Ref(w.Node), workspacedb.Operations.Ref(w.Operation), workspacedb.Executions.Ref(w.Pending),
+		workspacedb.ForceStops.Ref(w.ForceStop), workspacedb.Runs.Ref(w.Run),
+	}
+}
+
+// open reads the aggregate of w, which a writer has locked, and in the same round
+// trip what else the call will need.
+func (t *txn) open(ctx context.Context, w *workspace.Workspace, also ...workspacedb.Ref) (*workspace.Aggregate, error) {
+	if a := t.opens[w.ID]; a != nil {
 		return a, nil
 	}
-	a = &workspace.Aggregate{Change: t.Change, W: w}
-	if a.Node, err = workspacedb.Nodes.Find(ctx, t.u, w.Node); err != nil {
+	if err := t.u.Load(ctx, append(parts(w), also...)...); err != nil {
 		return nil, err
 	}
-	if a.Op, err = workspacedb.Operations.Find(ctx, t.u, w.Operation); err != nil {
-		return nil, err
-	}
-	if a.Pending, err = workspacedb.Executions.Find(ctx, t.u, w.Pending); err != nil {
-		return nil, err
-	}
-	if a.ForceStop, err = workspacedb.ForceStops.Find(ctx, t.u, w.ForceStop); err != nil {
-		return nil, err
-	}
-	if a.Run, err = workspacedb.Runs.Find(ctx, t.u, w.Run); err != nil {
-		return nil, err
+	a := &workspace.Aggregate{
+		Change:    t.Change,
+		W:         w,
+		Node:      workspacedb.Nodes.Loaded(t.u, w.Node),
+		Op:        workspacedb.Operations.Loaded(t.u, w.Operation),
+		Pending:   workspacedb.Executions.Loaded(t.u, w.Pending),
+		ForceStop: workspacedb.ForceStops.Loaded(t.u, w.ForceStop),
+		Run:       workspacedb.Runs.Loaded(t.u, w.Run),
 	}
 	a.Settle()
 	t.opens[w.ID] = a
@@ -36,12 +41,7 @@ func (t *txn) open(ctx context.Context, w *workspace.Workspace) (a *workspace.Ag
 
 // openAll is open for a page of a list, in a few queries for all of it.
 func (t *txn) openAll(ctx context.Context, page []*workspace.Workspace) ([]*workspace.Aggregate, error) {
-	err := errors.Join(
-		workspacedb.Nodes.Preload(ctx, t.u, each(page, nodeOf)),
-		workspacedb.Operations.Preload(ctx, t.u, each(page, func(w *workspace.Workspace) workspace.OperationID { return w.Operation })),
-		workspacedb.Executions.Preload(ctx, t.u, each(page, func(w *workspace.Workspace) workspace.ExecutionID { return w.Pending })),
-		workspacedb.Runs.Preload(ctx, t.u, each(page, func(w *workspace.Workspace) workspace.RunID { return w.Run })),
-	)
+	err := t.u.Load(ctx, slices.Concat(each(page, parts)...)...)
 	all := make([]*workspace.Aggregate, len(page))
 	for i := 0; i < len(page) && err == nil; i++ {
 		all[i], err = t.open(ctx, page[i])
@@ -83,7 +83,7 @@ func owned[I ~string, T any](ctx context.Context, t *txn, table workspacedb.Tabl
 	if err != nil {
 		return nil, nil, err
 	}
-	a, err := t.open(ctx, w)
+	a, err := t.open(ctx, w, table.Ref(id))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -109,8 +109,5 @@ func (t *txn) scope(ctx context.Context, id workspace.OperationID) (s *workspace
 }
 
 func (t *txn) lastExecution(ctx context.Context, o *workspace.Operation) (*workspace.Execution, error) {
-	if len(o.Executions) == 0 {
-		return nil, nil
-	}
-	return workspacedb.Executions.Get(ctx, t.u, o.Executions[len(o.Executions)-1])
+	return workspacedb.Executions.Find(ctx, t.u, o.LastExecution())
 }

@@ -176,6 +176,14 @@ func (o *Operation) Workspace() ID {
 	return o.Workspaces[0]
 }
 
+// LastExecution returns the id of o's latest execution, or nothing.
+func (o *Operation) LastExecution() ExecutionID {
+	if len(o.Executions) == 0 {
+		return ""
+	}
+	return o.Executions[len(o.Executions)-1]
+}
+
 // begin queues an operation and gives it the control of its Workspaces.
 func begin(kind OperationKind, by UserID, all ...*Aggregate) *Operation {
 	c, w := all[0].Change, all[0].W

@@ -2,7 +2,6 @@ package workspacedb
 
 import (
 	"context"
-	"slices"
 
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspace"
@@ -113,27 +112,6 @@ func (u *Unit) Effects(ctx context.Context, o workspace.OperationID) ([]*workspa
 // Incarnation returns the record of one start of a sandbox's Node, or nil.
 func (u *Unit) Incarnation(ctx context.Context, s workspace.SandboxID, i workspace.Incarnation) (*workspace.Node, error) {
 	return Nodes.first(ctx, u, `WHERE sandbox_id = ? AND incarnation = ?`, s, i)
-}
-
-// Preload reads the records of many ids in few queries, so that Find has them.
-func (t Table[I, T]) Preload(ctx context.Context, u *Unit, ids []I) error {
-	for some := range slices.Chunk(slices.DeleteFunc(slices.Clone(ids), func(id I) bool { return id == "" }), 500) {
-		if _, err := t.list(ctx, u, `WHERE id IN (`+store.Marks(len(some))+`)`, values(some)...); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// All returns the records that ids name, in their order.
-func (t Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err error) {
-	err = t.Preload(ctx, u, ids)
-	for _, id := range ids {
-		if r := u.byKey[key{t.name, string(id)}]; r != nil {
-			all = append(all, r.record.(*T))
-		}
-	}
-	return all, err
 }
 
 func values[I ~string](ids []I) (args []any) {

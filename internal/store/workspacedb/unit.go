@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -23,8 +24,8 @@ import (
 // Unit is the records of one transaction. Two reads of a record give one pointer.
 type Unit struct {
 	tx    *store.Tx
-	rows  []*row // as they were met: what a row replaces or refers to comes before it
-	byKey map[key]*row
+	rows  []*row       // as they were met: what a row replaces or refers to comes before it
+	byKey map[key]*row // nil: looked for, and not there
 }
 
 type key struct{ table, id string }
@@ -76,20 +77,24 @@ func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any
 		if err := s.Scan(&rev, &body); err != nil {
 			return nil, err
 		}
-		record := new(T)
-		if err := json.Unmarshal(body, record); err != nil {
-			return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
-		}
-		if r := u.byKey[key{t.name, string(t.id(record))}]; r != nil {
-			if r.rev != rev { // it was first read without its lock, and has changed since
-				return nil, store.ErrLostRace
-			}
-			return r.record.(*T), nil
-		}
-		r := t.track(u, record)
-		r.rev, r.body, r.columns = rev, body, r.derive()
-		return record, nil
+		return t.decode(u, rev, body)
 	}, `SELECT t.rev, t.body FROM `+t.name+` t `+rest, args...)
+}
+
+func (t Table[I, T]) decode(u *Unit, rev int64, body []byte) (*T, error) {
+	record := new(T)
+	if err := json.Unmarshal(body, record); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
+	}
+	if r := u.byKey[key{t.name, string(t.id(record))}]; r != nil {
+		if r.rev != rev { // it was first read without its lock, and has changed since
+			return nil, store.ErrLostRace
+		}
+		return r.record.(*T), nil
+	}
+	r := t.track(u, record)
+	r.rev, r.body, r.columns = rev, body, r.derive()
+	return record, nil
 }
 
 func (t Table[I, T]) first(ctx context.Context, u *Unit, rest string, args ...any) (*T, error) {
@@ -106,13 +111,77 @@ const maxKey = 400
 
 // Find returns a record, or nil. The empty id names none.
 func (t Table[I, T]) Find(ctx context.Context, u *Unit, id I) (*T, error) {
-	if id == "" || len(id) > maxKey {
-		return nil, nil
-	}
+	err := u.Load(ctx, t.Ref(id))
+	return t.Loaded(u, id), err
+}
+
+// Loaded returns a record that the unit has read, or nil.
+func (t Table[I, T]) Loaded(u *Unit, id I) *T {
 	if r := u.byKey[key{t.name, string(id)}]; r != nil {
-		return r.record.(*T), nil
+		return r.record.(*T)
 	}
-	return t.first(ctx, u, `WHERE t.id = ?`, string(id))
+	return nil
+}
+
+// All returns the records that ids name, in their order.
+func (t Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err error) {
+	refs := make([]Ref, len(ids))
+	for i, id := range ids {
+		refs[i] = t.Ref(id)
+	}
+	err = u.Load(ctx, refs...)
+	for _, id := range ids {
+		if record := t.Loaded(u, id); record != nil {
+			all = append(all, record)
+		}
+	}
+	return all, err
+}
+
+// Ref names a record of any table.
+type Ref struct {
+	key
+	decode func(u *Unit, rev int64, body []byte) error
+}
+
+// Ref names a record for Load.
+func (t Table[I, T]) Ref(id I) Ref {
+	return Ref{key{t.name, string(id)}, func(u *Unit, rev int64, body []byte) error {
+		_, err := t.decode(u, rev, body)
+		return err
+	}}
+}
+
+// loadAtOnce is the most records of one round trip.
+const loadAtOnce = 64
+
+// Load reads those of refs that the unit has not looked for yet, many in one
+// round trip whatever their tables.
+func (u *Unit) Load(ctx context.Context, refs ...Ref) error {
+	var wanted []Ref
+	for _, r := range refs {
+		if _, known := u.byKey[r.key]; !known && r.id != "" && len(r.id) <= maxKey {
+			wanted, u.byKey[r.key] = append(wanted, r), nil
+		}
+	}
+	for some := range slices.Chunk(wanted, loadAtOnce) {
+		selects, args := make([]string, len(some)), make([]any, len(some))
+		for i, r := range some {
+			selects[i], args[i] = `SELECT `+strconv.Itoa(i)+`, rev, body FROM `+r.table+` WHERE id = ?`, r.id
+		}
+		_, err := store.Collect(ctx, u.tx, func(s store.Scanner) (i int, err error) {
+			var rev int64
+			var body []byte
+			if err := s.Scan(&i, &rev, &body); err != nil {
+				return i, err
+			}
+			return i, some[i].decode(u, rev, body)
+		}, strings.Join(selects, ` UNION ALL `), args...)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Get returns a record, or fault.NoSuchThing.
