@@ -56,6 +56,7 @@ func (c *Config) check() []error {
 	c.checkCenter(k)
 	c.checkCubelet(k)
 	c.checkProxy(k)
+	c.Control.check(k)
 	return k.faults
 }
 

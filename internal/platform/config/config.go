@@ -22,6 +22,7 @@ type Config struct {
 	TemplateCenter TemplateCenter `yaml:"templatecenter"`
 	Cubelet        Cubelet        `yaml:"cubelet"`
 	Proxy          Proxy          `yaml:"proxy"`
+	Control        Control        `yaml:"control"`
 }
 
 // Log says how the program talks.

@@ -66,6 +66,7 @@ func Default() Config {
 			RunningStaleAfter: 2 * time.Minute,
 			ReconcileInterval: 30 * time.Second,
 		},
+		Control: defaultControl(),
 		Proxy: Proxy{
 			Listen:        "127.0.0.1:3002",
 			Domain:        "localhost",

@@ -1,0 +1,288 @@
+// Package certs issues and loads the certificates of the control listener's
+// mutual TLS. It must never replace a certificate authority, or write a key
+// that other users can read.
+package certs
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	// DefaultIdentity is the SPIFFE ID of controllers unless another is configured.
+	DefaultIdentity = "spiffe://paddock.local/controller"
+	// DefaultLife is how long a server or controller certificate is valid.
+	DefaultLife = 365 * 24 * time.Hour
+
+	authorityLife = 10 * DefaultLife
+	// backdate lets a peer with a slow clock accept a new certificate.
+	backdate = time.Hour
+	// holderPrefix marks the organizational unit that binds a certificate to a
+	// controller id. SPIFFE allows only one URI, so the id cannot be a second.
+	holderPrefix = "controller-id="
+)
+
+var (
+	identityForm = regexp.MustCompile(`^spiffe://[a-z0-9._-]+(/[A-Za-z0-9._-]+)+$`)
+	hostForm     = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
+	holderForm   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,49}$`) // with its prefix, the 64 bytes that X.509 allows
+)
+
+// ValidIdentity reports whether s is the SPIFFE ID of a workload.
+func ValidIdentity(s string) bool { return identityForm.MatchString(s) }
+
+// Dir is a directory that holds an authority and the certificates it issued.
+type Dir string
+
+// Server returns the files of the server.
+func (d Dir) Server() Files { return d.files("server") }
+
+// Controller returns the files of the certificate bound to the controller id
+// holder, or of the unbound one if holder is empty.
+func (d Dir) Controller(holder string) Files {
+	if holder == "" {
+		return d.files("controller")
+	}
+	return d.files("controller-" + holder)
+}
+
+func (d Dir) files(name string) Files {
+	base := filepath.Join(string(d), name)
+	return Files{Cert: base + ".crt", Key: base + ".key", CA: filepath.Join(string(d), "ca.crt")}
+}
+
+// Options says what to issue. The zero value suits a server on the loopback.
+type Options struct {
+	// Hosts are DNS names and IP addresses of the server. They are added to the
+	// loopback and to those that its certificate has already.
+	Hosts []string
+	// Identity is the SPIFFE ID of the controller; empty means DefaultIdentity.
+	Identity string
+	// Holder, if set, is the only controller id that the certificate may claim.
+	Holder string
+	// Life of new certificates; zero means DefaultLife.
+	Life time.Duration
+}
+
+func (o *Options) complete() error {
+	if o.Identity == "" {
+		o.Identity = DefaultIdentity
+	}
+	if o.Life == 0 {
+		o.Life = DefaultLife
+	}
+	switch {
+	case !ValidIdentity(o.Identity):
+		return fault.New(fault.InvalidInput, "identity %q: must be a SPIFFE ID such as %s", o.Identity, DefaultIdentity)
+	case o.Holder != "" && !holderForm.MatchString(o.Holder):
+		return fault.New(fault.InvalidInput, "controller id %q: must be 1-50 letters, digits, '.', '_' or '-'", o.Holder)
+	case o.Life < time.Minute || o.Life > authorityLife:
+		return fault.New(fault.InvalidInput, "certificate life %s: must be 1m to %s", o.Life, authorityLife)
+	}
+	for _, h := range o.Hosts {
+		if net.ParseIP(h) == nil && !hostForm.MatchString(h) {
+			return fault.New(fault.InvalidInput, "host %q: must be a DNS name or an IP address, without a port", h)
+		}
+	}
+	return nil
+}
+
+// Ensure creates the authority if there is none, and issues the server and the
+// controller certificate if they are missing, do not match o, or are in the
+// last third of their life. Several processes may call it at once. It returns
+// fault.InvalidInput before writing anything, or fault.BadConfig.
+func (d Dir) Ensure(o Options) error { return d.ensureAt(o, time.Now()) }
+
+func (d Dir) ensureAt(o Options, now time.Time) error {
+	if err := o.complete(); err != nil {
+		return err
+	}
+	if err := d.ensure(o, now); err != nil {
+		return &fault.Error{
+			Code: fault.BadConfig, Message: "certificates in " + string(d), Cause: err,
+			Remedy: "make the directory writable and restore its ca.crt and ca.key, or start over with an empty one",
+		}
+	}
+	return nil
+}
+
+func (d Dir) ensure(o Options, now time.Time) error {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
+		return err
+	}
+	lock, err := os.Open(string(d))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }() // only read
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return err
+	}
+	ca, err := d.authority(now)
+	if err != nil {
+		return err
+	}
+	uri, err := url.Parse(o.Identity)
+	if err != nil {
+		return err
+	}
+	controller := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "Paddock controller"}, URIs: []*url.URL{uri},
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	if o.Holder != "" {
+		controller.Subject.OrganizationalUnit = []string{holderPrefix + o.Holder}
+	}
+	for files, want := range map[Files]*x509.Certificate{d.Server(): d.serverTemplate(o.Hosts), d.Controller(o.Holder): controller} {
+		if current(files, want, ca.Leaf, now) {
+			continue
+		}
+		want.KeyUsage, want.NotBefore, want.NotAfter = x509.KeyUsageDigitalSignature, now.Add(-backdate), now.Add(o.Life)
+		if err := issue(files, want, &ca); err != nil {
+			return err
+		}
+	}
+	return lock.Sync()
+}
+
+func (d Dir) authority(now time.Time) (tls.Certificate, error) {
+	files := d.files("ca")
+	if _, err := os.Stat(files.Cert); errors.Is(err, os.ErrNotExist) {
+		err := issue(files, &x509.Certificate{
+			Subject: pkix.Name{CommonName: "Paddock control CA"}, IsCA: true, MaxPathLenZero: true,
+			KeyUsage: x509.KeyUsageCertSign, NotBefore: now.Add(-backdate), NotAfter: now.Add(authorityLife),
+		}, nil)
+		if err != nil {
+			return tls.Certificate{}, err
+		}
+	}
+	ca, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	if err == nil && now.After(ca.Leaf.NotAfter) {
+		err = errors.New("the certificate authority has expired")
+	}
+	return ca, err
+}
+
+func (d Dir) serverTemplate(hosts []string) *x509.Certificate {
+	hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
+	if old, err := Read(d.Server().Cert); err == nil {
+		hosts = append(hosts, Names(old)...)
+	}
+	c := &x509.Certificate{Subject: pkix.Name{CommonName: "Paddock cloud"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	slices.Sort(hosts)
+	for _, h := range slices.Compact(hosts) {
+		if ip := net.ParseIP(h); ip != nil {
+			c.IPAddresses = append(c.IPAddresses, ip)
+		} else {
+			c.DNSNames = append(c.DNSNames, h)
+		}
+	}
+	return c
+}
+
+// current reports whether files hold a certificate like want that needs no renewal.
+func current(files Files, want, ca *x509.Certificate, now time.Time) bool {
+	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	if err != nil {
+		return false
+	}
+	c := pair.Leaf
+	life := c.NotAfter.Sub(c.NotBefore) - backdate
+	return c.CheckSignatureFrom(ca) == nil && slices.Equal(Names(c), Names(want)) && c.NotAfter.Sub(now) > life/3
+}
+
+// issue writes a new key and its certificate, self-signed if ca is nil. The
+// certificate comes last, so that the next call repairs an interrupted one.
+func issue(files Files, c *x509.Certificate, ca *tls.Certificate) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	if ca == nil {
+		ca = &tls.Certificate{Leaf: c, PrivateKey: key}
+	}
+	c.BasicConstraintsValid = true
+	der, err := x509.CreateCertificate(rand.Reader, c, ca.Leaf, key.Public(), ca.PrivateKey)
+	if err != nil {
+		return err
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return err
+	}
+	if err := writePEM(files.Key, "PRIVATE KEY", private); err != nil {
+		return err
+	}
+	return writePEM(files.Cert, "CERTIFICATE", der)
+}
+
+// writePEM replaces path atomically with a file that only its owner can read.
+func writePEM(path, kind string, der []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-*")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(f.Name()) }() // gone already after the rename
+	if err := errors.Join(pem.Encode(f, &pem.Block{Type: kind, Bytes: der}), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// Read returns the first certificate of a PEM file, or fault.InvalidInput.
+func Read(path string) (*x509.Certificate, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fault.Wrap(fault.InvalidInput, err, "certificate %s", path)
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, fault.New(fault.InvalidInput, "certificate %s is not PEM", path)
+	}
+	c, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, fault.Wrap(fault.InvalidInput, err, "certificate %s", path)
+	}
+	return c, nil
+}
+
+// Names returns the DNS names, IP addresses and URIs of c, sorted.
+func Names(c *x509.Certificate) []string {
+	names := append([]string{}, c.DNSNames...)
+	for _, ip := range c.IPAddresses {
+		names = append(names, ip.String())
+	}
+	for _, u := range c.URIs {
+		names = append(names, u.String())
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Holder returns the controller id that c is bound to, or "" if it may claim any.
+func Holder(c *x509.Certificate) string {
+	for _, unit := range c.Subject.OrganizationalUnit {
+		if holder, ok := strings.CutPrefix(unit, holderPrefix); ok {
+			return holder
+		}
+	}
+	return ""
+}
