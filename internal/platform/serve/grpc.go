@@ -26,6 +26,7 @@ var metadataRequestID = strings.ToLower(headerRequestID)
 // calls is what every gRPC face does around its handlers.
 type calls struct {
 	log      *slog.Logger
+	toStatus func(error) error
 	duration *prometheus.HistogramVec
 }
 
@@ -33,7 +34,13 @@ type calls struct {
 // access log, spans, a histogram, an end to panics, and failures that carry
 // their detail. more follows inside of that: authentication, limits.
 func NewGRPC(name string, log *slog.Logger, reg prometheus.Registerer, more ...grpc.ServerOption) *grpc.Server {
-	c := &calls{log: log, duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	return NewGRPCWith(name, log, reg, GRPCError, more...)
+}
+
+// NewGRPCWith is NewGRPC for a face with an error format of its own. toStatus
+// gets the result of every call, nil included, after it was logged.
+func NewGRPCWith(name string, log *slog.Logger, reg prometheus.Registerer, toStatus func(error) error, more ...grpc.ServerOption) *grpc.Server {
+	c := &calls{log: log, toStatus: toStatus, duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:        "paddock_grpc_request_seconds",
 		Help:        "Duration of gRPC calls by method and code of failure.",
 		ConstLabels: prometheus.Labels{"face": name},
@@ -79,7 +86,7 @@ func (c *calls) around(ctx context.Context, method string, call func() error) er
 	}
 	c.duration.WithLabelValues(method, code).Observe(took.Seconds())
 	c.log.LogAttrs(ctx, level, "call", attrs...)
-	return GRPCError(err)
+	return c.toStatus(err)
 }
 
 func (c *calls) contained(ctx context.Context, method string, call func() error) (err error) {

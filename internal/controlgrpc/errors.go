@@ -1,0 +1,66 @@
+package controlgrpc
+
+import (
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// maxExplanation, in bytes, keeps a status within the 8 KiB of trailers that clients accept.
+const maxExplanation = 1024
+
+type mapping struct {
+	status codes.Code
+	detail pb.ErrorCode
+}
+
+// byCode has the only faults that are FAILED_PRECONDITION: stock controllers
+// give up their lease on that status.
+var byCode = map[*fault.Code]mapping{
+	fault.LeaseHeld:       {codes.FailedPrecondition, pb.ErrorCode_ERROR_CODE_LEASE_HELD},
+	fault.StaleController: {codes.FailedPrecondition, pb.ErrorCode_ERROR_CODE_STALE_CONTROLLER},
+	fault.StaleOperation:  {codes.FailedPrecondition, pb.ErrorCode_ERROR_CODE_STALE_CONTROLLER},
+	// The commit may have happened, and this status has a client resend its submission.
+	fault.Deadline: {codes.DeadlineExceeded, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+}
+
+var byClass = map[*fault.Class]mapping{
+	fault.Conflict:    {codes.Aborted, pb.ErrorCode_ERROR_CODE_CONFLICT},
+	fault.Superseded:  {codes.Aborted, pb.ErrorCode_ERROR_CODE_CONFLICT},
+	fault.Invalid:     {codes.InvalidArgument, pb.ErrorCode_ERROR_CODE_INVALID_INPUT},
+	fault.Anonymous:   {codes.Unauthenticated, pb.ErrorCode_ERROR_CODE_SERVICE_FORBIDDEN},
+	fault.Forbidden:   {codes.PermissionDenied, pb.ErrorCode_ERROR_CODE_SERVICE_FORBIDDEN},
+	fault.NotFound:    {codes.NotFound, pb.ErrorCode_ERROR_CODE_NOT_FOUND},
+	fault.Exhausted:   {codes.Unavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.Unavailable: {codes.Unavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.Cancelled:   {codes.Canceled, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.Internal:    {codes.Internal, pb.ErrorCode_ERROR_CODE_UNSPECIFIED},
+}
+
+// toStatus returns err as the contract's status, whose message is the fault code.
+func toStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	code := fault.Of(err)
+	m, ok := byCode[code]
+	if !ok {
+		m = byClass[code.Class]
+	}
+	d := fault.Describe(err)
+	if code.Class.Retry || code.Class == fault.Internal || code.Class == fault.Cancelled {
+		d.Message = code.Meaning + ": " + code.Name // what a database or store said stays in the log
+	}
+	s, failed := status.New(m.status, code.Name).WithDetails(&pb.ErrorDetail{Code: m.detail}, &pb.FaultDetail{
+		Code: code.Name, Message: strings.ToValidUTF8(d.Message[:min(len(d.Message), maxExplanation)], ""),
+		Remedy: d.Remedy, Retryable: d.Retryable,
+	})
+	if failed != nil {
+		return status.Error(codes.Internal, fault.Bug.Name)
+	}
+	return s.Err()
+}

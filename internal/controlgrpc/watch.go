@@ -1,0 +1,62 @@
+package controlgrpc
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	ws "github.com/paddock-dev/paddock/internal/workspace"
+)
+
+func (s *server) Watch(r *pb.WatchRequest, stream grpc.ServerStreamingServer[pb.WatchResponse]) error {
+	from, err := s.envelope(stream.Context(), r)
+	if err != nil {
+		return err
+	}
+	if err := s.Hub.Watch(stream.Context(), watcher{s.Store, from, stream}); err != nil {
+		return err
+	}
+	return hungUp(stream.Send(&pb.WatchResponse{Signal: &pb.WatchResponse_Drain{Drain: &pb.Drain{}}}))
+}
+
+// watcher is a stream as a signals.Watcher.
+type watcher struct {
+	store  *core.Store
+	from   core.Envelope
+	stream grpc.ServerStreamingServer[pb.WatchResponse]
+}
+
+func (w watcher) CheckLease(ctx context.Context) error {
+	_, err := core.Do(ctx, w.store, w.from, core.CheckLease{})
+	return err
+}
+
+func (w watcher) Opened() error { return hungUp(w.stream.SendHeader(nil)) }
+
+func (w watcher) Send(s ws.Signal) error {
+	var r pb.WatchResponse
+	switch s.Kind {
+	case ws.WorkAvailable:
+		r.Signal = &pb.WatchResponse_WorkAvailable{WorkAvailable: &pb.WorkAvailable{OperationId: optional(s.ID)}}
+	case ws.OperationAvailable:
+		r.Signal = &pb.WatchResponse_OperationAvailable{OperationAvailable: &pb.OperationAvailable{OperationId: s.ID}}
+	case ws.ThreadCommandAvailable:
+		r.Signal = &pb.WatchResponse_ThreadCommandAvailable{ThreadCommandAvailable: &pb.ThreadCommandAvailable{RunId: s.ID}}
+	case ws.RuntimeControlChanged:
+		r.Signal = &pb.WatchResponse_RuntimeControlChanged{RuntimeControlChanged: &pb.RuntimeControlChanged{WorkspaceId: s.ID}}
+	default:
+		return nil
+	}
+	return hungUp(w.stream.Send(&r))
+}
+
+// hungUp keeps a failed send from being logged as a fault of the server.
+func hungUp(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fault.New(fault.CallCancelled, "send on a Watch stream (%v)", err)
+}
