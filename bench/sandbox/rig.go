@@ -140,6 +140,7 @@ func (r *rig) start(ctx context.Context) error {
 	}
 	r.up = exec.Command(filepath.Join(r.bin, "paddock"), "up") //nolint:noctx // it is stopped by close, with a signal
 	r.up.Env = append(os.Environ(), "PADDOCK_DATA_DIR="+data, "PADDOCK_MASTER_LISTEN="+free[0], "CUBE_TEMPLATE_CENTER_LISTEN="+free[1], "PADDOCK_CUBELET_LISTEN="+free[2], "PADDOCK_PROXY_LISTEN="+free[3])
+	r.up.Env = append(r.up.Env, "CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0")
 	if !r.warm {
 		r.up.Env = append(r.up.Env, "PADDOCK_WARM_MAX_PER_TEMPLATE=0")
 	}

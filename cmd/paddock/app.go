@@ -61,6 +61,7 @@ func (a *app) root() *cobra.Command {
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fault.Wrap(fault.InvalidInput, err, "command line") })
 	c.AddCommand(a.roleCommands()...)
 	c.AddCommand(a.templateCommand(), a.sandboxCommand(), a.snapshotNoun(), a.hostCommand(), a.scheduleCommand(), a.simCommand(), a.imageCommand(), a.auditCommand(), a.configCommand(), a.doctorCommand())
+	c.AddCommand(a.ctlCommand(), a.certsCommand())
 	c.InitDefaultCompletionCmd()
 	codeRefusals(c)
 	return c

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -37,12 +38,12 @@ import (
 
 // roles of one process, in the order in which they start: each may use those
 // before it.
-var allRoles = []string{"master", "templatecenter", "cubelet", "proxy"}
+var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud"}
 
 func (a *app) roleCommands() []*cobra.Command {
 	up := &cobra.Command{
 		Use: "up", Short: "Run everything in one process", Args: args(0, 0),
-		Long: "Run master, template centre, cubelet and proxy in one process. They still talk over HTTP and gRPC.\nSandboxes end with it, unless cubelet.on_stop says keep.",
+		Long: "Run master, template centre, cubelet, proxy and cloud in one process. They still talk over HTTP and gRPC.\nSandboxes end with it, unless cubelet.on_stop says keep.",
 		RunE: func(c *cobra.Command, _ []string) error { return a.runRoles(c.Context(), "up", allRoles) },
 	}
 	list := []*cobra.Command{up}
@@ -51,6 +52,7 @@ func (a *app) roleCommands() []*cobra.Command {
 		"templatecenter": "Run the build service",
 		"cubelet":        "Run the sandboxes of this host",
 		"proxy":          "Bring requests to the ports of sandboxes",
+		"cloud":          "Serve the control contract and the Workspace API",
 	} {
 		list = append(list, &cobra.Command{Use: role, Short: short, Args: args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 			return a.runRoles(c.Context(), role, []string{role})
@@ -134,18 +136,34 @@ func bounded(stop func(context.Context) error) error {
 	return stop(ctx)
 }
 
+// endpoint is an address that a role listens on, with its configuration key.
+type endpoint struct{ role, name, key, address string }
+
+func endpoints(c config.Config) []endpoint {
+	return []endpoint{
+		{"master", "master", "master.listen", c.Master.Listen},
+		{"templatecenter", "templatecenter", "templatecenter.listen", c.TemplateCenter.Listen},
+		{"cubelet", "cubelet", "cubelet.listen", c.Cubelet.Listen},
+		{"proxy", "proxy", "proxy.listen", c.Proxy.Listen},
+		{"cloud", "cloud", "control.http_addr", c.Control.HTTPAddr},
+		{"cloud", "control", "control.grpc_addr", c.Control.GRPCAddr},
+	}
+}
+
 // open binds every address first, so that a port in use is told before
 // anything is made, and then builds the roles.
 func (p *process) open(ctx context.Context, roles []string) error {
-	addresses := map[string]string{"master": p.cfg.Master.Listen, "templatecenter": p.cfg.TemplateCenter.Listen, "cubelet": p.cfg.Cubelet.Listen, "proxy": p.cfg.Proxy.Listen}
 	listeners := map[string]net.Listener{}
-	for _, role := range roles {
-		l, err := serve.Listen(ctx, role+".listen", addresses[role])
+	for _, e := range endpoints(p.cfg) {
+		if !slices.Contains(roles, e.role) {
+			continue
+		}
+		l, err := serve.Listen(ctx, e.key, e.address)
 		if err != nil {
 			return err
 		}
-		listeners[role] = l
-		p.faces = append(p.faces, fmt.Sprintf("%-15s %s", role, l.Addr()))
+		listeners[e.name] = l
+		p.faces = append(p.faces, fmt.Sprintf("%-15s %s", e.name, l.Addr()))
 	}
 	if len(roles) == 1 && roles[0] == "cubelet" {
 		if err := p.openWatch(ctx); err != nil {
@@ -166,6 +184,8 @@ func (p *process) open(ctx context.Context, roles []string) error {
 			err = p.openCubelet(ctx, listeners[role])
 		case "proxy":
 			err = p.openProxy(listeners[role])
+		case "cloud":
+			err = p.openCloud(ctx, listeners["control"], listeners[role])
 		}
 		if err != nil {
 			return err

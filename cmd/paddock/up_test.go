@@ -84,7 +84,8 @@ master: {listen: %s, sweep_interval: 500ms, host_stale_after: 5s}
 templatecenter: {listen: %s, guest_binary: %s}
 cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16}
 proxy: {listen: %s}
-`, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy), 0o600))
+control: {grpc_addr: %s, http_addr: "127.0.0.1:0"}
+`, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, freePort(t)), 0o600))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan int, 1)
 	go func() {
