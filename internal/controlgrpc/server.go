@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/controlclient"
 	pb "github.com/paddock-dev/paddock/internal/controlpb"
@@ -78,6 +79,7 @@ func New(o Options) *grpc.Server {
 	g := serve.NewGRPCWith("control", o.Log, o.Metrics, toStatus,
 		grpc.Creds(credentials.NewTLS(o.TLS)),
 		grpc.ConnectionTimeout(handshakeTime),
+		grpc.ForceServerCodecV2(newCodec()),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: math.MaxInt64}), // by contract the server does not ping
 		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(window),
@@ -96,7 +98,7 @@ func New(o Options) *grpc.Server {
 
 // do runs call for the caller of request. On an error the answer is the zero
 // value, which every encoder accepts, and gRPC discards the response.
-func do[A any](ctx context.Context, s *server, request any, call core.Call[A]) (answer A, err error) {
+func do[A any](ctx context.Context, s *server, request proto.Message, call core.Call[A]) (answer A, err error) {
 	from, err := s.envelope(ctx, request)
 	if err != nil {
 		return answer, err
@@ -105,7 +107,7 @@ func do[A any](ctx context.Context, s *server, request any, call core.Call[A]) (
 }
 
 // envelope authenticates the caller, and reads the fields that requests share.
-func (s *server) envelope(ctx context.Context, request any) (e core.Envelope, err error) {
+func (s *server) envelope(ctx context.Context, request proto.Message) (e core.Envelope, err error) {
 	var info credentials.TLSInfo
 	if p, ok := peer.FromContext(ctx); ok {
 		info, _ = p.AuthInfo.(credentials.TLSInfo)
@@ -127,7 +129,7 @@ func (s *server) envelope(ctx context.Context, request any) (e core.Envelope, er
 		e.Submission = r.GetSubmissionId()
 	}
 	e.Instance, err = single(ctx, controlclient.MetadataInstance, false)
-	return e, err
+	return e, cmp.Or(err, checkDecoded(request))
 }
 
 // single returns the only value of a metadata key.
