@@ -28,7 +28,7 @@ var fieldHelp = map[protoreflect.Name]string{
 	"submission_id":    "id under which the write can be repeated safely (default: a new one)",
 	"version":          "version of the object, as last seen",
 	"limit":            "the most commands to return (default: 100)",
-	"page_size":        "the most entries to return (default: all)",
+	"page_size":        "the most entries to return (default: 10000)",
 	"page_token":       "next_page_token of the previous page",
 	"retry_seconds":    "delay before the next claim, 1 to 3600",
 	"protocol_version": "version of the Node protocol (default: 1)",

@@ -668,7 +668,7 @@ type ListPendingDispatchesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty for all Nodes.
 	NodeId string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Paddock extension: the most entries to return. 0 returns the whole list.
+	// Paddock extension: the most entries to return. 0 means the maximum, 10,000.
 	PageSize uint32 `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Paddock extension: next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`

@@ -26,7 +26,7 @@ const (
 type ListBindingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Epoch int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Paddock extension: the most entries to return. 0 returns the whole list.
+	// Paddock extension: the most entries to return. 0 means the maximum, 10,000.
 	PageSize uint32 `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Paddock extension: next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -502,7 +502,7 @@ func (x *GetEffectPermitResponse) GetPermit() *RuntimeEffectPermit {
 type ListForceStopsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Epoch int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Paddock extension: the most entries to return. 0 returns the whole list.
+	// Paddock extension: the most entries to return. 0 means the maximum, 10,000.
 	PageSize uint32 `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Paddock extension: next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
