@@ -1,0 +1,160 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// fullRun is the number of histories that scripts/test.sh asks for. From there on,
+// a case that was not reached is a failure.
+const fullRun = 10_000
+
+// seeds returns one seed for every so many histories that the environment asks for.
+func seeds(t *testing.T, every int) (list []int, full bool) {
+	setting := func(name, usual string) int {
+		n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), usual), 10, 40)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		return int(n)
+	}
+	from, n := setting("MODEL_SEED", "1"), setting("MODEL_HISTORIES", "6")
+	for i := range max(1, (n+every-1)/every) {
+		list = append(list, from+i)
+	}
+	return list, n >= fullRun
+}
+
+// onSQLite runs fn in virtual time on a database file with this content. It is
+// in memory where that can be had: syncing a disk would be most of the time.
+func onSQLite(t *testing.T, content []byte, fn func(t *testing.T, file string)) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, err := os.MkdirTemp("/dev/shm", "paddock-model")
+		if err != nil {
+			dir = t.TempDir()
+		}
+		t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+		file := filepath.Join(dir, "model.db")
+		must(t, os.WriteFile(file, content, 0o600))
+		fn(t, file)
+	})
+}
+
+// image ends a history and returns its database.
+func (h *history) image(file string) []byte {
+	h.close()
+	content, err := os.ReadFile(file)
+	must(h.t, err)
+	return content
+}
+
+func TestSQLite(t *testing.T) {
+	all, full := seeds(t, 1)
+	reached := newCoverage(t, len(all), full, essentialCases, rareCases, everyWrite())
+	var migrated []byte
+	onSQLite(t, nil, func(t *testing.T, file string) {
+		migrated = newHistory(t, 0, "sqlite:"+file, blank(), reached).image(file)
+	})
+	failed := t.Failed
+	for i, seed := range all[:min(len(all), depths)] {
+		t.Run(fmt.Sprint("depth ", depthOf(seed)), func(t *testing.T) {
+			if t.Parallel(); failed() {
+				return
+			}
+			var prepared []byte
+			var known memory
+			onSQLite(t, migrated, func(t *testing.T, file string) {
+				h := newHistory(t, seed, "sqlite:"+file, blank(), reached)
+				h.prepare()
+				prepared, known = h.image(file), h.memory
+			})
+			for ; i < len(all) && !failed(); i += depths {
+				onSQLite(t, prepared, func(t *testing.T, file string) { newHistory(t, all[i], "sqlite:"+file, known, reached).play(16, 12) })
+			}
+		})
+	}
+}
+
+func TestMariaDB(t *testing.T) {
+	all, full := seeds(t, 200)
+	reached := newCoverage(t, len(all), full, essentialCases, []string{"fault database_restart cut_off"})
+	server := service.OwnMariaDB(t)
+	for _, seed := range all {
+		h := newHistory(t, seed, server.DSN, blank(), reached)
+		h.empty()
+		if h.prepare(); seed%20 == 1 {
+			h.restartDatabase(server)
+		}
+		h.play(60, 60)
+		h.close()
+	}
+}
+
+func (h *history) empty() {
+	const tables = `thread_command thread_entry run receipt execution node effect operation workspace project
+		plugin_catalog tenant_member tenant submission lease`
+	must(h.t, h.db.Update(h.t.Context(), func(tx *store.Tx) error {
+		for table := range strings.FieldsSeq(tables) {
+			if _, err := tx.Exec(h.t.Context(), "DELETE FROM "+table); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// restartDatabase stops the server beneath writes that are sent over and over.
+// Each is resent once it is back, and must have taken effect once at most.
+func (h *history) restartDatabase(server *service.MariaDBServer) {
+	const writers, mostTries = 4, 100_000
+	ops, answered := make([]porcupine.Operation, writers), make([]*Answer, writers)
+	var all sync.WaitGroup
+	defer all.Wait()
+	for i := range ops {
+		c := h.dueWrite()
+		for c.State == "agent_session_ended" { // only a signal names the operation that it begins, and that may be lost
+			c = h.dueWrite()
+		}
+		ops[i] = porcupine.Operation{Input: c, Call: h.ticks.Add(1)}
+		all.Go(func() {
+			for range mostTries {
+				switch a := h.send(c); a.Code {
+				case "store_unavailable":
+					h.reached.add("fault cut_off")
+					return
+				case "":
+					answered[i] = cmp.Or(answered[i], &a)
+				default:
+					if strings.Contains(a.Code, " ") {
+						h.t.Errorf("seed %d: an outage is reported as %s", h.seed, a.Code)
+						return
+					}
+				}
+			}
+		})
+	}
+	server.Stop(h.t)
+	all.Wait()
+	server.Start(h.t)
+	for i, op := range ops {
+		a := h.send(op.Input.(Call))
+		if ops[i].Output, ops[i].Return = a, h.ticks.Add(1); answered[i] != nil && !answered[i].Equal(a) {
+			h.t.Fatalf("seed %d: %+v was answered %v before the restart and %v after it", h.seed, op.Input, *answered[i], a)
+		}
+	}
+	h.check(ops...)
+	h.round(Call{Action: "Audit"})
+	h.reached.add("fault database_restart")
+}
