@@ -5,7 +5,7 @@ package fault
 var (
 	// Operations and effects.
 	StaleOperation          = code("stale_operation", Superseded, 0, "the operation is not running, or was claimed at another epoch; the lease itself is valid", "drop this operation and claim again; keep the lease")
-	VersionRequired         = code("version_required", Invalid, 0, "the write names no version", "read the resource and send its version")
+	VersionRequired         = code("version_required", Invalid, 0, "the write names no version", "read the resource and send its version").withStatus(428)
 	InvalidSubmission       = code("invalid_submission", Invalid, 0, "the submission id or idempotency key is missing where it is required, or longer than 200 bytes", "send a UUID")
 	IdempotencyConflict     = code("idempotency_conflict", Conflict, 0, "the idempotency key was used before for another request", "use a new key for a new request")
 	ServiceForbidden        = code("service_forbidden", Forbidden, 0, "the certificate is not a controller's", "use a certificate with the configured SPIFFE URI")
@@ -79,11 +79,12 @@ var (
 	ForceStopImpactConfirmationRequired = code("force_stop_impact_confirmation_required", Invalid, 0, "a force stop loses unsaved work, and the request does not accept that", "send impactConfirmed: true")
 
 	// Tenants.
-	AdminRequired   = code("admin_required", Forbidden, 0, "only an administrator of the tenant may do this", "ask one")
-	TenantForbidden = code("tenant_forbidden", Forbidden, 0, "the credential is for another tenant", "use a credential of this tenant")
-	LastAdmin       = code("last_admin", Conflict, 0, "the tenant would have no active administrator", "make another member an administrator first")
-	LimitReached    = code("limit_reached", Conflict, 0, "there are as many of these as there may be", "finish or delete some of what the message names")
-	UnknownField    = code("unknown_field", Invalid, 0, "the body has a field that this call does not know", "remove or respell the named field")
+	AdminRequired        = code("admin_required", Forbidden, 0, "only an administrator of the tenant may do this", "ask one")
+	TenantForbidden      = code("tenant_forbidden", Forbidden, 0, "the credential is for another tenant", "use a credential of this tenant")
+	LastAdmin            = code("last_admin", Conflict, 0, "the tenant would have no active administrator", "make another member an administrator first")
+	LimitReached         = code("limit_reached", Conflict, 0, "there are as many of these as there may be", "finish or delete some of what the message names")
+	UnknownField         = code("unknown_field", Invalid, 0, "the body has a field that this call does not know", "remove or respell the named field")
+	RuntimeScopeRequired = code("runtime_scope_required", Invalid, 0, "a repository is cloned only into a Workspace", "create a Project or a Workspace").withStatus(410)
 )
 
 // ForeignEffectScope is InvalidEffectScope for a well-formed id: the contract

@@ -19,7 +19,7 @@ func Document() []byte {
 	}
 	out.WriteString("\n## Codes\n\n| code | class | HTTP | ret_code | what it means | what to do |\n| --- | --- | --- | --- | --- | --- |\n")
 	for _, c := range All() {
-		fmt.Fprintf(&out, "| `%s` | %s | %d | %d | %s | %s |\n", c.Name, c.Class.Name, c.Class.HTTP, c.RetCode(), c.Meaning, c.Remedy)
+		fmt.Fprintf(&out, "| `%s` | %s | %d | %d | %s | %s |\n", c.Name, c.Class.Name, c.HTTPStatus(), c.RetCode(), c.Meaning, c.Remedy)
 	}
 	return out.Bytes()
 }

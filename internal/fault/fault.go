@@ -7,6 +7,7 @@
 package fault
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,16 @@ type Code struct {
 	Ret     int
 	Meaning string
 	Remedy  string
+
+	status int // replaces the class's HTTP status when not 0
+}
+
+// HTTPStatus returns the status that an HTTP answer carries for c.
+func (c *Code) HTTPStatus() int { return cmp.Or(c.status, c.Class.HTTP) }
+
+func (c *Code) withStatus(status int) *Code {
+	c.status = status
+	return c
 }
 
 // Error makes a bare Code an error, so that sentinels can be wrapped with %w.

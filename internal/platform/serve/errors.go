@@ -36,13 +36,13 @@ type waiter interface{ After() time.Duration }
 
 // WriteError answers with err's HTTP status and its detail.
 func WriteError(w http.ResponseWriter, r *http.Request, err error) {
-	writeError(w, r, err, fault.Of(err).Class.HTTP)
+	writeError(w, r, err, fault.Of(err).HTTPStatus())
 }
 
 // WriteErrorWith is WriteError for a refusal that says more: the fields of with
 // stand beside its own, which win.
 func WriteErrorWith(w http.ResponseWriter, r *http.Request, err error, with any) {
-	body, status := refused(w, r, err), fault.Of(err).Class.HTTP
+	body, status := refused(w, r, err), fault.Of(err).HTTPStatus()
 	fields := map[string]json.RawMessage{}
 	for _, v := range []any{with, body} {
 		b, failed := json.Marshal(v)
@@ -59,6 +59,12 @@ func WriteErrorWith(w http.ResponseWriter, r *http.Request, err error, with any)
 
 func writeError(w http.ResponseWriter, r *http.Request, err error, status int) {
 	WriteJSON(w, status, refused(w, r, err))
+}
+
+// NoteError logs err and sets the headers of its class, for an API that has an
+// error body of its own. It returns the detail that this body must carry.
+func NoteError(w http.ResponseWriter, r *http.Request, err error) fault.Detail {
+	return refused(w, r, err).Error
 }
 
 // refused notes err, sets what its class wants in the header, and returns the

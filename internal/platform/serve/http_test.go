@@ -334,7 +334,7 @@ func TestARefusalSurvivesHTTP(t *testing.T) {
 		if err := json.Unmarshal(w.Body.Bytes(), &body); err != nil {
 			t.Fatal(err)
 		}
-		if err := fault.Parse(body.Error, w.Code); w.Code != c.Class.HTTP || body.Ret.Code != c.RetCode() || !errors.Is(err, c) {
+		if err := fault.Parse(body.Error, w.Code); w.Code != c.HTTPStatus() || body.Ret.Code != c.RetCode() || !errors.Is(err, c) {
 			t.Errorf("%s: status %d, ret_code %d, %v", c.Name, w.Code, body.Ret.Code, err)
 		}
 		if (w.Code == http.StatusUnauthorized) != (w.Header().Get("WWW-Authenticate") != "") {
