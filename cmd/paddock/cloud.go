@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/workspacehttp"
 )
 
 // openCloud builds the cloud role, with the control contract on one listener
@@ -47,6 +48,9 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", p.cloudHealth)
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
+	if err := workspacehttp.Mount(ctx, mux, workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI}); err != nil {
+		return err
+	}
 	handler := serve.NewMiddleware("cloud", log, p.metrics).Wrap(mux)
 
 	p.parts = append(p.parts,

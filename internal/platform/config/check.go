@@ -57,6 +57,7 @@ func (c *Config) check() []error {
 	c.checkCubelet(k)
 	c.checkProxy(k)
 	c.Control.check(k)
+	c.WorkspaceAPI.check(k)
 	return k.faults
 }
 

@@ -23,6 +23,7 @@ type Config struct {
 	Cubelet        Cubelet        `yaml:"cubelet"`
 	Proxy          Proxy          `yaml:"proxy"`
 	Control        Control        `yaml:"control"`
+	WorkspaceAPI   WorkspaceAPI   `yaml:"workspace_api"`
 }
 
 // Log says how the program talks.

@@ -66,7 +66,8 @@ func Default() Config {
 			RunningStaleAfter: 2 * time.Minute,
 			ReconcileInterval: 30 * time.Second,
 		},
-		Control: defaultControl(),
+		Control:      defaultControl(),
+		WorkspaceAPI: defaultWorkspaceAPI(),
 		Proxy: Proxy{
 			Listen:        "127.0.0.1:3002",
 			Domain:        "localhost",

@@ -36,6 +36,10 @@ func File(t *testing.T, path string, text []byte) {
 
 // Face is a document that answers are held against.
 type Face struct {
+	// ExactRefusals validates failures against their schema too. Otherwise they
+	// need only the codes of the envelope, and may say more.
+	ExactRefusals bool
+
 	paths map[string]any
 	doc   any
 
@@ -132,6 +136,9 @@ func (f *Face) wrong(r *http.Request, seen *tee) string {
 	}
 	method, status := strings.ToLower(r.Method), strconv.Itoa(seen.status)
 	if seen.status >= http.StatusBadRequest && dig(f.paths, path, method, "responses", status) == nil {
+		if f.ExactRefusals {
+			return f.mismatch("#/components/responses/Refusal", body)
+		}
 		if dig(body, "error", "code") == nil || dig(body, "ret", "ret_code") == nil {
 			return "a failure without its code"
 		}
@@ -144,7 +151,12 @@ func (f *Face) wrong(r *http.Request, seen *tee) string {
 		return "the document has no JSON there"
 	}
 	escape := strings.NewReplacer("~", "~0", "/", "~1")
-	s, err := f.schema("#/paths/" + url.PathEscape(escape.Replace(path)) + "/" + method + "/responses/" + status + "/content/application~1json/schema")
+	return f.mismatch("#/paths/"+url.PathEscape(escape.Replace(path))+"/"+method+"/responses/"+status, body)
+}
+
+// mismatch says why body does not fit a response of the document, or nothing.
+func (f *Face) mismatch(response string, body any) string {
+	s, err := f.schema(response + "/content/application~1json/schema")
 	if err == nil {
 		err = s.Validate(body)
 	}

@@ -1,0 +1,2337 @@
+openapi: 3.1.0
+info:
+  title: Paddock Workspace API
+  description: Projects, Workspaces and agent runs. A tenant, and its one space, is named by its id or its slug. See docs/guides/workspaces.md.
+  version: "1"
+paths:
+  /api/v1/tenants:
+    post:
+      operationId: postApiV1Tenants
+      tags:
+        - tenants
+      summary: Create a tenant and its space; the caller is its administrator
+      parameters:
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateTenantRequest"
+      responses:
+        "201":
+          description: Created
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Tenant"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}:
+    get:
+      operationId: getApiV1TenantsTenant
+      tags:
+        - tenants
+      summary: Get a tenant
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Tenant"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/clones:
+    post:
+      operationId: postApiV1TenantsTenantClones
+      tags:
+        - projects
+      summary: "Retired: create a Project instead"
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "410":
+          description: Gone
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Refusal"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/issues/{issue}/runs:
+    get:
+      operationId: getApiV1TenantsTenantIssuesIssueRuns
+      tags:
+        - runs
+      summary: List an issue's runs
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: issue
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RunList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantIssuesIssueRuns
+      tags:
+        - runs
+      summary: Run an agent on an issue
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: issue
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateRunRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/members:
+    get:
+      operationId: getApiV1TenantsTenantMembers
+      tags:
+        - tenants
+      summary: List members
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/MemberList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/members/{user}:
+    put:
+      operationId: putApiV1TenantsTenantMembersUser
+      tags:
+        - tenants
+      summary: Add or change a member (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: user
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/MemberRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Member"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/operations/{operation}:
+    get:
+      operationId: getApiV1TenantsTenantOperationsOperation
+      tags:
+        - operations
+      summary: Get an operation
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: operation
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Operation"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/operations/{operation}/retry:
+    post:
+      operationId: postApiV1TenantsTenantOperationsOperationRetry
+      tags:
+        - operations
+      summary: Queue a waiting or blocked operation
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: operation
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VersionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Operation"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/projects:
+    get:
+      operationId: getApiV1TenantsTenantProjects
+      tags:
+        - projects
+      summary: List Projects
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProjectList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantProjects
+      tags:
+        - projects
+      summary: Create a Project and its main Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateProjectRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProjectChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/projects/{project}:
+    delete:
+      operationId: deleteApiV1TenantsTenantProjectsProject
+      tags:
+        - projects
+      summary: Delete a Project whose Workspaces are all unused
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: project
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VersionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProjectChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    get:
+      operationId: getApiV1TenantsTenantProjectsProject
+      tags:
+        - projects
+      summary: Get a Project
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: project
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Project"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/projects/{project}/operations:
+    get:
+      operationId: getApiV1TenantsTenantProjectsProjectOperations
+      tags:
+        - operations
+      summary: List a Project's operations
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: project
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/OperationList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/projects/{project}/workspaces:
+    get:
+      operationId: getApiV1TenantsTenantProjectsProjectWorkspaces
+      tags:
+        - workspaces
+      summary: List a Project's Workspaces
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: project
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantProjectsProjectWorkspaces
+      tags:
+        - workspaces
+      summary: Create a Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: project
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateWorkspaceRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}:
+    delete:
+      operationId: deleteApiV1TenantsTenantRunsRun
+      tags:
+        - runs
+      summary: Delete a run
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VersionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    get:
+      operationId: getApiV1TenantsTenantRunsRun
+      tags:
+        - runs
+      summary: Get a run
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/cancel:
+    post:
+      operationId: postApiV1TenantsTenantRunsRunCancel
+      tags:
+        - runs
+      summary: Cancel a run
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CancelRunRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/thread:
+    get:
+      operationId: getApiV1TenantsTenantRunsRunThread
+      tags:
+        - runs
+      summary: Read a thread; the cursor is the seq of an entry
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Thread"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/thread/end:
+    post:
+      operationId: postApiV1TenantsTenantRunsRunThreadEnd
+      tags:
+        - runs
+      summary: Ask the agent to finish
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EmptyRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/thread/messages:
+    post:
+      operationId: postApiV1TenantsTenantRunsRunThreadMessages
+      tags:
+        - runs
+      summary: Queue a message for the agent
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/MessageRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Thread"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/spaces/{space}/plugins:
+    delete:
+      operationId: deleteApiV1TenantsTenantSpacesSpacePlugins
+      tags:
+        - plugins
+      summary: Deselect a plugin (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SelectionRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Selection"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    get:
+      operationId: getApiV1TenantsTenantSpacesSpacePlugins
+      tags:
+        - plugins
+      summary: Get the selection
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Selection"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantSpacesSpacePlugins
+      tags:
+        - plugins
+      summary: Select a plugin (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SelectionRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Selection"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/spaces/{space}/plugins/catalog:
+    get:
+      operationId: getApiV1TenantsTenantSpacesSpacePluginsCatalog
+      tags:
+        - plugins
+      summary: List the catalog
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PluginList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantSpacesSpacePluginsCatalog
+      tags:
+        - plugins
+      summary: Publish a plugin version (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/Plugin"
+      responses:
+        "201":
+          description: Created
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Plugin"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/spaces/{space}/projects:
+    get:
+      operationId: getApiV1TenantsTenantSpacesSpaceProjects
+      tags:
+        - projects
+      summary: List the Projects of a space
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProjectList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantSpacesSpaceProjects
+      tags:
+        - projects
+      summary: Create a Project in a space
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: space
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateProjectRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ProjectChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workflows/{workflow}/runs:
+    get:
+      operationId: getApiV1TenantsTenantWorkflowsWorkflowRuns
+      tags:
+        - runs
+      summary: List a workflow's runs
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workflow
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page, which is empty on the last
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RunList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantWorkflowsWorkflowRuns
+      tags:
+        - runs
+      summary: Run an agent for a workflow
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workflow
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateRunRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}:
+    delete:
+      operationId: deleteApiV1TenantsTenantWorkspacesWorkspace
+      tags:
+        - workspaces
+      summary: Delete a Workspace and its data
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SessionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    get:
+      operationId: getApiV1TenantsTenantWorkspacesWorkspace
+      tags:
+        - workspaces
+      summary: Get a Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Workspace"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/administrative-stop:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceAdministrativeStop
+      tags:
+        - workspaces
+      summary: Stop without the control (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VersionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/control:
+    get:
+      operationId: getApiV1TenantsTenantWorkspacesWorkspaceControl
+      tags:
+        - control
+      summary: Get who controls a Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Control"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/control/acquire:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceControlAcquire
+      tags:
+        - control
+      summary: Begin a control session
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VersionRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Control"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/control/release:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceControlRelease
+      tags:
+        - control
+      summary: End a control session
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SessionRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Control"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/control/renew:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceControlRenew
+      tags:
+        - control
+      summary: Extend a control session
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SessionRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Control"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/force-stop:
+    get:
+      operationId: getApiV1TenantsTenantWorkspacesWorkspaceForceStop
+      tags:
+        - workspaces
+      summary: Get the latest force stop
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceForceStop"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceForceStop
+      tags:
+        - workspaces
+      summary: Stop even a busy Workspace (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ForceStopRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceForceStop"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/restart:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceRestart
+      tags:
+        - workspaces
+      summary: Restart a Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SessionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/start:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceStart
+      tags:
+        - workspaces
+      summary: Start a Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SessionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/workspaces/{workspace}/stop:
+    post:
+      operationId: postApiV1TenantsTenantWorkspacesWorkspaceStop
+      tags:
+        - workspaces
+      summary: Stop a Workspace
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: workspace
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; a repeat gets the first answer
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SessionRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WorkspaceChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+components:
+  schemas:
+    AgentConfiguration:
+      type: object
+      properties:
+        agentId:
+          type: string
+        declarationDigest:
+          type: string
+      required:
+        - agentId
+        - declarationDigest
+    CancelRunRequest:
+      type: object
+      properties:
+        force:
+          type: boolean
+    ContentBlock:
+      type: object
+      properties:
+        type:
+          type: string
+        text:
+          type: string
+      required:
+        - type
+        - text
+    Control:
+      type: object
+      properties:
+        state:
+          type: string
+        controlEpoch:
+          type: integer
+          format: int64
+        holderUserId:
+          type: string
+        sessionId:
+          type: string
+        expiresAt:
+          type: string
+        version:
+          type: integer
+          format: int64
+      required:
+        - state
+        - controlEpoch
+        - version
+    CreateProjectRequest:
+      type: object
+      properties:
+        name:
+          type: string
+        repositoryUrl:
+          type: string
+        defaultBranch:
+          type: string
+        credentialRefId:
+          type: string
+      required:
+        - name
+        - repositoryUrl
+        - defaultBranch
+    CreateRunRequest:
+      type: object
+      properties:
+        executorType:
+          type: string
+        executorId:
+          type: string
+        input:
+          $ref: "#/components/schemas/RunInput"
+      required:
+        - executorType
+        - executorId
+        - input
+    CreateTenantRequest:
+      type: object
+      properties:
+        name:
+          type: string
+        slug:
+          type: string
+      required:
+        - name
+        - slug
+    CreateWorkspaceRequest:
+      type: object
+      properties:
+        title:
+          type: string
+        baseRef:
+          type: string
+      required:
+        - title
+    Delivery:
+      type: object
+      properties:
+        state:
+          type: string
+        attempts:
+          type: integer
+        errorCode:
+          type: string
+        revision:
+          $ref: "#/components/schemas/Revision"
+      required:
+        - state
+        - attempts
+    Detail:
+      type: object
+      properties:
+        code:
+          type: string
+        message:
+          type: string
+        cause:
+          type: string
+        remedy:
+          type: string
+        retryable:
+          type: boolean
+      required:
+        - code
+        - message
+        - cause
+        - remedy
+        - retryable
+    Download:
+      type: object
+      properties:
+        target:
+          type: string
+        url:
+          type: string
+        sha256:
+          type: string
+      required:
+        - url
+        - sha256
+    EmptyRequest:
+      type: object
+      properties: {}
+    Entry:
+      type: object
+      properties:
+        seq:
+          type: integer
+          format: int64
+        source:
+          type: string
+        kind:
+          type: string
+        turnId:
+          type: string
+        status:
+          type: string
+        content:
+          type: array
+          items:
+            $ref: "#/components/schemas/ContentBlock"
+        record: {}
+        recordBase64:
+          type: string
+          contentEncoding: base64
+        truncated:
+          type: boolean
+        createdAt:
+          type: string
+      required:
+        - seq
+        - source
+        - kind
+        - createdAt
+    ForceStop:
+      type: object
+      properties:
+        id:
+          type: string
+        actorUserId:
+          type: string
+        reason:
+          type: string
+        state:
+          type: string
+        version:
+          type: integer
+          format: int64
+        createdAt:
+          type: string
+      required:
+        - id
+        - actorUserId
+        - reason
+        - state
+        - version
+        - createdAt
+    ForceStopRequest:
+      type: object
+      properties:
+        version:
+          type: integer
+          format: int64
+        reason:
+          type: string
+        impactConfirmed:
+          type: boolean
+      required:
+        - version
+        - reason
+        - impactConfirmed
+    Member:
+      type: object
+      properties:
+        userId:
+          type: string
+        role:
+          type: string
+        status:
+          type: string
+      required:
+        - userId
+        - role
+        - status
+    MemberList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Member"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    MemberRequest:
+      type: object
+      properties:
+        role:
+          type: string
+        status:
+          type: string
+      required:
+        - role
+    MessageRequest:
+      type: object
+      properties:
+        content:
+          type: array
+          items:
+            $ref: "#/components/schemas/ContentBlock"
+      required:
+        - content
+    Operation:
+      type: object
+      properties:
+        id:
+          type: string
+        projectId:
+          type: string
+        workspaceId:
+          type: string
+        actorUserId:
+          type: string
+        kind:
+          type: string
+        state:
+          type: string
+        step:
+          type: string
+        errorCode:
+          type: string
+        retryAt:
+          type: string
+        version:
+          type: integer
+          format: int64
+        createdAt:
+          type: string
+        updatedAt:
+          type: string
+      required:
+        - id
+        - projectId
+        - kind
+        - state
+        - step
+        - version
+        - createdAt
+        - updatedAt
+    OperationList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Operation"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    Plugin:
+      type: object
+      properties:
+        identifier:
+          type: string
+        pluginVersion:
+          type: string
+        universal:
+          $ref: "#/components/schemas/Download"
+        targets:
+          type: array
+          items:
+            $ref: "#/components/schemas/Download"
+        agent:
+          $ref: "#/components/schemas/AgentConfiguration"
+      required:
+        - identifier
+        - pluginVersion
+    PluginInstance:
+      type: object
+      properties:
+        identifier:
+          type: string
+        pluginVersion:
+          type: string
+        errorCode:
+          type: string
+      required:
+        - identifier
+        - pluginVersion
+    PluginList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Plugin"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    Project:
+      type: object
+      properties:
+        id:
+          type: string
+        tenantId:
+          type: string
+        ownerUserId:
+          type: string
+        name:
+          type: string
+        repositoryUrl:
+          type: string
+        defaultBranch:
+          type: string
+        credentialRefId:
+          type: string
+        state:
+          type: string
+        version:
+          type: integer
+          format: int64
+        createdAt:
+          type: string
+      required:
+        - id
+        - tenantId
+        - ownerUserId
+        - name
+        - repositoryUrl
+        - defaultBranch
+        - state
+        - version
+        - createdAt
+    ProjectChange:
+      type: object
+      properties:
+        resource:
+          $ref: "#/components/schemas/Project"
+        workspace:
+          $ref: "#/components/schemas/Workspace"
+        operation:
+          $ref: "#/components/schemas/Operation"
+      required:
+        - resource
+        - operation
+    ProjectList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Project"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    Refusal:
+      type: object
+      properties:
+        code:
+          type: string
+        params:
+          type: object
+          additionalProperties:
+            type: string
+        requestId:
+          type: string
+        error:
+          $ref: "#/components/schemas/Detail"
+      required:
+        - code
+        - params
+        - requestId
+        - error
+    Revision:
+      type: object
+      properties:
+        id:
+          type: string
+        baseCommitId:
+          type: string
+        finalCommitId:
+          type: string
+        ref:
+          type: string
+        bundle:
+          $ref: "#/components/schemas/StoredObject"
+        history:
+          $ref: "#/components/schemas/StoredObject"
+      required:
+        - id
+        - baseCommitId
+        - finalCommitId
+        - ref
+        - history
+    Run:
+      type: object
+      properties:
+        id:
+          type: string
+        projectId:
+          type: string
+        kind:
+          type: string
+        subjectId:
+          type: string
+        actorUserId:
+          type: string
+        executorType:
+          type: string
+        executorId:
+          type: string
+        baseRef:
+          type: string
+        status:
+          type: string
+        phase:
+          type: string
+        threadState:
+          type: string
+        endReason:
+          type: string
+        errorCode:
+          type: string
+        residual:
+          type: boolean
+        delivery:
+          $ref: "#/components/schemas/Delivery"
+        version:
+          type: integer
+          format: int64
+        createdAt:
+          type: string
+      required:
+        - id
+        - projectId
+        - kind
+        - subjectId
+        - actorUserId
+        - executorType
+        - executorId
+        - baseRef
+        - status
+        - phase
+        - threadState
+        - residual
+        - delivery
+        - version
+        - createdAt
+    RunInput:
+      type: object
+      properties:
+        projectId:
+          type: string
+        prompt:
+          type: string
+        baseRef:
+          type: string
+        resumeRunId:
+          type: string
+        gitName:
+          type: string
+        gitEmail:
+          type: string
+        modelBindingId:
+          type: string
+      required:
+        - projectId
+        - prompt
+    RunList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Run"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    Selection:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Plugin"
+        version:
+          type: integer
+          format: int64
+      required:
+        - items
+        - version
+    SelectionRequest:
+      type: object
+      properties:
+        identifier:
+          type: string
+        pluginVersion:
+          type: string
+        version:
+          type: integer
+          format: int64
+      required:
+        - identifier
+        - version
+    SessionRequest:
+      type: object
+      properties:
+        version:
+          type: integer
+          format: int64
+        sessionId:
+          type: string
+      required:
+        - version
+        - sessionId
+    StoredObject:
+      type: object
+      properties:
+        key:
+          type: string
+        sizeBytes:
+          type: integer
+          format: int64
+        sha256:
+          type: string
+      required:
+        - key
+        - sizeBytes
+        - sha256
+    Tenant:
+      type: object
+      properties:
+        id:
+          type: string
+        name:
+          type: string
+        slug:
+          type: string
+        defaultSpaceId:
+          type: string
+        createdAt:
+          type: string
+      required:
+        - id
+        - name
+        - slug
+        - defaultSpaceId
+        - createdAt
+    Thread:
+      type: object
+      properties:
+        state:
+          type: string
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Entry"
+        nextCursor:
+          type: string
+      required:
+        - state
+        - items
+        - nextCursor
+    VersionRequest:
+      type: object
+      properties:
+        version:
+          type: integer
+          format: int64
+      required:
+        - version
+    Workspace:
+      type: object
+      properties:
+        id:
+          type: string
+        projectId:
+          type: string
+        creatorUserId:
+          type: string
+        kind:
+          type: string
+        title:
+          type: string
+        baseRef:
+          type: string
+        baseCommitId:
+          type: string
+        desiredState:
+          type: string
+        observedState:
+          type: string
+        runtimeGeneration:
+          type: integer
+          format: int64
+        admissionOpen:
+          type: boolean
+        operationId:
+          type: string
+        control:
+          $ref: "#/components/schemas/Control"
+        plugins:
+          type: array
+          items:
+            $ref: "#/components/schemas/PluginInstance"
+        version:
+          type: integer
+          format: int64
+        createdAt:
+          type: string
+      required:
+        - id
+        - projectId
+        - creatorUserId
+        - kind
+        - title
+        - baseRef
+        - desiredState
+        - observedState
+        - runtimeGeneration
+        - admissionOpen
+        - control
+        - plugins
+        - version
+        - createdAt
+    WorkspaceChange:
+      type: object
+      properties:
+        resource:
+          $ref: "#/components/schemas/Workspace"
+        operation:
+          $ref: "#/components/schemas/Operation"
+      required:
+        - resource
+        - operation
+    WorkspaceForceStop:
+      type: object
+      properties:
+        resource:
+          $ref: "#/components/schemas/Workspace"
+        forceStop:
+          $ref: "#/components/schemas/ForceStop"
+      required:
+        - resource
+    WorkspaceList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Workspace"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+  responses:
+    Refusal:
+      description: "Refused, or failed: the status says how, error.code what."
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Refusal"
+  securitySchemes:
+    user:
+      type: http
+      scheme: bearer
+      description: An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in X-Ora-User-Token.
+    user2:
+      type: apiKey
+      in: header
+      name: X-API-KEY
+      description: An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in X-Ora-User-Token.

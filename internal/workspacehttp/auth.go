@@ -1,0 +1,202 @@
+package workspacehttp
+
+import (
+	"bytes"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+const (
+	headerAPIKey    = "X-API-KEY"        //nolint:gosec // a header's name
+	headerUserToken = "X-Ora-User-Token" //nolint:gosec // a header's name
+
+	roleGateway = "gateway"
+	clockSkew   = 30 * time.Second // between an issuer and this server
+	maxToken    = 16 << 10         // bytes
+	minRSABits  = 2048
+)
+
+// identity is who a credential stands for.
+type identity struct {
+	user   workspace.UserID
+	tenant workspace.TenantID // empty only behind a gateway: any that the user is a member of
+}
+
+// authenticator admits nobody but those whom the configuration names.
+type authenticator struct {
+	// keys are looked up by digest, so timing tells nothing about a key.
+	keys            map[[sha256.Size]byte]identity
+	anonymous       *identity // of auth.insecure_open
+	users, gateways jwt.VerificationKeySet
+	parser          *jwt.Parser
+	maxLife         time.Duration
+}
+
+func newAuthenticator(shared config.Auth, c config.WorkspaceAPI) (a *authenticator, err error) {
+	a = &authenticator{keys: map[[sha256.Size]byte]identity{}, maxLife: c.JWT.MaxLife, parser: jwt.NewParser(
+		jwt.WithValidMethods([]string{"EdDSA", "ES256", "ES384", "RS256", "PS256"}), jwt.WithAudience(c.JWT.Audience),
+		jwt.WithIssuer(c.JWT.Issuer), jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(clockSkew),
+	)}
+	operator := identity{workspace.UserID(c.User), core.TenantOf(c.Tenant)}
+	if shared.APIKey != "" {
+		a.keys[sha256.Sum256([]byte(shared.APIKey.Reveal()))] = operator
+	}
+	if shared.InsecureOpen {
+		a.anonymous = &operator
+	}
+	for i, entry := range c.Keys {
+		if err := a.addKey(entry); err != nil { // the entry is not shown: it may be a key by mistake
+			return nil, fault.Wrap(fault.BadConfig, err, "workspace_api.keys, entry %d", i+1)
+		}
+	}
+	if a.users, err = readPublicKeys(c.JWT.UserKeysFile); err != nil {
+		return nil, fault.Wrap(fault.BadConfig, err, "workspace_api.jwt.user_keys_file")
+	}
+	if a.gateways, err = readPublicKeys(c.JWT.GatewayKeysFile); err != nil {
+		return nil, fault.Wrap(fault.BadConfig, err, "workspace_api.jwt.gateway_keys_file")
+	}
+	return a, nil
+}
+
+func (a *authenticator) addKey(entry string) error {
+	parts := strings.SplitN(entry, ":", 3)
+	digest, err := hex.DecodeString(parts[0])
+	if err != nil || len(digest) != sha256.Size || len(parts) != 3 || parts[1] == "" || !workspace.ValidID(parts[2]) {
+		return errors.New("must be DIGEST:TENANT:USER, where DIGEST is the key's SHA-256 in hex")
+	}
+	if _, taken := a.keys[[sha256.Size]byte(digest)]; taken {
+		return errors.New("this key has a user already")
+	}
+	a.keys[[sha256.Size]byte(digest)] = identity{workspace.UserID(parts[2]), core.TenantOf(parts[1])}
+	return nil
+}
+
+// readPublicKeys reads one or more PEM keys. An empty path is the empty set,
+// which verifies nothing.
+func readPublicKeys(path string) (set jwt.VerificationKeySet, err error) {
+	if path == "" {
+		return set, nil
+	}
+	rest, err := os.ReadFile(path)
+	if err != nil {
+		return set, err
+	}
+	for len(set.Keys) == 0 || len(bytes.TrimSpace(rest)) > 0 {
+		var block *pem.Block
+		if block, rest = pem.Decode(rest); block == nil || block.Type != "PUBLIC KEY" {
+			return set, errors.New("must hold PEM blocks of type PUBLIC KEY and nothing else")
+		}
+		key, err := x509.ParsePKIXPublicKey(block.Bytes)
+		if err != nil {
+			return set, err
+		}
+		if k, ok := key.(*rsa.PublicKey); ok && k.N.BitLen() < minRSABits {
+			return set, errors.New("an RSA key must have at least 2048 bits")
+		}
+		set.Keys = append(set.Keys, key)
+	}
+	return set, nil
+}
+
+// identify returns who sent h, or fault.Unauthenticated. It looks at one kind
+// of credential, and never tries another when that is wrong.
+func (a *authenticator) identify(h http.Header) (identity, error) {
+	scheme, given, _ := strings.Cut(h.Get("Authorization"), " ")
+	if given = strings.TrimSpace(given); !strings.EqualFold(scheme, "bearer") {
+		given = ""
+	}
+	if len(h.Values(headerUserToken)) > 0 {
+		return a.throughGateway(given, h.Get(headerUserToken))
+	}
+	if key := h.Get(headerAPIKey); key != "" {
+		given = key
+	}
+	switch who, known := a.keys[sha256.Sum256([]byte(given))]; {
+	case given == "" && a.anonymous != nil:
+		return *a.anonymous, nil
+	case given == "":
+		return identity{}, fault.New(fault.Unauthenticated, "the request has no credential")
+	case known:
+		return who, nil
+	case strings.Count(given, ".") == 2:
+		return a.user(given, "")
+	}
+	return identity{}, fault.New(fault.Unauthenticated, "the API key is unknown")
+}
+
+type claims struct {
+	jwt.RegisteredClaims
+	Tenant string `json:"tenant"` // slug or id
+	Role   string `json:"role"`   // of a service
+	Caller string `json:"caller"` // the only gateway that may present a user's token
+}
+
+func (a *authenticator) throughGateway(serviceToken, userToken string) (identity, error) {
+	c, err := a.verify(serviceToken, a.gateways)
+	if err == nil && c.Role != roleGateway {
+		err = errors.New("its role is not " + roleGateway)
+	}
+	if err != nil {
+		return identity{}, badToken("gateway", err)
+	}
+	return a.user(userToken, c.Subject)
+}
+
+// user checks a user's token that gateway presents; empty: the user does.
+func (a *authenticator) user(token, gateway string) (identity, error) {
+	c, err := a.verify(token, a.users)
+	switch {
+	case err != nil:
+	case c.Role == roleGateway: // both kinds may be signed by one key
+		err = errors.New("it is a gateway's token")
+	case c.Caller != gateway:
+		err = errors.New("its caller is not who presents it")
+	case c.Tenant != "":
+		return identity{workspace.UserID(c.Subject), core.TenantOf(c.Tenant)}, nil
+	case gateway != "":
+		return identity{user: workspace.UserID(c.Subject)}, nil
+	default:
+		err = errors.New("it names no tenant")
+	}
+	return identity{}, badToken("user", err)
+}
+
+func (a *authenticator) verify(token string, keys jwt.VerificationKeySet) (c claims, err error) {
+	switch {
+	case len(keys.Keys) == 0:
+		return c, errors.New("this server has no keys for such tokens")
+	case len(token) > maxToken:
+		return c, errors.New("it is too long")
+	}
+	switch _, err := a.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return keys, nil }); {
+	case err != nil:
+		return c, err
+	case c.IssuedAt == nil || c.ExpiresAt.Sub(c.IssuedAt.Time) > a.maxLife:
+		return c, errors.New("it must have an iat at most " + a.maxLife.String() + " before its exp")
+	case !workspace.ValidID(c.Subject):
+		return c, errors.New("its sub is missing or too long")
+	}
+	return c, nil
+}
+
+func badToken(whose string, cause error) error {
+	return &fault.Error{
+		Code: fault.Unauthenticated, Message: "the " + whose + "'s token", Cause: cause,
+		Remedy: "send a new token that fits the server's workspace_api.jwt settings",
+	}
+}

@@ -1,0 +1,154 @@
+package workspacehttp
+
+import (
+	"cmp"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Tenant is a team, with its one space.
+type Tenant struct {
+	ID             workspace.TenantID `json:"id"`
+	Name           string             `json:"name"`
+	Slug           string             `json:"slug"`
+	DefaultSpaceID workspace.TenantID `json:"defaultSpaceId"`
+	CreatedAt      string             `json:"createdAt"`
+}
+
+func showTenant(_ *request, t *workspace.Tenant) Tenant {
+	return Tenant{ID: t.ID, Name: t.Name, Slug: t.Slug, DefaultSpaceID: t.ID, CreatedAt: showTime(t.Created)}
+}
+
+// CreateTenantRequest names a new tenant. A credential with a tenant can create
+// only that one.
+type CreateTenantRequest struct {
+	Name string `json:"name" api:"required"`
+	Slug string `json:"slug" api:"required"`
+}
+
+func createTenant(r *request, in CreateTenantRequest) core.CreateTenant {
+	r.by.Tenant = r.tenant(in.Slug)
+	return core.CreateTenant{Name: in.Name, Slug: in.Slug}
+}
+
+func getTenant(*request) core.GetTenant { return core.GetTenant{} }
+
+const (
+	roleAdmin, roleMember        = "admin", "member"
+	statusActive, statusDisabled = "active", "disabled"
+)
+
+// Member is a user's standing in a tenant.
+type Member struct {
+	UserID workspace.UserID `json:"userId"`
+	Role   string           `json:"role"`
+	Status string           `json:"status"`
+}
+
+// MemberList is a page of members.
+type MemberList page[Member]
+
+func showMember(_ *request, m *workspace.Member) Member {
+	out := Member{UserID: m.User, Role: roleMember, Status: statusActive}
+	if m.Admin {
+		out.Role = roleAdmin
+	}
+	if m.Disabled {
+		out.Status = statusDisabled
+	}
+	return out
+}
+
+func showMembers(r *request, l core.List[*workspace.Member]) MemberList {
+	return MemberList(showPage(r, l, showMember))
+}
+
+func listMembers(r *request) core.ListMembers { return core.ListMembers{Page: r.page()} }
+
+// MemberRequest replaces a member's role and status.
+type MemberRequest struct {
+	Role   string `json:"role" api:"required"`
+	Status string `json:"status"` // empty: active
+}
+
+func setMember(r *request, in MemberRequest) core.SetMember {
+	return core.SetMember{
+		User:     workspace.UserID(r.PathValue("user")),
+		Admin:    r.oneOf("role", in.Role, roleAdmin, roleMember) == roleAdmin,
+		Disabled: r.oneOf("status", cmp.Or(in.Status, statusActive), statusActive, statusDisabled) == statusDisabled,
+	}
+}
+
+// Plugin is one version of a plugin, with either Universal or Targets.
+type Plugin struct {
+	Identifier    string              `json:"identifier"`
+	PluginVersion string              `json:"pluginVersion"`
+	Universal     *Download           `json:"universal,omitempty"`
+	Targets       []Download          `json:"targets,omitempty"`
+	Agent         *AgentConfiguration `json:"agent,omitempty"`
+}
+
+// Download is a plugin's package.
+type Download struct {
+	Target string `json:"target,omitempty"`
+	URL    string `json:"url"`
+	SHA256 string `json:"sha256"`
+}
+
+// AgentConfiguration identifies the declaration of an agent plugin.
+type AgentConfiguration struct {
+	AgentID           string `json:"agentId"`
+	DeclarationDigest string `json:"declarationDigest"`
+}
+
+// PluginList is a page of the catalog.
+type PluginList page[Plugin]
+
+func showPlugin(p workspace.Plugin) Plugin {
+	return Plugin{
+		Identifier: p.ID, PluginVersion: p.Version, Universal: (*Download)(p.Universal), Agent: (*AgentConfiguration)(p.Agent),
+		Targets: each(p.Targets, func(d workspace.Download) Download { return Download(d) }),
+	}
+}
+
+func showCatalogEntry(_ *request, e *workspace.CatalogEntry) Plugin { return showPlugin(e.Plugin) }
+
+func showCatalog(r *request, l core.List[*workspace.CatalogEntry]) PluginList {
+	return PluginList(showPage(r, l, showCatalogEntry))
+}
+
+func listCatalog(r *request) core.ListCatalog { return core.ListCatalog{Page: r.page()} }
+
+func publishPlugin(_ *request, in Plugin) core.PublishPlugin {
+	return core.PublishPlugin{Plugin: workspace.Plugin{
+		ID: in.Identifier, Version: in.PluginVersion,
+		Universal: (*workspace.Download)(in.Universal), Agent: (*workspace.AgentConfiguration)(in.Agent),
+		Targets: each(in.Targets, func(d Download) workspace.Download { return workspace.Download(d) }),
+	}}
+}
+
+// Selection is the plugins that every Workspace of a space is to have.
+type Selection struct {
+	Items   []Plugin `json:"items"`
+	Version int64    `json:"version"`
+}
+
+func showSelection(_ *request, t *workspace.Tenant) Selection {
+	return Selection{Items: each(t.Plugins, showPlugin), Version: t.Version}
+}
+
+// SelectionRequest changes a Selection, whose version it names.
+type SelectionRequest struct {
+	Identifier    string `json:"identifier" api:"required"`
+	PluginVersion string `json:"pluginVersion"` // needed to select, ignored to deselect
+	Version       int64  `json:"version" api:"required"`
+}
+
+func selectPlugin(_ *request, in SelectionRequest) core.SelectPlugin {
+	return core.SelectPlugin{Plugin: in.Identifier, PluginVersion: in.PluginVersion, Version: in.Version}
+}
+
+func deselectPlugin(_ *request, in SelectionRequest) core.DeselectPlugin {
+	return core.DeselectPlugin{Plugin: in.Identifier, Version: in.Version}
+}

@@ -1,0 +1,158 @@
+// Package workspacehttp is the public HTTP API of Workspaces.
+//
+// It authenticates a request, translates it into one core.Ask, and translates
+// the answer into wire types of its own. Routes and the OpenAPI document come
+// from one table. It must never decide a rule of Workspaces, serialize a stored
+// record directly, or show a control session to anybody but its holder.
+package workspacehttp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Options are what the API needs.
+type Options struct {
+	Store *core.Store
+	Auth  config.Auth
+	API   config.WorkspaceAPI
+}
+
+// Mount adds /api/v1 and /openapi.yaml to mux, which must be served behind a
+// serve.Middleware, and creates the operator's tenant if it is missing.
+// Credentials that cannot be loaded are fault.BadConfig.
+func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
+	auth, err := newAuthenticator(o.Auth, o.API)
+	if err != nil {
+		return err
+	}
+	document, err := Document()
+	if err != nil {
+		return err
+	}
+	if err := ensureTenant(ctx, o); err != nil {
+		return fmt.Errorf("create workspace_api.tenant for workspace_api.user: %w", err)
+	}
+	methods := map[string][]string{}
+	for _, rt := range routes() {
+		mux.Handle(rt.Method+" "+rt.Path, handler{rt, auth, o.Store})
+		methods[rt.Path] = append(methods[rt.Path], rt.Method)
+	}
+	// The middleware would answer these two cases in the envelope of the other APIs.
+	for path, allowed := range methods {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Allow", strings.Join(allowed, ", "))
+			refuse(w, r, http.StatusMethodNotAllowed, fault.New(fault.InvalidInput, "%s takes %s", path, strings.Join(allowed, ", ")))
+		})
+	}
+	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
+		refuse(w, r, http.StatusNotFound, &fault.Error{Code: fault.NoSuchThing, Message: "no such path", Remedy: "see /openapi.yaml"})
+	})
+	mux.Handle("GET /openapi.yaml", openapi.Handler(document))
+	return nil
+}
+
+// ensureTenant makes the operator's key work without any setup, and keeps other
+// users from taking the name of its tenant.
+func ensureTenant(ctx context.Context, o Options) error {
+	by := core.Caller{User: workspace.UserID(o.API.User), Key: uuid.NewString()}
+	_, err := core.Ask(ctx, o.Store, by, core.CreateTenant{Name: o.API.Tenant, Slug: o.API.Tenant})
+	if errors.Is(err, fault.Exists) {
+		return nil
+	}
+	return err
+}
+
+// Document returns the OpenAPI document of the API, as YAML.
+func Document() ([]byte, error) {
+	d := openapi.Document{
+		Title: "Paddock Workspace API", Refusal: Refusal{},
+		What: "Projects, Workspaces and agent runs. A tenant, and its one space, is named by its id or its slug. See docs/guides/workspaces.md.",
+		Schemes: map[string]openapi.Scheme{"user": {
+			Headers: []string{"Authorization", headerAPIKey},
+			What:    "An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in " + headerUserToken + ".",
+		}},
+	}
+	for _, rt := range routes() {
+		d.Operations = append(d.Operations, rt.Operation)
+	}
+	return d.YAML()
+}
+
+// handler serves one route.
+type handler struct {
+	route
+	auth  *authenticator
+	store *core.Store
+}
+
+func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store") // answers differ by user
+	out, err := h.answer(r)
+	if err != nil {
+		refuse(w, r, fault.Of(err).HTTPStatus(), err)
+		return
+	}
+	serve.WriteJSON(w, h.Status[0], out)
+}
+
+func (h handler) answer(raw *http.Request) (any, error) {
+	who, err := h.auth.identify(raw.Header)
+	if err != nil {
+		return nil, err
+	}
+	r := &request{Request: raw, who: who, maxBody: h.maxBody, by: core.Caller{User: who.user, Key: raw.Header.Get(headerKey)}}
+	if name := raw.PathValue("tenant"); name != "" {
+		r.by.Tenant = r.tenant(name)
+	}
+	if space := raw.PathValue("space"); space != "" && core.TenantOf(space) != r.by.Tenant {
+		r.reject(fault.New(fault.NoSuchThing, "space %.64q", space))
+	}
+	if r.err != nil {
+		return nil, r.err
+	}
+	return h.run(r, h.store)
+}
+
+// Refusal is the body of every failure: the contract's three fields, and the
+// detail that all of Paddock's APIs give.
+type Refusal struct {
+	Code      string            `json:"code"`
+	Params    map[string]string `json:"params"`
+	RequestID string            `json:"requestId"`
+	Error     fault.Detail      `json:"error"`
+}
+
+// fieldError names the field or query parameter that a failure is about.
+type fieldError struct {
+	error
+	field string
+}
+
+func (e fieldError) Unwrap() error { return e.error }
+
+func badField(code *fault.Code, field, why string) error {
+	return fieldError{fault.New(code, "%q %s", field, why), field}
+}
+
+func refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
+	detail := serve.NoteError(w, r, err)
+	body := Refusal{Code: detail.Code, Params: map[string]string{}, RequestID: logs.RequestID(r.Context()), Error: detail}
+	if e, ok := errors.AsType[fieldError](err); ok {
+		body.Params["field"] = e.field
+	}
+	serve.WriteJSON(w, status, body)
+}
