@@ -12,16 +12,32 @@ import (
 // Redis returns the address of a fresh Redis that keeps nothing on disk.
 func Redis(tb testing.TB) (addr string) {
 	tb.Helper()
-	server, err := program("redis-server")
+	addr, stop, err := LaunchRedis()
 	if err != nil {
 		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := stop(); err != nil {
+			tb.Error(err)
+		}
+	})
+	return addr
+}
+
+// LaunchRedis is Redis for a program that is no test.
+func LaunchRedis() (addr string, stop func() error, err error) {
+	server, err := program("redis-server")
+	if err != nil {
+		return "", nil, err
 	}
 	command := func(dir string, port int) ([]string, []string, error) {
 		return nil, []string{server, "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", dir, "--save", "", "--appendonly", "no"}, nil
 	}
-	return run(tb, "redis", command, func(ctx context.Context, _ string, port int) error {
-		return pong(ctx, port)
-	})
+	p, port, err := launch("redis", command, func(ctx context.Context, _ string, port int) error { return pong(ctx, port) })
+	if err != nil {
+		return "", nil, err
+	}
+	return address(port), p.stop, nil
 }
 
 func pong(ctx context.Context, port int) error {

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+const repository, branch = "https://git.example/bench.git", "main"
+
+var cloneInput = workspace.Input{Kind: workspace.Clone, Clone: &workspace.CloneSpec{Repository: repository, Branch: branch}}
+
+// fixture is a tenant and a controller on one store.
+type fixture struct {
+	*core.Store
+	user    core.Caller
+	from    core.Envelope
+	claimed []workspace.OperationID
+}
+
+func newFixture(ctx context.Context, database *store.Store) (*fixture, error) {
+	f := &fixture{
+		Store: &core.Store{DB: database, LeaseTTL: time.Hour},
+		user:  core.Caller{Tenant: core.TenantOf("bench"), User: "bench"}, from: core.Envelope{Controller: "bench"},
+	}
+	l, err := do(ctx, f, core.AcquireLease{})
+	if err != nil {
+		return nil, err
+	}
+	f.from.Epoch = l.Epoch
+	_, err = ask(ctx, f, core.CreateTenant{Name: "bench", Slug: "bench"})
+	return f, err
+}
+
+func do[A any](ctx context.Context, f *fixture, call core.Call[A]) (A, error) {
+	from := f.from
+	from.Submission = uuid.NewString()
+	return core.Do(ctx, f.Store, from, call)
+}
+
+func ask[A any](ctx context.Context, f *fixture, req core.Request[A]) (A, error) {
+	by := f.user
+	by.Key = uuid.NewString()
+	return core.Ask(ctx, f.Store, by, req)
+}
+
+// cloning is a Workspace whose operation stands at its clone step, where it takes
+// one dispatch after the other for as long as they fail.
+type cloning struct {
+	op      *workspace.Operation
+	node    *workspace.Node
+	pending workspace.ExecutionID
+}
+
+// toClone makes a Workspace by create, and drives it to its clone step.
+func (f *fixture) toClone(ctx context.Context, create core.Request[core.Accepted]) (*cloning, error) {
+	made, err := ask(ctx, f, create)
+	if err != nil {
+		return nil, err
+	}
+	s, err := do(ctx, f, core.ClaimOperation{Skip: f.claimed})
+	if err != nil {
+		return nil, err
+	}
+	f.claimed = append(f.claimed, s.Operation.ID)
+	e, err := do(ctx, f, core.PlanEffect{Claim: claim(s.Operation), Kind: workspace.SandboxEnsure, Workspace: made.Workspace.ID})
+	if err != nil {
+		return nil, err
+	}
+	box, node := e.Effect.Sandbox, workspace.NodeIdentity{NodeID: "workspace-" + workspace.NodeID(made.Workspace.ID), Incarnation: "1"}
+	e, err = do(ctx, f, core.RecordEffectResult{Claim: claim(e.Operation), Effect: e.Effect.ID, Report: workspace.EffectReport{
+		State: workspace.EffectSucceeded, ExternalID: string(box), Evidence: workspace.Evidence{Kind: workspace.SandboxEnsure, Sandbox: box, NodeID: node.NodeID},
+	}})
+	if err != nil {
+		return nil, err
+	}
+	c := &cloning{op: e.Operation}
+	c.node, err = do(ctx, f, core.RegisterNode{Registration: workspace.Registration{Sandbox: box, Generation: 1, NodeIdentity: node, Protocol: 1}})
+	for err == nil && c.op.Step != workspace.StepClone {
+		c.op, err = do(ctx, f, core.AdvanceOperation{Claim: claim(c.op)})
+	}
+	return c, err
+}
+
+func claim(o *workspace.Operation) core.Claim { return core.Claim{Operation: o.ID, Version: o.Version} }
+
+var createProject = core.CreateProject{ProjectSpec: workspace.ProjectSpec{Name: "bench", Repository: repository, DefaultBranch: branch}}
+
+// activeProject makes a Project that takes further Workspaces.
+func (f *fixture) activeProject(ctx context.Context) (workspace.ProjectID, error) {
+	c, err := f.toClone(ctx, createProject)
+	if err != nil {
+		return "", err
+	}
+	if err := c.dispatch(ctx, f); err != nil {
+		return "", err
+	}
+	if err := c.takeOver(ctx, f, workspace.Result{Outcome: workspace.CloneReady, Commit: strings.Repeat("a", 40)}); err != nil {
+		return "", err
+	}
+	_, err = do(ctx, f, core.AdvanceOperation{Claim: claim(c.op)})
+	return c.op.Project, err
+}
+
+// write is the Workspace's next fenced write: a dispatch, or the takeover of its end.
+func (c *cloning) write(ctx context.Context, f *fixture) error {
+	if c.pending == "" {
+		return c.dispatch(ctx, f)
+	}
+	return c.takeOver(ctx, f, workspace.Result{Outcome: workspace.CloneFailed, Reason: workspace.Interrupted})
+}
+
+func (c *cloning) dispatch(ctx context.Context, f *fixture) error {
+	c.pending = workspace.ExecutionID(uuid.NewString())
+	_, err := do(ctx, f, core.RecordDispatch{Dispatch: workspace.Dispatch{ID: c.pending, Owner: workspace.OwnerID(c.op.ID), NodeID: c.node.NodeID, Input: cloneInput}})
+	return err
+}
+
+func (c *cloning) takeOver(ctx context.Context, f *fixture, r workspace.Result) error {
+	r.Node = c.node.NodeIdentity
+	_, err := do(ctx, f, core.TakeOverNodeEvent{
+		Owner: workspace.OwnerID(c.op.ID), Execution: c.pending, TerminalEvent: workspace.TerminalEvent{Sequence: 1, Result: r, Event: make([]byte, rowBytes)},
+	})
+	c.pending = ""
+	return err
+}
+
+func (c *cloning) heartbeat(ctx context.Context, f *fixture) (err error) {
+	c.node, err = do(ctx, f, core.ReportNodeStatus{Node: c.node.ID, Version: c.node.Version, State: workspace.NodeConnected, Initialized: true})
+	return err
+}

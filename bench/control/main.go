@@ -1,0 +1,74 @@
+// Command control prints the figures of the control contract: fenced writes
+// beside plain commits, handovers, and the delay of signals.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+type options struct {
+	paddock string
+	rounds  int
+	span    time.Duration
+}
+
+func main() {
+	var o options
+	asJSON := flag.Bool("json", false, "print one object a line")
+	flag.IntVar(&o.rounds, "n", 5, "rounds of each figure")
+	flag.DurationVar(&o.span, "span", time.Second, "how long one round of writes lasts, at most 20s")
+	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program that `make build` makes")
+	hold := flag.String("hold", "", "internal: be the controller that is killed, at this address")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	if *hold != "" {
+		fmt.Fprintln(os.Stderr, "bench/control:", holdLease(ctx, *hold, flag.Arg(0)))
+		os.Exit(1)
+	}
+	figures, err := run(ctx, o)
+	stop()
+	if err = errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...)); err != nil {
+		fmt.Fprintln(os.Stderr, "bench/control:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, o options) (figures []bench.Figure, err error) {
+	if o.rounds < 1 || o.span <= 0 || o.span > 20*time.Second {
+		return nil, errors.New("-n must be positive, and -span at most 20s")
+	}
+	dir, err := os.MkdirTemp("", "paddock-bench-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	mariaDB, stop, err := service.LaunchMariaDB()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
+	for _, family := range []func() ([]bench.Figure, error){
+		func() ([]bench.Figure, error) { return processes(ctx, dir, o) },
+		func() ([]bench.Figure, error) { return writes(ctx, "mariadb", mariaDB, o) },
+		func() ([]bench.Figure, error) {
+			return writes(ctx, "sqlite", "sqlite:"+filepath.Join(dir, "bench.sqlite"), o)
+		},
+	} {
+		more, err := family()
+		if figures = append(figures, more...); err != nil {
+			return figures, err
+		}
+	}
+	return figures, nil
+}

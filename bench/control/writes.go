@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+const (
+	clients  = 32
+	rowBytes = 256 // of the peer's row, and of a Node's event
+)
+
+// load is one kind of write, with its rate in each round.
+type load struct {
+	write func(ctx context.Context, client int) error
+	rates []float64 // per second
+}
+
+func (l *load) round(ctx context.Context, span time.Duration) error {
+	var done atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	began := time.Now()
+	for i := range clients {
+		g.Go(func() (err error) {
+			for ; err == nil && time.Since(began) < span; done.Add(1) {
+				err = l.write(ctx, i)
+			}
+			return err
+		})
+	}
+	err := g.Wait()
+	l.rates = append(l.rates, float64(done.Load())/time.Since(began).Seconds())
+	return err
+}
+
+func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// over is the median of the rounds' ratios.
+func (l *load) over(peer *load, name, note string) bench.Figure {
+	ratios := make([]float64, len(l.rates))
+	for i := range ratios {
+		ratios[i] = l.rates[i] / peer.rates[i]
+	}
+	return bench.Figure{
+		Name: name, Value: median(ratios), Unit: "x", N: len(ratios),
+		Note: fmt.Sprintf("%.0f/s over %.0f/s; %s", median(l.rates), median(peer.rates), note),
+	}
+}
+
+// commit is the peer: a transaction that adds one row, under fence unless that is nil.
+func commit(ctx context.Context, database *store.Store, fence *lease.Fence) error {
+	return database.Update(ctx, func(tx *store.Tx) error {
+		query, args := `INSERT INTO receipt (id, rev, body) SELECT ?, 1, ?`, []any{uuid.NewString(), make([]byte, rowBytes)}
+		if fence != nil {
+			from, more := tx.Fenced(*fence)
+			query, args = query+from, append(args, more...)
+		}
+		n, err := tx.Exec(ctx, query, args...)
+		if err == nil && n != 1 {
+			err = fault.StaleController
+		}
+		return err
+	})
+}
+
+// writes measures fenced writes through Store.Control beside plain commits.
+func writes(ctx context.Context, name, dsn string, o options) (figures []bench.Figure, err error) {
+	database, err := store.Open(ctx, store.Options{DSN: dsn, AutoMigrate: true})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, database.Close()) }()
+	f, err := newFixture(ctx, database)
+	if err != nil {
+		return nil, err
+	}
+	project, err := f.activeProject(ctx)
+	apart, together := make([]*cloning, clients), make([]*cloning, clients)
+	for i := 0; i < clients && err == nil; i++ {
+		if apart[i], err = f.toClone(ctx, createProject); err == nil {
+			together[i], err = f.toClone(ctx, core.CreateWorkspace{Project: project, Title: "bench"})
+		}
+	}
+	var fence lease.Fence
+	err = errors.Join(err, database.View(ctx, func(tx *store.Tx) error {
+		l, _, err := tx.LeaseOf(ctx, core.LeaseSubject)
+		fence = l.Fence()
+		return err
+	}))
+	if err != nil {
+		return nil, err
+	}
+
+	var turn sync.Mutex
+	plain := &load{write: func(ctx context.Context, _ int) error { return commit(ctx, database, nil) }}
+	fenced := &load{write: func(ctx context.Context, _ int) error { return commit(ctx, database, &fence) }}
+	many := &load{write: func(ctx context.Context, i int) error { return apart[i].write(ctx, f) }}
+	one := &load{write: func(ctx context.Context, i int) error { return together[i].write(ctx, f) }}
+	serial := &load{write: func(ctx context.Context, i int) error {
+		turn.Lock()
+		defer turn.Unlock()
+		return together[i].write(ctx, f)
+	}}
+	for range o.rounds {
+		for _, l := range []*load{plain, fenced, many, one, serial} {
+			for _, c := range slices.Concat(apart, together) { // a silent Node takes no dispatch
+				if err := c.heartbeat(ctx, f); err != nil {
+					return nil, err
+				}
+			}
+			if err := l.round(ctx, o.span); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return []bench.Figure{
+		many.over(plain, "control.fenced_writes_vs_commits."+name, "whole RecordDispatch and TakeOverNodeEvent, 4 rows each; bound: at least 0.7"),
+		fenced.over(plain, "control.fence_vs_commits."+name, "one row with the fence in its statement, over one without"),
+		many.over(one, "control.parallel_speedup."+name, "32 Projects over 32 Workspaces of one; bound on MariaDB: at least 4"),
+		many.over(serial, "control.parallel_vs_one_lock."+name, "the same over calls that take turns, as under one lock"),
+	}, nil
+}
