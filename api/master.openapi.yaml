@@ -2568,6 +2568,8 @@ components:
           type: string
         signal_number:
           type: integer
+        reason:
+          type: string
       required:
         - code
     ExecProbe:
@@ -2709,6 +2711,8 @@ components:
           type: string
         instance_type:
           type: string
+        driver:
+          type: string
         network_type:
           type: string
         writable_layer_size:
@@ -2829,6 +2833,12 @@ components:
         grpc_port:
           type: integer
         instance_type:
+          type: string
+        drivers:
+          type: array
+          items:
+            type: string
+        default_driver:
           type: string
         zone:
           type: string
@@ -3042,6 +3052,12 @@ components:
           type: integer
         instance_type:
           type: string
+        drivers:
+          type: array
+          items:
+            type: string
+        default_driver:
+          type: string
         cluster_label:
           type: string
         zone:
@@ -3079,6 +3095,10 @@ components:
             type: string
         quota:
           $ref: "#/components/schemas/Quota"
+        warm:
+          type: array
+          items:
+            $ref: "#/components/schemas/WarmTemplate"
       required:
         - requestID
         - ret
@@ -3110,6 +3130,10 @@ components:
           type: object
           additionalProperties:
             type: integer
+        keep_warm:
+          type: array
+          items:
+            type: string
         quota_revision:
           type: integer
           format: int64
@@ -3584,6 +3608,8 @@ components:
         template_id:
           type: string
         artifact_id:
+          type: string
+        driver:
           type: string
         instance_type:
           type: string
@@ -4623,6 +4649,8 @@ components:
           type: string
         display_name:
           type: string
+        driver:
+          type: string
         instance_type:
           type: string
         version:
@@ -4668,6 +4696,8 @@ components:
         alias:
           type: string
         display_name:
+          type: string
+        driver:
           type: string
         instance_type:
           type: string
@@ -4750,6 +4780,8 @@ components:
         display_name:
           type: string
         instance_type:
+          type: string
+        driver:
           type: string
         network_type:
           type: string
@@ -5006,6 +5038,27 @@ components:
           type: string
       required:
         - sandbox_id
+    WarmTemplate:
+      type: object
+      properties:
+        name:
+          type: string
+        refused:
+          type: string
+        template_id:
+          type: string
+        artifact_id:
+          type: string
+        driver:
+          type: string
+        writable_bytes:
+          type: integer
+          format: int64
+        open_files:
+          type: integer
+          format: int64
+      required:
+        - name
   responses:
     Refusal:
       description: "Refused, or failed: the status says how, error.code what."

@@ -18,7 +18,7 @@ import (
 type Figure struct {
 	Name  string  `json:"figure"`
 	Value float64 `json:"value"`
-	Unit  string  `json:"unit"` // x, ms, us, /s, MB, allocs or %
+	Unit  string  `json:"unit"` // x, ms, us, /s, MB, allocs, count or %
 	N     int     `json:"n"`    // rounds that it was made of
 	Note  string  `json:"note"`
 }
@@ -51,6 +51,11 @@ func P50(all []time.Duration) float64 {
 		d = (sorted[mid-1] + sorted[mid]) / 2
 	}
 	return float64(d) / float64(time.Millisecond)
+}
+
+// P99 returns the 99th percentile in milliseconds, by nearest rank: of fewer than 100 durations, the longest.
+func P99(all []time.Duration) float64 {
+	return float64(slices.Sorted(slices.Values(all))[(len(all)*99+99)/100-1]) / float64(time.Millisecond)
 }
 
 // Range tells the spread of durations, for notes.

@@ -8,18 +8,20 @@ import (
 
 // HostRegisterRequest is a cubelet's first word.
 type HostRegisterRequest struct {
-	RequestID    string            `json:"requestID"`
-	NodeID       string            `json:"node_id" api:"required"`
-	HostIP       string            `json:"host_ip" api:"required"`
-	GRPCPort     int               `json:"grpc_port" api:"required"`
-	InstanceType string            `json:"instance_type" api:"required"`
-	ClusterLabel string            `json:"cluster_label,omitempty"`
-	Zone         string            `json:"zone,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty"`
-	Capacity     host.Resources    `json:"capacity"`
-	Allocatable  host.Resources    `json:"allocatable"`
-	Version      string            `json:"version"`
-	Revision     int64             `json:"revision,omitempty"` // the host's count; what it counted lower is of an earlier life
+	RequestID     string            `json:"requestID"`
+	NodeID        string            `json:"node_id" api:"required"`
+	HostIP        string            `json:"host_ip" api:"required"`
+	GRPCPort      int               `json:"grpc_port" api:"required"`
+	InstanceType  string            `json:"instance_type" api:"required"`
+	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that it offers; none: runsc
+	DefaultDriver string            `json:"default_driver,omitempty"` // of sandboxes that name none
+	ClusterLabel  string            `json:"cluster_label,omitempty"`
+	Zone          string            `json:"zone,omitempty"`
+	Labels        map[string]string `json:"labels,omitempty"`
+	Capacity      host.Resources    `json:"capacity"`
+	Allocatable   host.Resources    `json:"allocatable"`
+	Version       string            `json:"version"`
+	Revision      int64             `json:"revision,omitempty"` // the host's count; what it counted lower is of an earlier life
 }
 
 // UnmarshalJSON also takes the spellings of other cubelets: memory in MiB, and
@@ -85,6 +87,7 @@ type HostStatusRequest struct {
 	// Allocatable is what it lets sandboxes have by now; absent: as it registered.
 	Allocatable   *host.Resources `json:"allocatable,omitempty"`
 	Warm          map[string]int  `json:"warm,omitempty"`           // sandboxes that wait for a create, by template id
+	KeepWarm      []string        `json:"keep_warm,omitempty"`      // aliases or ids of templates for the answer to resolve
 	QuotaRevision int64           `json:"quota_revision,omitempty"` // of the quota that it follows
 	MetricAgeMS   int64           `json:"metric_age_ms,omitempty"`  // how long ago it measured: no clocks are compared
 	HostUsage
@@ -133,7 +136,19 @@ type HostQuota = host.Quota
 // HostStatusAnswer tells a host what operators want of it.
 type HostStatusAnswer struct {
 	Envelope
-	Quota *HostQuota `json:"quota,omitempty"`
+	Quota *HostQuota     `json:"quota,omitempty"`
+	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
+}
+
+// WarmTemplate is what a host needs to start sandboxes of a template before the first create.
+type WarmTemplate struct {
+	Name          string `json:"name"`              // as the host asked
+	Refused       string `json:"refused,omitempty"` // why it cannot be kept warm; then the rest is absent
+	TemplateID    string `json:"template_id,omitempty"`
+	ArtifactID    string `json:"artifact_id,omitempty"`
+	Driver        string `json:"driver,omitempty"` // absent: the host's default
+	WritableBytes int64  `json:"writable_bytes,omitempty"`
+	OpenFiles     uint64 `json:"open_files,omitempty"`
 }
 
 // HostLabelsRequest changes the labels that operators give a host.
@@ -189,30 +204,32 @@ type HostQuotaState struct {
 
 // Host is a host as shown.
 type Host struct {
-	NodeID       string            `json:"node_id"`
-	HostIP       string            `json:"host_ip"`
-	GRPCPort     int               `json:"grpc_port"`
-	InstanceType string            `json:"instance_type"`
-	Zone         string            `json:"zone,omitempty"`
-	ClusterLabel string            `json:"cluster_label,omitempty"`
-	Labels       map[string]string `json:"labels,omitempty"`
-	OwnLabels    map[string]string `json:"operator_labels,omitempty"` // those of Labels that operators set
-	Version      string            `json:"version,omitempty"`
-	Health       string            `json:"health"`
-	Reason       string            `json:"reason,omitempty"`
-	Cordoned     bool              `json:"cordoned"`
-	Drain        *HostDrain        `json:"drain,omitempty"`
-	Capacity     host.Resources    `json:"capacity"`
-	Allocatable  host.Resources    `json:"allocatable"`
-	Allocated    host.Resources    `json:"allocated"`
-	Sandboxes    int               `json:"sandboxes"`
-	Artifacts    []string          `json:"local_templates,omitempty"`
-	CPUUtil      float64           `json:"cpu_util"`
-	Usage        HostUsage         `json:"usage"`
-	Revision     int64             `json:"revision,omitempty"`
-	Quota        *HostQuotaState   `json:"quota,omitempty"`
-	RegisteredAt string            `json:"registered_at,omitempty"`
-	HeartbeatAt  string            `json:"heartbeat_at,omitempty"`
+	NodeID        string            `json:"node_id"`
+	HostIP        string            `json:"host_ip"`
+	GRPCPort      int               `json:"grpc_port"`
+	InstanceType  string            `json:"instance_type"`
+	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that it offers
+	DefaultDriver string            `json:"default_driver,omitempty"` // of sandboxes that name none
+	Zone          string            `json:"zone,omitempty"`
+	ClusterLabel  string            `json:"cluster_label,omitempty"`
+	Labels        map[string]string `json:"labels,omitempty"`
+	OwnLabels     map[string]string `json:"operator_labels,omitempty"` // those of Labels that operators set
+	Version       string            `json:"version,omitempty"`
+	Health        string            `json:"health"`
+	Reason        string            `json:"reason,omitempty"`
+	Cordoned      bool              `json:"cordoned"`
+	Drain         *HostDrain        `json:"drain,omitempty"`
+	Capacity      host.Resources    `json:"capacity"`
+	Allocatable   host.Resources    `json:"allocatable"`
+	Allocated     host.Resources    `json:"allocated"`
+	Sandboxes     int               `json:"sandboxes"`
+	Artifacts     []string          `json:"local_templates,omitempty"`
+	CPUUtil       float64           `json:"cpu_util"`
+	Usage         HostUsage         `json:"usage"`
+	Revision      int64             `json:"revision,omitempty"`
+	Quota         *HostQuotaState   `json:"quota,omitempty"`
+	RegisteredAt  string            `json:"registered_at,omitempty"`
+	HeartbeatAt   string            `json:"heartbeat_at,omitempty"`
 }
 
 // HostListAnswer carries all hosts.

@@ -38,7 +38,7 @@ func (c *Cubelet) claim(ctx context.Context, s *instance) error {
 
 // dress gives what waits its name, limits, network and settings.
 func (c *Cubelet) dress(ctx context.Context, s *instance, kernel runtime.Process) error {
-	if err := c.timed(s, "claim", func() error { return c.journal.put(s.entry) }); err != nil {
+	if err := c.timed(s, "claim", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
 	}
 	c.mu.Lock()
@@ -51,7 +51,9 @@ func (c *Cubelet) dress(ctx context.Context, s *instance, kernel runtime.Process
 		return errors.New("it had ended")
 	}
 	var parts errgroup.Group
-	parts.Go(func() error { return c.timed(s, "network", func() error { return c.nets.Permit(ctx, ways(s.entry)) }) })
+	parts.Go(func() error {
+		return c.timed(s, "network", func() error { return c.nets.Permit(ctx, c.ways(s.entry)) })
+	})
 	parts.Go(func() error {
 		return c.timed(s, "cgroup", func() error {
 			return errors.Join(s.group.LimitMemory(s.entry.Resources.MemBytes), s.group.Weigh(100))

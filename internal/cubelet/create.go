@@ -64,6 +64,9 @@ func (c *Cubelet) Create(ctx context.Context, e entry) (*instance, error) {
 		if errors.Is(err, errAbandoned) && ctx.Err() == nil {
 			continue // the callers before us gave it up, we do not
 		}
+		if ctx.Err() == nil && c.restoreFailed(s) {
+			continue
+		}
 		return s, err
 	}
 }
@@ -86,6 +89,9 @@ func (c *Cubelet) admit(e entry) (s *instance, mine bool, err error) {
 		}
 		s.waiting++
 		return s, false, nil
+	}
+	if err := c.offers(e); err != nil {
+		return nil, false, err
 	}
 	if err := c.roomLocked(e, host.Resources{}); err != nil {
 		return nil, false, err
@@ -111,10 +117,10 @@ func (c *Cubelet) admit(e entry) (s *instance, mine bool, err error) {
 		s.ahead, s.guest = w, w.guest.showing(e.AccessToken)
 	}
 	s.waiting = 1
-	if from != nil {
-		s.from = from
+	s.from = from
+	if e.Snapshot != "" {
 		c.snaps[e.Snapshot].refs++
-	} else if e.usual() {
+	} else if from == nil && e.usual() {
 		c.demandLocked(e)
 	}
 	c.live[e.ID] = s
@@ -134,7 +140,7 @@ func same(a, b entry) bool {
 		a.Hostname == b.Hostname && a.User == b.User && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
-		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts)
+		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver
 }
 
 // spawn begins the create. It lives on its own context, since several callers
@@ -154,9 +160,10 @@ func (c *Cubelet) spawn(ctx context.Context, s *instance) {
 		defer unhook()
 		began := time.Now()
 		s.life.Lock()
-		err := c.make(own, s)
+		err := c.timed(s, "total", func() error { return c.make(own, s) })
 		s.life.Unlock()
 		c.begun(s)
+		c.learnStart(s, err)
 		defer c.tendSoon()
 		if err == nil {
 			c.metrics.create.Observe(time.Since(began).Seconds())
@@ -254,7 +261,7 @@ func (c *Cubelet) tellLife(ctx context.Context, s *instance) error {
 // build makes a sandbox up to where its guest answers. What needs nothing of
 // each other is done at once.
 func (c *Cubelet) build(ctx context.Context, s *instance) error {
-	if err := c.timed(s, "journal", func() error { return c.journal.put(s.entry) }); err != nil {
+	if err := c.timed(s, "journal", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.create.journal"); err != nil {
@@ -291,7 +298,7 @@ func (c *Cubelet) connect(ctx context.Context, s *instance) error {
 	for try := 0; ; try++ {
 		err := c.nets.Create(s.entry.Network)
 		if err == nil {
-			return c.nets.Permit(ctx, ways(s.entry))
+			return c.nets.Permit(ctx, c.ways(s.entry))
 		}
 		if !errors.Is(err, network.ErrTaken) || try == 7 {
 			return err
@@ -350,7 +357,7 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 	switch {
 	case s.from == nil:
 	case s.from.memory:
-		d, ok := c.driver.(runtime.Checkpointer)
+		d, ok := s.driver.(runtime.Checkpointer)
 		if !ok {
 			return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: its runtime has no memory to begin with", s.id)
 		}
@@ -360,7 +367,7 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 			s.box.Layer = filepath.Join(s.from.path, layerFile)
 		}
 	}
-	return c.driver.Start(ctx, s.box)
+	return s.driver.Start(ctx, s.box)
 }
 
 // serve starts the sandbox's command, when its guest knows all that it must,
@@ -369,6 +376,7 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 func (c *Cubelet) serve(ctx context.Context, s *instance) error {
 	c.mu.Lock()
 	s.built = true
+	c.warm.rest = later(c.warm.rest, time.Now().Add(warmAfterCreate))
 	c.mu.Unlock()
 	c.tendSoon()
 	if err := c.timed(s, "command", func() error { return c.command(ctx, s) }); err != nil {
@@ -388,9 +396,10 @@ func (c *Cubelet) serve(ctx context.Context, s *instance) error {
 	c.mu.Lock()
 	s.entry.Steps = maps.Clone(s.steps)
 	c.mu.Unlock()
-	if err := c.timed(s, "confirm", func() error { return c.journal.put(s.entry) }); err != nil {
+	if err := c.timed(s, "confirm", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
 	}
+	c.syncSoon(s.box.ID)
 	return point(ctx, "cubelet.create.confirm")
 }
 

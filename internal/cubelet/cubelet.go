@@ -27,8 +27,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
-	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -50,15 +48,6 @@ const endTime = time.Minute
 // StopTime is how long Run may take to return when sandboxes end with it.
 const StopTime = endTime + undoTime + 10*time.Second
 
-// driver is what the cubelet asks of the runtime that it was started with.
-type driver interface {
-	runtime.Driver
-	// Reclaim removes what an earlier process left, but for sandboxes to keep.
-	Reclaim(ctx context.Context, keep func(id string) bool) error
-	// Close gives back what the driver itself has.
-	Close() error
-}
-
 // Cubelet is the agent of one host. Make one with Open. It is safe for
 // concurrent use.
 type Cubelet struct {
@@ -69,7 +58,7 @@ type Cubelet struct {
 	dir     string // of everything that outlives the machine's next start
 	run     string // of what does not; its path is short, for sockets
 
-	driver  driver
+	drivers map[string]driver // by name; read-only after Open
 	mounts  *mount.Table
 	cgroups *cgroup.Parent
 	nets    *network.Pool
@@ -82,9 +71,10 @@ type Cubelet struct {
 	work sync.WaitGroup // every goroutine of ours
 	news chan struct{}  // wakes the report
 
-	mu   sync.Mutex
-	live map[string]*instance
-	warm warmth
+	mu     sync.Mutex
+	live   map[string]*instance
+	warm   warmth
+	starts startCache
 	// passages are the sandboxes that go from one life to the next, and snaps
 	// what was kept of sandboxes for others to begin with.
 	passages map[string]*passage
@@ -113,8 +103,16 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 		warm:    newWarmth(), passages: map[string]*passage{}, snaps: map[string]*snapshot{},
 	}
 	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, RedirectTo: d.Config.Redirects()})
+	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that a create could claim now."}, c.warmReady))
+	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "paddock_start_checkpoints", Help: "Checkpoints of slow starts."}, c.startCheckpoints))
 	c.base, c.stop = context.WithCancel(context.WithoutCancel(ctx))
-	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots"} {
+	c.starts.known = map[startKey]*cachedStart{}
+	if err := os.RemoveAll(filepath.Join(dir, startsDir)); err != nil {
+		return nil, fault.Wrap(fault.DataDir, err, "cubelet")
+	}
+	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots", startsDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return nil, fault.Wrap(fault.DataDir, err, "cubelet")
 		}
@@ -126,8 +124,8 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	if c.count, err = openCounter(filepath.Join(dir, "revision")); err != nil {
 		return nil, err
 	}
-	if c.driver, err = runsc.Open(d.Config.Cubelet.Runsc, filepath.Join(c.run, "runsc")); err != nil {
-		return nil, fault.Wrap(fault.ToolMissing, err, "cubelet.runsc")
+	if err := c.openDrivers(); err != nil {
+		return nil, err
 	}
 	if err := c.openParts(ctx, tag); err != nil {
 		return nil, err
@@ -135,6 +133,7 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	if err := c.recover(ctx); err != nil {
 		c.stop()
 		c.work.Wait()
+		c.nets.Stop()
 		return nil, err
 	}
 	return c, nil
@@ -147,6 +146,7 @@ func (c *Cubelet) openParts(ctx context.Context, tag string) error {
 	}
 	ports, plane := c.control(ctx)
 	c.nets = network.New(tag, subnet, ports...)
+	c.nets.Log = c.log
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "rules of the sandboxes' networks")
 	}
@@ -194,6 +194,7 @@ func claim(run, dir string) error {
 func (c *Cubelet) Run(ctx context.Context) error {
 	c.work.Go(func() { c.tend(ctx) })
 	c.work.Go(func() { c.keepWarm(ctx) })
+	c.work.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool) })
 	c.report(ctx)
 	err := c.close()
 	if err != nil {
@@ -217,12 +218,13 @@ func (c *Cubelet) close() error {
 	c.stop()
 	c.work.Wait()
 	c.images.Wait()
+	c.nets.Stop()
 	if c.holding() {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
 	defer cancel()
-	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.driver.Close())
+	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.eachDriver(driver.Close))
 	if late := c.sweepBinds(func(string) bool { return false }); late != nil {
 		return errors.Join(err, late) // what is mounted would be removed with the rest
 	}

@@ -3,9 +3,18 @@ package cubelet_test
 import (
 	"net"
 	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 )
 
 func TestSandboxReachesNobody(t *testing.T) {
+	if !networktest.Isolated(t) {
+		return
+	}
+	newOutside(t)
+	check(t, netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(beyond)}))
 	w := newWorld(t).open().hold()
 	a, b := w.create(request()), w.create(request())
 	l, err := net.Listen("tcp", "0.0.0.0:0")

@@ -91,9 +91,13 @@ func (c *Cubelet) tell(ctx context.Context, client *cubeapi.HostClient, register
 		return err
 	}
 	status.CPUUtil = load.since()
+	status.KeepWarm = c.cfg.Cubelet.Warm.Names()
 	answer, err := client.Exchange(ctx, host.ID(c.cfg.Cubelet.NodeID), status)
 	if errors.Is(err, fault.HostUnknown) {
 		*registered = false
+	}
+	if err == nil {
+		c.followWarmPolicy(ctx, answer.Warm, status.Artifacts)
 	}
 	if err == nil && answer.Quota != nil {
 		c.follow(ctx, *answer.Quota)
@@ -108,6 +112,7 @@ func (c *Cubelet) registration(physical host.Resources) cubeapi.HostRegisterRequ
 	return cubeapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
 		Capacity: physical, Allocatable: c.room, Version: c.version, Revision: c.count.next,
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver,
 	}
 }
 

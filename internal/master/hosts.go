@@ -2,6 +2,7 @@ package master
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -39,6 +40,7 @@ func (m *Master) serveRegister(w http.ResponseWriter, r *http.Request) {
 			return sandboxdb.PutHost(r.Context(), tx, host.Registration{
 				ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 				Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
+				Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
 			})
 		})
 	}
@@ -52,6 +54,10 @@ func (m *Master) serveStatus(w http.ResponseWriter, r *http.Request) {
 	err := serve.ReadJSON(r, maxBody, &req)
 	if err == nil {
 		err = checkStatus(req)
+	}
+	var warm []cubeapi.WarmTemplate
+	if err == nil {
+		warm, err = m.warmTemplates(r.Context(), req.KeepWarm)
 	}
 	id := host.ID(r.PathValue("node_id"))
 	status := statusOf(req)
@@ -70,7 +76,7 @@ func (m *Master) serveStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m.fleet.heard(id, status)
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(named(r, req.RequestID)), Quota: &wish.Quota})
+	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(named(r, req.RequestID)), Quota: &wish.Quota, Warm: warm})
 }
 
 func statusOf(q cubeapi.HostStatusRequest) host.Status {

@@ -35,6 +35,12 @@ type land struct{ host, world netns.NsHandle }
 
 func newLand(t *testing.T) land {
 	t.Helper()
+	return landOn(t, netns.New)
+}
+
+// landOn is newLand with the namespace that enterHost moves the thread into.
+func landOn(t *testing.T, enterHost func() (netns.NsHandle, error)) land {
+	t.Helper()
 	runtime.LockOSThread()
 	before, err := netns.Get()
 	check(t, err)
@@ -42,7 +48,7 @@ func newLand(t *testing.T) land {
 	var l land
 	l.world, err = netns.New()
 	check(t, err)
-	l.host, err = netns.New()
+	l.host, err = enterHost()
 	check(t, err)
 	t.Cleanup(func() { check(t, l.world.Close()); check(t, l.host.Close()) })
 	check(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "up"}, PeerName: "down", PeerNamespace: netlink.NsFd(l.world)}))
@@ -503,4 +509,35 @@ func TestNobodyJoinsAnothersConversation(t *testing.T) {
 	says(its, toHost, "own")
 	hears(world, "own")
 	hears(host, "own")
+}
+
+// A machine that routes the subnet to the host does not get past it.
+func TestOnlyTheHostReachesASandbox(t *testing.T) {
+	l := newLand(t)
+	p := pool(t, "f0b8", "10.228.15.0/24")
+	check(t, p.Open(t.Context()))
+	n := made(t, p, "it", network.Policy{Internet: true})
+	ns, err := netns.GetFromPath(n.Path())
+	check(t, err)
+	defer ns.Close()
+	var its net.PacketConn
+	check(t, inside(ns, func() (err error) { its, err = net.ListenPacket("udp4", ":7001"); return err }))
+	defer its.Close()
+	say := func(word string) error {
+		c, err := net.Dial("udp4", n.IP+":7001")
+		if err != nil {
+			return err
+		}
+		_, err = io.WriteString(c, word)
+		return errors.Join(err, c.Close())
+	}
+	check(t, inside(l.world, func() error {
+		return errors.Join(netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP(uplink)}), say("world"))
+	}))
+	check(t, say("host"))
+	check(t, its.SetDeadline(time.Now().Add(time.Minute)))
+	buffer := make([]byte, 64)
+	if k, _, err := its.ReadFrom(buffer); err != nil || string(buffer[:k]) != "host" {
+		t.Errorf("it heard %q, %v", buffer[:k], err)
+	}
 }

@@ -3,6 +3,7 @@ package network
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -48,6 +49,14 @@ table inet {{.Table}} {
 	map policies {
 		type ifname : verdict;
 	}
+	set intercepted {
+		type ifname;
+	}
+	chain dns {
+		type nat hook prerouting priority -110; policy accept;
+		iifname "{{.Links}}*" ip daddr {{.Resolver}} meta l4proto { tcp, udp } th dport 53 redirect to :{{.Port}}
+		iifname @intercepted meta nfproto ipv4 meta l4proto { tcp, udp } th dport 53 redirect to :{{.Port}}
+	}
 	chain from {
 		type filter hook prerouting priority 10; policy accept;
 		iifname "{{.Links}}*" jump shut
@@ -89,15 +98,16 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	}
 	var script bytes.Buffer
 	fill := map[string]string{"Table": p.table(), "Links": p.prefix(), "Never": set(append(slices.Clone(never), p.subnet)), "Private": set(private), "Control": strings.Join(ports, ", "), "Plane": strings.Join(places, ", ")}
+	fill["Resolver"], fill["Port"] = ResolverIP, strconv.Itoa(resolverPort)
 	if err := rules.Execute(&script, fill); err != nil {
 		return err
 	}
 	return p.nft(ctx, &script, "-f", "-")
 }
 
-// Close removes the rules.
+// Close removes the rules, and spares that were released after KeepSpares ended.
 func (p *Pool) Close(ctx context.Context) error {
-	return p.nft(ctx, strings.NewReader(""), "delete", "table", "inet", p.table())
+	return errors.Join(p.dropSpares(), p.nft(ctx, strings.NewReader(""), "delete", "table", "inet", p.table()))
 }
 
 // nft changes the rules, one change at a time.

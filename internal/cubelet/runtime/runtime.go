@@ -39,6 +39,22 @@ type Freezer interface {
 	Thaw(ctx context.Context, id string) error
 }
 
+// Killer is a driver whose sandboxes may outlast SIGKILL, as processes in the
+// cgroup v1 freezer do.
+type Killer interface {
+	// Kill ends a sandbox, frozen or not, and waits for that. A sandbox that it
+	// does not know is success.
+	Kill(ctx context.Context, id string) error
+}
+
+// Enforcer is a driver whose sandboxes meet their limits in a kernel of their own,
+// where the host's cgroup does not see it.
+type Enforcer interface {
+	// Enforced returns how often that kernel refused a fork, and killed a process
+	// for its memory. The sandbox may lie.
+	Enforced(ctx context.Context, id string) (pidRefusals, oomKills int, err error)
+}
+
 // Checkpointer keeps sandboxes with their memory.
 type Checkpointer interface {
 	// Checkpoint writes the memory of a sandbox and all that it wrote into dir,
@@ -82,6 +98,11 @@ type Sandbox struct {
 	Unnamed bool
 
 	Mounts []Mount // of the host, as its operator allows
+
+	// For a driver that builds a virtual machine: the ext4 file behind RootFS,
+	// shared like it, and the limits that Join enforces, to size the machine by.
+	Image                    string
+	MemBytes, MilliCPU, PIDs int64
 
 	// Join returns a command that runs inside the sandbox's limits from its
 	// first instruction.

@@ -187,6 +187,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.require(err == nil && !ip.IsUnspecified(), "cubelet.host_ip", l.HostIP, "must be an IP address of this host")
 	p, err := netip.ParsePrefix(l.Subnet)
 	k.require(err == nil && p.Addr().Is4() && p.Bits() >= 16 && p.Bits() <= 24 && p == p.Masked(), "cubelet.subnet", l.Subnet, "must be an IPv4 network of /16 to /24, such as 10.231.0.0/16")
+	k.between("cubelet.network_pool", l.NetworkPool, 0, 256)
 	k.require(l.InstanceType != "", "cubelet.instance_type", "unset", "must be a word, such as cubebox")
 	k.path("cubelet.runsc", l.Runsc)
 	for _, at := range l.RedirectTo {
@@ -205,16 +206,26 @@ func (c *Config) checkCubelet(k *checker) {
 	k.within("cubelet.mem_overcommit", l.MemOvercommit, 1, 3)
 	k.between("cubelet.create_concurrency", l.CreateConcurrency, 0, 10_000)
 	l.checkLabels(k)
+	l.checkDrivers(k)
 	k.between("cubelet.max_sandboxes", l.MaxSandboxes, 1, 10_000)
 	k.between("cubelet.warm.max_per_template", l.Warm.MaxPerTemplate, 0, 1000)
 	k.between("cubelet.warm.min_per_template", l.Warm.MinPerTemplate, 0, max(1, l.Warm.MaxPerTemplate))
 	k.between("cubelet.warm.max_total", l.Warm.MaxTotal, 0, 10_000)
 	k.between("cubelet.warm.memory_mib", l.Warm.MemoryMiB, 0, 1<<30)
+	l.Warm.checkTemplates(k)
+	k.oneOf("cubelet.microvm.accel", l.MicroVM.Accel, "auto", "kvm", "tcg")
 	k.positive("cubelet.start_timeout", l.StartTimeout)
 	k.oneOf("cubelet.on_stop", l.OnStop, "keep", "kill")
 	if k.positive("cubelet.heartbeat_interval", l.HeartbeatInterval) && c.Master.HostStaleAfter > 0 {
 		k.require(l.HeartbeatInterval*2 < c.Master.HostStaleAfter, "cubelet.heartbeat_interval", short(l.HeartbeatInterval), "must be under half of master.host_stale_after, which is "+short(c.Master.HostStaleAfter))
 	}
+}
+
+func (l *Cubelet) checkDrivers(k *checker) {
+	for _, name := range l.Drivers {
+		k.oneOf("cubelet.drivers", name, host.Drivers()...)
+	}
+	k.require(slices.Contains(l.Drivers, l.DefaultDriver), "cubelet.default_driver", l.DefaultDriver, "must be listed in cubelet.drivers")
 }
 
 func (l *Cubelet) checkLabels(k *checker) {

@@ -150,12 +150,23 @@ type ImagePolicy struct {
 	Capabilities string `yaml:"capabilities" env:"PADDOCK_IMAGE_CAPABILITIES" doc:"file capabilities: allow, strip or refuse"`
 }
 
+// MicroVM configures the microvm runtime driver.
+type MicroVM struct {
+	Accel     string `yaml:"accel" env:"PADDOCK_MICROVM_ACCEL" doc:"kvm; tcg, which is emulation: slow, and no security boundary; or auto: kvm where QEMU can use it, else tcg"`
+	QEMU      string `yaml:"qemu" env:"PADDOCK_MICROVM_QEMU" doc:"QEMU for x86-64, executable by every user: a path, or a name in PATH"`
+	KernelDir string `yaml:"kernel_dir" env:"PADDOCK_MICROVM_KERNEL_DIR" doc:"holds vmlinuz and modules/ of the virtual machines; empty: microvm beside this program"`
+	Init      string `yaml:"init" env:"PADDOCK_MICROVM_INIT" doc:"path of the virtual machines' init; empty: paddock-vminit beside this program"`
+}
+
 // Warm is how many sandboxes a host starts before anybody asks.
 type Warm struct {
 	MaxPerTemplate int `yaml:"max_per_template" env:"PADDOCK_WARM_MAX_PER_TEMPLATE" doc:"sandboxes of one template that wait for a create; one waits after a create of it, more while creates come often; 0: none"`
 	MinPerTemplate int `yaml:"min_per_template" env:"PADDOCK_WARM_MIN_PER_TEMPLATE" doc:"how many wait at least, from the first create of a template on until there was none for an hour"`
 	MaxTotal       int `yaml:"max_total" env:"PADDOCK_WARM_MAX_TOTAL" doc:"sandboxes of all templates that wait"`
 	MemoryMiB      int `yaml:"memory_mib" env:"PADDOCK_WARM_MEMORY_MIB" doc:"memory that all that wait may have; it is given up when creates need it"`
+
+	Templates           []string `yaml:"templates" env:"PADDOCK_WARM_TEMPLATES" doc:"minimum pool sizes, as python=8, by alias or id; kept without any demand, and also above max_per_template"`
+	CheckpointTemplates []string `yaml:"checkpoint_templates" env:"PADDOCK_CHECKPOINT_TEMPLATES" doc:"aliases or ids of templates whose slow start may be replaced by a restore; their sandboxes then share the program's random state, see guides/speed.md"`
 }
 
 // Proxy brings requests to the ports of sandboxes.
@@ -179,8 +190,12 @@ type Cubelet struct {
 	Labels            []string      `yaml:"labels" env:"PADDOCK_HOST_LABELS" doc:"key=value, for selectors of sandboxes; those that an operator sets at the master stand over them"`
 	Zone              string        `yaml:"zone" env:"PADDOCK_ZONE" doc:"where this host is, for selectors and topology spread"`
 	ClusterLabel      string        `yaml:"cluster_label" env:"PADDOCK_CLUSTER_LABEL" doc:"group of hosts that this one belongs to, for affinity"`
+	Drivers           []string      `yaml:"drivers" env:"PADDOCK_DRIVERS" doc:"runtime drivers that this host offers; oci shares the host's kernel, so list it only if every caller is trusted"`
+	DefaultDriver     string        `yaml:"default_driver" env:"PADDOCK_DEFAULT_DRIVER" doc:"driver of a sandbox whose request and template name none; one of drivers"`
+	Runc              string        `yaml:"runc" env:"PADDOCK_RUNC" doc:"the runtime of the oci driver: a path, or a name in PATH"`
 	Runsc             string        `yaml:"runsc" env:"PADDOCK_RUNSC" doc:"the gVisor runtime; empty: runsc beside this program"`
 	Subnet            string        `yaml:"subnet" env:"PADDOCK_SANDBOX_SUBNET" doc:"addresses of sandboxes, a /16 to /24 that the host does not use"`
+	NetworkPool       int           `yaml:"network_pool" env:"PADDOCK_NETWORK_POOL" doc:"network namespaces made in advance, each with an address of the subnet; 0: every create makes its own"`
 	CPUOvercommit     float64       `yaml:"cpu_overcommit" env:"PADDOCK_CPU_OVERCOMMIT" doc:"allocatable CPU over physical CPU"`
 	MemOvercommit     float64       `yaml:"mem_overcommit" env:"PADDOCK_MEM_OVERCOMMIT" doc:"allocatable memory over physical memory"`
 	CreateConcurrency int           `yaml:"create_concurrency" env:"PADDOCK_CREATE_CONCURRENCY" doc:"creates at once on this host; one more is refused and made elsewhere; 0: no limit"`
@@ -188,6 +203,7 @@ type Cubelet struct {
 	HeartbeatInterval time.Duration `yaml:"heartbeat_interval" env:"PADDOCK_HEARTBEAT_INTERVAL" doc:"pause between two status reports"`
 	StartTimeout      time.Duration `yaml:"start_timeout" env:"PADDOCK_START_TIMEOUT" doc:"bound on a sandbox's start until its guest answers"`
 	RedirectTo        []string      `yaml:"redirect_to" env:"PADDOCK_REDIRECT_TO" doc:"host:port of object stores on private addresses to which a download may be led; that of artifact_store.s3.endpoint is one of them"`
+	MicroVM           MicroVM       `yaml:"microvm"`
 	Warm              Warm          `yaml:"warm"`
 	// What sandboxes may ask this host for beyond what each has.
 	CapabilitiesAllowed []string `yaml:"capabilities_allowed" env:"PADDOCK_CAPABILITIES_ALLOWED" doc:"capabilities, as CAP_NET_ADMIN, that sandboxes may ask for beyond the usual ones of containers"`

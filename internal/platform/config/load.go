@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
 )
 
 // Default returns the settings of a machine that nobody configured.
@@ -80,12 +81,17 @@ func Default() Config {
 			MetricsListen:     "127.0.0.1:9998",
 			HostIP:            "127.0.0.1",
 			InstanceType:      "cubebox",
+			Drivers:           []string{host.DriverRunsc},
+			DefaultDriver:     host.DriverRunsc,
+			Runc:              "runc",
 			Subnet:            "10.231.0.0/16",
+			NetworkPool:       8,
 			CPUOvercommit:     2,
 			MemOvercommit:     1.25,
 			CreateConcurrency: 100,
 			MaxSandboxes:      256,
 			HeartbeatInterval: 2 * time.Second,
+			MicroVM:           MicroVM{Accel: "auto", QEMU: "qemu-system-x86_64"},
 			StartTimeout:      30 * time.Second,
 			Warm:              Warm{MaxPerTemplate: 4, MinPerTemplate: 1, MaxTotal: 16, MemoryMiB: 8192},
 			OnStop:            "keep",
@@ -188,6 +194,8 @@ func derive(c *Config) {
 	}
 	if exe, err := os.Executable(); err == nil {
 		set(&c.TemplateCenter.GuestBinary, filepath.Join(filepath.Dir(exe), "paddock-guest"))
+		set(&c.Cubelet.MicroVM.KernelDir, filepath.Join(filepath.Dir(exe), "microvm"))
+		set(&c.Cubelet.MicroVM.Init, filepath.Join(filepath.Dir(exe), "paddock-vminit"))
 		set(&c.Cubelet.Runsc, filepath.Join(filepath.Dir(exe), "runsc"))
 	}
 }

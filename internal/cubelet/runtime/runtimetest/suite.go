@@ -18,10 +18,15 @@ type World struct {
 	// New makes everything that a sandbox needs around it: root filesystem,
 	// network, limits. It removes it, and the sandbox, with the test.
 	New func(tb testing.TB, o Options) runtime.Sandbox
+	// Enforced tells how often the host refused a sandbox a process, and killed
+	// one for its memory. Set it to nil for a driver whose own kernel does that.
+	Enforced func(id string) (pidRefusals, oomKills int)
 	// LimitCPU bounds a sandbox that runs.
 	LimitCPU func(tb testing.TB, id string, milli int64)
 	// Processes tells how many processes and threads a sandbox has on the host.
 	Processes func(tb testing.TB, id string) int
+
+	shared *[]started // what start returns before it starts any: see RunShared
 }
 
 // Options of one sandbox. Zero is a default that is enough.
@@ -54,6 +59,7 @@ func Run(t *testing.T, w World) {
 		"UnknownIsDeletedAndAbsent": unknown,
 		"PrivilegesHold":            privilegesHold,
 		"NoWayOut":                  noWayOut,
+		"AWayOutWouldBeSeen":        aWayOutWouldBeSeen,
 		"ForkBomb":                  forkBomb,
 		"MemoryBomb":                memoryBomb,
 		"OpenFiles":                 openFiles,
@@ -74,13 +80,18 @@ func Run(t *testing.T, w World) {
 }
 
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // an emulated boot on a busy machine
 	t.Cleanup(cancel)
 	return ctx
 }
 
 func (w World) start(t *testing.T, o Options) (runtime.Sandbox, runtime.Process) {
 	t.Helper()
+	if w.shared != nil && len(*w.shared) > 0 {
+		next := (*w.shared)[0]
+		*w.shared = (*w.shared)[1:]
+		return next.sandbox, next.process
+	}
 	if o.Args == nil {
 		o.Args = []string{ProbePath, "sleep", "3600"}
 	}

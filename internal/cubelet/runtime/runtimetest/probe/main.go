@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -75,19 +76,27 @@ func run(what, first, second string) error {
 		fmt.Println(limit.Max)
 		return err
 	case "dial":
-		dial(first)
+		dial(first, number(cmp.Or(second, "2")))
 	case "serve":
 		return serve(first)
 	case "bomb":
-		return bomb()
+		return bomb(first != "")
 	case "open":
 		return openAll(first)
 	case "inodes":
 		return inodes(first, number(second))
 	case "escape":
 		return escape()
+	case "userns":
+		return userNamespace()
+	case "die":
+		return syscall.Kill(os.Getpid(), syscall.SIGKILL)
+	case "scan":
+		scan(os.Args[2:])
 	case "shout":
-		return shout(number(first))
+		return shout(number(first), second)
+	case "link":
+		return errors.Join(os.RemoveAll(second), os.Symlink(first, second))
 	case "mirror":
 		return mirror(first)
 	case "answer":
@@ -198,8 +207,8 @@ func fork(n int) error {
 }
 
 // dial says in one word how a connection went.
-func dial(address string) {
-	c, err := net.DialTimeout("tcp", address, 2*time.Second)
+func dial(address string, seconds int) {
+	c, err := net.DialTimeout("tcp", address, time.Duration(seconds)*time.Second)
 	var timeout net.Error
 	switch {
 	case err == nil:
