@@ -59,6 +59,7 @@ modules() {
 }
 
 [ "$level" = run ] || modules test/e2b e2b
+[ "$level" = run ] || modules test/control control
 if [ "$level" = check ]; then
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	tool tools honnef.co/go/tools/cmd/staticcheck "$TOOLS/bin/staticcheck"

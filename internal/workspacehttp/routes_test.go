@@ -158,7 +158,8 @@ func TestOddRecordsSurviveAndHideNoOthers(t *testing.T) {
 	const future = `{"type":"fromTheFuture","n":123456789012345678901234567890,"N":1}`
 	odd := []string{
 		"not JSON", "null", "{\"type\":\"update\",\"s\":\"\xff\"}", `{"n":1e999}`, `{"a":1,"a":2}`,
-		`{"type":"update","deep":` + strings.Repeat("[", 9999) + strings.Repeat("]", 9999) + `}`, strings.Repeat("\x00", workspace.MaxRecord),
+		`{"type":"update","deep":` + strings.Repeat("[", 9999) + strings.Repeat("]", 9999) + `}`,
+		strings.Repeat("\x00", workspace.MaxRecord),
 	}
 	r.speak(r.startWork(), append([]string{future}, odd...)...)
 	thread := r.admin.get(run+"/thread?after=1").is(200, "items.0.kind=opaque")
