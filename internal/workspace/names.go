@@ -91,13 +91,16 @@ func blank(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
 func CheckRepository(address string) error {
 	refuse := func(why string) error { return fault.New(fault.InvalidInput, "the repository URL %s", why) }
 	u, err := url.Parse(address)
-	if err != nil || len(address) > maxText || !utf8.ValidString(address) || u.Scheme != "https" && u.Scheme != "ssh" {
+	scheme, _, _ := strings.Cut(address, "://") // as written: Git takes "HTTPS" for the name of a helper program
+	if err != nil || len(address) > maxText || !utf8.ValidString(address) || scheme != "https" && scheme != "ssh" {
 		return refuse("must be an https:// or ssh:// URL")
 	}
 	_, password := u.User.Password()
 	switch {
 	case strings.ContainsAny(address, `?#\`) || strings.ContainsFunc(address, blank):
 		return refuse("must have no query, fragment, backslash or space")
+	case strings.ContainsFunc(u.User.Username()+u.Host+u.Path, unicode.IsControl): // Git decodes them
+		return refuse("must have no escaped control character")
 	case u.Hostname() == "" || strings.Trim(u.Path, "/") == "":
 		return refuse("must have a host and a path")
 	case password || u.Scheme == "https" && u.User != nil:
