@@ -166,6 +166,9 @@ func (a *Aggregate) loseNode(on NodeEvent) {
 
 func (a *Aggregate) endNode() {
 	a.loseNode(OnNodeEnded)
+	if a.Run != nil { // the next Tick has no Node to ask
+		a.Run.Heard = a.Node.Seen
+	}
 	a.Node = nil
 }
 

@@ -282,7 +282,8 @@ func (a *Aggregate) TakeOverRecord(e *Execution, v SessionEvent, kept *Receipt) 
 func (a *Aggregate) project(v SessionEvent) {
 	t := &a.Run.Thread
 	kind, echo := classify(v.Record)
-	if at := slices.Index(t.Queued, v.Turn); echo && at >= 0 {
+	// A turn's end counts too: its echo may have been truncated, and it would stay queued for ever.
+	if at := slices.Index(t.Queued, v.Turn); at >= 0 && (echo || kind == "turnEnded") {
 		t.Queued, t.Echoed = slices.Delete(t.Queued, at, at+1), v.Turn
 	}
 	if echo && v.Turn != "" && (v.Turn == t.FirstTurn || v.Turn == t.Echoed) {
