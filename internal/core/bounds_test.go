@@ -1,0 +1,177 @@
+package core_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	ws "github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// oddIDs differ from each other only in ways that a database may overlook or choke on.
+var oddIDs = []string{"x", "X", "x ", "x\x00", "x\x00y", `'"\%_?;--`, "\u00e9", "e\u0301", "x/00000000000000000001", strings.Repeat("😀", 50)}
+
+func TestOddIDsAreKeptExactlyAndApart(t *testing.T) {
+	scenario(t, func(r rig) {
+		w := r.creating(ws.StepClone)
+		for _, id := range oddIDs {
+			do(r, w.nodeEnd())
+			do(r, w.registration(ws.Incarnation(id)))
+			d := w.dispatch()
+			d.ID = ws.ExecutionID(id)
+			end := failure(do(r.under(id), d), ws.CloneFailed, ws.Interrupted)
+			r.is(all{do(r, end).ID, do(r, end).ID, do(r, core.GetDispatch{Execution: d.ID}).ID, w.node().Incarnation}, all{id, id, id, id})
+			denied(r.as(ws.UserID(id)), fault.NoSuchThing, core.GetTenant{})
+			ask(r.under(id).member(ws.UserID(id)), core.GetTenant{})
+		}
+		r.is(r.rows("receipt"), len(oddIDs))
+		for _, id := range []ws.ExecutionID{"\xff", ws.ExecutionID(strings.Repeat("x", 201))} {
+			refused(r, fault.InvalidDispatch, but(w.dispatch(), func(c *core.RecordDispatch) { c.ID = id }))
+		}
+	})
+}
+
+func TestLongControllerIDsAreKeptApart(t *testing.T) {
+	scenario(t, func(r rig) {
+		do(r, core.ReleaseLease{})
+		long := strings.Repeat("😀", 63)
+		holder := r.controller(long + "1").instance(long).acquire()
+		r.is(do(holder, core.RenewLease{}).Holder, long+"1")
+		refused(holder.controller(long+"2").instance(long), fault.StaleController, core.RenewLease{})
+	})
+}
+
+func TestWeak04CallersMistakeIsNoOutage(t *testing.T) {
+	scenario(t, func(r rig) {
+		w := r.creating(ws.StepSandbox)
+		for _, w.op.Version = range []int64{0, math.MinInt64} {
+			refused(r, fault.VersionRequired, w.advancement())
+		}
+		for _, id := range append([]string{"", "\xff", strings.Repeat("界", 1000)}, oddIDs...) {
+			r.fails(tryDo(r, core.EndNode{Node: ws.NodeInstanceID(id), Version: 1}), fault.NoSuchThing)
+			r.fails(tryDo(r, core.AcknowledgeBinding{Workspace: ws.ID(id)}), fault.NoSuchThing)
+			r.fails(tryDo(r, core.GetEffectPermit{Effect: ws.EffectID(id)}), fault.NoSuchThing)
+			do(r, core.ListPendingDispatches{NodeID: ws.NodeID(id), Page: core.Page{After: id}})
+		}
+	})
+}
+
+func TestWeak08HugeIntegersKeepEveryBit(t *testing.T) {
+	scenario(t, func(r rig) {
+		r.ok(r.sql(fmt.Sprint("UPDATE lease SET until_us = 0, epoch = ", int64(1<<53))))
+		r = r.acquire()
+		j := r.withAgent().running()
+		r.is(do(r, core.GetDispatch{Execution: j.session.ID}).Epoch, int64(1<<53+1))
+		refused(r, fault.ReceiptConflict, j.batch(math.MaxUint64, "", update))
+		refused(r, fault.InvalidEvent, j.batch(math.MaxUint64, "", update, update))
+		r.is(len(ask(r, core.ReadThread{Run: j.runID, After: math.MaxInt64}).Entries), 0)
+		end := terminal(j.delivering())
+		end.Result.Revision.Bundle.Size = math.MaxUint64
+		do(r.under("s"), r.upload(end))
+		r.is(do(r.under("s"), end).Result, end.Result)
+		end.Result.Revision.Bundle.Size--
+		refused(r.under("s"), fault.SubmissionReused, end)
+		refused(r, fault.ResultConflict, end)
+	})
+}
+
+// fullRecord is JSON of exactly the largest size, which grows when it is rendered anew.
+func fullRecord() string {
+	const start = `{"type":"update","text":"`
+	return start + strings.Repeat("<", 256<<10-len(start)-2) + `"}`
+}
+
+func TestWeak09RecordAtItsLimitIsKeptExactly(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().running()
+		refused(r, fault.InvalidEvent, j.batch(1, "", fullRecord()+" "))
+		do(r, j.batch(1, "", fullRecord()))
+		do(r, j.batch(1, "", fullRecord()))
+		r.is(string(j.thread().Entries[1].Record) == fullRecord(), true)
+	})
+}
+
+func TestWeak10PoisonBlocksNoSequence(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().running()
+		poison := []string{`{"type":"new"}`, `{"type":7}`, `{"a":"\u0000\ud800","n":1e999}`, `[]`, `null`, `{`, "", "\x00\xff", strings.Repeat("[", 20_000)}
+		for range 2 {
+			j.session.Sequence = do(r, j.batch(1, "no uuid\x00'", poison...))
+		}
+		entries := j.thread().Entries[1:]
+		for i, record := range poison {
+			r.is(all{entries[i].Kind, string(entries[i].Record) == record}, all{"opaque", true})
+		}
+		do(r, but(terminal(j.session), func(c *ending) { c.Result.Detail = strings.Repeat("界", 5000) }))
+	})
+}
+
+// On MariaDB, which limits the size of a statement and of an answer.
+func TestWeak11LargestBatchIsOneCall(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		j := r.withAgent().running()
+		refused(r, fault.InvalidEvent, j.batch(1, "", make([]string, 65)...))
+		r.is(do(r, j.batch(1, "", slices.Repeat([]string{fullRecord()}, 64)...)), 64)
+		r.is(string(ask(r, core.ReadThread{Run: j.runID, After: 64}).Entries[0].Record) == fullRecord(), true)
+	})
+}
+
+func TestQueuedTurnsAreBounded(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		j := r.withAgent().running()
+		denied(r, fault.InvalidCommand, core.SendMessage{Run: j.runID, Content: []string{strings.Repeat("x", 100_001)}})
+		each(slices.Repeat([]string{"more"}, 100), j.send)
+		denied(r, fault.LimitReached, core.SendMessage{Run: j.runID, Content: []string{"more"}})
+		ask(r, core.EndThread{Run: j.runID})
+	})
+}
+
+func TestFullDatabaseIsReportedAsSuchAndLosesNothing(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		j := r.withAgent().running()
+		batch := j.batch(1, "", update, fullRecord())
+		r.ok(r.sql("PRAGMA max_page_count = 1")) // of the one connection that calls in sequence use
+		refused(r.under("s"), fault.DiskFull, batch)
+		do(r, core.RenewLease{})
+		r.restart()
+		r.is(do(r.under("s"), batch), 2)
+	})
+}
+
+func TestDamagedWorkspaceHoldsUpNoSweep(t *testing.T) {
+	scenario(t, func(r rig) {
+		damaged, sound := r.ready(), r.ready()
+		r.selectPlugin(agent, "1")
+		r.ok(r.sql(fmt.Sprintf("UPDATE workspace SET body = x'7b' WHERE id = '%s'", damaged.id)))
+		r.fails(r.cloud.Sweep(r.Context()), fault.Bug)
+		r.is(r.claim().id, sound.id)
+	})
+}
+
+func TestSQLRefusesWhatTheRulesWould(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		p.running()
+		p.newRun()
+		other := ask(r, core.CreateTenant{Name: "Other", Slug: "other"}).ID
+		for _, change := range []string{
+			"effect SET kind = 'plugin_ensure'", "effect SET kind = 'plugin_delete'", "operation SET step = 'worktree'",
+			"workspace SET tenant_id = '" + string(other) + "'", "project SET tenant_id = '" + string(other) + "'",
+			"workspace SET main_project_id = project_id", "workspace SET run_id = 'one'", "workspace SET sandbox_id = 'one'",
+			"workspace SET desired = 'stopped'", "workspace SET sandbox_id = NULL",
+			"operation SET live_workspace_id = 'one'", "node SET live_workspace_id = 'one'", "execution SET live_workspace_id = workspace_id",
+			"node SET sandbox_id = 'one'", "run SET workspace_id = '" + string(p.id) + "'",
+			"effect SET operation_id = 'one', workspace_id = '" + string(p.id) + "'",
+			"operation SET workspace_id = 'none'", "effect SET workspace_id = 'none'", "node SET workspace_id = 'none'", "execution SET workspace_id = 'none'",
+		} {
+			said := strings.ToLower(fmt.Sprint(r.sql("UPDATE " + change)))
+			if !strings.Contains(said, "constraint") && !strings.Contains(said, "duplicate") {
+				r.Errorf("%s: %s", change, said)
+			}
+		}
+	})
+}

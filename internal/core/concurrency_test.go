@@ -1,0 +1,199 @@
+package core_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	ws "github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// stalled starts a call while another transaction has the Workspace's row, runs
+// meanwhile once the call waits for it, frees the row, and returns the call's error.
+func (p place) stalled(call func() error, meanwhile func()) error {
+	const waits = `SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'INNODB_ROW_LOCK_CURRENT_WAITS'`
+	done := make(chan error, 1)
+	p.ok(p.cloud.DB.Update(p.Context(), func(tx *store.Tx) error {
+		_, err := workspacedb.Workspaces.Lock(p.Context(), workspacedb.NewUnit(tx), p.id)
+		go func() { done <- call() }()
+		for p.number(waits) == 0 {
+			if len(done) > 0 {
+				p.Fatalf("the call did not wait: %v", <-done)
+			}
+		}
+		meanwhile()
+		return err
+	}))
+	return <-done
+}
+
+// Each call has passed the lease check when the lease goes.
+func TestFenceIsInsideEachWrite(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		w := r.creating(ws.StepClone)
+		status, repeat := w.status(ws.NodeDisconnected), w.registration("first")
+		for name, call := range map[string]func() error{
+			"updates":          func() error { return tryDo(r, status) },
+			"inserts":          func() error { return tryDo(r, w.dispatch()) },
+			"writes no record": func() error { return tryDo(r, repeat) },
+			"is refused":       func() error { return tryDo(r, w.advancement()) },
+		} {
+			for _, lose := range []func(){
+				func() { r.handOver() },
+				func() { r.ok(r.sql(fmt.Sprint("UPDATE lease SET until_us = ", r.now.UnixMicro()))) },
+			} {
+				r.Log("a call that", name)
+				before := all{w.workspace(), w.node(), w.operation(), r.rows("execution")}
+				r.fails(w.stalled(call, lose), fault.StaleController)
+				r.is(all{w.workspace(), w.node(), w.operation(), r.rows("execution")}, before)
+				r = r.controller("b").acquire()
+				w = r.claim()
+			}
+		}
+	})
+}
+
+func TestWeak01LockedWorkspaceHoldsUpNothingElse(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		p := r.ready()
+		r.selectPlugin(agent, "1") // so that a sweep has work in it
+		status := p.status(ws.NodeConnected)
+		r.ok(p.stalled(func() error { return tryDo(r, status) }, func() {
+			do(r, core.RenewLease{})
+			r.sweep()
+			p.running().say("", update) // in the same Project
+			r.is(all{p.control().State, len(r.live())}, all{"idle", 2})
+		}))
+	})
+}
+
+func TestClaimOvertakesAWorkerThatWaitsForItsWorkspace(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		w := r.creating(ws.StepSandbox)
+		r.fails(w.stalled(func() error { return tryDo(r, w.planOf(ws.SandboxEnsure)) }, func() { r.claim() }), fault.VersionConflict)
+	})
+}
+
+func TestConcurrentClaimsGetDistinctOperations(t *testing.T) {
+	scenario(t, func(r rig) {
+		for range 8 {
+			r.create()
+		}
+		r.is(race(8, func(int) error { return tryDo(r, core.ClaimOperation{}) }), map[string]int{"ok": 8})
+		r.is(r.rows("operation WHERE state = 'running'"), 8)
+	})
+}
+
+func TestConcurrentCreateAndDeleteOfAProjectHaveOneWinner(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.ready()
+		deletion := p.projectDeletion()
+		got := race(2, func(i int) error {
+			if i == 0 {
+				return tryAsk(r, deletion)
+			}
+			return tryAsk(r, core.CreateWorkspace{Project: p.project, Title: "side"})
+		})
+		r.is(all{got["ok"], got["operation_in_progress"] + got["resource_unavailable"]}, all{1, 1})
+	})
+}
+
+func TestConcurrentDispatchAndCancelAgree(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().newRun().provision()
+		d := r.work()
+		got := race(2, func(i int) error {
+			if i == 0 {
+				return tryDo(r, d)
+			}
+			return tryAsk(r, core.CancelRun{Run: j.runID})
+		})
+		want := all{"starting", d.ID, 1} // the session is asked to end
+		if got["dispatch_conflict"] == 1 {
+			want = all{"releasing", "", 0}
+		}
+		r.is(all{j.run().State, j.workspace().Pending, len(r.commands())}, want)
+	})
+}
+
+func TestWeak23ReadsWriteNothing(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		j := p.running()
+		j.send("more")
+		p.hold()
+		r.pass(50 * time.Second)
+		p.heartbeat()
+		r.pass(10 * time.Second) // the session expires
+		j.heartbeat()
+		r.leavesNothing(func() {
+			r.is(all{p.control().State, p.binding().InputClosed, len(r.live()), len(r.commands())}, all{"draining", true, 2, 1})
+			r.is(ask(r, core.ListWorkspaces{Project: p.project}).Items[0].Control.State, "draining")
+			do(r, core.CheckLease{})
+			do(r, core.ListPendingDispatches{})
+			do(r, core.ListForceStops{})
+			do(r, j.permit(j.session))
+		})
+		r.is(p.workspace().Control.State, "held")
+		p.acknowledge() // the version that a read derived is the one that the write finds
+		r.is(p.workspace().Control.State, "idle")
+	})
+}
+
+// inPages checks that a list has three items, and the same in pages of one.
+func inPages[T any](r rig, list func(core.Page) core.List[T]) {
+	r.Helper()
+	whole, page := list(core.Page{}), core.Page{Limit: 1}
+	r.is(len(whole.Items), 3)
+	for i, want := range whole.Items {
+		got := list(page)
+		r.is(all{got.Items, got.Next == ""}, all{all{want}, i == 2})
+		page.After = got.Next
+	}
+}
+
+func TestWeak16ListsArePaged(t *testing.T) {
+	scenario(t, func(r rig) {
+		var stops []core.ForceStop
+		for range 3 {
+			stops = append(stops, place{rig: r, id: r.cloning().Workspace}.forceStop())
+		}
+		inPages(r, func(p core.Page) core.List[core.LiveSandbox] { return do(r, core.ListLiveSandboxes{Page: p}) })
+		inPages(r, func(p core.Page) core.List[ws.Binding] { return do(r, core.ListBindings{Page: p}) })
+		inPages(r, func(p core.Page) core.List[*ws.Execution] { return do(r, core.ListPendingDispatches{Page: p}) })
+		inPages(r, func(p core.Page) core.List[*ws.Project] { return ask(r, core.ListProjects{Page: p}) })
+		for _, stop := range stops {
+			ask(r, stop)
+		}
+		inPages(r, func(p core.Page) core.List[*ws.ForceStop] { return do(r, core.ListForceStops{Page: p}) })
+	})
+}
+
+func TestListsOfUsersArePaged(t *testing.T) {
+	scenario(t, func(r rig) {
+		main := r.withAgent()
+		main.newRun().remove()
+		main.submit(main.runOf(ws.WorkflowRun))
+		main.newRun()
+		for _, name := range []string{"bob", "eve"} {
+			r.member(ws.UserID(name))
+			r.selectPlugin("acme/"+name, "1")
+			main.sibling().newRun()
+		}
+		inPages(r, func(p core.Page) core.List[*ws.Member] { return ask(r, core.ListMembers{Page: p}) })
+		inPages(r, func(p core.Page) core.List[*ws.CatalogEntry] { return ask(r, core.ListCatalog{Page: p}) })
+		inPages(r, func(p core.Page) core.List[*ws.Workspace] {
+			return ask(r, core.ListWorkspaces{Project: main.project, Page: p})
+		})
+		inPages(r, func(p core.Page) core.List[*ws.Operation] {
+			return ask(r, core.ListOperations{Project: main.project, Page: p})
+		})
+		inPages(r, func(p core.Page) core.List[*ws.Run] {
+			return ask(r, core.ListRuns{Kind: ws.IssueRun, Subject: "7", Page: p})
+		})
+	})
+}

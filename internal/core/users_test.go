@@ -1,0 +1,128 @@
+package core_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+	ws "github.com/paddock-dev/paddock/internal/workspace"
+)
+
+func TestRequestIsIdempotentAndChangedInputConflicts(t *testing.T) {
+	scenario(t, func(r rig) {
+		first := ask(r.under("k"), newProject)
+		r.claim().until(ws.StepNode)
+		r.leavesNothing(func() { r.is(ask(r.under("k"), newProject), first) })
+		denied(r.under("k"), fault.IdempotencyConflict, but(newProject, func(c *core.CreateProject) { c.Name = "other" }))
+		bob := r.member("bob").under("k") // a key is its user's own
+		r.is(ask(bob, newProject).Project.Owner, "bob")
+		ask(r, core.SetMember{User: "bob", Disabled: true})
+		denied(bob, fault.NoSuchThing, newProject)
+	})
+}
+
+func TestSixteenConcurrentIdempotentPostsMakeOneProject(t *testing.T) {
+	scenario(t, func(r rig) {
+		r.is(race(16, func(int) error { return tryAsk(r.under("k"), newProject) }), map[string]int{"ok": 16})
+		r.is(all{r.rows("project"), r.rows("workspace"), len(r.signalled(ws.OperationAvailable))}, all{1, 1, 1})
+	})
+}
+
+// There is no login: a user first appears by founding a tenant.
+func TestTwentyConcurrentFirstRequestsMakeOneMember(t *testing.T) {
+	scenario(t, func(r rig) {
+		got := race(20, func(int) error { return tryAsk(r.as("eve"), core.CreateTenant{Name: "New", Slug: "new"}) })
+		r.is(all{got, r.rows("tenant_member")}, all{map[string]int{"ok": 1, fault.Exists.Name: 19}, 2})
+	})
+}
+
+func TestTenantIsolation(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		j, op := p.newRun(), p.sibling().workspace().Operation
+		stranger, neighbour := r.as("eve"), r.as("eve")
+		neighbour.by.Tenant = ask(stranger, core.CreateTenant{Name: "Other", Slug: "other"}).ID
+		for _, eve := range []rig{stranger, neighbour} {
+			for _, err := range []error{
+				tryAsk(eve, core.GetProject{Project: p.project}), tryAsk(eve, p.projectDeletion()), tryAsk(eve, p.runOf(ws.IssueRun)),
+				tryAsk(eve, core.ListWorkspaces{Project: p.project}), tryAsk(eve, core.ListOperations{Project: p.project}),
+				tryAsk(eve, core.CreateWorkspace{Project: p.project, Title: "mine"}), tryAsk(eve, core.GetWorkspace{Workspace: p.id}),
+				tryAsk(eve, p.change(ws.AdministrativeStop, "")), tryAsk(eve, p.forceStop()), tryAsk(eve, core.GetForceStop{Workspace: p.id}),
+				tryAsk(eve, p.acquisition()), tryAsk(eve, core.RenewControl{ControlSession: core.ControlSession{Workspace: p.id}}),
+				tryAsk(eve, core.GetOperation{Operation: op}), tryAsk(eve, core.RetryOperation{Operation: op, Version: 1}),
+				tryAsk(eve, core.GetRun{Run: j.runID}), tryAsk(eve, core.CancelRun{Run: j.runID}), tryAsk(eve, core.DeleteRun{Run: j.runID}),
+				tryAsk(eve, core.ReadThread{Run: j.runID}), tryAsk(eve, core.SendMessage{Run: j.runID}), tryAsk(eve, core.EndThread{Run: j.runID}),
+				tryAsk(eve, core.SelectPlugin{Plugin: agent, PluginVersion: "1", Version: 1}),
+			} {
+				r.fails(err, fault.NoSuchThing)
+			}
+		}
+		r.is(len(ask(neighbour, core.ListProjects{}).Items), 0)
+		r.is(len(ask(neighbour, core.ListRuns{Kind: ws.IssueRun, Subject: "7"}).Items), 0)
+	})
+}
+
+func TestLastAdminGuard(t *testing.T) {
+	scenario(t, func(r rig) {
+		denied(r, fault.LastAdmin, core.SetMember{User: "ann"})
+		denied(r, fault.LastAdmin, core.SetMember{User: "ann", Admin: true, Disabled: true})
+		ask(r, core.SetMember{User: "bob", Admin: true})
+		users := []ws.UserID{"ann", "bob"}
+		r.is(race(2, func(i int) error { return tryAsk(r.as(users[i]), core.SetMember{User: users[i]}) }), map[string]int{"ok": 1, "last_admin": 1})
+	})
+}
+
+func TestMemberCannotAdminister(t *testing.T) {
+	scenario(t, func(r rig) {
+		p, bob := r.withAgent(), r.member("bob")
+		denied(bob, fault.AdminRequired, core.SetMember{User: "bob", Admin: true})
+		denied(bob, fault.AdminRequired, core.PublishPlugin{Plugin: plugin(agent, "2")})
+		denied(bob, fault.AdminRequired, p.change(ws.AdministrativeStop, ""))
+		denied(bob, fault.AdminRequired, p.projectDeletion())
+		denied(bob, fault.AdminRequired, core.DeleteRun{Run: p.newRun().runID, Version: 1})
+	})
+}
+
+func TestBadRequestsLeaveNothing(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		denied(r.as(""), fault.Unauthenticated, newProject)
+		denied(r.under(strings.Repeat("k", 201)), fault.InvalidSubmission, newProject)
+		denied(r, fault.InvalidInput, core.CreateTenant{Name: "Other", Slug: nobody})
+		denied(r, fault.InvalidInput, but(newProject, func(c *core.CreateProject) { c.DefaultBranch = "HEAD" }))
+		denied(r, fault.InvalidInput, but(newProject, func(c *core.CreateProject) { c.Repository = "file:///etc" }))
+		denied(r, fault.InvalidInput, core.CreateWorkspace{Project: p.project, Title: "two\nlines"})
+		denied(r, fault.InvalidInput, p.runOf("errand"))
+		denied(r, fault.InvalidInput, but(p.runOf(ws.IssueRun), func(c *core.CreateRun) { c.Plugin = "acme/unselected" }))
+		denied(r, fault.InvalidCommand, but(p.runOf(ws.IssueRun), func(c *core.CreateRun) { c.Prompt = nil }))
+		denied(r, fault.Exists, core.PublishPlugin{Plugin: plugin(agent, "1")})
+		denied(r, fault.VersionConflict, core.DeselectPlugin{Plugin: agent, Version: 1})
+		denied(r, fault.NoSuchThing, core.DeselectPlugin{Plugin: "acme/unselected", Version: 2})
+		denied(r, fault.VersionConflict, core.DeleteProject{Project: p.project, Version: 1})
+		denied(r, fault.VersionConflict, core.AcquireControl{Workspace: p.id, Version: 1})
+		denied(r, fault.VersionRequired, core.DeleteRun{Run: p.newRun().runID})
+		session := p.hold().Session
+		denied(r, fault.InvalidInput, p.change(ws.DeleteProject, session))
+		denied(r, fault.StateConflict, p.change(ws.DeleteWorkspace, session))
+		denied(r, fault.ResourceUnavailable, p.change(ws.Start, session))
+		denied(r, fault.OperationInProgress, p.sibling().change(ws.AdministrativeStop, ""))
+		denied(r, fault.ResourceUnavailable, core.CreateWorkspace{Project: r.create().project, Title: "early"})
+	})
+}
+
+func TestRestartOfAllPartsKeepsTheIDs(t *testing.T) {
+	scenario(t, func(r rig) {
+		w := r.instance("1").acquire().creating(ws.StepClone)
+		e, node := do(w.rig, w.dispatch()), w.node()
+		r.restart()
+		r = r.instance("2").acquire()
+		s := do(r, core.ClaimOperation{})
+		r.is(all{s.Operation.ID, s.Executions, do(r, w.registration("first")), r.live()}, all{w.op.ID, all{e}, node, all{node.Sandbox}})
+		w = r.claim()
+		w.succeed(s.Effects[0])
+		do(r, terminal(e))
+		w.advance()
+		r.is(w.op.State, "succeeded")
+	})
+}
