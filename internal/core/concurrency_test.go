@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -195,5 +196,23 @@ func TestListsOfUsersArePaged(t *testing.T) {
 		inPages(r, func(p core.Page) core.List[*ws.Run] {
 			return ask(r, core.ListRuns{Kind: ws.IssueRun, Subject: "7", Page: p})
 		})
+	})
+}
+
+func TestRecordReadWithoutItsLockIsNeverOverwritten(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		w, ctx := r.creating(ws.StepSandbox), r.Context()
+		r.ok(r.cloud.DB.Update(ctx, func(tx *store.Tx) error {
+			u := workspacedb.NewUnit(tx)
+			old, err := workspacedb.Operations.Get(ctx, u, w.op.ID)
+			r.ok(err)
+			w = r.claim()
+			old.Step = ws.StepDone
+			_, errLock := workspacedb.Operations.Lock(ctx, u, old.ID)
+			_, errFlush := u.Flush(ctx, nil, nil)
+			r.is(all{errors.Is(errLock, store.ErrLostRace), errors.Is(errFlush, store.ErrLostRace)}, all{true, true})
+			return nil
+		}))
+		r.is(w.operation(), w.op)
 	})
 }
