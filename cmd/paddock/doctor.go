@@ -154,9 +154,12 @@ func programs(ctx context.Context, c config.Config) (list []finding) {
 
 func addresses(ctx context.Context, c config.Config) []finding {
 	list := []finding{
-		port(ctx, c.DataDir, "master", c.Master.Listen),
-		port(ctx, c.DataDir, "templatecenter", c.TemplateCenter.Listen),
-		port(ctx, c.DataDir, "cubelet", c.Cubelet.Listen),
+		port(ctx, c.DataDir, "master", "master.listen", c.Master.Listen),
+		port(ctx, c.DataDir, "templatecenter", "templatecenter.listen", c.TemplateCenter.Listen),
+		port(ctx, c.DataDir, "cubelet", "cubelet.listen", c.Cubelet.Listen),
+		port(ctx, c.DataDir, "proxy", "proxy.listen", c.Proxy.Listen),
+		port(ctx, c.DataDir, "cloud", "control.grpc_addr", c.Control.GRPCAddr),
+		port(ctx, c.DataDir, "cloud", "control.http_addr", c.Control.HTTPAddr),
 	}
 	subnet, err := netip.ParsePrefix(c.Cubelet.Subnet)
 	if err == nil && subnet.Addr().Is4() {
@@ -166,8 +169,7 @@ func addresses(ctx context.Context, c config.Config) []finding {
 }
 
 // port looks whether a role can listen, or does already.
-func port(ctx context.Context, dir, role, address string) finding {
-	key := role + ".listen"
+func port(ctx context.Context, dir, role, key, address string) finding {
 	l, err := serve.Listen(ctx, key, address)
 	switch {
 	case err == nil:

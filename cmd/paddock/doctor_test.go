@@ -37,7 +37,7 @@ func TestPorts(t *testing.T) {
 	check(t, err)
 	defer l.Close()
 	dir, addr := t.TempDir(), l.Addr().String()
-	f := port(t.Context(), dir, "master", addr)
+	f := port(t.Context(), dir, "master", "master.listen", addr)
 	if f.OK || !strings.Contains(f.Detail, fmt.Sprintf("process %d", os.Getpid())) || !strings.Contains(f.Remedy, "master.listen") {
 		t.Errorf("somebody's: %+v", f)
 	}
@@ -45,18 +45,18 @@ func TestPorts(t *testing.T) {
 	check(t, err)
 	release, err := d.Lock("master")
 	check(t, err)
-	if f := port(t.Context(), dir, "master", addr); !f.OK || !strings.Contains(f.Detail, "paddock itself") {
+	if f := port(t.Context(), dir, "master", "master.listen", addr); !f.OK || !strings.Contains(f.Detail, "paddock itself") {
 		t.Errorf("ours: %+v", f)
 	}
-	if f := port(t.Context(), dir, "cubelet", addr); f.OK {
+	if f := port(t.Context(), dir, "cubelet", "cubelet.listen", addr); f.OK {
 		t.Errorf("another role's: %+v", f)
 	}
 	check(t, release())
 	check(t, l.Close())
-	if f := port(t.Context(), dir, "master", addr); !f.OK || !strings.Contains(f.Detail, "free") {
+	if f := port(t.Context(), dir, "master", "master.listen", addr); !f.OK || !strings.Contains(f.Detail, "free") {
 		t.Errorf("free: %+v", f)
 	}
-	if f := port(t.Context(), dir, "master", "nonsense"); f.OK || f.Remedy == "" {
+	if f := port(t.Context(), dir, "master", "master.listen", "nonsense"); f.OK || f.Remedy == "" {
 		t.Errorf("no address: %+v", f)
 	}
 }
