@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -89,7 +90,7 @@ func TestSQLite(t *testing.T) {
 
 func TestMariaDB(t *testing.T) {
 	all, full := seeds(t, 200)
-	reached := newCoverage(t, len(all), full, essentialCases, []string{"fault database_restart cut_off"})
+	reached := newCoverage(t, len(all), full, essentialCases, []string{"fault database_restart cut_off overtaken"})
 	server := service.OwnMariaDB(t)
 	for _, seed := range all {
 		h := newHistory(t, seed, server.DSN, blank(), reached)
@@ -97,6 +98,7 @@ func TestMariaDB(t *testing.T) {
 		if h.prepare(); seed%20 == 1 {
 			h.restartDatabase(server)
 		}
+		h.overtake()
 		h.play(60, 60)
 		h.close()
 	}
@@ -113,6 +115,35 @@ func (h *history) empty() {
 		}
 		return nil
 	}))
+}
+
+// overtake holds a write up behind its lease check while a successor takes the
+// lease and reads everything. If the write still commits, no order explains that
+// read. Chance alone hardly ever makes this schedule.
+func (h *history) overtake() {
+	const waiters = `SELECT 1 FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND info LIKE '%FOR UPDATE%'`
+	ctx, c, successor := h.t.Context(), h.dueWrite(), h.asHolder("AcquireLease")
+	successor.Instance = h.fresh("i")
+	var write, acquire, audit porcupine.Operation
+	var writer sync.WaitGroup
+	var answered atomic.Bool
+	err := h.db.Update(ctx, func(tx *store.Tx) error {
+		_, err := tx.Exec(ctx, "UPDATE workspace SET rev = rev")
+		writer.Go(func() {
+			write = h.timed(c, h.send)
+			answered.Store(true)
+		})
+		for waits := false; err == nil && !waits && !answered.Load(); { // the call's own deadline bounds this
+			waits, err = tx.Row(ctx, waiters, nil, new(int))
+		}
+		acquire, audit = h.timed(successor, h.send), h.timed(Call{Action: "Audit"}, h.send)
+		return err
+	})
+	writer.Wait()
+	must(h.t, err)
+	if h.check(write, acquire, audit); write.Return > audit.Return {
+		h.reached.add("fault overtaken")
+	}
 }
 
 // restartDatabase stops the server beneath writes that are sent over and over.
