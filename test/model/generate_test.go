@@ -131,7 +131,7 @@ func (h *history) dueStep(w workspaceState, o *operationState) string {
 	case o.State != "running" || o.Epoch != s.lease.Epoch:
 		return "ClaimOperation"
 	case s.unreconciled(o) != nil || e != nil && e.State != "succeeded":
-		return "RecordEffectResult"
+		return pick(h, "RecordEffectResult", "RecordEffectResult", "GetEffectPermit")
 	case w.Sandbox.ID == "" && oneOf(o.Step, "quiesce", "terminate"):
 	case e == nil && stepEffects[o.Step] != "":
 		return "PlanEffect"
@@ -165,7 +165,7 @@ func (h *history) call(action string, w workspaceState) Call {
 	name := cmp.Or(w.Sandbox.Node, h.fresh("node"))
 	switch action {
 	case "AcquireLease":
-		c.Process = h.process()
+		c.Process = pick(h, c.Process, h.process())
 	case "ClaimOperation":
 		c.Owner = pick(h, unknownID, unknownID, pick(h, s.operations...).ID)
 	case "AdvanceOperation", "Retry":
