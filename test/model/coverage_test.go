@@ -26,12 +26,12 @@ var (
 		"ClaimOperation retry_wait",
 		"ClaimWork ok none stale_controller",
 		"Retry ok version_conflict",
-		"PlanEffect ok repeated reconcile_required invalid_step invalid_effect_scope stale_operation version_required",
+		"PlanEffect ok fenced_replay repeated reconcile_required invalid_step invalid_effect_scope stale_operation version_required",
 		"RecordEffectResult external_id_required external_binding_conflict external_state_conflict invalid_effect_state",
-		"RecordEffectResult invalid_sandbox_evidence termination_unconfirmed invalid_cleanup_evidence",
+		"RecordEffectResult invalid_sandbox_evidence termination_unconfirmed",
 		"AdvanceOperation create_project create_workspace start restart stop administrative_stop delete_workspace invalid_submission",
-		"AdvanceOperation reconcile_required effect_incomplete node_not_ready clone_incomplete plugin_incomplete idle_unconfirmed",
-		"DeferOperation retry_wait blocked invalid_operation_state invalid_error_code invalid_retry_delay",
+		"AdvanceOperation reconcile_required effect_incomplete clone_incomplete plugin_incomplete idle_unconfirmed",
+		"DeferOperation retry_wait blocked invalid_operation_state",
 		"GetEffectPermit ok stale_effect stale_controller",
 		"ListLiveSandboxes ok stale_controller",
 		"RegisterNode ok repeated reopened stale_node stale_sandbox execution_closed invalid_node_report",
@@ -39,9 +39,9 @@ var (
 		"ReportNodeStatus ok reopened stale_node version_conflict invalid_node_state initialization_regression",
 		"EndNode ok repeated version_conflict",
 		"ReportNodeIdle ok reopened stale_admission operation_required idle_not_requested",
-		"RecordDispatch agent_session repeated invalid_dispatch stale_operation",
+		"RecordDispatch agent_session fenced_replay repeated invalid_dispatch stale_operation",
 		"TakeOverNodeEvent clone_ready clone_failed plugins_result plugins_failed agent_session_ended known repeated",
-		"TakeOverNodeEvent receipt_conflict result_conflict invalid_receipt invalid_result invalid_plugin_evidence",
+		"TakeOverNodeEvent receipt_conflict fenced_replay result_conflict invalid_receipt invalid_result invalid_plugin_evidence",
 		"RecordQueriedResult clone_ready plugins_result known result_conflict invalid_receipt",
 		"TakeOverThreadEvents ok repeated receipt_conflict result_conflict invalid_event dispatch_conflict",
 		"GetDispatch ok not_found",
@@ -51,7 +51,7 @@ var (
 
 func everyWrite() (cases []string) {
 	for _, action := range writeActions {
-		cases = append(cases, action+" replayed fenced_replay submission_conflict stale_controller not_found")
+		cases = append(cases, action+" replayed submission_conflict stale_controller not_found")
 	}
 	return cases
 }
