@@ -6,7 +6,9 @@ import (
 	"database/sql/driver"
 	"errors"
 	"net/url"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"modernc.org/sqlite"
@@ -52,6 +54,11 @@ func connectSQLite(path string) (dialect, pools, error) {
 	return sqliteDialect, pools{db: sql.OpenDB(preparing{inner})}, nil
 }
 
+// maxSilence is how long the server keeps the transaction of a process that froze
+// or lost its network. Its default is 8 hours, and a fenced write locks the lease:
+// for that long nobody could renew it or take it over.
+const maxSilence = 30 * time.Second
+
 func connectMySQL(source string) (dialect, pools, error) {
 	c, err := mysql.ParseDSN(source)
 	if err != nil || c.Net != "tcp" && c.Net != "unix" || c.DBName == "" {
@@ -77,13 +84,19 @@ func connectMySQL(source string) (dialect, pools, error) {
 	if c.WriteTimeout == 0 {
 		c.WriteTimeout = answerTime
 	}
+	locking, errLocking := mysql.NewConnector(c.Clone())
+	if c.Params["wait_timeout"] == "" {
+		c.Params["wait_timeout"] = strconv.Itoa(int(maxSilence.Seconds()))
+	}
 	inner, err := mysql.NewConnector(c)
-	if err != nil {
+	if err != nil || errLocking != nil {
 		return dialect{}, pools{}, badDSN("the driver does not take it")
 	}
+	db := sql.OpenDB(connector{inner})
+	db.SetConnMaxIdleTime(maxSilence / 2)
 	// A lock pins its connection for as long as it is held: those that hold one
 	// must not take the last from those that write.
-	return mysqlDialect, pools{db: sql.OpenDB(connector{inner}), locks: sql.OpenDB(connector{inner}), scope: c.DBName + "."}, nil
+	return mysqlDialect, pools{db: db, locks: sql.OpenDB(connector{locking}), scope: c.DBName + "."}, nil
 }
 
 // connector opens connections at READ COMMITTED: after a lock was waited for,
