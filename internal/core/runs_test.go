@@ -318,6 +318,22 @@ func TestTimeoutOfAnEndedNodeCountsFromItsLastReport(t *testing.T) {
 	})
 }
 
+func TestOutageOfTheControllerAbandonsNoSession(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		alive, dead := p.running(), p.running()
+		alive.say("", update)
+		dead.say("", update)
+		do(r, core.ReleaseLease{})
+		alive.after(3*time.Hour, silent)
+		alive.rig = r.acquire()
+		alive.after(time.Minute, silent)
+		r.is(all{alive.run().State, dead.run().State}, all{"running", "running"})
+		alive.after(ws.HandoverGrace, reporting)
+		r.is(all{alive.run().State, dead.run().Failure}, all{"running", "node_unavailable"})
+	})
+}
+
 func TestTimeoutOfAnIdleThreadAndOfItsEnd(t *testing.T) {
 	scenario(t, func(r rig) {
 		j := r.withAgent().running()

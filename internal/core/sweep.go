@@ -73,6 +73,11 @@ func (t *txn) tend(ctx context.Context, id workspace.ID) error {
 		return err
 	}
 	if a.MaintainPlugins(tenant); a.Run != nil {
+		l, _, err := t.tx.LeaseOf(ctx, LeaseSubject)
+		if err != nil {
+			return err
+		}
+		a.AwaitController(l)
 		if err := a.Tick(); err != nil {
 			return err
 		}

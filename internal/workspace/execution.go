@@ -167,7 +167,7 @@ func (a *Aggregate) DispatchWork(d Dispatch, epoch lease.Epoch) (*Execution, err
 		if s.ModelBinding != "" && !a.Node.ModelProxy {
 			return nil, fault.New(fault.ModelProxyRequired, "node %s", a.Node.ID)
 		}
-		if r.Session = e.ID; r.Thread.Commands > 0 {
+		if r.Session, r.Epoch = e.ID, epoch; r.Thread.Commands > 0 {
 			a.Signal(ThreadCommandAvailable, string(r.ID))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/fsm"
+	"github.com/paddock-dev/paddock/internal/lease"
 )
 
 // RunState is where a run stands.
@@ -55,6 +56,8 @@ const (
 	Patience = 30 * time.Minute
 	// ProvisionFor bounds a creation that is never blocked and never finishes.
 	ProvisionFor = 2 * time.Hour
+	// HandoverGrace is how long a new holder of the lease has to reach a session's Node.
+	HandoverGrace = 10 * time.Minute
 	// TickEvery is how often these are looked at.
 	TickEvery = time.Minute
 )
@@ -132,6 +135,7 @@ type Run struct {
 	Target   Target    // its Workspace; the rest once that is ready
 	Work     *Work
 	Session  ExecutionID
+	Epoch    lease.Epoch // of the last holder that has had time to reach the session
 	Thread   Thread
 	Delivery Delivery
 	End      Reason // why it ends; set early by a cancel
@@ -355,6 +359,19 @@ func (a *Aggregate) DeleteRun(by Member, version int64) error {
 		return nil
 	}
 	return a.CancelRun(by, false)
+}
+
+// AwaitController postpones a Tick that is due while nobody could have reported
+// on the run's session: l has no holder, or a new one. Otherwise a long outage of
+// Cloud or the controller would delete the undelivered work of every agent.
+func (a *Aggregate) AwaitController(l lease.Lease) {
+	switch r := a.Run; {
+	case r.Session == "" || r.closing() || r.TickAt.After(a.Now):
+	case !l.Until.After(a.Now):
+		r.TickAt = a.Now.Add(TickEvery)
+	case l.Epoch != r.Epoch:
+		r.Epoch, r.TickAt = l.Epoch, a.Now.Add(HandoverGrace)
+	}
 }
 
 // Tick lets time act on the Workspace's run, if its TickAt has come.
