@@ -190,6 +190,18 @@ func TestWorkflowSessionIgnoresTheClosingRulesOfIssueRuns(t *testing.T) {
 	})
 }
 
+func TestDeletedWorkflowRunCanStillBeCancelled(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		j := p.submit(p.runOf(ws.WorkflowRun)).provision().start()
+		j.say("", update)
+		j.remove()
+		ask(r, core.CancelRun{Run: j.runID})
+		r.is(r.commands()[0].End, "cancelled")
+		denied(r, fault.NoSuchThing, core.CancelRun{Run: j.runID})
+	})
+}
+
 func TestCancelledWorkflowRunWithdrawsItsSession(t *testing.T) {
 	scenario(t, func(r rig) {
 		p := r.withAgent()

@@ -82,7 +82,8 @@ func (c ListRuns) run(ctx context.Context, t *txn) (List[*workspace.Run], error)
 	})
 }
 
-// CancelRun ends a run early; see workspace.Aggregate.CancelRun.
+// CancelRun ends a run early; see workspace.Aggregate.CancelRun. It also reaches a
+// deleted WorkflowRun that goes on, which nothing else could end.
 type CancelRun struct {
 	Run   workspace.RunID
 	Force bool
@@ -91,11 +92,14 @@ type CancelRun struct {
 func (CancelRun) access() access { return changing }
 
 func (c CancelRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
-	a, err := t.run(ctx, c.Run)
+	a, r, err := owned(ctx, t, workspacedb.Runs, c.Run)
 	if err != nil {
 		return nil, err
 	}
-	return a.Run, a.CancelRun(t.by, c.Force)
+	if r.Tenant != t.by.Tenant || r.Deleted && r.End != "" {
+		return nil, workspacedb.Runs.Missing(r.ID)
+	}
+	return r, a.CancelRun(t.by, c.Force)
 }
 
 // DeleteRun hides a run; see workspace.Aggregate.DeleteRun.
