@@ -67,7 +67,7 @@ func encodeSnapshot(s *core.Snapshot) *pb.OperationSnapshot {
 	m := &pb.OperationSnapshot{
 		Operation: encodeOperation(s.Operation),
 		Project: &pb.OperationProject{
-			Id: string(p.ID), RepositoryUrl: p.Repository, DefaultBranch: p.DefaultBranch, CredentialRef: optional(p.CredentialRef),
+			Id: string(p.ID), RepositoryUrl: p.Repository, DefaultBranch: p.DefaultBranch, CredentialRef: optional(p.Credential()),
 		},
 		Workspaces: each(s.Workspaces, encodeWorkspace), Nodes: each(s.Nodes, encodeNode), Effects: each(s.Effects, encodeEffect),
 	}

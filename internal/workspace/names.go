@@ -57,6 +57,7 @@ var (
 	commitForm = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 	sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	slugForm   = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
+	secretForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 	pluginForm = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}/[a-z0-9][a-z0-9._-]{0,63}$`)
 )
 
@@ -76,11 +77,13 @@ func checkName(field, name string) error {
 	return nil
 }
 
-func checkOptionalName(field, name string) error {
-	if name == "" {
-		return nil
+// checkReference refuses an optional name of a secret that could leave its
+// tenant's directory.
+func checkReference(field, name string) error {
+	if name != "" && (len(name) > MaxID || !secretForm.MatchString(name)) {
+		return fault.New(fault.InvalidInput, "%s must be at most %d letters, digits and ._- and begin with a letter or digit", field, MaxID)
 	}
-	return checkName(field, name)
+	return nil
 }
 
 func blank(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }

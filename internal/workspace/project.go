@@ -50,7 +50,7 @@ type ProjectSpec struct {
 	Name          string
 	Repository    string
 	DefaultBranch string
-	CredentialRef string // names a secret that the controller has; may be empty
+	CredentialRef string // names one of the tenant's secrets, which the controller has; may be empty
 }
 
 // Project is a repository with its Workspaces.
@@ -64,6 +64,16 @@ type Project struct {
 	Created time.Time
 }
 
+// Credential returns the reference that a controller resolves, TENANT/NAME, or
+// nothing. Users choose both the name and the host that gets the secret, so the
+// bare name would hand them the secrets of other tenants.
+func (p *Project) Credential() string {
+	if p.CredentialRef == "" {
+		return ""
+	}
+	return string(p.Tenant) + "/" + p.CredentialRef
+}
+
 func (p *Project) move(c *Change, on ProjectEvent) {
 	was := p.State
 	if move(c, Projects, p.ID, &p.State, on); p.State != was {
@@ -75,7 +85,7 @@ func (p *Project) move(c *Change, on ProjectEvent) {
 // provisions it.
 func NewProject(c *Change, by Member, spec ProjectSpec) (*Project, *Aggregate, error) {
 	err := cmp.Or(checkName("name", spec.Name), CheckRepository(spec.Repository), CheckBranch(spec.DefaultBranch),
-		checkOptionalName("the credential reference", spec.CredentialRef))
+		checkReference("the credential reference", spec.CredentialRef))
 	if err != nil {
 		return nil, nil, err
 	}

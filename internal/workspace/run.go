@@ -188,7 +188,7 @@ func (a *Aggregate) NewRun(t *Tenant, spec RunSpec, prompt []string, prior *Run)
 	spec.Ref = w.Ref
 	spec.Git = GitIdentity{Name: cmp.Or(spec.Git.Name, "Paddock agent"), Email: cmp.Or(spec.Git.Email, "agent@paddock.invalid")}
 	err := cmp.Or(checkName("the issue or workflow", spec.Subject), checkName("the Git name", spec.Git.Name),
-		checkName("the Git email", spec.Git.Email), checkOptionalName("the model binding", spec.ModelBinding), checkContent(prompt))
+		checkName("the Git email", spec.Git.Email), checkReference("the model binding", spec.ModelBinding), checkContent(prompt))
 	switch _, selected := t.plugin(spec.Plugin); {
 	case err != nil:
 		return nil, err

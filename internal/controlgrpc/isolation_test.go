@@ -1,0 +1,20 @@
+package controlgrpc
+
+import (
+	"testing"
+
+	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+func TestCredentialReferenceStaysInItsTenant(t *testing.T) {
+	c := start(t)
+	p := c.project().Project
+	claimed := must(c.holder().ClaimOperation(c.ctx, &pb.ClaimOperationRequest{Epoch: 1}))(t)
+	equal(t, claimed.Snapshot.Project.GetCredentialRef(), string(p.Tenant)+"/deploy-key")
+	for _, p.CredentialRef = range []string{"..", "../other/key", "a/../../other/key"} {
+		_, err := core.Ask(c.ctx, c.store, core.Caller{Tenant: p.Tenant, User: p.Owner, Key: "k"}, core.CreateProject{ProjectSpec: p.ProjectSpec})
+		equal(t, fault.Of(err), fault.InvalidInput)
+	}
+}
