@@ -3,9 +3,12 @@ package controlgrpc
 import (
 	"testing"
 
+	"google.golang.org/grpc"
+
 	pb "github.com/paddock-dev/paddock/internal/controlpb"
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/certs"
 )
 
 func TestCredentialReferenceStaysInItsTenant(t *testing.T) {
@@ -17,4 +20,11 @@ func TestCredentialReferenceStaysInItsTenant(t *testing.T) {
 		_, err := core.Ask(c.ctx, c.store, core.Caller{Tenant: p.Tenant, User: p.Owner, Key: "k"}, core.CreateProject{ProjectSpec: p.ProjectSpec})
 		equal(t, fault.Of(err), fault.InvalidInput)
 	}
+}
+
+func TestOtherWorkloadIsRefusedBeforeItSendsARequest(t *testing.T) {
+	c := start(t)
+	check(t, c.certs.Ensure(certs.Options{Identity: "spiffe://paddock.local/other"}))
+	unsent := must(c.as("a").NewStream(c.ctx, &grpc.StreamDesc{ClientStreams: true}, pb.AgentRunService_TakeOverThreadEvents_FullMethodName))(t)
+	refused(t, unsent.RecvMsg(&pb.TakeOverThreadEventsResponse{}), fault.ServiceForbidden)
 }

@@ -10,6 +10,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"fmt"
 	"log/slog"
 	"math"
 	"net/url"
@@ -24,6 +26,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/controlclient"
@@ -33,6 +36,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
@@ -76,8 +80,10 @@ func New(o Options) *grpc.Server {
 	if o.Metrics == nil {
 		o.Metrics = prometheus.NewRegistry()
 	}
+	s := &server{Options: o}
 	g := serve.NewGRPCWith("control", o.Log, o.Metrics, toStatus,
 		grpc.Creds(credentials.NewTLS(o.TLS)),
+		grpc.InTapHandle(s.admit),
 		grpc.ConnectionTimeout(handshakeTime),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
@@ -85,7 +91,6 @@ func New(o Options) *grpc.Server {
 		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(window),
 		grpc.MaxRecvMsgSize(controlclient.MaxMessage), grpc.MaxConcurrentStreams(maxStreams),
 	)
-	s := &server{Options: o}
 	pb.RegisterControllerLeaseServiceServer(g, s)
 	pb.RegisterWorkspaceOperationServiceServer(g, s)
 	pb.RegisterNodeReportServiceServer(g, s)
@@ -106,20 +111,39 @@ func do[A any](ctx context.Context, s *server, request proto.Message, call core.
 	return core.Do(ctx, s.Store, from, call)
 }
 
-// envelope authenticates the caller, and reads the fields that requests share.
-func (s *server) envelope(ctx context.Context, request proto.Message) (e core.Envelope, err error) {
+// certificate returns the caller's, or fault.ServiceForbidden if it is no controller's.
+func (s *server) certificate(ctx context.Context) (*x509.Certificate, error) {
 	var info credentials.TLSInfo
 	if p, ok := peer.FromContext(ctx); ok {
 		info, _ = p.AuthInfo.(credentials.TLSInfo)
 	}
 	chains := info.State.VerifiedChains
 	if len(chains) == 0 || !slices.ContainsFunc(chains[0][0].URIs, func(u *url.URL) bool { return u.String() == s.Identity }) {
-		return e, fault.New(fault.ServiceForbidden, "the client certificate does not carry control.controller_identity")
+		return nil, fault.New(fault.ServiceForbidden, "the client certificate does not carry control.controller_identity")
+	}
+	return chains[0][0], nil
+}
+
+// admit refuses other workloads of the same authority before their request is
+// read: decoded, one message can take gigabytes.
+func (s *server) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
+	_, err := s.certificate(ctx)
+	if err != nil {
+		s.Log.InfoContext(ctx, "call", slog.String("method", fmt.Sprintf("%.128s", call.FullMethodName)), logs.Err(err))
+	}
+	return ctx, toStatus(err)
+}
+
+// envelope identifies the caller, and reads the fields that requests share.
+func (s *server) envelope(ctx context.Context, request proto.Message) (e core.Envelope, err error) {
+	cert, err := s.certificate(ctx)
+	if err != nil {
+		return e, err
 	}
 	if e.Controller, err = single(ctx, controlclient.MetadataController, true); err != nil {
 		return e, err
 	}
-	if bound := certs.Holder(chains[0][0]); bound != "" && bound != e.Controller {
+	if bound := certs.Holder(cert); bound != "" && bound != e.Controller {
 		return e, fault.New(fault.ServiceForbidden, "the client certificate is for controller %q, not %q", bound, e.Controller)
 	}
 	if r, ok := request.(interface{ GetEpoch() int64 }); ok {
