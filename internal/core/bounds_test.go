@@ -175,3 +175,15 @@ func TestSQLRefusesWhatTheRulesWould(t *testing.T) {
 		}
 	})
 }
+
+func TestPageOfPendingDispatchesIsBoundedInBytes(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		for range 3 {
+			do(r, r.creating(ws.StepClone).dispatch())
+		}
+		r.ok(r.sql(`UPDATE execution SET body = CAST(printf('%-14700000s', body) AS BLOB) WHERE rowid < 3`)) // as many long prompts
+		first := do(r, core.ListPendingDispatches{})
+		rest := do(r, core.ListPendingDispatches{Page: core.Page{After: first.Next}})
+		r.is(all{len(first.Items), len(rest.Items), rest.Next}, all{2, 1, ""})
+	})
+}

@@ -1,6 +1,7 @@
 package workspacedb
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/paddock-dev/paddock/internal/store"
@@ -87,10 +88,28 @@ func (u *Unit) Controlled(ctx context.Context, p Page) (List[*workspace.Workspac
 		workspace.ControlIdle)
 }
 
-// Pending lists the executions without a result on one Node, or on all.
-func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (List[*workspace.Execution], error) {
-	return Executions.pageBy(ctx, u, p, "live_workspace_id", func(e *workspace.Execution) string { return string(e.Workspace) },
-		`(? OR node_id = ?)`, node == "", bounded(node))
+// pendingBytes of stored records end a page of executions, whose inputs are as
+// large as users make them. The page then still fits a message of 32 MiB.
+const pendingBytes = 28 << 20
+
+// Pending lists the executions without a result on one Node, or on all. A page
+// may be short and still have a next one.
+func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (page List[*workspace.Execution], _ error) {
+	cursor := func(e *workspace.Execution) string { return string(e.Workspace) }
+	for size := 0; ; {
+		part := Page{After: cmp.Or(page.Next, p.After), Limit: min(loadAtOnce, p.Limit-len(page.Items))}
+		some, err := Executions.pageBy(ctx, u, part, "live_workspace_id", cursor, `(? OR node_id = ?)`, node == "", bounded(node))
+		for _, e := range some.Items {
+			if size >= pendingBytes {
+				return page, err
+			}
+			size += len(u.byKey[Executions.Ref(e.ID).key].body)
+			page.Items, page.Next = append(page.Items, e), cursor(e)
+		}
+		if page.Next = some.Next; err != nil || page.Next == "" || len(page.Items) == p.Limit {
+			return page, err
+		}
+	}
 }
 
 // UnfinishedForceStops lists the force stops that await their confirmation.
