@@ -50,7 +50,7 @@ type Publisher interface {
 	Publish(workspace.Signal)
 }
 
-// Store is the authority on Workspaces. It keeps nothing in memory, so any
+// Store is the authority on Workspaces. It keeps no record in memory, so any
 // number of them may share a database. It is safe for concurrent use.
 type Store struct {
 	DB       *store.Store
@@ -59,6 +59,8 @@ type Store struct {
 	LeaseTTL time.Duration // 0: DefaultLeaseTTL
 	CallTime time.Duration // of one transaction; 0: ten seconds
 	Log      *slog.Logger  // nil: silent
+
+	users gate
 }
 
 // Page asks for a part of a list.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -44,6 +45,10 @@ type Request[A any] interface {
 // fault.NoSuchThing, as is the tenant itself to who is no active member.
 func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, error) {
 	var answer, none A
+	if err := s.users.enter(ctx, cmp.Or(s.CallTime, callTime)); err != nil {
+		return none, err
+	}
+	defer s.users.leave()
 	may := req.access()
 	err := s.transact(ctx, may.writes, func(ctx context.Context, t *txn) (err error) {
 		if err := t.admit(ctx, by, may); err != nil {
