@@ -94,3 +94,11 @@ func TestPagesHaveEveryItemOnce(t *testing.T) {
 	u.get("/projects?limit=1").is(200, "items.#=1", "items.0.id="+one, "nextCursor="+one)
 	u.get("/projects?limit=1&after="+one).is(200, "items.0.id="+two, "nextCursor=")
 }
+
+func TestTenantsDoNotSeeWhatTheDatabaseSaid(t *testing.T) {
+	r := newRig(t, sqlite(t))
+	check(t, r.store.DB.Close())
+	if body := r.admin.get("/projects").is(503).Body.String(); strings.Contains(body, "sql:") {
+		t.Error(body)
+	}
+}

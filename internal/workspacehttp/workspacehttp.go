@@ -150,6 +150,10 @@ func badField(code *fault.Code, field, why string) error {
 
 func refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
 	detail := serve.NoteError(w, r, err)
+	if code := fault.Of(err); status >= http.StatusInternalServerError { // a database's words name its address and account
+		detail.Message, detail.Cause = code.Meaning+": "+code.Name, code.Meaning
+		detail.Remedy = "try again later, or give the operator the request id: the server's log has the cause"
+	}
 	body := Refusal{Code: detail.Code, Params: map[string]string{}, RequestID: logs.RequestID(r.Context()), Error: detail}
 	if e, ok := errors.AsType[fieldError](err); ok {
 		body.Params["field"] = e.field
