@@ -34,7 +34,7 @@ const (
 )
 
 // Runs is the life of an agent's run; the API calls its state the phase. Tick
-// ends every wait.
+// ends every wait but for an agent's turn.
 var Runs = fsm.Must(fsm.Spec[RunState, RunEvent, fsm.None]{
 	Name:    "run",
 	Initial: RunProvisioning,
