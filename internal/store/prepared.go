@@ -2,84 +2,104 @@ package store
 
 import (
 	"context"
-	"database/sql"
-	"sync"
+	"database/sql/driver"
+	"errors"
 )
 
-// maxPrepared bounds the cache: lists of placeholders make statements of any length.
+// maxPrepared is how many statements one connection keeps.
 const maxPrepared = 256
 
-// prepared caches SQLite's compiled statements: parsing is about half of the CPU time of a short transaction.
-// The statements close with their connections. A nil cache prepares nothing.
-type prepared struct {
-	db *sql.DB
+// preparing opens connections that parse each statement once. For SQLite,
+// parsing a short statement costs about as much as running it.
+type preparing struct{ driver.Connector }
 
-	mu     sync.RWMutex
-	byText map[string]*sql.Stmt
+// session is what database/sql asks of a connection besides statements.
+type session interface {
+	driver.Conn
+	driver.ConnBeginTx
+	driver.Pinger
+	driver.SessionResetter
+	driver.Validator
 }
 
-// find returns the statement of query; without one, wanted says whether there is room for it.
-func (p *prepared) find(query string) (stmt *sql.Stmt, wanted bool) {
-	if p == nil {
-		return nil, false
+func (p preparing) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := p.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
 	}
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	stmt = p.byText[query]
-	return stmt, stmt == nil && len(p.byText) < maxPrepared
+	return &preparedConn{session: conn.(session), idle: map[string]driver.Stmt{}}, nil
 }
 
-// learn prepares queries. It takes a connection, so the caller must hold none: the pool may have no second one.
-func (p *prepared) learn(ctx context.Context, queries []string) {
-	for _, query := range queries {
-		if _, wanted := p.find(query); !wanted {
-			continue
+// preparedConn keeps statements that are not in use. database/sql never calls a
+// connection from two goroutines at once.
+type preparedConn struct {
+	session
+	idle map[string]driver.Stmt
+}
+
+func (c *preparedConn) take(ctx context.Context, query string) (driver.Stmt, error) {
+	if s := c.idle[query]; s != nil {
+		delete(c.idle, query)
+		return s, nil
+	}
+	return c.session.(driver.ConnPrepareContext).PrepareContext(ctx, query)
+}
+
+// put keeps s for the next use, unless this one ended in failed.
+func (c *preparedConn) put(query string, s driver.Stmt, failed error) error {
+	if failed != nil || c.idle[query] != nil {
+		_ = s.Close() // it would repeat failed, which must reach the caller as it is
+		return failed
+	}
+	for other, old := range c.idle { // any one makes room
+		if len(c.idle) >= maxPrepared {
+			delete(c.idle, other)
+			failed = old.Close()
 		}
-		stmt, err := p.db.PrepareContext(ctx, query) //nolint:sqlclosecheck // the cache keeps it
-		if err != nil {
-			continue // it runs unprepared, and its caller sees what is wrong
-		}
-		p.mu.Lock()
-		keep := p.byText[query] == nil && len(p.byText) < maxPrepared
-		if keep {
-			p.byText[query] = stmt
-		}
-		p.mu.Unlock()
-		if !keep {
-			_ = stmt.Close() // never used
-		}
+		break
 	}
+	c.idle[query] = s
+	return failed
 }
 
-// statement returns query prepared for tx, or nil. One that the cache lacks is prepared after the commit.
-func (tx *Tx) statement(ctx context.Context, query string) *sql.Stmt {
-	stmt, wanted := tx.cache.find(query)
-	if wanted {
-		tx.unprepared = append(tx.unprepared, query)
+func (c *preparedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if len(args) == 0 { // schema changes and pragmas, some of which act when they are parsed
+		return c.session.(driver.ExecerContext).ExecContext(ctx, query, nil)
 	}
-	if stmt == nil {
-		return nil
+	s, err := c.take(ctx, query)
+	if err != nil {
+		return nil, err
 	}
-	return tx.tx.StmtContext(ctx, stmt) // it closes with the transaction
+	result, err := s.(driver.StmtExecContext).ExecContext(ctx, args)
+	return result, c.put(query, s, err)
 }
 
-func (tx *Tx) exec(ctx context.Context, query string, args []any) (sql.Result, error) {
-	if stmt := tx.statement(ctx, query); stmt != nil {
-		return stmt.ExecContext(ctx, args...)
+func (c *preparedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	if len(args) == 0 {
+		return c.session.(driver.QueryerContext).QueryContext(ctx, query, nil)
 	}
-	return tx.tx.ExecContext(ctx, query, args...)
+	s, err := c.take(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := s.(driver.StmtQueryContext).QueryContext(ctx, args)
+	if err != nil {
+		return nil, c.put(query, s, err)
+	}
+	return preparedRows{rows, func(err error) error { return c.put(query, s, err) }}, nil
 }
 
-func (tx *Tx) query(ctx context.Context, query string, args []any) (*sql.Rows, error) {
-	if stmt := tx.statement(ctx, query); stmt != nil {
-		return stmt.QueryContext(ctx, args...)
+func (c *preparedConn) Close() (err error) {
+	for _, s := range c.idle {
+		err = errors.Join(err, s.Close())
 	}
-	return tx.tx.QueryContext(ctx, query, args...)
+	clear(c.idle)
+	return errors.Join(err, c.session.Close())
 }
 
-func (tx *Tx) queryRow(ctx context.Context, query string, args []any) *sql.Row {
-	if stmt := tx.statement(ctx, query); stmt != nil {
-		return stmt.QueryRowContext(ctx, args...)
-	}
-	return tx.tx.QueryRowContext(ctx, query, args...)
+type preparedRows struct {
+	driver.Rows
+	done func(error) error
 }
+
+func (r preparedRows) Close() error { return r.done(r.Rows.Close()) }

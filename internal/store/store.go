@@ -1,8 +1,8 @@
 // Package store runs transactions on the system's database.
 //
 // Update is the only way to write. Statements live here and in the packages
-// below (templatedb, sandboxdb), each written once in what SQLite and MySQL
-// read alike; what differs between the two is a field of dialect. The clock is
+// below (templatedb, sandboxdb, workspacedb), each written once in what SQLite and
+// MySQL read alike; what differs between the two is a field of dialect. The clock is
 // the database's, read once in each transaction. This package must never know
 // a transport, and a transaction must never wait for anything but the
 // database.
@@ -33,11 +33,10 @@ type Options struct {
 // Store is an open database. It is safe for concurrent use.
 type Store struct {
 	pools
-	cache *prepared // nil for a database server
-	d     dialect
-	log   *slog.Logger
-	file  string        // of SQLite's database; named locks are beside it
-	turn  chan struct{} // of those that write, where only one may; nil: all may
+	d    dialect
+	log  *slog.Logger
+	file string        // of SQLite's database; named locks are beside it
+	turn chan struct{} // of those that write, where only one may; nil: all may
 }
 
 // Open connects, and brings the schema up to date unless it may not. It
@@ -71,9 +70,6 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
-	}
-	if d.oneWriter {
-		s.cache = &prepared{db: p.db, byText: map[string]*sql.Stmt{}}
 	}
 	return s, nil
 }
@@ -131,9 +127,6 @@ type Tx struct {
 	d     *dialect
 	reads bool // and does nothing else
 	moves [][]any
-
-	cache      *prepared
-	unprepared []string // queries that the cache lacked
 }
 
 // Moved notes that a row changes its state. It is logged once the transaction
@@ -159,13 +152,13 @@ func (s *Store) View(ctx context.Context, fn func(tx *Tx) error) error {
 	return s.run(ctx, s.d.read, fn)
 }
 
-// errLostRace asks for the transaction to be run again.
-var errLostRace = fmt.Errorf("lost a race: %w", fault.VersionConflict)
+// ErrLostRace asks for the transaction to be run again.
+var ErrLostRace = fmt.Errorf("lost a race: %w", fault.VersionConflict)
 
 func (s *Store) run(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error) error {
 	for try := 1; ; try++ {
 		err := s.once(ctx, o, fn)
-		if err == nil || !errors.Is(err, errLostRace) && !s.d.again(err) || try == maxTries {
+		if err == nil || !errors.Is(err, ErrLostRace) && !s.d.again(err) || try == maxTries {
 			return s.coded(ctx, err)
 		}
 		// A random pause, growing to 100 ms: losers must not meet again.
@@ -200,7 +193,7 @@ func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error
 			_ = raw.Rollback()
 		}
 	}()
-	tx := &Tx{tx: raw, d: &s.d, reads: o.ReadOnly, cache: s.cache}
+	tx := &Tx{tx: raw, d: &s.d, reads: o.ReadOnly}
 	if tx.Now, err = tx.clock(ctx); err != nil {
 		return err
 	}
@@ -210,7 +203,6 @@ func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error
 	err = raw.Commit()
 	committed = err == nil
 	if committed {
-		s.cache.learn(ctx, tx.unprepared)
 		for _, m := range tx.moves {
 			s.log.InfoContext(ctx, "state changed", m...)
 		}
@@ -247,7 +239,7 @@ func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (int64, error
 	if tx.reads { // SQLite would let it
 		return 0, fault.New(fault.Bug, "%s in a View", verb(query))
 	}
-	r, err := tx.exec(ctx, query, args)
+	r, err := tx.tx.ExecContext(ctx, query, args...)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", verb(query), err)
 	}
@@ -273,7 +265,7 @@ func (tx *Tx) Insert(ctx context.Context, taken error, query string, args ...any
 
 // Row reads one row into dest; ok is false when there is none.
 func (tx *Tx) Row(ctx context.Context, query string, args []any, dest ...any) (ok bool, err error) {
-	err = tx.queryRow(ctx, query, args).Scan(dest...)
+	err = tx.tx.QueryRowContext(ctx, query, args...).Scan(dest...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
@@ -282,6 +274,19 @@ func (tx *Tx) Row(ctx context.Context, query string, args []any, dest ...any) (o
 	}
 	return true, nil
 }
+
+// ForUpdate ends a query whose rows are locked until the commit. In a View, which
+// sees one moment anyway, it locks nothing.
+func (tx *Tx) ForUpdate() string {
+	if tx.reads {
+		return ""
+	}
+	return tx.d.exclusive
+}
+
+// SkipLocked is ForUpdate for a query of an Update that leaves out what it would
+// have to wait for.
+func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 
 // Scanner is a row that can be read.
 type Scanner interface {
@@ -293,7 +298,7 @@ func Marks(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), "
 
 // Collect reads all rows of a query.
 func Collect[T any](ctx context.Context, tx *Tx, scan func(Scanner) (T, error), query string, args ...any) (list []T, err error) {
-	rows, err := tx.query(ctx, query, args)
+	rows, err := tx.tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", verb(query), err)
 	}

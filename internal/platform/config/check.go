@@ -56,6 +56,8 @@ func (c *Config) check() []error {
 	c.checkCenter(k)
 	c.checkCubelet(k)
 	c.checkProxy(k)
+	c.Control.check(k)
+	c.WorkspaceAPI.check(k)
 	return k.faults
 }
 

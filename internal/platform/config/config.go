@@ -22,6 +22,8 @@ type Config struct {
 	TemplateCenter TemplateCenter `yaml:"templatecenter"`
 	Cubelet        Cubelet        `yaml:"cubelet"`
 	Proxy          Proxy          `yaml:"proxy"`
+	Control        Control        `yaml:"control"`
+	WorkspaceAPI   WorkspaceAPI   `yaml:"workspace_api"`
 }
 
 // Log says how the program talks.

@@ -1,0 +1,113 @@
+package core
+
+import (
+	"context"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// parts names the records of w's aggregate.
+func parts(w *workspace.Workspace) []workspacedb.Ref {
+	return []workspacedb.Ref{
+		workspacedb.Nodes.Ref(w.Node), workspacedb.Operations.Ref(w.Operation), workspacedb.Executions.Ref(w.Pending),
+		workspacedb.ForceStops.Ref(w.ForceStop), workspacedb.Runs.Ref(w.Run),
+	}
+}
+
+// open reads the aggregate of w, which a writer has locked, and in the same round
+// trip what else the call will need.
+func (t *txn) open(ctx context.Context, w *workspace.Workspace, also ...workspacedb.Ref) (*workspace.Aggregate, error) {
+	if a := t.opens[w.ID]; a != nil {
+		return a, nil
+	}
+	if err := t.u.Load(ctx, append(parts(w), also...)...); err != nil {
+		return nil, err
+	}
+	a := &workspace.Aggregate{
+		Change:    t.Change,
+		W:         w,
+		Node:      workspacedb.Nodes.Loaded(t.u, w.Node),
+		Op:        workspacedb.Operations.Loaded(t.u, w.Operation),
+		Pending:   workspacedb.Executions.Loaded(t.u, w.Pending),
+		ForceStop: workspacedb.ForceStops.Loaded(t.u, w.ForceStop),
+		Run:       workspacedb.Runs.Loaded(t.u, w.Run),
+	}
+	a.Settle()
+	t.opens[w.ID] = a
+	return a, nil
+}
+
+// openAll is open for a page of a list, in a few queries for all of it.
+func (t *txn) openAll(ctx context.Context, page []*workspace.Workspace) ([]*workspace.Aggregate, error) {
+	err := t.u.Load(ctx, slices.Concat(each(page, parts)...)...)
+	all := make([]*workspace.Aggregate, len(page))
+	for i := 0; i < len(page) && err == nil; i++ {
+		all[i], err = t.open(ctx, page[i])
+	}
+	return all, err
+}
+
+func each[T, U any](list []T, f func(T) U) []U {
+	out := make([]U, len(list))
+	for i, v := range list {
+		out[i] = f(v)
+	}
+	return out
+}
+
+// workspace locks a Workspace and reads its aggregate.
+func (t *txn) workspace(ctx context.Context, id workspace.ID) (*workspace.Aggregate, error) {
+	if a := t.opens[id]; a != nil {
+		return a, nil
+	}
+	w, err := workspacedb.Workspaces.Lock(ctx, t.u, id)
+	if err != nil {
+		return nil, err
+	}
+	return t.open(ctx, w)
+}
+
+func (t *txn) workspaces(ctx context.Context, ids []workspace.ID) (all []*workspace.Aggregate, err error) {
+	all = make([]*workspace.Aggregate, len(ids))
+	for i := 0; i < len(ids) && err == nil; i++ {
+		all[i], err = t.workspace(ctx, ids[i])
+	}
+	return all, err
+}
+
+// owned reads a record under the lock of its Workspace, with that aggregate.
+func owned[I ~string, T any](ctx context.Context, t *txn, table workspacedb.Table[I, T], id I) (*workspace.Aggregate, *T, error) {
+	w, err := table.LockWorkspace(ctx, t.u, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	a, err := t.open(ctx, w, table.Ref(id))
+	if err != nil {
+		return nil, nil, err
+	}
+	record, err := table.Get(ctx, t.u, id)
+	return a, record, err
+}
+
+// scope locks all that an operation works on.
+func (t *txn) scope(ctx context.Context, id workspace.OperationID) (s *workspace.Scope, err error) {
+	s = &workspace.Scope{Change: t.Change}
+	if _, s.Op, err = owned(ctx, t, workspacedb.Operations, id); err != nil {
+		return nil, err
+	}
+	if s.Workspaces, err = t.workspaces(ctx, s.Op.Workspaces); err != nil {
+		return nil, err
+	}
+	// Without a lock: few steps change the Project, and those compare its row.
+	if s.Project, err = workspacedb.Projects.Get(ctx, t.u, s.Op.Project); err != nil {
+		return nil, err
+	}
+	s.Effects, err = t.u.Effects(ctx, id)
+	return s, err
+}
+
+func (t *txn) lastExecution(ctx context.Context, o *workspace.Operation) (*workspace.Execution, error) {
+	return workspacedb.Executions.Find(ctx, t.u, o.LastExecution())
+}
