@@ -187,3 +187,15 @@ func TestPageOfPendingDispatchesIsBoundedInBytes(t *testing.T) {
 		r.is(all{len(first.Items), len(rest.Items), rest.Next}, all{2, 1, ""})
 	})
 }
+
+func TestPageOfPendingDispatchesSpansSeveralQueries(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		var want []*ws.Execution
+		for range 66 {
+			want = append(want, do(r, r.creating(ws.StepClone).dispatch()))
+		}
+		first := do(r, core.ListPendingDispatches{Page: core.Page{Limit: 65}})
+		rest := do(r, core.ListPendingDispatches{Page: core.Page{After: first.Next}})
+		r.is(all{first.Items, rest.Items, do(r, core.ListPendingDispatches{}).Items}, all{want[:65], want[65:], want})
+	})
+}
