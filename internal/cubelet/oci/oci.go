@@ -177,7 +177,8 @@ func (t tree) lay(ctx context.Context, s runtime.Sandbox) (err error) {
 		packed <- err
 	}()
 	keep := func(uid, gid int) (int, int) { return uid, gid }
-	err = treetar.Unpack(ctx, root, out, treetar.UnpackOptions{Own: keep, Attributes: true})
+	// Top: the upper directory's mode is that of the sandbox's root, and must not depend on our umask.
+	err = treetar.Unpack(ctx, root, out, treetar.UnpackOptions{Own: keep, Top: true, Attributes: true})
 	_ = out.CloseWithError(err) // ends the packing, if it goes on
 	if late := <-packed; err == nil {
 		err = late

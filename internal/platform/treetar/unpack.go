@@ -160,7 +160,7 @@ func (u *unpacker) node(name string, format uint32, h *tar.Header) error {
 	if err := unix.Mknodat(int(dir.Fd()), path.Base(name), format|uint32(u.mode(h).Perm()), device); err != nil {
 		return err
 	}
-	return errors.Join(u.own(name, h.Uid, h.Gid), u.touch(name, h))
+	return errors.Join(u.own(name, h.Uid, h.Gid), u.root.Chmod(name, u.mode(h)), u.touch(name, h)) // mknod obeys the umask
 }
 
 // attribute gives an open file its extended attributes: after its owner, whose
