@@ -2,6 +2,7 @@ package layer
 
 import (
 	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,7 @@ func (w *limitedWriter) Write(p []byte) (int, error) {
 // most limit bytes; a larger one is fault.ArchiveRefused.
 func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) error {
 	r, w := tar.NewReader(in), tar.NewWriter(&limitedWriter{out: out, limit: limit})
+	laid := laidFiles{}
 	for {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -51,7 +53,18 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 		}
 		name := Clean(h.Name)
 		if name == "" || runtime.Laid(name) {
+			if err := laid.hold(h, r); err != nil {
+				return fmt.Errorf("entry %s: %w", name, err)
+			}
 			continue
+		}
+		var body io.Reader = r
+		if target := Clean(h.Linkname); h.Typeflag == tar.TypeLink && runtime.Laid(target) {
+			data, ok := laid[target]
+			if !ok {
+				return fmt.Errorf("%.200q is a hard link to %.200q, which is not kept: replace it with a copy", "/"+name, "/"+target)
+			}
+			h.Typeflag, h.Linkname, h.Size, body = tar.TypeReg, "", int64(len(data)), bytes.NewReader(data)
 		}
 		_, hidden := h.PAXRecords[opaqueRecord]
 		h.PAXRecords = maps.Clone(h.PAXRecords)
@@ -74,10 +87,22 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 				return fmt.Errorf("entry %s: %w", name, err)
 			}
 		}
-		if _, err := io.Copy(w, r); err != nil {
+		if _, err := io.Copy(w, body); err != nil {
 			return fmt.Errorf("entry %s: %w", name, err)
 		}
 	}
+}
+
+// laidFiles holds the contents of files that a layer leaves out. Hard links to them, as `cp -al /etc` makes, become
+// copies: no runtime starts from a layer with a link to nothing.
+type laidFiles map[string][]byte
+
+func (l laidFiles) hold(h *tar.Header, r io.Reader) (err error) {
+	const maxFiles, maxBytes = 8, 1 << 20
+	if h.Typeflag == tar.TypeReg && h.Size <= maxBytes && len(l) < maxFiles {
+		l[Clean(h.Name)], err = io.ReadAll(r)
+	}
+	return err
 }
 
 func marker(name string) *tar.Header {
