@@ -129,7 +129,7 @@ func (c *Cubelet) roomToKeep(s *instance, withMemory bool) error {
 		return fault.Wrap(fault.DataDir, err, "%s", c.dir)
 	}
 	if free := int64(st.Bavail) * st.Bsize; free-minFree < need {
-		return fault.New(fault.DiskFull, "sandbox %s: its state may take %d MiB, and %s has %d MiB left beside its reserve", s.id, need>>20, c.dir, (free-minFree)>>20)
+		return fault.New(fault.DiskFull, "sandbox %s: its state may take %d MiB, and %s has %d MiB left beside its reserve", s.id, need>>20, c.dir, max(0, free-minFree)>>20)
 	}
 	return nil
 }
