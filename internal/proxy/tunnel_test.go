@@ -178,6 +178,7 @@ func TestOtherMachines(t *testing.T) {
 	b := bufio.NewReader(c)
 	a, err := http.ReadResponse(b, nil)
 	check(t, err)
+	defer a.Body.Close()
 	if a.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("HTTP %d", a.StatusCode)
 	}

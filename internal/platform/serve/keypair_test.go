@@ -102,10 +102,10 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 			t.Errorf("certificate %q, want %q", got, want)
 		}
 	}
-	later := func(n time.Duration) {
+	later := func(hours int) {
 		t.Helper()
 		for _, file := range []string{certFile, keyFile} {
-			if err := os.Chtimes(file, time.Time{}, time.Now().Add(n*time.Hour)); err != nil {
+			if err := os.Chtimes(file, time.Time{}, time.Now().Add(time.Duration(hours)*time.Hour)); err != nil {
 				t.Fatal(err)
 			}
 		}
