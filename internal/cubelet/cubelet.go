@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -70,6 +71,8 @@ type Cubelet struct {
 	stop context.CancelFunc
 	work sync.WaitGroup // every goroutine of ours
 	news chan struct{}  // wakes the report
+
+	reserved atomic.Int64 // bytes of headroom for layers being written or read
 
 	mu     sync.Mutex
 	live   map[string]*instance
