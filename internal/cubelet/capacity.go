@@ -39,11 +39,8 @@ func capacity(dir string, c config.Cubelet) (physical, allocatable host.Resource
 }
 
 // memory returns a line of /proc/meminfo, in bytes.
-func memory(name string) (int64, error) { return kibField("/proc/meminfo", name) }
-
-// kibField returns a line "name: N kB" of a file of /proc, in bytes.
-func kibField(path, name string) (int64, error) {
-	b, err := os.ReadFile(path)
+func memory(name string) (int64, error) {
+	b, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
 		return 0, err
 	}
@@ -53,7 +50,7 @@ func kibField(path, name string) (int64, error) {
 			return kib << 10, nil
 		}
 	}
-	return 0, fmt.Errorf("%s has no %s", path, name)
+	return 0, fmt.Errorf("/proc/meminfo has no %s", name)
 }
 
 // cpuLoad measures how busy the machine is between two looks.

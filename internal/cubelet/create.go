@@ -333,15 +333,15 @@ func (c *Cubelet) start(ctx context.Context, s *instance) error {
 	if err := c.compose(s); err != nil {
 		return err
 	}
-	launch := func() error {
+	err := c.timed(s, "runtime", func() error {
 		p, err := c.launch(ctx, s)
 		c.mu.Lock()
 		s.entry.Kernel = p
 		c.mu.Unlock()
 		return err
-	}
-	if err := c.timed(s, "runtime", func() error { return c.unpacking(s, launch) }); err != nil {
-		return fault.Wrap(runtimeCode(err), err, "sandbox %s", s.id)
+	})
+	if err != nil {
+		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.create.runtime"); err != nil {
 		return err

@@ -19,7 +19,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -71,8 +70,6 @@ type Cubelet struct {
 	stop context.CancelFunc
 	work sync.WaitGroup // every goroutine of ours
 	news chan struct{}  // wakes the report
-
-	reserved atomic.Int64 // bytes of headroom for layers being written or read
 
 	mu     sync.Mutex
 	live   map[string]*instance

@@ -8,7 +8,6 @@ import (
 	"os"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -142,17 +141,4 @@ func LogText(tb testing.TB, path string, tail int) string {
 		tb.Fatal(err)
 	}
 	return string(b)
-}
-
-// TakeHeadroom leaves the host no memory to spare until release is called.
-func (c *Cubelet) TakeHeadroom() (release func()) {
-	c.reserved.Add(1 << 60)
-	return func() { c.reserved.Add(-1 << 60) }
-}
-
-// Group returns the cgroup of a sandbox.
-func (c *Cubelet) Group(id string) *cgroup.Group {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.live[id].group
 }

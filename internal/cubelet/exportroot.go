@@ -92,10 +92,10 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 	case !ok:
 		return "", fault.New(fault.Unsupported, "sandbox %s: its runtime does not tell what it changed", s.id)
 	default:
-		err = c.whileStill(ctx, s, func(ctx context.Context) error { return c.diff(ctx, s, differ, path) })
+		err = c.whileStill(ctx, s, func(ctx context.Context) error { return differ.Diff(ctx, s.box.ID, path, e.layerLimit()) })
 	}
 	if err != nil {
-		return "", fault.Wrap(runtimeCode(err), err, "changes of sandbox %s", s.id)
+		return "", fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id)
 	}
 	return e.ArtifactID, nil
 }

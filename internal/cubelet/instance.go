@@ -59,8 +59,6 @@ type instance struct {
 	driver  driver       // that entry.Driver names
 	carried atomic.Int64 // connections of others to its ports
 
-	headroom headroom
-
 	// Guarded by Cubelet.mu.
 	entry   entry
 	state   state

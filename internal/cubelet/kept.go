@@ -65,8 +65,8 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	if err := freezer.Freeze(ctx, s.box.ID); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", s.id)
 	}
-	if err := c.diff(ctx, s, differ, filepath.Join(draft, layerFile)); err != nil {
-		return k, fault.Wrap(runtimeCode(err), err, "layer of sandbox %s", s.id)
+	if err := differ.Diff(ctx, s.box.ID, filepath.Join(draft, layerFile), s.entry.layerLimit()); err != nil {
+		return k, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", s.id)
 	}
 	if withMemory {
 		dir := filepath.Join(draft, memoryDir)
@@ -78,27 +78,6 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 		}
 	}
 	return k, c.finish(&k, draft, path, &k)
-}
-
-// diff writes the layer of a frozen sandbox to path. Buffers for all that it wrote
-// are enough unless files are sparse, which cannot be seen from outside.
-func (c *Cubelet) diff(ctx context.Context, s *instance, differ runtime.Differ, path string) error {
-	limit := s.entry.layerLimit()
-	need := min(s.writtenBytes(), limit) + headroomSlack
-	return c.withHeadroom(s, need, limit+headroomSlack, func() error { return differ.Diff(ctx, s.box.ID, path, limit) })
-}
-
-// unpacking runs launch with the memory that it takes to read the layer that s
-// starts from, if there is one.
-func (c *Cubelet) unpacking(s *instance, launch func() error) error {
-	if s.from == nil || s.from.memory {
-		return launch()
-	}
-	info, err := os.Stat(filepath.Join(s.from.path, layerFile))
-	if err != nil {
-		return err
-	}
-	return c.withHeadroom(s, info.Size(), unpackFactor*info.Size(), launch)
 }
 
 // layerLimit bounds the archive of what a sandbox wrote, in bytes. The size of its

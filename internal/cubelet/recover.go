@@ -164,7 +164,6 @@ func (c *Cubelet) adopt(ctx context.Context, s *instance) bool {
 	if s.steps == nil {
 		s.steps = map[string]time.Duration{}
 	}
-	c.adoptHeadroom(s)
 	c.put(s, running)
 	c.watch(s)
 	return true

@@ -202,14 +202,6 @@ func (g *Group) LimitMemory(bytes int64) error {
 	return errors.Join(memory(), both())
 }
 
-// MemoryLimit returns what LimitMemory has set, in bytes; 0 if the group is gone.
-func (g *Group) MemoryLimit() int64 {
-	if g.v2 {
-		return g.number("memory", "memory.max")
-	}
-	return g.number("memory", "memory.limit_in_bytes")
-}
-
 // optional passes over a file that is absent where the kernel does not count
 // swap.
 func optional(err error) error {

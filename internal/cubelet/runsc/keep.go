@@ -97,9 +97,6 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 	return d.run(ctx, s, "--restore-spec-validation=ignore", "restore", "-detach", "-image-path", dir, "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
 }
 
-// BuffersLayers marks the driver: see runtime.LayerBufferer.
-func (*Driver) BuffersLayers() {}
-
 // Diff writes what a sandbox changed: see runtime.Differ.
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
 	if s, ok, err := d.read(id); err == nil && ok && s.Spec.Root.ReadOnly {

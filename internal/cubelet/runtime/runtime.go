@@ -77,10 +77,6 @@ type Differ interface {
 	Diff(ctx context.Context, id, path string, limit int64) error
 }
 
-// LayerBufferer marks a Differ that holds whole files in the sandbox's own cgroup
-// while it writes or reads a layer. The caller must raise the memory limit for that.
-type LayerBufferer interface{ BuffersLayers() }
-
 // Sandbox is what to run. Every path belongs to this sandbox alone, but
 // RootFS, which is shared and is never written.
 type Sandbox struct {
