@@ -60,17 +60,19 @@ type Proxy struct {
 	framed  *http.Transport // HTTP/2 without TLS, for gRPC
 	count   *prometheus.CounterVec
 
-	changes chan string // sandboxes with open requests whose routes changed; "": all
-	work    sync.WaitGroup
+	changes  chan string   // sandboxes with open requests whose routes changed; "": all
+	overflow chan struct{} // signalled when changes was full
+	work     sync.WaitGroup
 }
 
 // New returns a proxy that routes by what the source says.
 func New(d Deps) *Proxy {
 	p := &Proxy{
 		cfg: d.Config.Proxy, log: d.Log, source: d.Source, routes: newRoutes(d.Source, d.Log), streams: newStreams(d.Config.Proxy.MaxRequests, d.Config.Proxy.MaxPerSandbox),
-		hosts:   newHosts(d.Config.Auth.HostToken),
-		changes: make(chan string, 1024),
-		count:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_proxy_requests_total", Help: "Requests by what became of them: forwarded, or the code of the refusal."}, []string{"outcome"}),
+		hosts:    newHosts(d.Config.Auth.HostToken),
+		changes:  make(chan string, 1024),
+		overflow: make(chan struct{}, 1),
+		count:    prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_proxy_requests_total", Help: "Requests by what became of them: forwarded, or the code of the refusal."}, []string{"outcome"}),
 	}
 	d.Metrics.MustRegister(p.count)
 	p.routes.changed = p.heard
@@ -313,7 +315,10 @@ func (p *Proxy) heard(id string, all bool) {
 	select {
 	case p.changes <- id:
 	default: // so many that all are looked at
-		go func() { p.changes <- "" }()
+		select {
+		case p.overflow <- struct{}{}:
+		default: // that is pending already
+		}
 	}
 }
 
@@ -323,6 +328,10 @@ func (p *Proxy) follow(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		case <-p.overflow:
+			for _, id := range p.streams.busy() {
+				p.look(ctx, id)
+			}
 		case id := <-p.changes:
 			ids := []string{id}
 			if id == "" {
