@@ -244,6 +244,12 @@ func TestRoutesFollowTheRows(t *testing.T) {
 	eventually(t, "the sweep has been there", func() bool {
 		return len(route(a.SandboxID)) == 5 && len(route("i0123456789abcdef01234567")) == 0
 	})
+	_, err = r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{SandboxID: a.SandboxID, Ports: &[]int32{7000}})
+	must(t, err)
+	eventually(t, "its route has the new ports", func() bool {
+		m := route(a.SandboxID)
+		return m["7000"] == "7000" && m["8080"] == "" && m["9000"] == ""
+	})
 	must(t, r.api.DeleteSandbox(t.Context(), a.SandboxID))
 	eventually(t, "its route is gone", func() bool { return len(route(a.SandboxID)) == 0 })
 	if total(hosts) != 0 {

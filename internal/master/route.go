@@ -19,7 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
-	"github.com/paddock-dev/paddock/internal/template"
 )
 
 // routeKey begins the key of a sandbox's route: a hash with HostIP, CreatedAt in
@@ -72,7 +71,7 @@ func (m *Master) route(ctx context.Context, msg store.Message) error {
 			return nil
 		}
 		if err == nil {
-			fields, err = routeOf(ctx, tx, s, map[template.ID]kept{})
+			fields, err = routeOf(ctx, tx, s)
 		}
 		return err
 	})
@@ -84,7 +83,7 @@ func (m *Master) route(ctx context.Context, msg store.Message) error {
 
 // routeOf returns the fields of a sandbox's route; nil when its host is in no
 // book.
-func routeOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, known map[template.ID]kept) (map[string]string, error) {
+func routeOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (map[string]string, error) {
 	f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
 	if errors.Is(err, fault.HostUnknown) {
 		return nil, nil
@@ -92,26 +91,7 @@ func routeOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, known map[tem
 	if err != nil {
 		return nil, err
 	}
-	k, ok := known[s.TemplateID]
-	if !ok {
-		d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
-		if err == nil {
-			k, err = keptOf(d.Request)
-		}
-		if err != nil && !errors.Is(err, fault.TemplateNotFound) {
-			return nil, err
-		}
-		known[s.TemplateID] = k
-	}
-	var asked cubeapi.SandboxCreateRequest
-	if err := json.Unmarshal(s.Request, &asked); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
-	}
-	all := asked.Annotations
-	if k.Overrides != nil {
-		all = annotations(all, k.Overrides.Annotations)
-	}
-	ports, err := portsFor(k, all)
+	ports, err := exposedPorts(ctx, tx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +101,32 @@ func routeOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, known map[tem
 		fields[n] = n
 	}
 	return fields, nil
+}
+
+// exposedPorts returns the ports of s as last updated. A row from before ports were
+// stored has those of its template and its create.
+func exposedPorts(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) ([]int32, error) {
+	if len(s.Life.Network) > 0 {
+		n, err := networkOf(s)
+		return n.Ports, err
+	}
+	var k kept
+	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
+	if err == nil {
+		k, err = keptOf(d.Request)
+	}
+	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
+		return nil, err
+	}
+	var asked cubeapi.SandboxCreateRequest
+	if err := json.Unmarshal(s.Request, &asked); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
+	}
+	all := asked.Annotations
+	if k.Overrides != nil {
+		all = annotations(all, k.Overrides.Annotations)
+	}
+	return portsFor(k, all)
 }
 
 // put writes a route, or removes it when there are no fields.
