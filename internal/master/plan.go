@@ -368,6 +368,9 @@ func (p *plan) merge() error {
 
 // live fills in how the sandbox is to live.
 func (p *plan) live(t kept) (err error) {
+	if err := checkPausable(p.req.OnTimeout, p.driver); err != nil {
+		return err
+	}
 	l := &p.row.Life
 	l.Generation, l.OnTimeout, l.AutoResume, l.Snapshot, l.Revision = 1, sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, cubeapi.OnTimeoutKill)), p.req.AutoResume, p.from.ID, 1
 	if p.req.Timeout != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -63,6 +64,14 @@ func checkOnTimeout(word string) error {
 	return nil
 }
 
+// checkPausable refuses a timeout that could never take effect on driver.
+func checkPausable(onTimeout, driver string) error {
+	if onTimeout == cubeapi.OnTimeoutPause && driver == host.DriverMicroVM {
+		return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause; use kill, or another driver", driver)
+	}
+	return nil
+}
+
 // changeTime changes the time of a sandbox that lives.
 func (m *Master) changeTime(ctx context.Context, id sandbox.ID, change func(tx *store.Tx, s *sandbox.Sandbox) error) (s sandbox.Sandbox, err error) {
 	err = m.update(ctx, func(tx *store.Tx) (err error) {
@@ -89,6 +98,9 @@ func timed(s sandbox.Sandbox) bool {
 
 func (m *Master) setTimeout(ctx context.Context, id sandbox.ID, req cubeapi.TimeoutRequest) (sandbox.Sandbox, error) {
 	s, err := m.changeTime(ctx, id, func(tx *store.Tx, s *sandbox.Sandbox) error {
+		if err := checkPausable(req.OnTimeout, s.Life.Driver); err != nil {
+			return err
+		}
 		if req.Timeout != 0 { // else its time is up now; what it has when it is woken stays
 			s.Life.Timeout = within(req.Timeout)
 		}
