@@ -131,7 +131,11 @@ func (c *Cubelet) bind(s *instance) error {
 		if err := c.bindOne(m, at); err != nil {
 			return err
 		}
-		s.box.Mounts = append(s.box.Mounts, runtime.Mount{Source: at, Target: m.Target, ReadOnly: m.ReadOnly})
+		bound, err := restrict(m, at)
+		if err != nil {
+			return fault.Wrap(fault.RuntimeFailed, err, "mount of %s", m.Source)
+		}
+		s.box.Mounts = append(s.box.Mounts, bound)
 	}
 	return nil
 }
@@ -163,14 +167,25 @@ func (c *Cubelet) bindOne(m hostMount, at string) (err error) {
 	if err := unix.Mount(fmt.Sprintf("/proc/self/fd/%d", fd), at, "", unix.MS_BIND, ""); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "mount of %s", m.Source)
 	}
+	return nil
+}
+
+// restrict sets the flags of the bind mount at. A remount replaces all flags, so
+// the restrictions of the host's own mount are repeated, here and to the runtime.
+func restrict(m hostMount, at string) (runtime.Mount, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(at, &st); err != nil {
+		return runtime.Mount{}, err
+	}
+	bound := runtime.Mount{Source: at, Target: m.Target, ReadOnly: m.ReadOnly || st.Flags&unix.ST_RDONLY != 0, NoExec: st.Flags&unix.ST_NOEXEC != 0}
 	flags := uintptr(unix.MS_BIND | unix.MS_REMOUNT | unix.MS_NOSUID | unix.MS_NODEV)
-	if m.ReadOnly {
+	if bound.ReadOnly {
 		flags |= unix.MS_RDONLY
 	}
-	if err := errors.Join(unix.Mount("", at, "", unix.MS_PRIVATE, ""), unix.Mount("", at, "", flags, "")); err != nil {
-		return fault.Wrap(fault.RuntimeFailed, err, "mount of %s", m.Source)
+	if bound.NoExec {
+		flags |= unix.MS_NOEXEC
 	}
-	return nil
+	return bound, errors.Join(unix.Mount("", at, "", unix.MS_PRIVATE, ""), unix.Mount("", at, "", flags, ""))
 }
 
 // unbind unmounts what bind mounted for a box. Only empty directories are

@@ -166,3 +166,27 @@ func TestHostMounts(t *testing.T) {
 		}
 	}
 }
+
+func TestHostMountsKeepTheHostsRestrictions(t *testing.T) {
+	w, dir := newWorld(t), t.TempDir()
+	check(t, os.WriteFile(filepath.Join(dir, "script"), []byte("#!/bin/probe echo\n"), 0o755))
+	check(t, unix.Mount(dir, dir, "", unix.MS_BIND, ""))
+	t.Cleanup(func() { check(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	w.cfg.Cubelet.HostMounts = []string{dir + ":rw"}
+	w.open().hold()
+	for _, flags := range []uintptr{0, unix.MS_NOEXEC | unix.MS_RDONLY} {
+		check(t, unix.Mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|flags, ""))
+		for _, driver := range containerDrivers {
+			r := requestOn(driver)
+			r.Mounts = []*hostpb.HostMount{{Source: dir, Target: "/data"}}
+			id := w.create(r).GetSandboxId()
+			for _, args := range [][]string{{"/data/script"}, {"probe", "fill", "/data/new", "1"}} {
+				got, err := w.run(&hostpb.ExecStart{SandboxId: id, Command: args}, nil)
+				if worked := err == nil && got.code == 0; worked != (flags == 0) {
+					t.Errorf("%s, flags %#x, %v: %+v, %v", driver, flags, args, got, err)
+				}
+			}
+			w.delete(id)
+		}
+	}
+}

@@ -236,11 +236,7 @@ func mounts(s runtime.Sandbox) []specs.Mount {
 		)
 	}
 	for _, m := range s.Mounts {
-		way := "rw"
-		if m.ReadOnly {
-			way = "ro"
-		}
-		list = append(list, specs.Mount{Destination: m.Target, Type: "bind", Source: m.Source, Options: []string{"bind", "private", "nosuid", "nodev", way}})
+		list = append(list, specs.Mount{Destination: m.Target, Type: "bind", Source: m.Source, Options: m.Options()})
 	}
 	return list
 }

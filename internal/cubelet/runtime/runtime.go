@@ -124,6 +124,19 @@ type Mount struct {
 	Source   string // a directory of the host, without links in its path
 	Target   string // a directory of RootFS
 	ReadOnly bool
+	NoExec   bool
+}
+
+// Options returns the mount's options for an OCI runtime configuration.
+func (m Mount) Options() []string {
+	options := []string{"bind", "private", "nosuid", "nodev"}
+	if m.NoExec {
+		options = append(options, "noexec")
+	}
+	if m.ReadOnly {
+		return append(options, "ro")
+	}
+	return append(options, "rw")
 }
 
 // File is a small file, or a directory, that a sandbox finds at its start.
