@@ -44,7 +44,13 @@ tool() {
 	echo "$stamp" >"$out.stamp"
 }
 
-tool tools/runsc gvisor.dev/gvisor/runsc "$ROOT/bin/runsc"
+runsc=$ROOT/bin/runsc
+pin=$(cat "$ROOT"/tools/runsc/* "$ROOT/scripts/runsc.sh" | sha256sum | cut -c1-16)-$(go env GOVERSION)
+if ! [ -x "$runsc" ] || [ "$(cat "$runsc.stamp" 2>/dev/null)" != "$pin" ]; then
+	rm -f "$runsc" "$runsc.stamp" # they may be links to another checkout's
+	quiet "tool runsc" "$ROOT/scripts/runsc.sh" "$runsc"
+	echo "$pin" >"$runsc.stamp"
+fi
 [ "$level" = run ] || tool tools github.com/versity/versitygw/cmd/versitygw "$TOOLS/bin/versitygw"
 
 # modules DIR NAME: what its package-lock.json names, once for each lock.

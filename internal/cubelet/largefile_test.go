@@ -1,0 +1,26 @@
+package cubelet_test
+
+import (
+	"bytes"
+	"testing"
+)
+
+// Fails without tools/runsc/_chunked.go.
+func TestFilesLargerThanMemorySurviveAPause(t *testing.T) {
+	w, r := newWorld(t).open().hold(), request()
+	r.WritableBytes, r.Resources.DiskBytes, r.Resources.MemBytes = 192<<20, 192<<20, 128<<20
+	id := w.create(r).GetSandboxId()
+	if got := w.exec(id, "probe", "fill", "/root/big", "140"); got.code != 0 {
+		t.Fatalf("fill: %+v", got)
+	}
+	// Chunks that all differ, a hole between them, and one at the end.
+	want := bytes.Repeat(append(bytes.Repeat([]byte("1234567"), 200_000), make([]byte, 2<<20)...), 2)
+	check(t, w.write(id, "/root/copy", want))
+	check(t, w.pause(id, 2, false))
+	check(t, w.resume(id, 3))
+	got, err := w.read(id, "/root/copy")
+	check(t, err)
+	if !bytes.Equal(got, want) {
+		t.Errorf("the copy of %d bytes came back different, with %d", len(want), len(got))
+	}
+}
