@@ -1,7 +1,6 @@
-// scripts/runsc.sh adds this file to gVisor's tmpfs, in place of callbacks that hold
-// whole files in the sandbox's memory when a writable layer is saved or loaded. Drop
-// it when TestFilesLargerThanMemorySurviveAPause passes without it.
-
+// Package tmpfs is gVisor's. scripts/runsc.sh adds this file of ours to it, in place of
+// callbacks that hold whole files in the sandbox's memory when a layer is saved or loaded.
+// Drop it when TestFilesLargerThanMemorySurviveAPause passes without it.
 package tmpfs
 
 import (

@@ -70,7 +70,7 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 		h.PAXRecords = maps.Clone(h.PAXRecords)
 		maps.DeleteFunc(h.PAXRecords, func(key, _ string) bool { return strings.HasPrefix(key, overlayRecords) })
 		//lint:ignore SA1019 the reader fills this field too, and the writer would write it
-		h.Xattrs = nil //nolint:staticcheck // the reader's copy of the records, which the writer would put back
+		h.Xattrs = nil //nolint:staticcheck // as above
 		h.Name, h.Format = name, tar.FormatPAX
 		switch {
 		case h.Typeflag == tar.TypeChar && h.Devmajor == 0 && h.Devminor == 0:
