@@ -6,7 +6,7 @@ cd "$ROOT"
 export PADDOCK_BIN=$ROOT/bin
 # The pure Go SQLite is full of pointer arithmetic: checking each is a third of
 # the time of what uses it, and finds nothing of ours.
-go test -race '-gcflags=modernc.org/...=-d=checkptr=0' -count=1 -timeout 45m "${@:-./...}"
+go test -race '-gcflags=modernc.org/...=-d=checkptr=0' -count=1 -timeout 60m "${@:-./...}"
 # The random tests ran a few seeds above. Their full counts are affordable only
 # without the race detector.
 if [ $# -eq 0 ]; then

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -104,8 +103,6 @@ func onBoth(t *testing.T, test func(t *testing.T, dsn string)) {
 	t.Run("sqlite", func(t *testing.T) { test(t, sqlite(t)) })
 	t.Run("mariadb", func(t *testing.T) { test(t, service.MariaDB(t)) })
 }
-
-func sqlite(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "paddock.db") }
 
 // newRig starts a master on dsn, without hosts. change may change its
 // configuration.
