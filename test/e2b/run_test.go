@@ -1,6 +1,7 @@
 package e2b
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"encoding/base64"
@@ -98,8 +99,15 @@ func (b box) directories(t *testing.T) {
 	}
 	// All of the sandbox, but for what its kernel makes up.
 	all := b.mustCall(t, http.MethodGet, "/archive?path=/", nil, http.StatusOK)
-	if bytes.Contains(all, []byte("proc/1/")) || !bytes.Contains(all, []byte("home/user/tree/sub/f")) {
-		t.Errorf("an archive of / of %d bytes", len(all))
+	// By names: the programs in it have such paths in their bytes.
+	var names strings.Builder
+	archive := tar.NewReader(bytes.NewReader(all))
+	for h, err := archive.Next(); !errors.Is(err, io.EOF); h, err = archive.Next() {
+		check(t, err)
+		names.WriteString(h.Name + "\n")
+	}
+	if got := names.String(); strings.Contains(got, "proc/1/") || !strings.Contains(got, "home/user/tree/sub/f") {
+		t.Errorf("an archive of / has:\n%s", got)
 	}
 }
 
