@@ -100,10 +100,10 @@ func TestInsideOneMachine(t *testing.T) {
 	check(t, err)
 	shell := func(t *testing.T, script string) string {
 		t.Helper()
-		var out bytes.Buffer
-		status, err := w.Driver.Exec(bounded(t), s.ID, runtime.Command{Args: []string{"/bin/sh", "-ec", script}, Stdout: &out, Stderr: &out})
+		var out, errs bytes.Buffer // apart: the two streams arrive in any order
+		status, err := w.Driver.Exec(bounded(t), s.ID, runtime.Command{Args: []string{"/bin/sh", "-ec", script}, Stdout: &out, Stderr: &errs})
 		if err != nil || status != 0 {
-			t.Fatalf("%s: status %d, %v\n%s", script, status, err, &out)
+			t.Fatalf("%s: status %d, %v\n%s%s", script, status, err, &out, &errs)
 		}
 		return out.String()
 	}
