@@ -23,11 +23,14 @@ quiet() {
 
 # free_port: a port of the loopback that nobody listens on.
 free_port() {
-	local p
-	while :; do
-		p=$((20000 + RANDOM % 20000))
+	# Below the ephemeral ports, which any connection may take. Each call runs in a
+	# subshell of its own, so its pid keeps it from repeating the calls before.
+	local p try
+	for try in {0..99}; do
+		p=$((20000 + (BASHPID + try * 997) % 12000))
 		(exec 3<>"/dev/tcp/127.0.0.1/$p") 2>/dev/null || { echo "$p"; return; }
 	done
+	die "no port is free"
 }
 
 # await WHAT SECONDS COMMAND...: until the command works.

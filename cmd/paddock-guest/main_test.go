@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 const inside = "PADDOCK_TEST_FIRST_PROCESS"
@@ -46,14 +48,7 @@ type sandbox struct {
 // boot starts the guest as process 1 of a new namespace.
 func boot(t *testing.T, args ...string) *sandbox {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	port := int(netip.MustParseAddrPort(service.FreeAddr(t)).Port())
 	c := exec.Command(os.Args[0], append([]string{"-port", strconv.Itoa(port)}, args...)...)
 	c.Env = append(os.Environ(), inside+"=1")
 	c.Stderr = os.Stderr

@@ -74,7 +74,7 @@ func TestRolesOfOneProcessShareTheBoard(t *testing.T) {
 	cfg := config.Default()
 	dir := t.TempDir()
 	cfg.Database.DSN = config.Secret("sqlite:" + filepath.Join(dir, "p.db"))
-	cfg.Master.Listen, cfg.TemplateCenter.Listen = freePort(t), freePort(t)
+	cfg.Master.Listen, cfg.TemplateCenter.Listen = service.FreeAddr(t), service.FreeAddr(t)
 	cfg.Master.Addr, cfg.Master.TemplateCenterAddr = nowhere.URL, "http://"+cfg.TemplateCenter.Listen
 	cfg.Auth.APIKey, cfg.Auth.CallbackToken, cfg.Auth.HostToken = "key", "token", "token"
 	cfg.TemplateCenter.WorkDir, cfg.TemplateCenter.CacheDir, cfg.ArtifactStore.Dir = filepath.Join(dir, "work"), filepath.Join(dir, "layers"), filepath.Join(dir, "artifacts")

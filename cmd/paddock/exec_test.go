@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 // live is `paddock sandbox exec` as a process of its own.
@@ -179,7 +180,7 @@ func (endless) Read(b []byte) (int, error) { return len(b), nil }
 
 // What cannot reach a command ends at once.
 func TestASignalBeforeTheCommandRunsEndsExec(t *testing.T) {
-	silent := freePort(t)
+	silent := service.FreeAddr(t)
 	l, err := newSilent(silent)
 	check(t, err)
 	defer l.Close()

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
@@ -56,14 +56,7 @@ func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
 }
 
 func TestWhoFollowsAtAWrongAddressIsToldAtOnce(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	url := "http://" + l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	url := "http://" + service.FreeAddr(t)
 	var out bytes.Buffer
 	a := &app{stdout: &out, stderr: &out, output: "table"}
 	if err := a.logs(t.Context(), cubeapi.NewClient(url, "key"), "job-1", true); fault.Of(err) != fault.PeerUnavailable {

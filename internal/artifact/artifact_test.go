@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -213,14 +212,7 @@ func TestAPresignedLinkNeedsNoKey(t *testing.T) {
 func TestAnS3OutageIsNoLoss(t *testing.T) {
 	good := s3Config(service.S3(t))
 	away, noBucket, wrongKey := good, good, good
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	away.Endpoint = "http://" + l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	away.Endpoint = "http://" + service.FreeAddr(t)
 	noBucket.Bucket = "nobody-made-this"
 	wrongKey.SecretKey = "wrong"
 	for name, c := range map[string]config.S3{"away": away, "no bucket": noBucket, "wrong key": wrongKey} {

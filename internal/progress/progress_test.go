@@ -126,14 +126,7 @@ func TestRedisAwayIsOnlyAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := closed.Close(); err != nil {
-		t.Fatal(err)
-	}
-	for name, addr := range map[string]string{"closed": closed.Addr().String(), "silent": silent.Addr().String()} {
+	for name, addr := range map[string]string{"closed": service.FreeAddr(t), "silent": silent.Addr().String()} {
 		b := openRedis(t, addr)
 		began := time.Now()
 		_, ok, getErr := b.Get(t.Context(), "job-1")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -107,14 +106,7 @@ func TestErrorsHideSecrets(t *testing.T) {
 	_, rest, _ := strings.Cut(good, ":")
 	_, rest, _ = strings.Cut(rest, ":")
 	password, _, _ := strings.Cut(rest, "@")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	nobody := service.FreeAddr(t)
 	for name, c := range map[string]struct {
 		dsn  string
 		want error

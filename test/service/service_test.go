@@ -225,3 +225,15 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		<-time.After(50 * time.Millisecond)
 	}
 }
+
+// Of 500 unreserved draws from the range, two are the same all but once in 30,000 runs.
+func TestNoAddressIsGivenTwice(t *testing.T) {
+	given := map[string]bool{}
+	for range 500 {
+		addr := service.FreeAddr(t)
+		if given[addr] {
+			t.Fatalf("%s was given twice", addr)
+		}
+		given[addr] = true
+	}
+}
