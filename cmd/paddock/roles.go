@@ -70,6 +70,8 @@ type process struct {
 	board   *progress.Memory // nil: Redis is the board, or each role has its own
 	parts   []serve.Named
 	faces   []string
+
+	reported <-chan struct{} // closed when the master has heard this process's cubelet
 }
 
 func (a *app) runRoles(ctx context.Context, name string, roles []string) (err error) {
@@ -114,7 +116,9 @@ func (a *app) runRoles(ctx context.Context, name string, roles []string) (err er
 	if p.db != nil {
 		defer func() { err = errors.Join(err, p.db.Close()) }()
 	}
-	if err := a.announce(dir, p, name); err != nil {
+	if name == "up" {
+		p.parts = append(p.parts, serve.Named{Name: "banner", Service: a.announceWhenReady(dir, p)})
+	} else if err := a.announce(dir, p, name); err != nil {
 		return err
 	}
 	return serve.Group(ctx, p.log, p.parts...)
@@ -269,6 +273,7 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
+	p.reported = c.Reported()
 	a := p.cfg.Auth
 	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics,
 		grpc.ChainUnaryInterceptor(auth.UnaryServer(a.HostToken, a.InsecureOpen)),
@@ -308,6 +313,28 @@ func (p *process) openWatch(ctx context.Context) error {
 	p.parts = append(p.parts, serve.Named{Name: "cubelet.http", Service: serve.HTTPOn(l, p.log, h)})
 	p.faces = append(p.faces, fmt.Sprintf("%-15s %s", "cubelet metrics", l.Addr()))
 	return nil
+}
+
+// firstReportTime bounds how long the banner of `up` waits for its host.
+const firstReportTime = 30 * time.Second
+
+// announceWhenReady holds the banner of `up` back until the master has heard
+// the host: before that, the command that it suggests would be refused.
+func (a *app) announceWhenReady(dir *datadir.Dir, p *process) serve.Func {
+	return func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.reported:
+		case <-time.After(firstReportTime):
+			p.log.WarnContext(ctx, "the master has not heard this host yet; see `paddock host list` and master.addr")
+		}
+		if err := a.announce(dir, p, "up"); err != nil {
+			return err
+		}
+		<-ctx.Done() // a part that returns ends the process
+		return nil
+	}
 }
 
 // announce says where the roles listen and what to type next.

@@ -62,22 +62,48 @@ func check(tb testing.TB, err error) {
 	}
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer l.Close()
-	return l.Addr().String()
+// bannerWatch is the standard error of `up`. It calls seen before the write of
+// the banner's last lines returns: no user is faster.
+type bannerWatch struct {
+	io.Writer
+	seen func()
 }
 
-// startUp starts it and waits for its host. With the test it must stop cleanly.
+func (w bannerWatch) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("Next, in another terminal")) {
+		w.seen()
+	}
+	return w.Writer.Write(b)
+}
+
+// connect finds the master as the command line does, and demands a healthy host.
+func (u *up) connect(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	left, err := datadir.ReadClient(u.dir)
+	if err != nil {
+		return err
+	}
+	u.apiKey, u.api = left.APIKey, cubeapi.NewClient(left.Address, left.APIKey)
+	list, err := u.api.Hosts(ctx)
+	if err == nil && (len(list) != 1 || list[0].Health != "healthy") {
+		err = fmt.Errorf("want one healthy host, got %+v", list)
+	}
+	return err
+}
+
+// startUp starts it and waits for its banner, by when its host must be healthy.
+// With the test it must stop cleanly.
 func startUp(t *testing.T) *up {
 	t.Helper()
 	// Short: a path of a socket or mount has its limits.
 	dir, err := os.MkdirTemp("/tmp", "paddock-cmd-")
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
-	u := &up{dir: filepath.Join(dir, "data"), config: filepath.Join(dir, "paddock.yaml"), master: freePort(t), centre: freePort(t), cubelet: freePort(t), proxy: freePort(t), log: &output{}}
+	u := &up{
+		dir: filepath.Join(dir, "data"), config: filepath.Join(dir, "paddock.yaml"), log: &output{},
+		master: service.FreeAddr(t), centre: service.FreeAddr(t), cubelet: service.FreeAddr(t), proxy: service.FreeAddr(t),
+	}
 	check(t, os.WriteFile(u.config, fmt.Appendf(nil, `data_dir: %s
 log: {level: debug, format: json}
 master: {listen: %s, sweep_interval: 500ms, host_stale_after: 5s}
@@ -85,11 +111,13 @@ templatecenter: {listen: %s, guest_binary: %s}
 cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16, drivers: [runsc, oci]}
 proxy: {listen: %s}
 control: {grpc_addr: %s, http_addr: "127.0.0.1:0"}
-`, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, freePort(t)), 0o600))
+`, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, service.FreeAddr(t)), 0o600))
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan int, 1)
+	ended, announced := make(chan int, 1), make(chan error, 1)
 	go func() {
-		ended <- run(ctx, []string{"up", "--config", u.config}, strings.NewReader(""), io.Discard, u.log)
+		defer close(announced)
+		stderr := bannerWatch{u.log, func() { announced <- u.connect(ctx) }}
+		ended <- run(ctx, []string{"up", "--config", u.config}, strings.NewReader(""), io.Discard, stderr)
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -97,15 +125,9 @@ control: {grpc_addr: %s, http_addr: "127.0.0.1:0"}
 			t.Errorf("up ended with %d\n%s", code, tail(u.log.String()))
 		}
 	})
-	runtimetest.Eventually(t, "a healthy host", func() bool {
-		left, err := datadir.ReadClient(u.dir)
-		if err != nil {
-			return false
-		}
-		u.apiKey, u.api = left.APIKey, cubeapi.NewClient(left.Address, left.APIKey)
-		list, err := u.api.Hosts(ctx)
-		return err == nil && len(list) == 1 && list[0].Health == "healthy"
-	})
+	if err, printed := <-announced; !printed || err != nil {
+		t.Fatalf("banner printed: %t, %v", printed, err)
+	}
 	return u
 }
 

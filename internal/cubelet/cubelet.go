@@ -71,6 +71,8 @@ type Cubelet struct {
 	work sync.WaitGroup // every goroutine of ours
 	news chan struct{}  // wakes the report
 
+	reported chan struct{} // see Reported
+
 	mu     sync.Mutex
 	live   map[string]*instance
 	warm   warmth
@@ -98,9 +100,9 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 		mounts:  mount.New(filepath.Join(dir, "mounts")),
 		journal: journal{filepath.Join(dir, "sandboxes")},
 		metrics: newMetrics(d.Metrics),
-		news:    make(chan struct{}, 1),
-		live:    map[string]*instance{},
-		warm:    newWarmth(), passages: map[string]*passage{}, snaps: map[string]*snapshot{},
+		news:    make(chan struct{}, 1), reported: make(chan struct{}),
+		live: map[string]*instance{},
+		warm: newWarmth(), passages: map[string]*passage{}, snaps: map[string]*snapshot{},
 	}
 	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, RedirectTo: d.Config.Redirects()})
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,11 +24,17 @@ const (
 	minFree = 256 << 20
 )
 
+// Reported is closed when the master has accepted the first report of this
+// process. Until then the master shows the host as its previous process left
+// it, or as not ready.
+func (c *Cubelet) Reported() <-chan struct{} { return c.reported }
+
 // report tells the master of this host until ctx ends: once what it is, then
 // again and again how it stands, and at once when that changed.
 func (c *Cubelet) report(ctx context.Context) {
 	client := cubeapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal())
 	registered, quiet, backoff := false, false, firstBackoff
+	accepted := sync.OnceFunc(func() { close(c.reported) })
 	var load cpuLoad
 	load.since()
 	for {
@@ -35,6 +42,7 @@ func (c *Cubelet) report(ctx context.Context) {
 		pause := c.cfg.Cubelet.HeartbeatInterval
 		switch {
 		case err == nil:
+			accepted()
 			quiet, backoff = false, firstBackoff
 		case errors.Is(err, fault.HostUnknown):
 			pause = firstBackoff // it only has to register again
