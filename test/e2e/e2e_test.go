@@ -5,18 +5,14 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,6 +29,8 @@ type cluster struct {
 	env  []string
 	data []string // the data directories
 	cmds []*exec.Cmd
+
+	spawned map[string]time.Time // when each log's latest process began
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -53,11 +51,11 @@ func newCluster(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}}
-	master, centre := "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t)
+	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}, spawned: map[string]time.Time{}}
+	master, centre := service.FreeAddr(t), service.FreeAddr(t)
 	c.env = append(os.Environ(),
 		"PADDOCK_DATA_DIR="+filepath.Join(dir, "data"), "PADDOCK_MASTER_LISTEN="+master, "CUBE_TEMPLATE_CENTER_LISTEN="+centre, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centre,
-		"PADDOCK_CUBELET_LISTEN=127.0.0.1:"+freePort(t), "PADDOCK_CUBELET_METRICS_LISTEN=127.0.0.1:"+freePort(t), "PADDOCK_PROXY_LISTEN=127.0.0.1:"+freePort(t), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
+		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
 		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0",
 		"CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER=5s", "CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER=20s", "CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL=1s")
 	t.Cleanup(func() {
@@ -70,31 +68,37 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// freePort finds a port that nobody has, below those that the kernel gives to
-// connections: one of these might take it before it is listened on.
-func freePort(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		port := strconv.Itoa(20_000 + rand.IntN(12_000))
-		l, err := net.Listen("tcp", "127.0.0.1:"+port)
-		if err == nil {
-			_ = l.Close() // it was only tried
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
-}
-
 // start runs roles and waits for a healthy host.
 func (c *cluster) start(roles ...string) {
 	c.t.Helper()
 	for _, role := range roles {
 		c.spawn(role, role)
 	}
-	c.eventually("a healthy host", 30*time.Second, func() bool {
+	c.hosts(1)
+}
+
+// hosts waits until so many hosts are healthy by the word of their present
+// process. After a restart a host is first healthy by its old process's last
+// report, then not ready from its registration until its first report.
+func (c *cluster) hosts(n int) {
+	c.t.Helper()
+	c.eventually(fmt.Sprintf("%d healthy hosts", n), time.Minute, func() bool {
+		var list []struct {
+			ID           string    `json:"node_id"`
+			Health       string    `json:"health"`
+			RegisteredAt time.Time `json:"registered_at"`
+		}
 		out, _, code := c.run("", "host", "list", "-o", "json")
-		return code == 0 && strings.Contains(out, `"health": "healthy"`)
+		if code != 0 || json.Unmarshal([]byte(out), &list) != nil {
+			return false
+		}
+		healthy := 0
+		for _, h := range list {
+			if h.Health == "healthy" && h.RegisteredAt.After(cmp.Or(c.spawned[h.ID], c.spawned["cubelet"], c.spawned["up"])) {
+				healthy++
+			}
+		}
+		return healthy == n
 	})
 }
 
@@ -109,6 +113,7 @@ func (c *cluster) spawn(name, role string, env ...string) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(c.bin, "paddock"), role)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(slices.Clone(c.env), env...), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	c.spawned[name] = time.Now()
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -182,47 +187,6 @@ func (c *cluster) eventually(what string, within time.Duration, ok func() bool) 
 	for end := time.Now().Add(within); !ok(); <-time.After(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			c.t.Fatalf("%s did not come within %s\n%s", what, within, c.logs())
-		}
-	}
-}
-
-// checkClean fails if anything of the cluster is left on the machine.
-func (c *cluster) checkClean() {
-	c.t.Helper()
-	for _, data := range c.data {
-		c.checkCleanOf(data)
-	}
-}
-
-func (c *cluster) checkCleanOf(data string) {
-	c.t.Helper()
-	sum := sha256.Sum256([]byte(filepath.Join(data, "cubelet")))
-	tag := hex.EncodeToString(sum[:2])
-	look := func(what string, words ...string) {
-		out, err := exec.Command(words[0], words[1:]...).CombinedOutput()
-		if err != nil {
-			c.t.Errorf("%v: %v: %s", words, err, out)
-		}
-		for _, line := range strings.Split(string(out), "\n") {
-			if strings.Contains(line, c.dir) || strings.Contains(line, "pd"+tag+"-") || strings.Contains(line, "paddock-"+tag) || strings.Contains(line, "paddock_"+tag) {
-				c.t.Errorf("%s left behind: %s", what, line)
-			}
-		}
-	}
-	look("mount", "cat", "/proc/self/mountinfo")
-	look("loop device", "losetup", "-a")
-	look("link", "ip", "-o", "link")
-	look("namespace", "ip", "netns")
-	look("table", "nft", "list", "tables")
-	look("cgroup", "find", "/sys/fs/cgroup", "-maxdepth", "2", "-name", "paddock-*")
-	look("process", "ps", "-eo", "args")
-	for _, sub := range []string{"cubelet/sandboxes", "cubelet/mounts"} {
-		left, err := os.ReadDir(filepath.Join(data, sub))
-		if err != nil && !os.IsNotExist(err) {
-			c.t.Error(err)
-		}
-		for _, f := range left {
-			c.t.Errorf("left behind: %s/%s", sub, f.Name())
 		}
 	}
 }

@@ -42,7 +42,7 @@ func newFleet(t *testing.T) *fleet {
 	f := &fleet{cluster: newCluster(t), image: busybox(t, registry, "box:1"), s3: service.S3(t), members: map[string]*member{}}
 	var masterAt, centreAt []string
 	for range 2 {
-		masterAt, centreAt = append(masterAt, "127.0.0.1:"+freePort(t)), append(centreAt, "127.0.0.1:"+freePort(t))
+		masterAt, centreAt = append(masterAt, service.FreeAddr(t)), append(centreAt, service.FreeAddr(t))
 	}
 	masters, centres := newFront(t, masterAt), newFront(t, centreAt)
 	f.env = append(f.env,
@@ -62,7 +62,7 @@ func newFleet(t *testing.T) *fleet {
 	}
 	for i := range 3 {
 		add(fmt.Sprintf("host%d", i), "cubelet", fmt.Sprintf("PADDOCK_NODE_ID=host%d", i), fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.23%d.0.0/16", 2+i),
-			"PADDOCK_CUBELET_LISTEN=127.0.0.1:"+freePort(t), "PADDOCK_CUBELET_METRICS_LISTEN=127.0.0.1:"+freePort(t))
+			"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t))
 	}
 	return f
 }
@@ -102,15 +102,6 @@ func (f *fleet) ended(name string) {
 		}
 	}
 	m.cmd = nil
-}
-
-// hosts waits until so many hosts are healthy.
-func (f *fleet) hosts(n int) {
-	f.t.Helper()
-	f.eventually(fmt.Sprintf("%d healthy hosts", n), time.Minute, func() bool {
-		out, _, code := f.run("", "host", "list", "-o", "json")
-		return code == 0 && strings.Count(out, `"health": "healthy"`) == n
-	})
 }
 
 // front is the one address of several processes, as a balancer gives it: a
