@@ -42,7 +42,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 			return err
 		}
 	}
-	p.metrics.MustRegister(s.LeaseMetrics())
+	p.metrics.MustRegister(s.Metrics())
 	contract := controlgrpc.New(controlgrpc.Options{Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics})
 
 	mux := http.NewServeMux()

@@ -117,7 +117,7 @@ func TestConcurrentDispatchAndCancelAgree(t *testing.T) {
 		if got["dispatch_conflict"] == 1 {
 			want = all{"releasing", "", 0}
 		}
-		r.is(all{j.run().State, j.workspace().Pending, len(r.commands())}, want)
+		r.is(all{j.run().State, j.workspace().Execution, len(r.commands())}, want)
 	})
 }
 
@@ -209,7 +209,9 @@ func TestRecordReadWithoutItsLockIsNeverOverwritten(t *testing.T) {
 			w = r.claim()
 			old.Step = ws.StepDone
 			_, errLock := workspacedb.Operations.Lock(ctx, u, old.ID)
-			_, errFlush := u.Flush(ctx, nil, nil)
+			writes, err := u.Writes(nil)
+			r.ok(err)
+			errFlush := workspacedb.Flush(ctx, tx, writes, nil)
 			r.is(all{errors.Is(errLock, store.ErrLostRace), errors.Is(errFlush, store.ErrLostRace)}, all{true, true})
 			return nil
 		}))

@@ -21,6 +21,9 @@ type Envelope struct {
 	Submission string // empty: the write is not recorded for replays
 }
 
+// controlNamespace holds the submissions of all controllers.
+const controlNamespace = "control"
+
 // class says which steps of the pipeline a call passes.
 type class struct{ writes, fenced, replayed bool }
 
@@ -76,7 +79,7 @@ func (s *Store) Control(ctx context.Context, req ControlRequest) error {
 		t.from, t.verdict = req.Envelope, verdict
 		return t.pipeline(ctx, req)
 	}
-	err := s.transact(ctx, req.class.writes, pass)
+	err := s.share(ctx, req, func(ctx context.Context) error { return s.transact(ctx, req.class.writes, pass) })
 	if unverified, ok := errors.AsType[*workspace.UnverifiedError](err); ok && s.Objects != nil {
 		if verdict, err = s.verify(ctx, unverified.Objects); err == nil {
 			err = s.transact(ctx, req.class.writes, pass)
@@ -126,7 +129,7 @@ func (t *txn) pipeline(ctx context.Context, req ControlRequest) (err error) {
 	case !workspace.ValidID(req.Submission):
 		err = fault.New(fault.InvalidSubmission, "submission id of %d bytes", len(req.Submission))
 	default:
-		err = t.once(ctx, "control", req.Submission, req, req.answer, apply)
+		err = t.once(ctx, controlNamespace, req.Submission, req, req.answer, apply)
 	}
 	if err != nil {
 		// The lease was not locked, so the rules may have refused what a successor wrote.

@@ -3,8 +3,9 @@
 //
 // Each call is a struct with a typed answer. It locks the Workspaces that it
 // changes and no others, has package workspace decide, and stores the outcome in
-// one short transaction. Locks are taken in the order tenant, Project, Workspaces
-// by id, lease. This package must never know a transport, and never call the
+// one short transaction, which concurrent writes of the controller share. Locks
+// are taken in the order tenant, Project, Workspaces by id, lease.
+// This package must never know a transport, and never call the
 // object store or publish a signal inside a transaction.
 package core
 
@@ -60,7 +61,8 @@ type Store struct {
 	CallTime time.Duration // of one transaction; 0: ten seconds
 	Log      *slog.Logger  // nil: silent
 
-	users gate
+	users   gate
+	writers writers
 }
 
 // Page asks for a part of a list.
@@ -72,7 +74,7 @@ type List[T any] = workspacedb.List[T]
 // None is the answer of a call that has nothing to say.
 type None struct{}
 
-// txn is one try of one transaction.
+// txn is one try of one call.
 type txn struct {
 	*workspace.Change
 	s     *Store
@@ -96,51 +98,77 @@ func (s *Store) transact(ctx context.Context, writes bool, fn func(context.Conte
 	}
 	var t *txn
 	err := run(ctx, func(tx *store.Tx) error {
-		change := &workspace.Change{Now: tx.Now.UTC(), NewID: newID, Delivers: s.Objects != nil}
-		t = &txn{Change: change, s: s, tx: tx, u: workspacedb.NewUnit(tx), opens: map[workspace.ID]*workspace.Aggregate{}}
+		t = s.begin(tx, workspacedb.NewUnit(tx))
 		return fn(ctx, t)
 	})
 	if errors.Is(err, store.ErrLostRace) { // every time: that is load, and no fault of the caller's version
 		return fault.New(fault.StoreUnavailable, "too many writers at once (%s)", err.Error())
 	}
-	if err == nil && writes && s.Signals != nil {
-		for _, signal := range t.Signals {
-			s.Signals.Publish(signal)
-		}
+	if err == nil && writes {
+		t.publish()
 	}
 	return err
+}
+
+func (s *Store) begin(tx *store.Tx, u *workspacedb.Unit) *txn {
+	change := &workspace.Change{Now: tx.Now.UTC(), NewID: newID, Delivers: s.Objects != nil}
+	return &txn{Change: change, s: s, tx: tx, u: u, opens: map[workspace.ID]*workspace.Aggregate{}}
+}
+
+// publish sends the signals of a call that is committed.
+func (t *txn) publish() {
+	if t.s.Signals != nil {
+		for _, signal := range t.Signals {
+			t.s.Signals.Publish(signal)
+		}
+	}
 }
 
 func newID() string { return uuid.Must(uuid.NewV7()).String() } // crypto/rand ends the program rather than fail
 
-// flush stores what the rules have done, under fence unless that is nil.
-func (t *txn) flush(ctx context.Context, fence *lease.Fence) error {
+// stage returns the rows that store what the rules have done.
+func (t *txn) stage(ctx context.Context) ([]workspacedb.Write, error) {
 	for _, a := range t.opens {
 		a.Settle()
 	}
 	if t.Defect != nil {
-		return t.Defect
+		return nil, t.Defect
+	}
+	writes, err := t.u.Writes(t.Added)
+	if err != nil {
+		return nil, err
 	}
 	for _, m := range t.Moves {
-		t.tx.Moved(m.Machine, m.ID, m.Event, m.From, m.To)
+		t.tx.MovedFor(ctx, m.Machine, m.ID, m.Event, m.From, m.To)
 	}
-	written, err := t.u.Flush(ctx, t.Added, fence)
-	if err == nil && written == 0 && fence != nil { // no statement carried it, and the answer is still to be kept
-		return t.tx.Guard(ctx, *fence)
+	return writes, nil
+}
+
+// flush stores what the rules have done, under fence unless that is nil.
+func (t *txn) flush(ctx context.Context, fence *lease.Fence) error {
+	writes, err := t.stage(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	return workspacedb.Flush(ctx, t.tx, writes, fence)
+}
+
+// submission identifies a write. id and content may be any values that JSON can write.
+func submission(namespace string, id, content any) (store.Submission, error) {
+	key, errID := digest(id)
+	fingerprint, errContent := digest(content)
+	return store.Submission{Holder: namespace, ID: hex.EncodeToString(key), Fingerprint: fingerprint}, cmp.Or(errID, errContent)
 }
 
 // once runs do, which fills answer, or fills it with what the same submission
-// was answered before. id and content may be any values that JSON can write.
+// was answered before.
 func (t *txn) once(ctx context.Context, namespace string, id, content, answer any, do func() error) error {
-	key, errID := digest(id)
-	fingerprint, errContent := digest(content)
-	if err := cmp.Or(errID, errContent); err != nil {
+	s, err := submission(namespace, id, content)
+	if err != nil {
 		return err
 	}
 	replayed := true
-	kept, err := t.tx.Once(ctx, store.Submission{Holder: namespace, ID: hex.EncodeToString(key), Fingerprint: fingerprint}, func() ([]byte, error) {
+	kept, err := t.tx.Once(ctx, s, func() ([]byte, error) {
 		replayed = false
 		if err := do(); err != nil {
 			return nil, err

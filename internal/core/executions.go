@@ -57,7 +57,7 @@ func (c RecordDispatch) run(ctx context.Context, t *txn) (*workspace.Execution, 
 		return nil, err
 	}
 	// The lock comes first, so that a twin's execution is found.
-	a, o, missing := c.owner(ctx, t)
+	a, missing := c.owner(ctx, t)
 	if missing != nil && !errors.Is(missing, fault.NoSuchThing) {
 		return nil, missing
 	}
@@ -68,31 +68,28 @@ func (c RecordDispatch) run(ctx context.Context, t *txn) (*workspace.Execution, 
 		return known, known.CheckRepeat(c.Dispatch)
 	case missing != nil:
 		return nil, missing
-	case o == nil:
+	case c.Input.OfRun():
 		return a.DispatchWork(c.Dispatch, t.lease.Epoch)
 	}
-	p, err := workspacedb.Projects.Get(ctx, t.u, o.Project)
+	p, err := workspacedb.Projects.Get(ctx, t.u, a.W.Project)
 	if err != nil {
 		return nil, err
 	}
-	last, err := t.lastExecution(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	return a.DispatchStep(c.Dispatch, t.lease.Epoch, p, last)
+	return a.DispatchStep(c.Dispatch, t.lease.Epoch, p)
 }
 
-// owner locks the Workspace of the dispatch. The operation is nil for a run's.
-func (c RecordDispatch) owner(ctx context.Context, t *txn) (*workspace.Aggregate, *workspace.Operation, error) {
+// owner locks the Workspace of the dispatch, and reads all that run needs.
+func (c RecordDispatch) owner(ctx context.Context, t *txn) (_ *workspace.Aggregate, err error) {
+	var w *workspace.Workspace
 	if c.Input.OfRun() {
-		a, _, err := owned(ctx, t, workspacedb.Runs, workspace.RunID(c.Owner))
-		return a, nil, err
+		w, err = workspacedb.Runs.LockWorkspace(ctx, t.u, workspace.RunID(c.Owner))
+	} else {
+		w, err = workspacedb.Operations.LockWorkspace(ctx, t.u, workspace.OperationID(c.Owner))
 	}
-	a, o, err := owned(ctx, t, workspacedb.Operations, workspace.OperationID(c.Owner))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return a, o, t.u.Load(ctx, workspacedb.Executions.Ref(c.ID), workspacedb.Executions.Ref(o.LastExecution()), workspacedb.Projects.Ref(o.Project))
+	return t.open(ctx, w, workspacedb.Executions.Ref(c.ID), workspacedb.Projects.Ref(w.Project))
 }
 
 func (t *txn) execution(ctx context.Context, owner workspace.OwnerID, id workspace.ExecutionID) (*workspace.Aggregate, *workspace.Execution, error) {

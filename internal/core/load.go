@@ -11,7 +11,7 @@ import (
 // parts names the records of w's aggregate.
 func parts(w *workspace.Workspace) []workspacedb.Ref {
 	return []workspacedb.Ref{
-		workspacedb.Nodes.Ref(w.Node), workspacedb.Operations.Ref(w.Operation), workspacedb.Executions.Ref(w.Pending),
+		workspacedb.Nodes.Ref(w.Node), workspacedb.Operations.Ref(w.Operation), workspacedb.Executions.Ref(w.Execution),
 		workspacedb.ForceStops.Ref(w.ForceStop), workspacedb.Runs.Ref(w.Run),
 	}
 }
@@ -30,7 +30,7 @@ func (t *txn) open(ctx context.Context, w *workspace.Workspace, also ...workspac
 		W:         w,
 		Node:      workspacedb.Nodes.Loaded(t.u, w.Node),
 		Op:        workspacedb.Operations.Loaded(t.u, w.Operation),
-		Pending:   workspacedb.Executions.Loaded(t.u, w.Pending),
+		Latest:    workspacedb.Executions.Loaded(t.u, w.Execution),
 		ForceStop: workspacedb.ForceStops.Loaded(t.u, w.ForceStop),
 		Run:       workspacedb.Runs.Loaded(t.u, w.Run),
 	}
@@ -106,8 +106,4 @@ func (t *txn) scope(ctx context.Context, id workspace.OperationID) (s *workspace
 	}
 	s.Effects, err = t.u.Effects(ctx, id)
 	return s, err
-}
-
-func (t *txn) lastExecution(ctx context.Context, o *workspace.Operation) (*workspace.Execution, error) {
-	return workspacedb.Executions.Find(ctx, t.u, o.LastExecution())
 }

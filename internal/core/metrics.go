@@ -15,25 +15,34 @@ const scrapeTime = 5 * time.Second
 var (
 	leaseEpoch = prometheus.NewDesc("paddock_control_lease_epoch", "Epoch of the controller lease; it grows with each handover.", nil, nil)
 	leaseLeft  = prometheus.NewDesc("paddock_control_lease_remaining_seconds", "Time left of the controller lease; 0 if nobody holds it.", nil, nil)
+	groups     = prometheus.NewDesc("paddock_control_groups_total", "Transactions that writes of the controller tried to share.", nil, nil)
+	groupCalls = prometheus.NewDesc("paddock_control_group_calls_total", "Writes that joined a group: committed in it, or left to run alone.",
+		[]string{"outcome"}, nil)
 )
 
-// LeaseMetrics returns a collector that reads the lease at each scrape, so that
-// every process reports the same. It reports nothing while the database is down.
-func (s *Store) LeaseMetrics() prometheus.Collector { return leaseCollector{s.DB} }
+// Metrics returns a collector of group commits and of the lease. That is read at
+// each scrape, so that every process reports the same, and none while the database
+// is down.
+func (s *Store) Metrics() prometheus.Collector { return collector{s} }
 
-type leaseCollector struct{ db *store.Store }
+type collector struct{ *Store }
 
-func (leaseCollector) Describe(to chan<- *prometheus.Desc) {
+func (collector) Describe(to chan<- *prometheus.Desc) {
 	to <- leaseEpoch
 	to <- leaseLeft
+	to <- groups
+	to <- groupCalls
 }
 
-func (c leaseCollector) Collect(to chan<- prometheus.Metric) {
+func (c collector) Collect(to chan<- prometheus.Metric) {
+	to <- prometheus.MustNewConstMetric(groups, prometheus.CounterValue, float64(c.writers.groups.Load()))
+	to <- prometheus.MustNewConstMetric(groupCalls, prometheus.CounterValue, float64(c.writers.grouped.Load()), "committed")
+	to <- prometheus.MustNewConstMetric(groupCalls, prometheus.CounterValue, float64(c.writers.leftOut.Load()), "alone")
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTime)
 	defer cancel()
 	var l lease.Lease
 	var left time.Duration
-	err := c.db.View(ctx, func(tx *store.Tx) (err error) {
+	err := c.DB.View(ctx, func(tx *store.Tx) (err error) {
 		l, _, err = tx.LeaseOf(ctx, LeaseSubject)
 		left = max(0, l.Until.Sub(tx.Now))
 		return err

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -42,7 +43,8 @@ func (c ClaimOperation) run(ctx context.Context, t *txn) (*Snapshot, error) {
 }
 
 // snapshot locks no Workspace, so that a busy one holds up no claim. Every step
-// writes the operation's row, which the claim has locked.
+// writes the operation's row, which the claim has locked; a dispatch or a result
+// needs no version, and may as well have come after the claim.
 func (t *txn) snapshot(ctx context.Context, o *workspace.Operation) (s *Snapshot, err error) {
 	s = &Snapshot{Operation: o}
 	if s.Project, err = workspacedb.Projects.Get(ctx, t.u, o.Project); err != nil {
@@ -54,11 +56,27 @@ func (t *txn) snapshot(ctx context.Context, o *workspace.Operation) (s *Snapshot
 	if s.Nodes, err = workspacedb.Nodes.All(ctx, t.u, each(s.Workspaces, nodeOf)); err != nil {
 		return nil, err
 	}
-	if s.Executions, err = workspacedb.Executions.All(ctx, t.u, o.Executions); err != nil {
+	if s.Executions, err = t.executionsOf(ctx, o, s.Workspaces[0].Execution); err != nil {
 		return nil, err
 	}
 	s.Effects, err = t.u.Effects(ctx, o.ID)
 	return s, err
+}
+
+// keptExecutions is how many of an operation's executions a snapshot has.
+const keptExecutions = 32
+
+// executionsOf returns those of o that lead up to id, oldest first.
+func (t *txn) executionsOf(ctx context.Context, o *workspace.Operation, id workspace.ExecutionID) (list []*workspace.Execution, _ error) {
+	for id != "" && len(list) < keptExecutions {
+		e, err := workspacedb.Executions.Get(ctx, t.u, id)
+		if err != nil || e.Owner != workspace.OwnerID(o.ID) { // a run's
+			return nil, err
+		}
+		list, id = append(list, e), e.Previous
+	}
+	slices.Reverse(list)
+	return list, nil
 }
 
 func nodeOf(w *workspace.Workspace) workspace.NodeInstanceID { return w.Node }
@@ -133,11 +151,7 @@ func (c AdvanceOperation) run(ctx context.Context, t *txn) (*workspace.Operation
 	if err != nil {
 		return nil, err
 	}
-	last, err := t.lastExecution(ctx, s.Op)
-	if err != nil {
-		return nil, err
-	}
-	return s.Op, s.Advance(tenant, last)
+	return s.Op, s.Advance(tenant)
 }
 
 // DeferOperation lets an operation wait for a time, or for a user.

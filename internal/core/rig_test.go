@@ -26,6 +26,7 @@ import (
 // Every scenario runs on both databases, by a clock that only the test moves:
 // synctest's for SQLite, the session's timestamp for MariaDB. So load expires
 // nothing, and on MariaDB the process's clock is decades off the database's.
+// On MariaDB each write also tries a group first, as it would under load.
 
 // world is one deployment: a database, Cloud, and an object store.
 type world struct {
@@ -115,8 +116,14 @@ func onMariaDB(t *testing.T, story func(rig)) {
 
 func (w *world) open() {
 	w.objects = &objects{}
-	w.cloud = &core.Store{DB: w.connect(), Objects: w.objects, Signals: w, LeaseTTL: 365 * 24 * time.Hour, CallTime: 5 * time.Minute}
+	w.serve(&core.Store{Objects: w.objects, Signals: w, LeaseTTL: 365 * 24 * time.Hour, CallTime: 5 * time.Minute})
 	w.Cleanup(func() { w.ok(w.cloud.DB.Close()) })
+}
+
+func (w *world) serve(cloud *core.Store) {
+	if w.cloud, cloud.DB = cloud, w.connect(); cloud.DB.Dialect() == "mysql" {
+		cloud.SeemBusy()
+	}
 }
 
 func (w *world) connect() *store.Store {
@@ -135,7 +142,7 @@ func (w *world) found() rig {
 func (w *world) restart() {
 	was := w.cloud
 	w.ok(was.DB.Close())
-	w.cloud = &core.Store{DB: w.connect(), Objects: was.Objects, Signals: was.Signals, LeaseTTL: was.LeaseTTL, CallTime: was.CallTime}
+	w.serve(&core.Store{Objects: was.Objects, Signals: was.Signals, LeaseTTL: was.LeaseTTL, CallTime: was.CallTime})
 }
 
 // pass moves the database's clock by whole seconds.

@@ -19,10 +19,12 @@ type dialect struct {
 	shared    string        // ends a read whose rows must not change before the commit
 	exclusive string        // ends a read whose rows nobody else may lock before the commit
 	skip      string        // follows exclusive: rows that another has locked are left out
+	byKey     string        // follows a table whose rows must be found by their primary key, not by a scan
 	now       string        // reads the database's clock, in microseconds since 1970; empty: it is ours
 	maxConns  int
 	oneWriter bool             // at a time, in the whole database
 	unique    func(error) bool // a unique key was taken
+	null      func(error) bool // a column that takes no null was given one
 	again     func(error) bool // the transaction lost a race and may run again
 	ours      func(error) bool // the statement is at fault, not the database's state
 	full      func(error) bool // the disk of the database is full
@@ -36,6 +38,10 @@ var sqliteDialect = dialect{
 	unique: func(err error) bool {
 		var e *sqlite.Error
 		return errors.As(err, &e) && (e.Code() == sqlite3.SQLITE_CONSTRAINT_UNIQUE || e.Code() == sqlite3.SQLITE_CONSTRAINT_PRIMARYKEY)
+	},
+	null: func(err error) bool {
+		var e *sqlite.Error
+		return errors.As(err, &e) && e.Code() == sqlite3.SQLITE_CONSTRAINT_NOTNULL
 	},
 	again: func(err error) bool {
 		var e *sqlite.Error
@@ -57,11 +63,16 @@ var mysqlDialect = dialect{
 	shared:    " LOCK IN SHARE MODE", // the spelling that MySQL 8 and MariaDB both take
 	exclusive: " FOR UPDATE",
 	skip:      " SKIP LOCKED",
+	byKey:     " FORCE INDEX (PRIMARY)",
 	now:       "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
 	maxConns:  32,
 	unique: func(err error) bool {
 		var e *mysql.MySQLError
 		return errors.As(err, &e) && e.Number == 1062
+	},
+	null: func(err error) bool {
+		var e *mysql.MySQLError
+		return errors.As(err, &e) && e.Number == 1048
 	},
 	again: func(err error) bool {
 		var e *mysql.MySQLError

@@ -19,6 +19,7 @@ import (
 // pools are the connections of one database; none is open yet.
 type pools struct {
 	db    *sql.DB
+	brief *sql.DB // of Attempt; db itself where rows have no locks
 	locks *sql.DB // nil where a lock needs no connection
 	scope string  // sets the locks of this database apart on its server
 }
@@ -51,13 +52,19 @@ func connectSQLite(path string) (dialect, pools, error) {
 	if err != nil {
 		return dialect{}, pools{}, badDSN("the driver does not take it")
 	}
-	return sqliteDialect, pools{db: sql.OpenDB(preparing{inner})}, nil
+	db := sql.OpenDB(preparing{inner})
+	return sqliteDialect, pools{db: db, brief: db}, nil
 }
 
 // maxSilence is how long the server keeps the transaction of a process that froze
 // or lost its network. Its default is 8 hours, and a fenced write locks the lease:
 // for that long nobody could renew it or take it over.
 const maxSilence = 30 * time.Second
+
+const (
+	connLife   = 30 * time.Minute
+	briefConns = 2
+)
 
 func connectMySQL(source string) (dialect, pools, error) {
 	c, err := mysql.ParseDSN(source)
@@ -88,21 +95,27 @@ func connectMySQL(source string) (dialect, pools, error) {
 	if c.Params["wait_timeout"] == "" {
 		c.Params["wait_timeout"] = strconv.Itoa(int(maxSilence.Seconds()))
 	}
-	inner, err := mysql.NewConnector(c)
-	if err != nil || errLocking != nil {
+	inner, err := mysql.NewConnector(c.Clone())
+	c.Params["innodb_lock_wait_timeout"] = "1" // the least that MySQL takes
+	impatient, errImpatient := mysql.NewConnector(c)
+	if errors.Join(err, errLocking, errImpatient) != nil {
 		return dialect{}, pools{}, badDSN("the driver does not take it")
 	}
-	db := sql.OpenDB(connector{inner})
+	db, brief := sql.OpenDB(connector{inner}), sql.OpenDB(preparing{connector{impatient}})
 	db.SetConnMaxIdleTime(maxSilence / 2)
+	brief.SetConnMaxIdleTime(maxSilence / 2)
+	brief.SetConnMaxLifetime(connLife)
+	brief.SetMaxOpenConns(briefConns)
 	// A lock pins its connection for as long as it is held: those that hold one
 	// must not take the last from those that write.
-	return mysqlDialect, pools{db: db, locks: sql.OpenDB(connector{locking}), scope: c.DBName + "."}, nil
+	return mysqlDialect, pools{db: db, brief: brief, locks: sql.OpenDB(connector{locking}), scope: c.DBName + "."}, nil
 }
 
 // connector opens connections at READ COMMITTED: after a lock was waited for,
 // later reads must see what it waited for. Set once for each connection, it
 // costs no transaction a round trip; the variable that a DSN could set has two
-// names in MySQL and MariaDB.
+// names in MySQL and MariaDB. They are strict whatever the server or the DSN
+// says: otherwise an INSERT of many rows stores a fallen Fence as 0.
 type connector struct{ driver.Connector }
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
@@ -110,8 +123,13 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := conn.(driver.ExecerContext).ExecContext(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", nil); err != nil {
-		return nil, errors.Join(err, conn.Close())
+	for _, set := range []string{
+		"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+		"SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_TRANS_TABLES')",
+	} {
+		if _, err := conn.(driver.ExecerContext).ExecContext(ctx, set, nil); err != nil {
+			return nil, errors.Join(err, conn.Close())
+		}
 	}
 	return conn, nil
 }

@@ -71,7 +71,7 @@ func (tx *Tx) Guard(ctx context.Context, f lease.Fence) error {
 }
 
 // Standing is Guard without the lock, and returns the lease. It protects no
-// write: those that follow it carry Fenced.
+// write: those that follow it carry Fence.
 func (tx *Tx) Standing(ctx context.Context, f lease.Fence) (lease.Lease, error) {
 	return tx.standing(ctx, f, "")
 }
@@ -87,16 +87,17 @@ func (tx *Tx) standing(ctx context.Context, f lease.Fence, lock string) (lease.L
 	return l, nil
 }
 
-// Fenced returns the end of a SELECT that finds one row while f stands and none
-// afterwards, for use inside a write. It locks as Guard does, but only from that
-// write on: a transaction that waits for other rows holds up no renewal.
-func (tx *Tx) Fenced(f lease.Fence) (from string, args []any) {
+// Fence returns an expression that is 1 while f stands and null afterwards: a
+// condition for an UPDATE, or a value for a NOT NULL column of an INSERT. It locks
+// as Guard does, but only from that write on: a transaction that waits for other
+// rows holds up no renewal.
+func (tx *Tx) Fence(f lease.Fence) (expression string, args []any) {
 	now := tx.d.now
 	args = []any{[]byte(f.Subject), []byte(f.Holder), int64(f.Epoch)}
 	if now == "" {
 		now, args = "?", append(args, tx.Now.UnixMicro())
 	}
-	return ` FROM lease WHERE subject = ? AND holder = ? AND epoch = ? AND until_us > ` + now + tx.d.shared, args
+	return `(SELECT 1 FROM lease WHERE subject = ? AND holder = ? AND epoch = ? AND until_us > ` + now + tx.d.shared + `)`, args
 }
 
 // ChangeLease locks the lease on subject and replaces it by what decide returns.

@@ -10,7 +10,8 @@ import (
 const maxPrepared = 256
 
 // preparing opens connections that parse each statement once. For SQLite,
-// parsing a short statement costs about as much as running it.
+// parsing a short statement costs about as much as running it. For MySQL it spares
+// statements of many rows the escaping and lexing of their values.
 type preparing struct{ driver.Connector }
 
 // session is what database/sql asks of a connection besides statements.

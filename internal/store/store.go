@@ -1,6 +1,6 @@
 // Package store runs transactions on the system's database.
 //
-// Update is the only way to write. Statements live here and in the packages
+// Only Update and Attempt write. Statements live here and in the packages
 // below (templatedb, sandboxdb, workspacedb), each written once in what SQLite and
 // MySQL read alike; what differs between the two is a field of dialect. The clock is
 // the database's, read once in each transaction. This package must never know
@@ -9,6 +9,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -48,7 +49,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	p.db.SetMaxOpenConns(d.maxConns)
 	p.db.SetMaxIdleConns(d.maxConns)
-	p.db.SetConnMaxLifetime(30 * time.Minute)
+	p.db.SetConnMaxLifetime(connLife)
 	if p.locks != nil {
 		p.locks.SetMaxOpenConns(maxLocks)
 		p.locks.SetMaxIdleConns(idleLocks)
@@ -78,7 +79,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 func (s *Store) Close() error {
 	err := s.db.Close()
 	if s.locks != nil {
-		err = errors.Join(err, s.locks.Close())
+		err = errors.Join(err, s.brief.Close(), s.locks.Close())
 	}
 	if errors.Is(err, driver.ErrBadConn) {
 		return nil // the server closed first
@@ -126,16 +127,32 @@ type Tx struct {
 	tx    *sql.Tx
 	d     *dialect
 	reads bool // and does nothing else
-	moves [][]any
+	moves []move
+}
+
+// move is a line of the log that waits for the commit.
+type move struct {
+	ctx   context.Context // of the request that caused it; nil: the transaction's
+	attrs []any
 }
 
 // Moved notes that a row changes its state. It is logged once the transaction
 // is committed.
 func (tx *Tx) Moved(kind, id, event, from, to string) {
-	if from == to {
-		return
+	tx.moved(move{}, kind, id, event, from, to)
+}
+
+// MovedFor is Moved in a transaction that serves several requests: the line gets
+// the request and trace ids of ctx.
+func (tx *Tx) MovedFor(ctx context.Context, kind, id, event, from, to string) {
+	tx.moved(move{ctx: ctx}, kind, id, event, from, to)
+}
+
+func (tx *Tx) moved(m move, kind, id, event, from, to string) {
+	if from != to {
+		m.attrs = []any{slog.String("kind", kind), slog.String("id", id), slog.String("event", event), slog.String("from", from), slog.String("to", to)}
+		tx.moves = append(tx.moves, m)
 	}
-	tx.moves = append(tx.moves, []any{slog.String("kind", kind), slog.String("id", id), slog.String("event", event), slog.String("from", from), slog.String("to", to)})
 }
 
 // maxTries bounds how often a transaction that lost a race is run again.
@@ -145,6 +162,12 @@ const maxTries = 12
 // database says that it lost a race. So fn must touch nothing but tx.
 func (s *Store) Update(ctx context.Context, fn func(tx *Tx) error) error {
 	return s.run(ctx, sql.TxOptions{}, fn)
+}
+
+// Attempt is Update for a caller that has another way: fn runs at most once, and
+// a statement fails after waiting for a row's lock for one second.
+func (s *Store) Attempt(ctx context.Context, fn func(tx *Tx) error) error {
+	return s.coded(ctx, s.once(ctx, s.brief, sql.TxOptions{}, fn))
 }
 
 // View runs fn in a transaction that only reads, as of one moment.
@@ -157,7 +180,7 @@ var ErrLostRace = fmt.Errorf("lost a race: %w", fault.VersionConflict)
 
 func (s *Store) run(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error) error {
 	for try := 1; ; try++ {
-		err := s.once(ctx, o, fn)
+		err := s.once(ctx, s.db, o, fn)
 		if err == nil || !errors.Is(err, ErrLostRace) && !s.d.again(err) || try == maxTries {
 			return s.coded(ctx, err)
 		}
@@ -171,7 +194,7 @@ func (s *Store) run(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error)
 	}
 }
 
-func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error) (err error) {
+func (s *Store) once(ctx context.Context, db *sql.DB, o sql.TxOptions, fn func(tx *Tx) error) (err error) {
 	if s.turn != nil && !o.ReadOnly {
 		// Those of one process wait here, in turn and without a connection. In the
 		// database they would ask again and again, whoever is lucky first.
@@ -182,7 +205,7 @@ func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error
 			return ctx.Err()
 		}
 	}
-	raw, err := s.db.BeginTx(ctx, &o)
+	raw, err := db.BeginTx(ctx, &o)
 	if err != nil {
 		return err
 	}
@@ -204,7 +227,7 @@ func (s *Store) once(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error
 	committed = err == nil
 	if committed {
 		for _, m := range tx.moves {
-			s.log.InfoContext(ctx, "state changed", m...)
+			s.log.InfoContext(cmp.Or(m.ctx, ctx), "state changed", m.attrs...)
 		}
 	}
 	return err
@@ -256,6 +279,16 @@ func (tx *Tx) ExecUnique(ctx context.Context, taken error, query string, args ..
 	return n, err
 }
 
+// ExecAll runs a statement that must write n rows. Fewer, a taken unique key or a
+// fallen Fence is ErrLostRace, after which the transaction must not commit.
+func (tx *Tx) ExecAll(ctx context.Context, n int, query string, args ...any) error {
+	found, err := tx.ExecUnique(ctx, ErrLostRace, query, args...)
+	if err == nil && found != int64(n) || err != nil && tx.d.null(err) {
+		return ErrLostRace
+	}
+	return err
+}
+
 // Insert adds one row. A taken unique key is reported as taken, which the
 // caller words.
 func (tx *Tx) Insert(ctx context.Context, taken error, query string, args ...any) error {
@@ -287,6 +320,10 @@ func (tx *Tx) ForUpdate() string {
 // SkipLocked is ForUpdate for a query of an Update that leaves out what it would
 // have to wait for.
 func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
+
+// ByKey follows the table of a statement that lists primary keys. MySQL would scan
+// a small table instead, and wait for the locks of rows that are not meant.
+func (tx *Tx) ByKey() string { return tx.d.byKey }
 
 // Scanner is a row that can be read.
 type Scanner interface {

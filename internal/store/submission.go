@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -45,9 +46,42 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 	}
 	// The same submission may have been committed by another call meanwhile:
 	// run again, this one finds its answer.
-	err = tx.Insert(ctx, ErrLostRace, `INSERT INTO submission (holder, id, fingerprint, answer, created_us) VALUES (?, ?, ?, ?, ?)`,
-		[]byte(s.Holder), []byte(s.ID), s.Fingerprint, answer, tx.Now.UnixMicro())
-	return answer, err
+	return answer, tx.Keep(ctx, Answer{s, answer})
+}
+
+// Answer is what a replay of a submission gets.
+type Answer struct {
+	Submission
+	Body []byte
+}
+
+// Keep stores answers, or fails with ErrLostRace if any submission has one.
+func (tx *Tx) Keep(ctx context.Context, answers ...Answer) error {
+	for some := range Batches(answers, func(a Answer) int { return len(a.Body) }) {
+		var args []any
+		for _, a := range some {
+			args = append(args, []byte(a.Holder), []byte(a.ID), a.Fingerprint, a.Body, tx.Now.UnixMicro())
+		}
+		query := `INSERT INTO submission (holder, id, fingerprint, answer, created_us) VALUES (?, ?, ?, ?, ?)` +
+			strings.Repeat(`, (?, ?, ?, ?, ?)`, len(some)-1)
+		if err := tx.Insert(ctx, ErrLostRace, query, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Answered returns those of a holder's ids, at most some hundred, that have an answer.
+func (tx *Tx) Answered(ctx context.Context, holder string, ids []string) ([]string, error) {
+	args := make([]any, len(ids))
+	for i, id := range ids {
+		args[i] = []byte(id)
+	}
+	in, args := In(args)
+	return Collect(ctx, tx, func(r Scanner) (id string, err error) {
+		err = r.Scan(&id)
+		return id, err
+	}, `SELECT id FROM submission WHERE id`+in+` AND holder = ?`, append(args, []byte(holder))...)
 }
 
 func (tx *Tx) submission(ctx context.Context, s Submission) ([]byte, bool, error) {

@@ -27,9 +27,8 @@ func (s *Scope) facts() (f OperationFacts) {
 }
 
 // Advance takes a claimed operation to its next step if there is proof that
-// the present one is done, and finishes it after the last. last is its latest
-// execution, or nil.
-func (s *Scope) Advance(t *Tenant, last *Execution) error {
+// the present one is done, and finishes it after the last.
+func (s *Scope) Advance(t *Tenant) error {
 	o := s.Op
 	if err := o.try(s.Change, OnOpAdvanced, s.facts()); err != nil {
 		return err
@@ -38,7 +37,7 @@ func (s *Scope) Advance(t *Tenant, last *Execution) error {
 		if err := a.notForced(); err != nil {
 			return err
 		}
-		if err := s.complete(a, last); err != nil {
+		if err := s.complete(a); err != nil {
 			return fmt.Errorf("step %s of workspace %s: %w", o.Step, a.W.ID, err)
 		}
 	}
@@ -57,7 +56,8 @@ func (s *Scope) Advance(t *Tenant, last *Execution) error {
 }
 
 // complete checks the proof of the present step for one Workspace, and applies it.
-func (s *Scope) complete(a *Aggregate, last *Execution) error {
+func (s *Scope) complete(a *Aggregate) error {
+	last := a.lastOfOperation()
 	w := a.W
 	if kind, has := effectOf[s.Op.Step]; has && (kind != SandboxTerminate || w.Sandbox != nil) {
 		if e := s.effect(kind, w.ID); e == nil || e.State != EffectSucceeded {

@@ -90,7 +90,7 @@ type Aggregate struct {
 	W         *Workspace
 	Node      *Node      // the incarnation that has not ended
 	Op        *Operation // the unfinished one
-	Pending   *Execution // the one that awaits its result
+	Latest    *Execution // while it is pending, or its operation is unfinished
 	ForceStop *ForceStop // the unfinished one
 	Run       *Run       // that owns the Workspace
 }
@@ -105,15 +105,15 @@ func (a *Aggregate) Settle() {
 		a.move(OnOpened)
 	}
 	a.settleControl()
-	w.Node, w.Operation, w.Pending, w.ForceStop = "", "", "", ""
+	w.Node, w.Operation, w.Execution, w.ForceStop = "", "", "", ""
 	if a.Node != nil {
 		w.Node = a.Node.ID
 	}
 	if a.Op != nil {
 		w.Operation = a.Op.ID
 	}
-	if a.Pending != nil {
-		w.Pending = a.Pending.ID
+	if a.Pending() != nil || a.lastOfOperation() != nil {
+		w.Execution = a.Latest.ID
 	}
 	if a.ForceStop != nil {
 		w.ForceStop = a.ForceStop.ID

@@ -125,7 +125,7 @@ func (a *Aggregate) settleControl() {
 	if !c.Expires.After(a.Now) {
 		a.EndSession()
 	}
-	if c.closing() && (c.InputClosed || a.W.Sandbox == nil) && a.ForceStop == nil && a.Pending == nil && a.Op == nil {
+	if c.closing() && (c.InputClosed || a.W.Sandbox == nil) && a.ForceStop == nil && a.Pending() == nil && a.Op == nil {
 		a.moveControl(OnControlDrained)
 		*c = Control{State: c.State, Epoch: c.Epoch, Version: c.Version}
 	}
@@ -198,7 +198,7 @@ func (a *Aggregate) Acknowledge(k Acknowledgement) error {
 		a.EndSession()
 	}
 	// The owner's own execution is no leftover of an earlier epoch.
-	foreign := slices.ContainsFunc(k.Unfinished, func(id ExecutionID) bool { return a.Pending == nil || a.Pending.ID != id })
+	foreign := slices.ContainsFunc(k.Unfinished, func(id ExecutionID) bool { return a.Pending() == nil || a.Pending().ID != id })
 	switch {
 	case c.closing() && !k.InputClosed:
 		return fault.New(fault.InputClosureRequired, "the control is %s", c.State)

@@ -89,6 +89,7 @@ type Execution struct {
 	Dispatch
 	Workspace ID
 	Epoch     lease.Epoch // at which it was registered
+	Previous  ExecutionID // of the same operation
 	State     ExecutionState
 	Result    *Result
 	Sequence  uint64      // of the last event that was taken over
@@ -125,9 +126,25 @@ func (e *Execution) endedIn(o Outcome) bool {
 	return e != nil && e.Result != nil && e.Result.Outcome == o
 }
 
+// Pending returns the execution that awaits its result, or nil.
+func (a *Aggregate) Pending() *Execution {
+	if a.Latest == nil || a.Latest.State != ExecutionPending {
+		return nil
+	}
+	return a.Latest
+}
+
+// lastOfOperation returns the unfinished operation's latest execution, or nil.
+func (a *Aggregate) lastOfOperation() *Execution {
+	if a.Latest == nil || a.Op == nil || a.Latest.Owner != OwnerID(a.Op.ID) {
+		return nil
+	}
+	return a.Latest
+}
+
 // DispatchStep registers the clone or the plugin execution that the Workspace's
-// operation is due. last is that operation's latest execution, or nil.
-func (a *Aggregate) DispatchStep(d Dispatch, epoch lease.Epoch, p *Project, last *Execution) (*Execution, error) {
+// operation is due.
+func (a *Aggregate) DispatchStep(d Dispatch, epoch lease.Epoch, p *Project) (*Execution, error) {
 	o := a.Op
 	if o == nil || OwnerID(o.ID) != d.Owner || o.State != OpRunning || o.Step != StepClone && o.Step != StepPlugin {
 		return nil, fault.New(fault.DispatchConflict, "operation %s is not running a clone or plugin step", d.Owner)
@@ -139,10 +156,9 @@ func (a *Aggregate) DispatchStep(d Dispatch, epoch lease.Epoch, p *Project, last
 	if o.Step == StepClone {
 		due, done = &Input{Kind: Clone, Clone: &CloneSpec{Repository: p.Repository, Branch: a.W.Ref}}, CloneReady
 	}
-	if last.endedIn(done) {
+	if last := a.lastOfOperation(); last.endedIn(done) {
 		return nil, fault.New(fault.DispatchConflict, "execution %q has done step %s", last.ID, o.Step)
 	}
-	o.Executions = append(o.Executions[max(0, len(o.Executions)+1-keptExecutions):], d.ID)
 	return a.register(d, epoch, *due)
 }
 
@@ -183,9 +199,13 @@ func (a *Aggregate) register(d Dispatch, epoch lease.Epoch, due Input) (*Executi
 		return nil, a.notForced()
 	case !a.Node.ready(a.Now) || a.Node.NodeID != d.NodeID:
 		return nil, fault.New(fault.DispatchConflict, "node %q is not the connected one of workspace %s", d.NodeID, a.W.ID)
-	case a.Pending != nil:
-		return nil, fault.New(fault.DispatchConflict, "execution %q is pending", a.Pending.ID)
+	case a.Pending() != nil:
+		return nil, fault.New(fault.DispatchConflict, "execution %q is pending", a.Pending().ID)
 	}
-	a.Pending = add(a.Change, &Execution{Dispatch: d, Workspace: a.W.ID, Epoch: epoch, State: Executions.Initial(), Created: a.Now})
-	return a.Pending, nil
+	e := add(a.Change, &Execution{Dispatch: d, Workspace: a.W.ID, Epoch: epoch, State: Executions.Initial(), Created: a.Now})
+	if last := a.lastOfOperation(); last != nil {
+		e.Previous = last.ID
+	}
+	a.Latest = e
+	return e, nil
 }

@@ -121,8 +121,8 @@ func (a *Aggregate) ConfirmForceStop(f *ForceStop, c Confirmation) error {
 	}
 	move(a.Change, ForceStops, f.ID, &f.State, OnForceStopConfirmed)
 	f.Version++
-	if a.Pending != nil {
-		a.Pending.ForceStop = f.ID
+	if a.Pending() != nil {
+		a.Pending().ForceStop = f.ID
 	}
 	a.ForceStop = nil
 	a.sandboxGone()

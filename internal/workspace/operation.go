@@ -139,8 +139,7 @@ const (
 	// RetryFor is how long one step may go on being deferred before it is blocked.
 	RetryFor = 24 * time.Hour
 
-	maxRetryDelay  = time.Hour
-	keptExecutions = 32 // the latest of an operation, in its snapshot
+	maxRetryDelay = time.Hour
 )
 
 // Operation is one change in the life of a Workspace, or of all of a Project.
@@ -162,7 +161,6 @@ type Operation struct {
 	Deferred    time.Time // when this step first was
 	PluginInput *Input    // frozen for the plugin step
 	Selection   int64     // the tenant's version that PluginInput is of
-	Executions  []ExecutionID
 	Version     int64
 	Created     time.Time
 	Changed     time.Time
@@ -174,14 +172,6 @@ func (o *Operation) Workspace() ID {
 		return ""
 	}
 	return o.Workspaces[0]
-}
-
-// LastExecution returns the id of o's latest execution, or nothing.
-func (o *Operation) LastExecution() ExecutionID {
-	if len(o.Executions) == 0 {
-		return ""
-	}
-	return o.Executions[len(o.Executions)-1]
 }
 
 // begin queues an operation and gives it the control of its Workspaces.

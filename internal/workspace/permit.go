@@ -65,7 +65,7 @@ func (a *Aggregate) Binding(l lease.Lease) (b Binding, ok bool) {
 // PermitExecution decides whether a registered execution may be sent now. actor
 // is the member that the control's User is, or nil.
 func (a *Aggregate) PermitExecution(l lease.Lease, node NodeInstanceID, epoch ControlEpoch, id ExecutionID, actor *Member) (Binding, error) {
-	c, e := a.W.Control, a.Pending
+	c, e := a.W.Control, a.Pending()
 	switch err := cmp.Or(a.checkTarget(node, epoch), a.notForced()); {
 	case err != nil:
 		return Binding{}, err

@@ -126,9 +126,7 @@ func (a *Aggregate) noteResult(e *Execution, r Result, on ExecutionEvent) (first
 	if err := try(a.Change, Executions, e.ID, &e.State, on, fsm.None{}); err != nil {
 		return false, fault.New(fault.ResultConflict, "execution %q is %s", e.ID, e.State)
 	}
-	if e.Result = &r; a.Pending == e {
-		a.Pending = nil
-	}
+	e.Result = &r
 	if r.Outcome == PluginsResult && a.Op != nil && OwnerID(a.Op.ID) == e.Owner {
 		a.W.applyPlugins(e, a.Op.Selection)
 	}

@@ -200,7 +200,7 @@ func (a *Aggregate) mayGrant(e *Execution, kind ExecutionKind) error {
 	switch {
 	case e.Input.Kind != kind:
 		return fault.New(fault.DispatchConflict, "execution %q is no %s", e.ID, kind)
-	case e != a.Pending:
+	case e != a.Pending():
 		return fault.New(fault.DeliveryAlreadySettled, "execution %q is %s", e.ID, e.State)
 	case a.ForceStop != nil:
 		return a.notForced()

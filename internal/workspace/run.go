@@ -352,7 +352,7 @@ func (a *Aggregate) DeleteRun(by Member, version int64) error {
 	}
 	r.Deleted = true
 	r.Version++
-	if r.State == RunDelivering && a.Pending == nil {
+	if r.State == RunDelivering && a.Pending() == nil {
 		a.release()
 	}
 	if r.Kind == WorkflowRun {
@@ -393,7 +393,7 @@ func (a *Aggregate) Tick() error {
 	case a.overdue(r.Heard):
 		a.abandon("", ReasonNodeUnavailable)
 	case r.State == RunDelivering && a.Now.Sub(r.Since) >= DeliverFor:
-		if a.Pending == nil {
+		if a.Pending() == nil {
 			a.release()
 		} else {
 			a.abandon("", ReasonWorkspaceUnavailable)

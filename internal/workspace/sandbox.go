@@ -68,8 +68,7 @@ func (a *Aggregate) sandboxGone() {
 	if a.Node != nil {
 		a.endNode()
 	}
-	if e := a.Pending; e != nil {
+	if e := a.Pending(); e != nil {
 		move(a.Change, Executions, e.ID, &e.State, OnExecutionSandboxGone)
-		a.Pending = nil
 	}
 }

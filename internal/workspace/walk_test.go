@@ -139,8 +139,6 @@ func unshare(record any) {
 	switch r := record.(type) {
 	case *Tenant:
 		r.Plugins = slices.Clone(r.Plugins)
-	case *Operation:
-		r.Executions = slices.Clone(r.Executions)
 	case *Run:
 		r.Thread.Queued = slices.Clone(r.Thread.Queued)
 	case *Workspace:
@@ -169,7 +167,7 @@ func (x *attempt) open(id ID) *Aggregate {
 	w := load[Workspace](x, id)
 	a := &Aggregate{
 		Change: x.Change, W: w, Node: load[Node](x, w.Node), Op: load[Operation](x, w.Operation),
-		Pending: load[Execution](x, w.Pending), ForceStop: load[ForceStop](x, w.ForceStop), Run: load[Run](x, w.Run),
+		Latest: load[Execution](x, w.Execution), ForceStop: load[ForceStop](x, w.ForceStop), Run: load[Run](x, w.Run),
 	}
 	a.Settle()
 	x.opened = append(x.opened, a)
@@ -301,19 +299,19 @@ func (w *world) checkInvariants(a *Aggregate) {
 		case *Node:
 			w.holds((r.State == NodeEnded) != (r.ID == s.Node), "the one live Node is the Workspace's")
 		case *Execution:
-			w.holds((r.State == ExecutionPending) == (r.ID == s.Pending), "the one pending execution is the Workspace's")
+			w.holds((r.State == ExecutionPending) == (r.ID == cmp.Or(a.Pending(), &Execution{}).ID), "the one pending execution is the Workspace's")
 		case *ForceStop:
 			w.holds((r.State == ForceStopRegistered) == (r.ID == s.ForceStop), "the one unfinished force stop is the Workspace's")
 		case *Effect:
 			w.holds(r.Kind != WorkspaceDataDelete || s.Desired == DesiredDeleted && s.Sandbox == nil, "nothing runs on data that may be deleted")
 		}
 	}
-	w.holds(s.Sandbox != nil || a.Node == nil && a.Pending == nil, "Nodes and executions live in a sandbox")
+	w.holds(s.Sandbox != nil || a.Node == nil && a.Pending() == nil, "Nodes and executions live in a sandbox")
 	w.holds(s.Sandbox == nil || s.Sandbox.Generation == s.Generation, "the sandbox is of the current generation")
 	w.holds((a.ForceStop == nil) == (c.State != ControlReconciling), "a force stop has the control")
 	w.holds(a.Op == nil || a.ForceStop != nil || c.maintainedBy(OwnerID(a.Op.ID)), "an operation has the control")
 	w.holds(c.State != ControlMaintenance || a.Op != nil || a.Run != nil && !a.Run.closing(), "maintenance has an owner")
-	w.holds(a.Pending == nil || a.ForceStop != nil || c.maintainedBy(a.Pending.Owner), "the owner of a pending execution has the control")
+	w.holds(a.Pending() == nil || a.ForceStop != nil || c.maintainedBy(a.Pending().Owner), "the owner of a pending execution has the control")
 	w.holds(project.State != ProjectDeleted || s.State == Deleted, "a deleted Project has no Workspace")
 	switch s.State {
 	case Ready, Unavailable:
@@ -329,7 +327,7 @@ func (w *world) checkInvariants(a *Aggregate) {
 		w.holds(r.State != RunDone || r.Residual != (s.State == Deleted), "a done run is residual until its Workspace is gone")
 		w.holds(s.State != Deleted || r.State == RunDone, "a run is done when its Workspace is gone")
 		w.holds(!r.closing() || r.Thread.State == ThreadEnded && r.Delivery.State != DeliveryPending && !r.Offers(), "a settled run begins nothing")
-		w.holds(r.closing() || a.Op != nil || a.Pending != nil || r.Offers(), "something drives an open run")
+		w.holds(r.closing() || a.Op != nil || a.Pending() != nil || r.Offers(), "something drives an open run")
 	}
 }
 

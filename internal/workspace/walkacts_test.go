@@ -109,7 +109,7 @@ var acts = map[string]act{
 		e := s.Effects[max(0, slices.IndexFunc(s.Effects, x.unrecorded))]
 		return refusalOf(s.Record(e.ID, x.report(e)))
 	}),
-	"advance": onClaim(func(x *attempt, _ *Aggregate, s *Scope) error { return s.Advance(x.tenant(), x.last(s.Op)) }),
+	"advance": onClaim(func(x *attempt, _ *Aggregate, s *Scope) error { return s.Advance(x.tenant()) }),
 	"defer": onClaim(func(x *attempt, _ *Aggregate, s *Scope) error {
 		return s.Op.Defer(x.Change, vary(x, OpRetryWait, OpBlocked), ReasonNodeUnavailable, time.Second)
 	}),
@@ -132,7 +132,7 @@ var acts = map[string]act{
 		b, _ := a.Binding(x.lease())
 		return a.Acknowledge(Acknowledgement{
 			Node: b.Node, ControlEpoch: b.ControlEpoch, ControlVersion: b.ControlVersion, InputClosed: vary(x, b.InputClosed, true, false),
-			Unfinished: vary(x, nil, []ExecutionID{a.W.Pending}),
+			Unfinished: vary(x, nil, []ExecutionID{a.W.Execution}),
 		})
 	}},
 	"confirm": {func(a *Aggregate) bool { return a.ForceStop != nil }, func(x *attempt, a *Aggregate) (err error) {
@@ -145,7 +145,7 @@ var acts = map[string]act{
 	"dispatch step": {hasOp, func(x *attempt, a *Aggregate) error {
 		p := load[Project](x, a.W.Project)
 		in := cmp.Or(a.Op.PluginInput, &Input{Kind: Clone, Clone: &CloneSpec{p.Repository, a.W.Ref}})
-		return refusalOf(a.DispatchStep(Dispatch{ExecutionID(x.NewID()), OwnerID(a.Op.ID), "node", *in}, x.epoch, p, x.last(a.Op)))
+		return refusalOf(a.DispatchStep(Dispatch{ExecutionID(x.NewID()), OwnerID(a.Op.ID), "node", *in}, x.epoch, p))
 	}},
 	"dispatch work": {hasRun, func(x *attempt, a *Aggregate) error {
 		return refusalOf(a.DispatchWork(Dispatch{ExecutionID(x.NewID()), OwnerID(a.Run.ID), "node", cmp.Or(a.Run.Work, &Work{}).Input}, x.epoch))
@@ -222,13 +222,6 @@ func (x *attempt) receipt(e *Execution, sequence uint64) *Receipt {
 	return stored[Receipt](x.world, fmt.Sprint(e.ID, "/", sequence))
 }
 
-func (x *attempt) last(o *Operation) *Execution {
-	if len(o.Executions) == 0 {
-		return nil
-	}
-	return load[Execution](x, o.Executions[len(o.Executions)-1])
-}
-
 func (x *attempt) command(a *Aggregate) *Command {
 	for _, c := range storedOf[Command](x.world, a.W.ID) {
 		if c.State == CommandQueued {
@@ -294,7 +287,7 @@ func (x *attempt) permits(a *Aggregate) error {
 		e = load[Execution](x, e.ID)
 		_, err := a.PermitExecution(x.lease(), a.W.Node, a.W.Control.Epoch, e.ID, &walker)
 		refused := err != nil && refusalOf(a.Uploads(e, nil)) != nil && refusalOf(a.Download(e)) != nil
-		x.holds(refused || e == a.Pending && a.W.Sandbox.Live(), "only a pending execution in a live sandbox gets permits and grants")
+		x.holds(refused || e == a.Pending() && a.W.Sandbox.Live(), "only a pending execution in a live sandbox gets permits and grants")
 	}
 	return nil
 }
@@ -322,9 +315,9 @@ func (x *attempt) due(a *Aggregate) string {
 		return "dispatch work"
 	case r.Listens() && x.command(a) != nil:
 		return "deliver command"
-	case a.Pending != nil && !r.Thread.open():
+	case a.Pending() != nil && !r.Thread.open():
 		return "take over"
-	case a.Pending != nil && r.Thread.State != ThreadIdle:
+	case a.Pending() != nil && r.Thread.State != ThreadIdle:
 		return "speak"
 	}
 	return ""
@@ -355,9 +348,9 @@ func (x *attempt) missing(s *Scope, a *Aggregate) string {
 	case a.W.Sandbox == nil && (step == StepQuiesce || step == StepTerminate):
 	case effectOf[step] != "" && s.effect(effectOf[step], a.W.ID) == nil:
 		return "plan"
-	case a.Pending != nil:
+	case a.Pending() != nil:
 		return "take over"
-	case step == StepClone && !x.last(s.Op).endedIn(CloneReady), step == StepPlugin && !x.last(s.Op).endedIn(PluginsResult):
+	case step == StepClone && !a.lastOfOperation().endedIn(CloneReady), step == StepPlugin && !a.lastOfOperation().endedIn(PluginsResult):
 		return "dispatch step"
 	case step == StepQuiesce && !a.Node.idle(x.Now, a.W.AdmissionEpoch):
 		return "idle"

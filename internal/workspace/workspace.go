@@ -124,7 +124,7 @@ type Workspace struct {
 	// What its Aggregate holds. Only Settle writes these.
 	Node      NodeInstanceID
 	Operation OperationID
-	Pending   ExecutionID
+	Execution ExecutionID
 	ForceStop ForceStopID
 }
 

@@ -92,12 +92,15 @@ func (u *Unit) Controlled(ctx context.Context, p Page) (List[*workspace.Workspac
 // large as users make them. The page then still fits a message of 32 MiB.
 const pendingBytes = 28 << 20
 
+// pendingAtOnce is how many are read before their size is looked at.
+const pendingAtOnce = 64
+
 // Pending lists the executions without a result on one Node, or on all. A page
 // may be short and still have a next one.
 func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (page List[*workspace.Execution], _ error) {
 	cursor := func(e *workspace.Execution) string { return string(e.Workspace) }
 	for size := 0; ; {
-		part := Page{After: cmp.Or(page.Next, p.After), Limit: min(loadAtOnce, p.Limit-len(page.Items))}
+		part := Page{After: cmp.Or(page.Next, p.After), Limit: min(pendingAtOnce, p.Limit-len(page.Items))}
 		some, err := Executions.pageBy(ctx, u, part, "live_workspace_id", cursor, `(? OR node_id = ?)`, node == "", bounded(node))
 		for _, e := range some.Items {
 			if size >= pendingBytes {

@@ -64,8 +64,8 @@ func (t Table[I, T]) shape(test *testing.T) []string {
 	var record, back T
 	var plain any
 	fill(test, reflect.ValueOf(&record).Elem(), t.name)
-	body, err := json.Marshal(&record)
-	if err = errors.Join(err, json.Unmarshal(body, &back), json.Unmarshal(body, &plain)); err != nil || !reflect.DeepEqual(record, back) {
+	body, err := encodeBody(&record)
+	if err = errors.Join(err, decodeBody(body, &back), json.Unmarshal(body, &plain)); err != nil || !reflect.DeepEqual(record, back) {
 		test.Fatalf("%s: stored %+v, read %+v: %v", t.name, record, back, err)
 	}
 	return leaves(t.name, plain)
@@ -75,14 +75,14 @@ func (t Table[I, T]) shape(test *testing.T) []string {
 // UPDATE=1 only adds lines; one is taken out by hand, with its migration.
 func TestStoredShapes(t *testing.T) {
 	const golden = "testdata/shapes.txt"
-	tables := [][]string{
+	shapes := [][]string{
 		Tenants.shape(t), Members.shape(t), Catalog.shape(t), Projects.shape(t), Workspaces.shape(t), Operations.shape(t), Effects.shape(t),
 		Nodes.shape(t), Executions.shape(t), Receipts.shape(t), ForceStops.shape(t), Runs.shape(t), Entries.shape(t), Commands.shape(t),
 	}
-	if len(tables) != len(adders) {
-		t.Fatalf("this test knows %d of %d tables", len(tables), len(adders))
+	if len(shapes) != len(tables) {
+		t.Fatalf("this test knows %d of %d tables", len(shapes), len(tables))
 	}
-	now := slices.Concat(tables...)
+	now := slices.Concat(shapes...)
 	was, err := os.ReadFile(golden)
 	if err != nil {
 		t.Fatal(err)

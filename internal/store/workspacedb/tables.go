@@ -125,9 +125,15 @@ var (
 	}
 )
 
-var adders = []func(*Unit, any) bool{
-	Tenants.add, Members.add, Catalog.add, Projects.add, Workspaces.add, Operations.add, Effects.add,
-	Nodes.add, Executions.add, Receipts.add, ForceStops.add, Runs.add, Entries.add, Commands.add,
+// anyTable is a Table of any types.
+type anyTable interface {
+	fmt.Stringer
+	add(u *Unit, record any) bool
+}
+
+// tables are in the order of writing: each after those that it refers to.
+var tables = []anyTable{
+	Tenants, Members, Catalog, Projects, Workspaces, Operations, Effects, Nodes, Executions, Receipts, ForceStops, Runs, Entries, Commands,
 }
 
 func workspaceColumns(w *workspace.Workspace) []column {

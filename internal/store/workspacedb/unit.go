@@ -2,30 +2,24 @@
 //
 // A Unit is a unit of work: it reads each record once, lets rules change it in
 // memory, and writes what differs at the end, each row by compare-and-set and
-// under the caller's fence. This package must never decide anything about a
-// record, and nothing but Flush writes.
+// under the caller's fence. Units that run Together share their statements. This
+// package must never decide anything about a record, and nothing but Flush writes.
 package workspacedb
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// Unit is the records of one transaction. Two reads of a record give one pointer.
+// Unit is the records of one call. Two reads of a record give one pointer.
 type Unit struct {
-	tx    *store.Tx
-	rows  []*row       // as they were met: what a row replaces or refers to comes before it
-	byKey map[key]*row // nil: looked for, and not there
+	tx     *store.Tx
+	rows   []*row       // as they were met
+	byKey  map[key]*row // nil: looked for, and not there
+	member *member      // nil: it has its transaction to itself
 }
 
 type key struct{ table, id string }
@@ -69,6 +63,8 @@ func (t Table[I, T]) add(u *Unit, record any) bool {
 	return ok
 }
 
+func (t Table[I, T]) String() string { return t.name }
+
 // list reads the records that rest selects; it calls their table t.
 func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any) ([]*T, error) {
 	return store.Collect(ctx, u.tx, func(s store.Scanner) (*T, error) {
@@ -83,7 +79,7 @@ func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any
 
 func (t Table[I, T]) decode(u *Unit, rev int64, body []byte) (*T, error) {
 	record := new(T)
-	if err := json.Unmarshal(body, record); err != nil {
+	if err := decodeBody(body, record); err != nil {
 		return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
 	}
 	if r := u.byKey[key{t.name, string(t.id(record))}]; r != nil {
@@ -152,36 +148,29 @@ func (t Table[I, T]) Ref(id I) Ref {
 	}}
 }
 
-// loadAtOnce is the most records of one round trip.
-const loadAtOnce = 64
-
 // Load reads those of refs that the unit has not looked for yet, many in one
 // round trip whatever their tables.
 func (u *Unit) Load(ctx context.Context, refs ...Ref) error {
 	var wanted []Ref
+	var lookups []*lookup
 	for _, r := range refs {
 		if _, known := u.byKey[r.key]; !known && r.id != "" && len(r.id) <= maxKey {
 			wanted, u.byKey[r.key] = append(wanted, r), nil
+			lookups = append(lookups, &lookup{source: source{r.table, "body"}, id: r.id})
 		}
 	}
-	for some := range slices.Chunk(wanted, loadAtOnce) {
-		selects, args := make([]string, len(some)), make([]any, len(some))
-		for i, r := range some {
-			selects[i], args[i] = `SELECT `+strconv.Itoa(i)+`, rev, body FROM `+r.table+` WHERE id = ?`, r.id
-		}
-		_, err := store.Collect(ctx, u.tx, func(s store.Scanner) (i int, err error) {
-			var rev int64
-			var body []byte
-			if err := s.Scan(&i, &rev, &body); err != nil {
-				return i, err
-			}
-			return i, some[i].decode(u, rev, body)
-		}, strings.Join(selects, ` UNION ALL `), args...)
-		if err != nil {
-			return err
+	var err error
+	if u.member != nil {
+		err = u.member.await(lookups...)
+	} else {
+		err = fetch(ctx, u.tx, lookups, "")
+	}
+	for i, l := range lookups {
+		if err == nil && l.found() {
+			err = wanted[i].decode(u, l.rev, l.value)
 		}
 	}
-	return nil
+	return err
 }
 
 // Get returns a record, or fault.NoSuchThing.
@@ -199,6 +188,9 @@ func (t Table[I, T]) Missing(id I) error { return fault.New(fault.NoSuchThing, "
 
 // Lock is Get that keeps other writers of the record waiting until the commit.
 func (t Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
+	if u.member != nil {
+		return t.lockInGroup(u, id)
+	}
 	record, err := t.first(ctx, u, `WHERE t.id = ?`+u.tx.ForUpdate(), bounded(id))
 	if err == nil && record == nil {
 		err = t.Missing(id)
@@ -209,6 +201,9 @@ func (t Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
 // LockWorkspace locks the Workspace that a record belongs to, which guards the
 // record too: read it afterwards.
 func (t Table[I, T]) LockWorkspace(ctx context.Context, u *Unit, id I) (*workspace.Workspace, error) {
+	if u.member != nil {
+		return t.lockWorkspaceInGroup(u, id)
+	}
 	w, err := Workspaces.first(ctx, u, `WHERE t.id = (SELECT workspace_id FROM `+t.name+` WHERE id = ?)`+u.tx.ForUpdate(), bounded(id))
 	if err == nil && w == nil {
 		err = t.Missing(id)
@@ -218,57 +213,3 @@ func (t Table[I, T]) LockWorkspace(ctx context.Context, u *Unit, id I) (*workspa
 
 // bounded cuts an id to a length that still matches nothing if it was too long.
 func bounded[I ~string](id I) string { return string(id[:min(len(id), maxKey+1)]) }
-
-// Flush stores the added records and those that changed, and ends the unit.
-// With a fence, each statement carries it. A row that another has written or
-// added, or a fence that has fallen, is store.ErrLostRace: the next try meets
-// the reason in its proper order.
-func (u *Unit) Flush(ctx context.Context, added []any, fence *lease.Fence) (written int, err error) {
-	for _, record := range added {
-		if !slices.ContainsFunc(adders, func(add func(*Unit, any) bool) bool { return add(u, record) }) {
-			return 0, fault.New(fault.Bug, "no table keeps a %T", record)
-		}
-	}
-	var fenced string
-	var fenceArgs []any
-	if fence != nil {
-		fenced, fenceArgs = u.tx.Fenced(*fence)
-	}
-	for _, r := range u.rows {
-		body, err := json.Marshal(r.record)
-		if err != nil {
-			return written, fault.Wrap(fault.Bug, err, "%s %q", r.table, r.id)
-		}
-		if bytes.Equal(body, r.body) {
-			continue
-		}
-		query, args := r.statement(body, fenced)
-		n, err := u.tx.ExecUnique(ctx, store.ErrLostRace, query, append(args, fenceArgs...)...)
-		if err == nil && n == 0 {
-			err = store.ErrLostRace
-		}
-		if err != nil {
-			return written, fmt.Errorf("%s %q: %w", r.table, r.id, err)
-		}
-		written++
-	}
-	return written, nil
-}
-
-func (r *row) statement(body []byte, fenced string) (query string, args []any) {
-	names, args := []string{"rev", "body"}, []any{r.rev + 1, body}
-	for i, c := range r.derive() {
-		if r.rev == 0 || c != r.columns[i] { // an unchanged column costs its indexes nothing
-			names, args = append(names, c.name), append(args, c.value)
-		}
-	}
-	args = append(args, r.id)
-	if r.rev == 0 {
-		return `INSERT INTO ` + r.table + ` (` + strings.Join(names, ", ") + `, id) SELECT ` + store.Marks(len(args)) + fenced, args
-	}
-	query = `UPDATE ` + r.table + ` SET ` + strings.Join(names, " = ?, ") + ` = ? WHERE id = ? AND rev = ?`
-	if fenced != "" {
-		query += ` AND EXISTS (SELECT 1` + fenced + `)`
-	}
-	return query, append(args, r.rev)
-}

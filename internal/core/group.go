@@ -1,0 +1,144 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/workspacedb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Group commit (ADR 0013). Writes that arrive while one group is at the database
+// form the next, which shares one transaction and its statements. A group commits
+// first-time successes and decides nothing else: a call that is refused, replayed
+// or in anybody's way has written nothing, and passes the pipeline alone.
+
+// writer is a call that waits for a group, or is in one.
+type writer struct {
+	ControlRequest
+	ctx   context.Context
+	under lease.Fence
+	kept  store.Answer // without an id if the call has none
+
+	done chan struct{} // closed when its group has ended, and set these:
+	t    *txn          // nil: it is left to run alone
+	err  error         // of the commit
+}
+
+// share commits req in a group, or else runs alone, which has the same effect.
+func (s *Store) share(ctx context.Context, req ControlRequest, alone func(context.Context) error) (err error) {
+	if req.class != writing || req.Controller == "" || req.Submission != "" && !workspace.ValidID(req.Submission) {
+		return alone(ctx)
+	}
+	defer s.writers.active.Add(-1)
+	if s.writers.active.Add(1) == 1 {
+		return alone(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.CallTime, callTime))
+	defer cancel()
+	w := &writer{ControlRequest: req, ctx: ctx, under: req.fence(), done: make(chan struct{})}
+	if req.Submission != "" {
+		if w.kept.Submission, err = submission(controlNamespace, req.Submission, req); err != nil {
+			return err
+		}
+	}
+	if err := s.writers.await(ctx, w, s.commit); err != nil {
+		return err
+	}
+	if w.t == nil {
+		s.writers.leftOut.Add(1)
+		return alone(ctx)
+	}
+	return w.err
+}
+
+// commit runs a group, which the caller that happens to lead it cannot cancel.
+func (s *Store) commit(ctx context.Context, group []*writer) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmp.Or(s.CallTime, callTime))
+	defer cancel()
+	s.writers.groups.Add(1)
+	var written []*txn
+	err := s.DB.Attempt(ctx, func(tx *store.Tx) (err error) {
+		written, err = s.writeGroup(ctx, tx, group)
+		return err
+	})
+	// An error of COMMIT itself leaves the outcome unknown. Run again, a call might
+	// be refused for what it wrote, so its caller gets that error.
+	for i, t := range written {
+		group[i].t, group[i].err = t, err
+	}
+	for _, t := range written {
+		if t != nil && err == nil {
+			s.writers.grouped.Add(1)
+			t.publish()
+		}
+	}
+}
+
+// errReplay leaves a call out of its group.
+var errReplay = fault.New(fault.SubmissionReused, "only the pipeline answers a replay")
+
+// writeGroup takes the steps of pipeline once for all calls. It returns the txn of
+// each, which is nil for those that are left out.
+func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) ([]*txn, error) {
+	fence := group[0].under
+	standing, err := tx.Standing(ctx, fence)
+	if err != nil {
+		return nil, err
+	}
+	ids := each(group, func(w *writer) string { return w.kept.ID })
+	answered, err := tx.Answered(ctx, controlNamespace, ids)
+	if err != nil {
+		return nil, err
+	}
+	var writes []workspacedb.Write
+	var answers []store.Answer
+	written := make([]*txn, len(group))
+	err = workspacedb.Together(ctx, tx, len(group), func(i int, u *workspacedb.Unit) error {
+		if id := ids[i]; id != "" && (slices.Contains(answered, id) || slices.Contains(ids[:i], id)) {
+			return errReplay
+		}
+		t := s.begin(tx, u)
+		rows, err := group[i].decide(ctx, t, standing)
+		if err != nil {
+			return err
+		}
+		if written[i], writes = t, append(writes, rows...); ids[i] != "" {
+			answers = append(answers, group[i].kept)
+		}
+		return nil
+	})
+	if err == nil {
+		err = workspacedb.Flush(ctx, tx, writes, &fence)
+	}
+	if err == nil {
+		err = fail.Point("control.written")
+	}
+	if err == nil {
+		err = tx.Keep(ctx, answers...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return written, nil
+}
+
+// decide runs the call's own rules.
+func (w *writer) decide(ctx context.Context, t *txn, standing lease.Lease) ([]workspacedb.Write, error) {
+	t.from, t.lease, t.verdict = w.Envelope, standing, workspace.NotVerified
+	if err := w.run(ctx, t); err != nil {
+		return nil, err
+	}
+	writes, err := t.stage(w.ctx)
+	if err != nil {
+		return nil, err
+	}
+	w.kept.Body, err = json.Marshal(w.answer)
+	return writes, defect(err)
+}

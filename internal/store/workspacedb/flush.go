@@ -1,0 +1,148 @@
+package workspacedb
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// Write is the new content of one row.
+type Write struct {
+	was     *row
+	body    []byte
+	columns []column
+}
+
+// Writes ends the unit, and returns the added records and those that changed.
+func (u *Unit) Writes(added []any) (writes []Write, _ error) {
+	for _, record := range added {
+		if !slices.ContainsFunc(tables, func(t anyTable) bool { return t.add(u, record) }) {
+			return nil, fault.New(fault.Bug, "no table keeps a %T", record)
+		}
+	}
+	size := 0
+	for _, r := range u.rows {
+		body, err := encodeBody(r.record)
+		if err != nil {
+			return nil, fault.Wrap(fault.Bug, err, "%s %q", r.table, r.id)
+		}
+		if bytes.Equal(body, r.body) {
+			continue
+		}
+		if size += len(body); u.member != nil && size > memberBytes {
+			return nil, errAlone
+		}
+		writes = append(writes, Write{r, body, r.derive()})
+	}
+	return writes, nil
+}
+
+// Flush stores the writes of any number of units, many rows in a statement. With
+// a fence, each statement carries it. A row that another has written or added, or
+// a fence that has fallen, is store.ErrLostRace: the next try meets the reason in
+// its proper order.
+func Flush(ctx context.Context, tx *store.Tx, writes []Write, fence *lease.Fence) error {
+	stands := statement{text: []byte("1")}
+	if fence != nil {
+		if len(writes) == 0 { // no statement would carry it, and an answer is still to be kept
+			return tx.Guard(ctx, *fence)
+		}
+		text, args := tx.Fence(*fence)
+		stands = statement{[]byte(text), args}
+	}
+	changed, added := map[string][]Write{}, map[string][]Write{}
+	for _, w := range writes {
+		to := changed
+		if w.was.rev == 0 {
+			to = added
+		}
+		to[w.was.table] = append(to[w.was.table], w)
+	}
+	// A row gives up its unique keys before its successor takes them.
+	if err := execute(ctx, tx, changed, update, stands); err != nil {
+		return err
+	}
+	return execute(ctx, tx, added, insert, stands)
+}
+
+// composer makes the statement for some writes to one table.
+type composer func(tx *store.Tx, writes []Write, fence statement) statement
+
+func execute(ctx context.Context, tx *store.Tx, byTable map[string][]Write, compose composer, fence statement) error {
+	for _, t := range tables {
+		for some := range store.Batches(byTable[t.String()], func(w Write) int { return len(w.body) }) {
+			s := compose(tx, some, fence)
+			if err := tx.ExecAll(ctx, len(some), string(s.text), s.args...); err != nil {
+				return fmt.Errorf("%s %q: %w", t, some[0].was.id, err)
+			}
+		}
+	}
+	return nil
+}
+
+// statement is SQL with its arguments.
+type statement struct {
+	text []byte
+	args []any
+}
+
+func (s *statement) add(text string, args ...any) {
+	s.text, s.args = append(s.text, text...), append(s.args, args...)
+}
+
+// byRow adds an expression that has its own value in each row.
+func (s *statement) byRow(writes []Write, value func(Write) any) {
+	if len(writes) == 1 {
+		s.add(`?`, value(writes[0]))
+		return
+	}
+	s.add(`CASE id` + strings.Repeat(` WHEN ? THEN ?`, len(writes)) + ` END`)
+	for _, w := range writes {
+		s.args = append(s.args, w.was.id, value(w))
+	}
+}
+
+func update(tx *store.Tx, writes []Write, fence statement) (s statement) {
+	s.add(`UPDATE ` + writes[0].was.table + tx.ByKey() + ` SET rev = rev + 1, body = `)
+	s.byRow(writes, func(w Write) any { return w.body })
+	for i, c := range writes[0].columns {
+		// An unchanged column costs its indexes nothing.
+		if slices.ContainsFunc(writes, func(w Write) bool { return w.columns[i] != w.was.columns[i] }) {
+			s.add(`, ` + c.name + ` = `)
+			s.byRow(writes, func(w Write) any { return w.columns[i].value })
+		}
+	}
+	s.add(` WHERE id IN (` + store.Marks(len(writes)) + `) AND rev = `)
+	for _, w := range writes {
+		s.args = append(s.args, w.was.id)
+	}
+	s.byRow(writes, func(w Write) any { return w.was.rev })
+	s.add(` AND `+string(fence.text), fence.args...)
+	return s
+}
+
+// insert has the fence for the rev of its first row: 1, or a null that fails them all.
+func insert(_ *store.Tx, writes []Write, fence statement) (s statement) {
+	s.add(`INSERT INTO ` + writes[0].was.table + ` (rev, id, body`)
+	for _, c := range writes[0].columns {
+		s.add(`, ` + c.name)
+	}
+	s.add(`) VALUES (`+string(fence.text), fence.args...)
+	for i, w := range writes {
+		if i > 0 {
+			s.add(`, (1`)
+		}
+		s.add(`, ?, ?`, w.was.id, w.body)
+		for _, c := range w.columns {
+			s.add(`, ?`, c.value)
+		}
+		s.add(`)`)
+	}
+	return s
+}

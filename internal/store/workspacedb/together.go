@@ -1,0 +1,110 @@
+package workspacedb
+
+import (
+	"context"
+	"iter"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// errAlone ends a unit that needs a transaction of its own: it would have to wait,
+// or make the others wait.
+var errAlone = fault.New(fault.StoreUnavailable, "the call cannot share a transaction")
+
+// memberBytes is the most that a unit may write beside others.
+const memberBytes = 1 << 20
+
+// member is a unit's part in Together.
+type member struct {
+	yield   func([]*lookup) bool
+	holders map[key]*member // shared by all: the database cannot tell their locks apart
+}
+
+// Together runs work for n units of one transaction, as coroutines. Each runs
+// until it reads by id or locks; what all of them wait for is then fetched at
+// once, so n units take the round trips of one.
+//
+// Units are as isolated as transactions: each has its own copy of a record, and
+// a lock is given to one of them. None waits for a lock: it fails if another unit
+// or transaction has it, or if there is no such row. A coded error ends only its
+// own unit, which has written nothing. Any other may mean that the transaction is
+// gone: it ends all, and is returned.
+func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit) error) error {
+	var broken error
+	holders, resumes := map[key]*member{}, make([]func() ([]*lookup, bool), n)
+	for i := range resumes {
+		resume, stop := iter.Pull(func(yield func([]*lookup) bool) {
+			u := NewUnit(tx)
+			u.member = &member{yield, holders}
+			if err := work(i, u); err != nil && fault.Of(err) == fault.Bug {
+				broken = err
+			}
+		})
+		defer stop()
+		resumes[i] = resume
+	}
+	for { // as often as the unit that reads most often
+		var wanted []*lookup
+		for _, resume := range resumes {
+			more, _ := resume()
+			if wanted = append(wanted, more...); broken != nil {
+				return broken
+			}
+		}
+		if len(wanted) == 0 {
+			return nil
+		}
+		if err := serve(ctx, tx, wanted); err != nil {
+			return err
+		}
+	}
+}
+
+func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
+	var reads []*lookup
+	locks := map[source][]*lookup{}
+	for _, l := range wanted {
+		if l.lock {
+			locks[l.source] = append(locks[l.source], l)
+		} else {
+			reads = append(reads, l)
+		}
+	}
+	for _, some := range locks {
+		if err := fetch(ctx, tx, some, tx.SkipLocked()); err != nil {
+			return err
+		}
+	}
+	return fetch(ctx, tx, reads, "")
+}
+
+// await returns when the lookups are answered.
+func (m *member) await(lookups ...*lookup) error {
+	if len(lookups) > 0 && !m.yield(lookups) {
+		return errAlone
+	}
+	return nil
+}
+
+func (t Table[I, T]) lockInGroup(u *Unit, id I) (*T, error) {
+	m, k := u.member, key{t.name, string(id)}
+	if holder := m.holders[k]; holder != nil && holder != m {
+		return nil, errAlone
+	}
+	m.holders[k] = m
+	l := &lookup{source: source{t.name, "body"}, id: bounded(id), lock: true}
+	if m.await(l) != nil || !l.found() {
+		return nil, errAlone
+	}
+	return t.decode(u, l.rev, l.value)
+}
+
+func (t Table[I, T]) lockWorkspaceInGroup(u *Unit, id I) (*workspace.Workspace, error) {
+	l := &lookup{source: source{t.name, "workspace_id"}, id: bounded(id)}
+	if u.member.await(l) != nil || !l.found() {
+		return nil, errAlone
+	}
+	return Workspaces.lockInGroup(u, workspace.ID(l.value))
+}
