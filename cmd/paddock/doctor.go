@@ -81,7 +81,10 @@ func (a *app) doctorCommand() *cobra.Command {
 	}
 }
 
-func oneLine(s string) string { return strings.ReplaceAll(s, "\n", "; ") }
+// oneLine makes a text fit one cell of a table.
+func oneLine(s string) string {
+	return strings.NewReplacer("\n", "; ", "\t", " ", "\r", "").Replace(strings.TrimSpace(s))
+}
 
 // examine looks at everything. A bad configuration is one finding more: what
 // can be read of it is gone by.

@@ -49,7 +49,7 @@ func (a *app) printHosts(w io.Writer, all []cubeapi.Host) {
 		if a.wide {
 			fmt.Fprintf(w, "\t%s\t%.1f\t%.0f%%\t%s\t%s", h.Zone, h.Usage.CPULoad, h.Usage.StorageDisk, quotaWord(h.Quota), labelWords(h.Labels))
 		}
-		fmt.Fprintf(w, "\t%s\n", h.Reason)
+		fmt.Fprintf(w, "\t%s\n", oneLine(h.Reason))
 	}
 }
 
@@ -95,7 +95,7 @@ func printHost(w io.Writer, h *cubeapi.Host) {
 	some("default_driver", h.DefaultDriver)
 	some("version", h.Version)
 	line("health", "%s", h.Health)
-	some("reason", h.Reason)
+	some("reason", oneLine(h.Reason))
 	line("cordoned", "%v", h.Cordoned)
 	if d := h.Drain; d != nil {
 		line("drain", "%s", drainWords(d))

@@ -28,7 +28,7 @@ func (a *app) sandboxCommand() *cobra.Command {
 			return a.show(list, func(w io.Writer) {
 				fmt.Fprintln(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
 				for _, s := range list {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, s.Reason)
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, oneLine(s.Reason))
 				}
 			})
 		})
@@ -101,7 +101,7 @@ func printSandbox(w io.Writer, s cubeapi.Sandbox) {
 		fmt.Fprintf(w, "kept:\t%d MiB, memory: %t\n", s.KeptBytes>>20, s.Memory)
 	}
 	if s.Reason != "" {
-		fmt.Fprintf(w, "reason:\t%s\n", s.Reason)
+		fmt.Fprintf(w, "reason:\t%s\n", oneLine(s.Reason))
 	}
 }
 

@@ -59,7 +59,7 @@ func printTemplate(w io.Writer, t cubeapi.Template) {
 	if len(t.Replicas) > 0 {
 		fmt.Fprintln(w, "\nNODE_ID\tNODE_IP\tSTATUS\tPHASE\tERROR")
 		for _, r := range t.Replicas {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.NodeID, r.NodeIP, r.Status, r.Phase, r.ErrorMessage)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.NodeID, r.NodeIP, r.Status, r.Phase, oneLine(r.ErrorMessage))
 		}
 	}
 }

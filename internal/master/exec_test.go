@@ -71,7 +71,7 @@ func TestExec(t *testing.T) {
 	})
 	must(t, r.api.DeleteSandbox(t.Context(), id))
 	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"echo"}})
-	refused(t, err, fault.SandboxNotReady)
+	refused(t, err, fault.SandboxGone)
 }
 
 // What is written comes back before more is written: input and output flow at

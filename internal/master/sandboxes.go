@@ -262,7 +262,7 @@ func (m *Master) find(ctx context.Context, id string) (hostpb.HostServiceClient,
 		return nil, s, err
 	}
 	if s.State != sandbox.Running {
-		return nil, s, fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", id, s.State, s.Reason)
+		return nil, s, unfit(s)
 	}
 	f, err := m.host(ctx, s.HostID)
 	if err != nil {

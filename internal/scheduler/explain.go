@@ -101,7 +101,14 @@ func (c *cycle) refusal(d *Decision) error {
 	}
 	code, parts := fault.NoHost, []string{}
 	for _, o := range d.Out {
-		parts = append(parts, fmt.Sprintf("%s %d", o.Plugin, o.Hosts))
+		if o.Plugin == "health" {
+			if n := c.cordoned(); n > 0 {
+				parts, o.Hosts = append(parts, fmt.Sprintf("cordon %d", n)), o.Hosts-n
+			}
+		}
+		if o.Hosts > 0 {
+			parts = append(parts, fmt.Sprintf("%s %d", o.Plugin, o.Hosts))
+		}
 		if filters[o.Plugin].capacity {
 			code = fault.NoCapacity
 		}
@@ -116,6 +123,26 @@ func (c *cycle) refusal(d *Decision) error {
 		}
 	}
 	return fault.New(code, "place sandbox %s: %d hosts considered, %s", c.req.Sandbox, d.Considered, reasons)
+}
+
+// cordoned counts the hosts that the health filter dropped for their cordon alone.
+func (c *cycle) cordoned() (hosts int) {
+	for k, p := range c.view.pages {
+		m := each(p.live&p.ready&p.cordoned, func(i int) bool { return p.heard[i] >= c.cut[0] })
+		if m == 0 {
+			continue
+		}
+		c.on(k)
+		for _, n := range c.running {
+			f := &c.prof.filters[n]
+			if f.name == "health" {
+				break
+			}
+			m = f.pass(c, m)
+		}
+		hosts += bits.OnesCount64(m)
+	}
+	return hosts
 }
 
 // rooms are the filters that compare what is asked with what is free.

@@ -191,7 +191,7 @@ func TestAskingForOneHostStillLooksAtItsHealthAndRoom(t *testing.T) {
 		"as it is":               {func(*host.Facts) {}, false, ""},
 		"without the image":      {func(h *host.Facts) { h.Artifacts = nil }, false, ""},
 		"of another type":        {func(h *host.Facts) { h.InstanceType = "gpu" }, false, ""},
-		"cordoned":               {func(h *host.Facts) { h.Cordoned = true }, false, "health"},
+		"cordoned":               {func(h *host.Facts) { h.Cordoned = true }, false, "cordon"},
 		"not ready":              {func(h *host.Facts) { h.Ready = false }, false, "health"},
 		"full":                   {func(h *host.Facts) { h.Allocated = h.Allocatable }, false, "cpu"},
 		"cordoned, full, forced": {func(h *host.Facts) { h.Cordoned, h.Allocated = true, h.Allocatable }, true, ""},

@@ -90,6 +90,19 @@ func TestEveryFilterDropsAndSaysWhy(t *testing.T) {
 	}
 }
 
+func TestARefusalTellsCordonedHostsFromUnhealthyOnes(t *testing.T) {
+	hosts := []host.Facts{fit("cordoned"), fit("broken"), fit("excluded")}
+	hosts[0].Cordoned, hosts[1].Cordoned, hosts[2].Cordoned, hosts[1].Ready = true, true, true, false
+	r := ask()
+	r.Exclude = []host.ID{"excluded"}
+	for n, want := range []string{"cordon 1", "cordon 1, health 1", "excluded 1, cordon 1, health 1"} {
+		_, err := newScheduler(t).Decide(scheduler.NewView(hosts[:n+1], now), scheduler.NewLedger(), r, now)
+		if err == nil || !strings.Contains(err.Error(), "dropped by "+want+":") {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
 func TestExactlyEnoughRoomFits(t *testing.T) {
 	r := ask()
 	r.Resources = fit("h1").Allocatable
