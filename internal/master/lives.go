@@ -43,6 +43,7 @@ const (
 // be called, at the latest by the outbox after the given time.
 func (m *Master) intend(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error) {
 	s.Life.Generation++
+	s.Reason = "" // of an earlier failure
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
 	if err != nil {
 		return s, err
@@ -273,6 +274,12 @@ func (m *Master) settleIn(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, 
 	wish := s.Life.Wish
 	without := on == sandbox.OnPauseVoid && s.Life.WithMemory && !wish.Memory && errors.Is(why, fault.Unsupported)
 	s, err := m.arrive(ctx, tx, s, on, shown, why)
+	if err == nil && !without && s.Life.Wish.Strikes > wish.Strikes && m.outOfPauses(s.Life.Wish.Strikes) {
+		// A sandbox can make its pause fail, and must not outlive its timeout by that.
+		m.log.WarnContext(ctx, "sandbox whose time is up could not be paused; it is deleted",
+			slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", s.Reason))
+		return m.endIn(ctx, tx, s.ID, reasonTimeout+": "+s.Reason, 0)
+	}
 	if err != nil || !without {
 		return s, err
 	}
@@ -313,6 +320,14 @@ func outcome(s sandbox.State, shown hostpb.SandboxState, why error) (on sandbox.
 	return "", false
 }
 
+// failureReasons begin the reason of a sandbox after the events that are failures.
+var failureReasons = map[sandbox.Event]string{
+	sandbox.OnPauseVoid:    "last pause failed",
+	sandbox.OnWakeVoid:     "last resume failed",
+	sandbox.OnRollbackVoid: "last rollback failed",
+	sandbox.OnRollbackKept: "rolled back, but not resumed",
+}
+
 // arrive moves a sandbox to a state in which it stands still, and notes what its
 // host shows of it there.
 func (m *Master) arrive(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, shown *hostpb.Sandbox, why error) (sandbox.Sandbox, error) {
@@ -323,8 +338,8 @@ func (m *Master) arrive(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on
 	if shown.GetDriver() != "" {
 		l.Driver = shown.GetDriver()
 	}
-	if why != nil {
-		s.Reason = string(on) + ": " + why.Error()
+	if what, failed := failureReasons[on]; failed && why != nil {
+		s.Reason = what + ": " + why.Error()
 	}
 	if on == sandbox.OnPaused || on == sandbox.OnWakeVoid || on == sandbox.OnRollbackKept {
 		// What is kept waits for as long as nobody wants it.
@@ -340,6 +355,10 @@ func (m *Master) arrive(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on
 		// It is due still, and tried again, ever later.
 		l.Wish.Tries = wish.Tries + 1
 		s.ExpiresAt = tx.Now.Add(min(m.pace.pauseFirst<<min(wish.Tries, 10), m.pace.pauseLast))
+		l.Wish.Strikes, l.Wish.RetryUS = wish.Strikes, s.ExpiresAt.UnixMicro()
+		if !errors.Is(why, fault.DiskFull) { // the operator can mend that, and lose nothing
+			l.Wish.Strikes++
+		}
 	}
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
 	if err != nil {

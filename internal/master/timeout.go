@@ -247,9 +247,16 @@ func (m *Master) expire(ctx context.Context, id sandbox.ID) error {
 			_, err = m.endIn(ctx, tx, id, reasonTimeout, 0)
 			return err
 		}
-		s.ExpiresAt, s.Life.WithMemory = time.Time{}, true
-		s.Life.Wish = sandbox.Wish{Timeout: true, Tries: s.Life.Wish.Tries}
+		s.Life.Wish = s.Life.Wish.TimedOut(s.ExpiresAt)
+		// The last attempt gives up the memory to save the files; the first never does.
+		last := s.Life.Wish.Tries > 0 && m.outOfPauses(s.Life.Wish.Tries+1)
+		s.ExpiresAt, s.Life.WithMemory = time.Time{}, !last
 		_, err = m.intend(ctx, tx, s, sandbox.OnPauseAsked, 0)
 		return err
 	})
+}
+
+// outOfPauses reports whether so many attempts to pause a timed-out sandbox are all that it gets.
+func (m *Master) outOfPauses(attempts int) bool {
+	return m.cfg.Master.PauseAttempts > 0 && attempts >= m.cfg.Master.PauseAttempts
 }

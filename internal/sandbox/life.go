@@ -54,6 +54,17 @@ type Wish struct {
 	Snapshot SnapshotID `json:"snapshot,omitempty"` // whose state it is given
 	Timeout  bool       `json:"timeout,omitempty"`  // nobody asked: its time is up
 	Tries    int        `json:"tries,omitempty"`    // pauses in a row that were due and failed
+	Strikes  int        `json:"strikes,omitempty"`  // those of them that count towards its deletion
+	RetryUS  int64      `json:"retry_us,omitempty"` // the expiry that the last of them set, in Unix microseconds
+}
+
+// TimedOut returns the wish of the pause that became due at expiry. Earlier failures
+// count only if no use has moved the expiry since.
+func (w Wish) TimedOut(expiry time.Time) Wish {
+	if expiry.UnixMicro() != w.RetryUS {
+		return Wish{Timeout: true}
+	}
+	return Wish{Timeout: true, Tries: w.Tries, Strikes: w.Strikes}
 }
 
 // SnapshotID names a snapshot. It is made by the master: SnapshotPrefix and 24

@@ -101,6 +101,7 @@ func (c *Config) checkMaster(k *checker) {
 	if m.SchedulerConfig != "" {
 		k.path("master.scheduler_config", m.SchedulerConfig)
 	}
+	k.between("master.pause_attempts", m.PauseAttempts, 0, 10_000)
 	k.between("master.distribute_workers", m.DistributeWorkers, 1, 256)
 }
 

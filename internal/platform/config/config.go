@@ -89,6 +89,7 @@ type Master struct {
 	HostStaleAfter     time.Duration `yaml:"host_stale_after" env:"PADDOCK_HOST_STALE_AFTER" doc:"a host not heard of for so long is not chosen"`
 	CreateTimeout      time.Duration `yaml:"create_timeout" env:"PADDOCK_CREATE_TIMEOUT" doc:"bound on one sandbox create"`
 	LifeTimeout        time.Duration `yaml:"life_timeout" env:"PADDOCK_LIFE_TIMEOUT" doc:"bound on one pause, resume, rollback or snapshot; a host that takes longer goes on, and is asked what came of it"`
+	PauseAttempts      int           `yaml:"pause_attempts" env:"PADDOCK_PAUSE_ATTEMPTS" doc:"failed pauses in a row after which a timed-out sandbox is deleted; the last retry keeps files only; 0: retry for ever"`
 	DistributeTimeout  time.Duration `yaml:"distribute_timeout" env:"PADDOCK_DISTRIBUTE_TIMEOUT" doc:"bound on bringing one artifact to one host"`
 	DistributeWorkers  int           `yaml:"distribute_workers" env:"PADDOCK_DISTRIBUTE_WORKERS" doc:"hosts served at once for one artifact"`
 	SweepInterval      time.Duration `yaml:"sweep_interval" env:"PADDOCK_SWEEP_INTERVAL" doc:"pause between sweeps over stuck jobs and sandboxes"`

@@ -27,6 +27,7 @@ func Default() Config {
 			HostStaleAfter:    10 * time.Second,
 			CreateTimeout:     time.Minute,
 			LifeTimeout:       3 * time.Minute,
+			PauseAttempts:     10,
 			DistributeTimeout: 10 * time.Minute,
 			DistributeWorkers: 4,
 			SweepInterval:     5 * time.Second,
