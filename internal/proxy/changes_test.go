@@ -1,12 +1,19 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 // synctest fails a test that leaves goroutines blocked.
@@ -32,4 +39,53 @@ func TestAFloodOfChangesLeavesNoGoroutine(t *testing.T) {
 		synctest.Wait()
 		flood()
 	})
+}
+
+// slowSource answers a lookup with the next status sent; once that is closed, with PAUSED.
+type slowSource struct {
+	Source
+	status chan string
+}
+
+func (s slowSource) Route(context.Context, string) (cubeapi.Route, error) {
+	return cubeapi.Route{Status: cmp.Or(<-s.status, "PAUSED"), Generation: 1, HostIP: "127.0.0.1"}, nil
+}
+
+func TestAChangeDuringALookupStillCuts(t *testing.T) {
+	const id = "i0123456789abcdef01234567"
+	for name, begin := range map[string]func(context.Context, *Proxy, context.CancelCauseFunc){
+		"the request that looks up": func(ctx context.Context, p *Proxy, ended context.CancelCauseFunc) {
+			p.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "http://80-"+id+".test/", nil))
+			ended(nil)
+		},
+		"a request that was open": func(ctx context.Context, p *Proxy, ended context.CancelCauseFunc) {
+			p.streams.add(id, 1, false, ended)
+			_, _ = p.routes.of(ctx, id)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				source, cfg := slowSource{status: make(chan string)}, config.Default()
+				cfg.Proxy.Domain = "test"
+				p := New(Deps{Config: cfg, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), Source: source})
+				p.forward.ErrorHandler = nil // ours needs a server to abort a request
+				p.plain.DialContext = func(context.Context, string, string) (net.Conn, error) {
+					<-t.Context().Done()
+					return nil, net.ErrClosed
+				}
+				request, ended := context.WithCancelCause(t.Context())
+				go p.follow(t.Context())
+				go begin(t.Context(), p, ended)
+				synctest.Wait()
+				p.routes.forget([]string{id}, false)
+				synctest.Wait()
+				source.status <- "RUNNING" // read before the change
+				close(source.status)
+				synctest.Wait()
+				if request.Err() == nil {
+					t.Error("it stays open to a paused sandbox")
+				}
+			})
+		})
+	}
 }

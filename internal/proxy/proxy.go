@@ -120,6 +120,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, target{}, refusal{http.StatusBadRequest, err.Error(), 0, fault.InvalidInput})
 		return
 	}
+	asked := p.routes.version(t.id)
 	route, no := p.find(r, t)
 	switch {
 	case no != nil && no.code == fault.TrafficToken && isPreflight(r):
@@ -138,6 +139,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.streams.remove(one)
+	if asked.before(p.routes.version(t.id)) {
+		p.heard(t.id, false) // the change came before this request could be cut
+	}
 	p.count.WithLabelValues("forwarded").Inc()
 	// Bodies flow both ways at once; with HTTP/2 they do so anyway.
 	_ = http.NewResponseController(w).EnableFullDuplex()

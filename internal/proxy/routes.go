@@ -73,38 +73,61 @@ func (r *routes) of(ctx context.Context, id string) (cubeapi.Route, error) {
 	if ok && time.Since(k.at) < limit {
 		return k.route, k.err
 	}
-	return r.ask(ctx, id)
+	wanted := r.version(id)
+	a, err := r.ask(ctx, id)
+	if a.asked.before(wanted) && ctx.Err() == nil {
+		// It joined a lookup from before a change. The next one begins after it.
+		a, err = r.ask(ctx, id)
+	}
+	return a.route, err
+}
+
+// version rises whenever the route of a sandbox may have changed.
+type version struct{ epoch, count int64 }
+
+func (v version) before(w version) bool {
+	return v.epoch < w.epoch || v.epoch == w.epoch && v.count < w.count
+}
+
+func (r *routes) version(id string) version {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return version{r.epoch, r.count[id]}
+}
+
+// lookup is a route, and its version when the source was asked.
+type lookup struct {
+	route cubeapi.Route
+	asked version
 }
 
 // ask asks the source, once for all who ask at the same time.
-func (r *routes) ask(ctx context.Context, id string) (cubeapi.Route, error) {
+func (r *routes) ask(ctx context.Context, id string) (lookup, error) {
 	answers := r.asking.DoChan(id, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), routeTime)
 		defer cancel()
-		r.mu.Lock()
-		before, epoch := r.count[id], r.epoch
-		r.mu.Unlock()
+		asked := r.version(id)
 		route, err := r.source.Route(ctx, id)
-		r.put(id, route, err, before, epoch)
-		return route, err
+		r.put(id, route, err, asked)
+		return lookup{route, asked}, err
 	})
 	select {
 	case a := <-answers:
-		route, _ := a.Val.(cubeapi.Route)
-		return route, a.Err
+		found, _ := a.Val.(lookup)
+		return found, a.Err
 	case <-ctx.Done():
-		return cubeapi.Route{}, ctx.Err()
+		return lookup{}, ctx.Err()
 	}
 }
 
 // put remembers an answer, unless something changed while it was on its way.
-func (r *routes) put(id string, route cubeapi.Route, err error, before, epoch int64) {
+func (r *routes) put(id string, route cubeapi.Route, err error, asked version) {
 	if err != nil && !errors.Is(err, fault.SandboxNotFound) {
 		return // it proves nothing
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.count[id] != before || r.epoch != epoch {
+	if asked.before(version{r.epoch, r.count[id]}) {
 		return
 	}
 	if len(r.known) >= routesMost {
