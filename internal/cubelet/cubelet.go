@@ -148,7 +148,7 @@ func (c *Cubelet) openParts(ctx context.Context, tag string) error {
 	}
 	ports, plane := c.control(ctx)
 	c.nets = network.New(tag, subnet, ports...)
-	c.nets.Log = c.log
+	c.nets.Log, c.nets.MaxSandboxes = c.log, c.cfg.Cubelet.MaxSandboxes
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "rules of the sandboxes' networks")
 	}
@@ -197,6 +197,7 @@ func (c *Cubelet) Run(ctx context.Context) error {
 	c.work.Go(func() { c.tend(ctx) })
 	c.work.Go(func() { c.keepWarm(ctx) })
 	c.work.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool) })
+	c.work.Go(func() { c.nets.GuardConntrack(ctx) })
 	c.report(ctx)
 	err := c.close()
 	if err != nil {

@@ -1,6 +1,9 @@
 package network
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // SetTiming sets how long allowed addresses outlast their TTL. Denied names are
 // followed closely, and their first lookups are waited for on any machine.
@@ -12,3 +15,14 @@ func (p *Pool) SetTiming(grace time.Duration) {
 func (p *Pool) SetFlowLimits(open, perSecond, burst int) {
 	p.flows = flowLimits{Open: open, PerSecond: perSecond, Burst: burst}
 }
+
+// SetTableSize stands in for nf_conntrack_max, which is one for the whole machine.
+func (p *Pool) SetTableSize(size int64) {
+	p.budget.usage = func() (int64, int64, error) {
+		count, _, err := conntrackUsage()
+		return count, size, err
+	}
+}
+
+// CheckBudget is one round of GuardConntrack.
+func (p *Pool) CheckBudget(ctx context.Context) error { return p.checkBudget(ctx) }

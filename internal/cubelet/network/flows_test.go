@@ -3,6 +3,7 @@ package network_test
 import (
 	"net"
 	"net/netip"
+	"os"
 	"testing"
 	"time"
 
@@ -61,5 +62,43 @@ func TestAFloodDoesNotFillTheConntrackTable(t *testing.T) {
 	began := time.Now()
 	if got := flood(t, made(t, p, "fast", y)); got < 20 || got > 22+int(time.Since(began).Seconds()) {
 		t.Errorf("%d flows began, at 1 per second after a burst of 20", got)
+	}
+}
+
+func TestManyFloodsLeaveRoomForHostAndNeighbours(t *testing.T) {
+	newLand(t)
+	check(t, os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_udp_timeout", []byte("3600"), 0o600)) // of this namespace
+	p := network.New("f0e8", netip.MustParsePrefix("10.228.28.0/24"))
+	t.Cleanup(func() { check(t, p.Sweep(nil)) })
+	p.MaxSandboxes = 10
+	p.SetTableSize(1600) // floors of 10; above them a burst of 100, then 50 per second
+	check(t, p.Open(t.Context()))
+	y := network.Policy{Internet: true}
+	first, second := made(t, p, "first", y), made(t, p, "second", y)
+	began := time.Now()
+	if got := flood(t, first) + flood(t, second); got <= 20 || got > 122+int(51*time.Since(began).Seconds()) {
+		t.Errorf("%d flows began between two checks", got)
+	}
+
+	// Fill half of the table, without waiting for that rate.
+	p.SetTableSize(1 << 20)
+	check(t, p.CheckBudget(t.Context()))
+	flood(t, first)
+	flood(t, second)
+	p.SetTableSize(1600)
+	check(t, p.CheckBudget(t.Context()))
+	late := made(t, p, "late", y)
+	if got := flood(t, late); got != 10 {
+		t.Errorf("%d flows began in a table that is half full, want the floor of 10", got)
+	}
+	if ask(t, made(t, p, "neighbour", y), public+":7000") == "" {
+		t.Error("the neighbour is cut off")
+	}
+
+	check(t, p.Change(t.Context(), first, network.Policy{}))
+	check(t, p.Change(t.Context(), second, network.Policy{}))
+	check(t, p.CheckBudget(t.Context()))
+	if got := flood(t, late); got <= 20 {
+		t.Errorf("%d flows after the table emptied", got)
 	}
 }

@@ -43,9 +43,12 @@ var errExhausted = errors.New("no address is free")
 type Pool struct {
 	// Log hears of what fails in the background. Set it before the first call.
 	Log *slog.Logger
+	// MaxSandboxes is how many share the conntrack table. Set it before the first call.
+	MaxSandboxes int
 
 	timing  timing
 	flows   flowLimits
+	budget  flowBudget
 	tag     string
 	subnet  netip.Prefix
 	control []uint16
@@ -83,6 +86,7 @@ func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
 		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: make(chan struct{}, 1),
 		used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot,
 		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, flows: defaultFlows, resolvers: map[int]*resolver{},
+		budget: flowBudget{usage: conntrackUsage},
 	}
 }
 

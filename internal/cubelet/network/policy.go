@@ -154,6 +154,8 @@ add rule inet {{.Table}} {{.Chain}} meta nfproto != ipv4 return
 add rule inet {{.Table}} {{.Chain}} ip saddr != {{.IP}} return
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 limit rate over {{.Flows.PerSecond}}/second burst {{.Flows.Burst}} packets drop
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.Flows.Open}} return
+add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 limit rate over {{.Floor}}/minute burst {{.Floor}} packets jump budget
+add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.Floor}} jump budget
 {{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} accept{{end}}
 add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
 add rule inet {{.Table}} {{.Chain}} ip daddr @never return
@@ -188,6 +190,7 @@ type sheet struct {
 	Gateway                                       netip.Addr
 	Port                                          int // of the resolver
 	Flows                                         flowLimits
+	Floor                                         int64 // see flowFloor
 }
 
 func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
@@ -195,7 +198,7 @@ func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
 func (p *Pool) sheet(n Network, y Policy) sheet {
 	s := sheet{Table: p.table(), Chain: chainOf(n.Slot), Link: p.link(n.Slot), IP: n.IP, Internet: y.Internet}
 	s.Names, s.Resolver, s.HadResolver = y.hasNames(), y.UsesResolver(), p.resolverOf(n) != nil
-	s.Gateway, s.Port, s.Flows = p.Gateway(), resolverPort, p.flows
+	s.Gateway, s.Port, s.Flows, s.Floor = p.Gateway(), resolverPort, p.flows, p.flowFloor()
 	var inside, outside []netip.Prefix
 	for _, a := range y.Allow {
 		switch {

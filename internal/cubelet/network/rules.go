@@ -68,6 +68,8 @@ table inet {{.Table}} {
 		meta l4proto tcp reject with tcp reset
 		reject with icmpx type admin-prohibited
 	}
+	chain budget {
+	}
 	chain to {
 		type filter hook forward priority 0; policy accept;
 		oifname "{{.Links}}*" ct state established,related accept
@@ -102,7 +104,12 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	if err := rules.Execute(&script, fill); err != nil {
 		return err
 	}
-	return p.nft(ctx, &script, "-f", "-")
+	if err := p.nft(ctx, &script, "-f", "-"); err != nil {
+		return err
+	}
+	p.budget.size.Store(0) // the chain is empty again
+	_ = p.checkBudget(ctx) // GuardConntrack retries and reports it; sandboxes without egress do not need it
+	return nil
 }
 
 // Close removes the rules, and spares that were released after KeepSpares ended.

@@ -1,0 +1,109 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	budgetInterval = time.Second
+	budgetTimeout  = 30 * time.Second
+	usualTableSize = 1 << 18 // the kernel's default above 4 GiB; assumed while the real one is unknown
+	minFlowFloor   = 4
+)
+
+// flowBudget bounds what all sandboxes together take of the host's conntrack
+// table. A new flow above its sandbox's floor passes the chain "budget", which
+// drops it once the table is half full. The floors add up to a quarter, and the
+// chain's rate limit admits 3/32 between two checks: the rest is the host's.
+//
+// One `ct count` for all would miss closed connections, and the kernel would walk
+// its whole list for new flows.
+type flowBudget struct {
+	usage func() (count, size int64, err error)
+	size  atomic.Int64 // of the table, when the chain was last written
+	spent bool         // the chain drops all; only checkBudget uses it
+}
+
+// conntrackUsage returns the entries of the table and its size.
+func conntrackUsage() (count, size int64, err error) {
+	read := func(name string) (int64, error) {
+		b, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_" + name)
+		if err != nil {
+			return 0, err
+		}
+		return strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
+	}
+	count, countErr := read("count")
+	size, err = read("max")
+	return count, size, errors.Join(countErr, err)
+}
+
+// flowFloor is how many flows a sandbox may always have open, begin at once, and
+// begin per minute. Closed ones stay for two minutes, so that is 4 times as many entries.
+func (p *Pool) flowFloor() int64 {
+	size := p.budget.size.Load()
+	if size == 0 {
+		size = usualTableSize
+	}
+	return max(minFlowFloor, size/16/int64(max(1, p.MaxSandboxes)))
+}
+
+// checkBudget adapts the chain to the table. Calls must not overlap.
+func (p *Pool) checkBudget(ctx context.Context) error {
+	b := &p.budget
+	count, size, err := b.usage()
+	if err != nil {
+		return err
+	}
+	if size <= 0 { // no limit but the host's memory
+		size = usualTableSize
+	}
+	spent := count >= size/2 || b.spent && count >= size*7/16
+	if spent == b.spent && size == b.size.Load() {
+		return nil
+	}
+	rule := "drop"
+	if !spent {
+		rule = fmt.Sprintf("limit rate over %d/second burst %d packets drop", max(1, size/32), max(1, size/16))
+	}
+	ctx, cancel := context.WithTimeout(ctx, budgetTimeout)
+	defer cancel()
+	script := fmt.Sprintf("flush chain inet %[1]s budget\nadd rule inet %[1]s budget %s\n", p.table(), rule)
+	if err := p.nft(ctx, strings.NewReader(script), "-f", "-"); err != nil {
+		return err
+	}
+	if spent {
+		p.Log.WarnContext(ctx, "the conntrack table is half full; sandboxes are held to their floor of flows",
+			slog.Int64("entries", count), slog.Int64("nf_conntrack_max", size))
+	}
+	b.spent = spent
+	b.size.Store(size)
+	return nil
+}
+
+// GuardConntrack keeps sandboxes from filling the host's conntrack table, until
+// ctx ends. Call it once, after Open.
+func (p *Pool) GuardConntrack(ctx context.Context) {
+	tick := time.NewTicker(budgetInterval)
+	defer tick.Stop()
+	for failing := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		err := p.checkBudget(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			p.Log.WarnContext(ctx, "the conntrack table is not guarded", slog.String("error", err.Error()))
+		}
+		failing = err != nil
+	}
+}
