@@ -14,6 +14,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
@@ -22,6 +23,15 @@ const (
 	Whiteout = ".wh."
 	Opaque   = ".wh..wh..opq"
 )
+
+// literalRecord marks an entry that is a sandbox's own file, although its name
+// begins with Whiteout. It is our addition: OCI cannot express such a name.
+const literalRecord = "PADDOCK.literal"
+
+// isMarker reports whether an entry is a whiteout, opaque or not.
+func isMarker(h *tar.Header) bool { return reserved(h.Name) && h.PAXRecords[literalRecord] == "" }
+
+func reserved(name string) bool { return strings.HasPrefix(path.Base(name), Whiteout) }
 
 // Clean is a name of an archive as a path below its root; the root is "".
 func Clean(name string) string { return path.Clean("/" + name)[1:] }
@@ -45,12 +55,12 @@ func Look(file string) (l Layer, err error) {
 	err = Each(file, func(h *tar.Header, _ io.Reader) error {
 		name := Clean(h.Name)
 		switch base := path.Base(name); {
+		case !isMarker(h):
+			l.Kinds[name] = h.Typeflag
 		case base == Opaque:
 			l.Hidden[path.Dir(name)] = true
-		case strings.HasPrefix(base, Whiteout):
-			l.Kinds[path.Join(path.Dir(name), base[len(Whiteout):])] = Gone
 		default:
-			l.Kinds[name] = h.Typeflag
+			l.Kinds[path.Join(path.Dir(name), base[len(Whiteout):])] = Gone
 		}
 		return nil
 	})
@@ -94,11 +104,21 @@ func (l Layer) covers(name string) bool {
 
 // Flatten writes the tree of root with the layer at file over it as one
 // archive, each name once. What leave names is left out, with all below it. An
-// empty file is no layer.
+// empty file is no layer. A file named like a whiteout is fault.ArchiveRefused,
+// before anything is written: an image would lose it.
 func Flatten(ctx context.Context, w io.Writer, root *os.Root, file string, leave func(name string) bool) error {
 	l, err := Look(file)
 	if err != nil {
 		return err
+	}
+	for name, kind := range l.Kinds {
+		if kind != Gone && reserved(name) && !leave(name) {
+			return &fault.Error{
+				Code:    fault.ArchiveRefused,
+				Message: fmt.Sprintf("%.200q: an image cannot hold a name that begins with %s", "/"+name, Whiteout),
+				Remedy:  "rename or delete it in the sandbox, and commit again",
+			}
+		}
 	}
 	out := tar.NewWriter(w)
 	_, err = treetar.PackInto(ctx, out, root, treetar.PackOptions{
@@ -114,8 +134,7 @@ func Flatten(ctx context.Context, w io.Writer, root *os.Root, file string, leave
 	}
 	err = Each(file, func(h *tar.Header, r io.Reader) error {
 		name := Clean(h.Name)
-		base := path.Base(name)
-		if base == Opaque || strings.HasPrefix(base, Whiteout) || leave(name) {
+		if isMarker(h) || leave(name) {
 			return nil
 		}
 		if err := ctx.Err(); err != nil {

@@ -72,6 +72,9 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 		//lint:ignore SA1019 the reader fills this field too, and the writer would write it
 		h.Xattrs = nil //nolint:staticcheck // as above
 		h.Name, h.Format = name, tar.FormatPAX
+		if reserved(name) {
+			setRecord(h, literalRecord)
+		}
 		switch {
 		case h.Typeflag == tar.TypeChar && h.Devmajor == 0 && h.Devminor == 0:
 			h = marker(path.Join(path.Dir(name), Whiteout+path.Base(name)))
@@ -149,9 +152,9 @@ func (l over) add(w *tar.Writer, h *tar.Header, r io.Reader, mine map[string]boo
 	name := Clean(h.Name)
 	base := path.Base(name)
 	switch {
-	case name == "" || base == Opaque:
+	case name == "" || isMarker(h) && base == Opaque:
 		return nil
-	case strings.HasPrefix(base, Whiteout):
+	case isMarker(h):
 		name = path.Join(path.Dir(name), base[len(Whiteout):])
 		h = &tar.Header{Typeflag: tar.TypeChar, Format: tar.FormatPAX}
 	}
@@ -159,11 +162,12 @@ func (l over) add(w *tar.Writer, h *tar.Header, r io.Reader, mine map[string]boo
 		return nil
 	}
 	h.Name = "./" + name
+	delete(h.PAXRecords, literalRecord)
 	switch h.Typeflag {
 	case tar.TypeDir:
 		h.Name += "/"
 		if l.Hidden[name] {
-			l.hide(h)
+			setRecord(h, opaqueRecord)
 		}
 	case tar.TypeLink:
 		h.Linkname = "./" + Clean(h.Linkname)
@@ -175,12 +179,12 @@ func (l over) add(w *tar.Writer, h *tar.Header, r io.Reader, mine map[string]boo
 	return err
 }
 
-func (l over) hide(h *tar.Header) {
+func setRecord(h *tar.Header, key string) {
 	records := maps.Clone(h.PAXRecords)
 	if records == nil {
 		records = map[string]string{}
 	}
-	records[opaqueRecord] = "y"
+	records[key] = "y"
 	h.PAXRecords, h.Format = records, tar.FormatPAX
 }
 
@@ -201,7 +205,7 @@ func (l over) put(w *tar.Writer, f runtime.File) error {
 		}
 		h.Name, h.Typeflag = h.Name+"/", tar.TypeDir
 		if ok {
-			l.hide(h)
+			setRecord(h, opaqueRecord)
 		}
 	}
 	if err := w.WriteHeader(h); err != nil {
