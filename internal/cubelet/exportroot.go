@@ -41,7 +41,10 @@ func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, 
 	}
 	defer root.Close()
 	out := bufio.NewWriterSize(w, chunk)
-	if err := layer.Flatten(ctx, out, root, draft, ours); err != nil {
+	switch err := layer.Flatten(ctx, out, root, draft, ours); {
+	case errors.Is(err, fault.ArchiveRefused):
+		return err
+	case err != nil:
 		return fault.Wrap(fault.RuntimeFailed, err, "root over artifact %s", artifact)
 	}
 	return out.Flush()
@@ -92,7 +95,11 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 	case !ok:
 		return "", fault.New(fault.Unsupported, "sandbox %s: its runtime does not tell what it changed", s.id)
 	default:
-		err = c.whileStill(ctx, s, func(ctx context.Context) error { return differ.Diff(ctx, s.box.ID, path, e.layerLimit()) })
+		var limit int64
+		if limit, err = s.roomToKeep(filepath.Dir(path), false); err != nil {
+			return "", err
+		}
+		err = c.whileStill(ctx, s, func(ctx context.Context) error { return differ.Diff(ctx, s.box.ID, path, limit) })
 	}
 	if err != nil {
 		return "", fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id)

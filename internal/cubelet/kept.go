@@ -50,7 +50,8 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	if withMemory && !can {
 		return k, fault.New(fault.Unsupported, "sandbox %s: driver %s cannot keep its memory; ask without it", s.id, s.entry.Driver)
 	}
-	if err := c.roomToKeep(s, withMemory); err != nil {
+	limit, err := s.roomToKeep(c.dir, withMemory)
+	if err != nil {
 		return k, err
 	}
 	draft := path + unfinished
@@ -65,7 +66,7 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	if err := freezer.Freeze(ctx, s.box.ID); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", s.id)
 	}
-	if err := differ.Diff(ctx, s.box.ID, filepath.Join(draft, layerFile), s.entry.layerLimit()); err != nil {
+	if err := differ.Diff(ctx, s.box.ID, filepath.Join(draft, layerFile), limit); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", s.id)
 	}
 	if withMemory {
@@ -117,21 +118,24 @@ func readKept(path string) (k kept, err error) {
 	return k, err
 }
 
-// roomToKeep refuses what the disk would not hold: as much as the sandbox may
-// have written, and the memory that it has now.
-func (c *Cubelet) roomToKeep(s *instance, withMemory bool) error {
-	need := s.writtenBytes()
+// roomToKeep refuses what the disk of dir would not hold: as much as the sandbox
+// may have written, and the memory that it has now. It returns how many bytes the
+// layer may take, which holes can make larger than what was written.
+func (s *instance) roomToKeep(dir string, withMemory bool) (limit int64, err error) {
+	written, memory := s.writtenBytes(), int64(0)
 	if withMemory {
-		need = 2*need + s.group.Usage().MemBytes
+		memory = written + s.group.Usage().MemBytes
 	}
 	var st unix.Statfs_t
-	if err := unix.Statfs(c.dir, &st); err != nil {
-		return fault.Wrap(fault.DataDir, err, "%s", c.dir)
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, fault.Wrap(fault.DataDir, err, "%s", dir)
 	}
-	if free := int64(st.Bavail) * st.Bsize; free-minFree < need {
-		return fault.New(fault.DiskFull, "sandbox %s: its state may take %d MiB, and %s has %d MiB left beside its reserve", s.id, need>>20, c.dir, max(0, free-minFree)>>20)
+	room := int64(st.Bavail)*st.Bsize - minFree
+	if need := written + memory; room < need {
+		return 0, fault.New(fault.DiskFull, "sandbox %s: its state may take %d MiB, and %s has %d MiB left beside its reserve",
+			s.id, need>>20, dir, max(0, room)>>20)
 	}
-	return nil
+	return min(s.entry.layerLimit(), room-memory), nil
 }
 
 // writtenBytes is what the sandbox has on disk of its own.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -69,7 +70,7 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 		return err
 	}
 	defer root.Close()
-	layer, err := l.add(root, types.OCIUncompressedLayer)
+	layer, err := l.add(&checkedReader{in: root, check: func() error { return c.workRoom(ctx, id) }}, types.OCIUncompressedLayer)
 	if err != nil {
 		return err
 	}
@@ -95,6 +96,46 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 	return nil
 }
 
+// The size of a root is not known before its end, so free space is checked as it arrives.
+const (
+	checkEvery  = 8 << 20
+	workReserve = 256 << 20 // the database may be on the same disk
+)
+
+// workRoom returns fault.DiskFull unless the work directory can take the next part of a root.
+func (c *Center) workRoom(ctx context.Context, id sandbox.SnapshotID) error {
+	dir, free := c.cfg.TemplateCenter.WorkDir, c.free
+	if free == nil {
+		free = rootfs.FreeBytes
+	}
+	return rootfs.Room(ctx, c.cache, cubeapi.SnapshotRef+string(id), dir, workReserve+checkEvery, func() (int64, error) {
+		n, err := free(dir)
+		if err != nil {
+			return 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		}
+		return n, nil
+	})
+}
+
+// checkedReader calls check before every checkEvery bytes, and fails with it.
+type checkedReader struct {
+	in    io.Reader
+	check func() error
+	left  int
+}
+
+func (r *checkedReader) Read(p []byte) (int, error) {
+	if r.left == 0 {
+		if err := r.check(); err != nil {
+			return 0, err
+		}
+		r.left = checkEvery
+	}
+	n, err := r.in.Read(p[:min(len(p), r.left)])
+	r.left -= n
+	return n, err
+}
+
 // blobs is the directory of an OCI layout that has the bytes, by their digest.
 type blobs string
 
@@ -114,6 +155,9 @@ func (b blobs) add(r io.Reader, kind types.MediaType) (d v1.Descriptor, err erro
 	sum := sha256.New()
 	d.Size, err = io.Copy(io.MultiWriter(f, sum), r)
 	if err = errors.Join(err, f.Close()); err != nil {
+		if fault.Of(err) == fault.DiskFull || fault.Of(err) == fault.DataDir {
+			return d, err
+		}
 		var at *os.PathError
 		if errors.As(err, &at) { // else the stream broke off
 			return d, fault.Wrap(fault.DiskFull, err, "root of a snapshot")

@@ -4,8 +4,11 @@ import (
 	"archive/tar"
 	"context"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -13,13 +16,26 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/internal/templatecenter"
 )
 
 // A snapshot is built as an image of one layer is, with the program of the image
 // that its sandbox began with. A root that breaks off makes nothing.
 func TestASnapshotBecomesAnArtifact(t *testing.T) {
 	databases(t, func(t *testing.T, db *store.Store) {
-		r := newRig(t, db, nil)
+		var filling atomic.Bool
+		r := newRig(t, db, func(d *templatecenter.Deps) {
+			d.Free = func(dir string) (int64, error) {
+				// The disk fills up while a root arrives.
+				drafts, err := filepath.Glob(filepath.Join(dir, "commit-*/blobs/sha256/new-*"))
+				for _, draft := range drafts {
+					if info, err := os.Stat(draft); err == nil && info.Size() > 0 && filling.Load() {
+						return 4096, nil
+					}
+				}
+				return 1 << 40, err
+			}
+		})
 		first := r.built(r.image("base", "1"))
 		id := sandbox.SnapshotID("snap-0123456789abcdef01234567")
 		r.update(func(ctx context.Context, tx *store.Tx) error {
@@ -63,6 +79,13 @@ func TestASnapshotBecomesAnArtifact(t *testing.T) {
 		r.submit(bad)
 		if out := r.master.outcome(bad.JobID); out.Status != cubeapi.StatusFailed {
 			t.Errorf("of half a root came %+v", out)
+		}
+		filling.Store(true)
+		r.master.setRoot(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 9<<20)) })
+		large := r.job(cubeapi.SnapshotRef + string(id))
+		r.submit(large)
+		if out := r.master.outcome(large.JobID); out.ErrorCode != "disk_full" || !strings.Contains(out.ErrorMessage, "4096 are free") {
+			t.Errorf("without room came %s: %s", out.Status, out.ErrorMessage)
 		}
 		none := r.job(cubeapi.SnapshotRef + "snap-000000000000000000000000")
 		r.submit(none)
