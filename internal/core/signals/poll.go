@@ -16,6 +16,8 @@ const (
 	// grace is how long a polled signal is held back. A commit is visible just
 	// before it is published, and should not be announced both ways.
 	grace = 50 * time.Millisecond
+	// lateness is how long the publication of a polled commit is expected. Without Redis it never comes.
+	lateness = 10 * time.Minute
 
 	pollTime  = 5 * time.Second
 	pollLimit = 10_000 // rows of each queue; the rest is left to periodic claims
@@ -30,6 +32,24 @@ type polling struct {
 	seen      map[workspacedb.Waiting]bool // the result of the last poll
 	found     map[workspace.Signal]bool    // what was new in it
 	announced map[workspace.Signal]int     // recently forwarded signals, with the round
+	ahead     map[workspace.Signal]lead    // polled signals that may yet be published
+}
+
+// lead counts the times that polling sent a signal ahead of its publication.
+type lead struct {
+	count int
+	last  time.Time
+}
+
+// sentAhead reports whether polling has sent this publication already. If it is
+// in fact of a newer commit, the next poll finds that one.
+func (p *polling) sentAhead(signal workspace.Signal) bool {
+	l := p.ahead[signal]
+	if l.count == 0 {
+		return false
+	}
+	p.ahead[signal] = lead{l.count - 1, l.last}
+	return true
 }
 
 func (h *Hub) queryWaiting(ctx context.Context) (list []workspacedb.Waiting, err error) {
@@ -48,6 +68,7 @@ func (s *stream) startPolling(ctx context.Context) error {
 		return nil
 	}
 	s.announced, s.pollDue = map[workspace.Signal]int{}, time.After(s.hub.options.Poll)
+	s.ahead = map[workspace.Signal]lead{}
 	return s.compare(ctx)
 }
 
@@ -72,6 +93,7 @@ func (s *stream) compare(ctx context.Context) error {
 	}
 	// What was forwarded before the previous poll began was in its result.
 	maps.DeleteFunc(s.announced, func(_ workspace.Signal, round int) bool { return round < s.round })
+	maps.DeleteFunc(s.ahead, func(_ workspace.Signal, l lead) bool { return l.count == 0 || time.Since(l.last) > lateness })
 	before := s.seen
 	s.seen, s.found = make(map[workspacedb.Waiting]bool, len(list)), map[workspace.Signal]bool{}
 	for _, w := range list {
@@ -92,6 +114,7 @@ func (s *stream) sendFound(ctx context.Context) error {
 		if _, done := s.announced[signal]; done {
 			continue
 		}
+		s.ahead[signal] = lead{s.ahead[signal].count + 1, time.Now()}
 		s.hub.count(signal, "polled")
 		if err := s.send(ctx, signal); err != nil {
 			return err

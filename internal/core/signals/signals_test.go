@@ -136,10 +136,14 @@ func TestPollingAnnouncesEachCommitOnce(t *testing.T) {
 			time.Sleep(time.Second + grace/2)
 			h.Publish(work("published just after the poll"))
 			time.Sleep(time.Minute)
-			commit("local", "2") // this time by another process
+			h.Publish(work("remote")) // long after polling sent it
+			commit("local", "2")      // this time by another process
+			time.Sleep(time.Minute)
+			commit("local", "3")
+			h.Publish(work("local")) // taken for the late publication of 2, so left to polling
 			time.Sleep(time.Minute)
 			h.Drain()
-			if got, want := c.rest(), []string{"local", "published just after the poll", "remote", "local"}; !slices.Equal(got, want) {
+			if got, want := c.rest(), []string{"local", "published just after the poll", "remote", "local", "local"}; !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		})

@@ -68,6 +68,9 @@ type stream struct {
 
 // forward sends a signal that a commit published.
 func (s *stream) forward(ctx context.Context, signal workspace.Signal) error {
+	if s.sentAhead(signal) {
+		return nil
+	}
 	if s.announced != nil {
 		s.announced[signal] = s.round
 	}
