@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -20,14 +21,20 @@ func showTenant(_ *request, t *workspace.Tenant) Tenant {
 	return Tenant{ID: t.ID, Name: t.Name, Slug: t.Slug, DefaultSpaceID: t.ID, CreatedAt: showTime(t.Created)}
 }
 
-// CreateTenantRequest names a new tenant. A credential with a tenant can create
-// only that one.
+// CreateTenantRequest names a new tenant. A credential can create only the
+// tenant that it names.
 type CreateTenantRequest struct {
 	Name string `json:"name" api:"required"`
 	Slug string `json:"slug" api:"required"`
 }
 
 func createTenant(r *request, in CreateTenantRequest) core.CreateTenant {
+	if r.who.tenant == "" { // or any user of a gateway could administer a tenant that others' credentials name
+		r.reject(&fault.Error{
+			Code: fault.TenantForbidden, Message: "a token that names no tenant cannot create one",
+			Remedy: "use a token whose tenant claim is the new slug",
+		})
+	}
 	r.by.Tenant = r.tenant(in.Slug)
 	return core.CreateTenant{Name: in.Name, Slug: in.Slug}
 }

@@ -1,9 +1,12 @@
 package workspacehttp
 
 import (
+	"errors"
 	"path"
 	"strings"
 	"testing"
+
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // A user is a credential's subject, so all that a first login stores is a
@@ -86,5 +89,13 @@ func TestTenantIsolation(t *testing.T) {
 	r.eve.post("/issues/1/runs", aRun(project)).is(404)
 	for _, list := range []string{"/projects", "/issues/1/runs", "/spaces/other/plugins", "/spaces/other/plugins/catalog"} {
 		r.eve.get(list).is(200, "items.#=0")
+	}
+}
+
+func TestUserWithoutATenantCannotTakeASlug(t *testing.T) {
+	r := &request{who: identity{user: "mallory"}}
+	createTenant(r, CreateTenantRequest{Name: "Other", Slug: "other"})
+	if !errors.Is(r.err, fault.TenantForbidden) {
+		t.Fatalf("got %v, want tenant_forbidden", r.err)
 	}
 }
