@@ -166,6 +166,10 @@ func (d Dir) ensure(o Options, now time.Time) error {
 func (d Dir) authority(now time.Time) (tls.Certificate, error) {
 	files := d.files("ca")
 	if _, err := os.Stat(files.Cert); errors.Is(err, os.ErrNotExist) {
+		// A key alone is left by an interrupted first call. Once it has signed, it must stay.
+		if _, err := os.Stat(d.Server().Cert); err == nil {
+			return tls.Certificate{}, errors.New("ca.crt is missing, but certificates have been issued")
+		}
 		err := issue(files, &x509.Certificate{
 			Subject: pkix.Name{CommonName: "Paddock control CA"}, IsCA: true, MaxPathLenZero: true,
 			KeyUsage: x509.KeyUsageCertSign, NotBefore: now.Add(-backdate), NotAfter: now.Add(authorityLife),

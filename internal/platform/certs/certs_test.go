@@ -88,6 +88,18 @@ func TestAuthorityWithoutItsKeyIsNotReplaced(t *testing.T) {
 	}
 }
 
+func TestAuthorityWithoutItsCertificateIsNotReplaced(t *testing.T) {
+	d := Dir(t.TempDir())
+	check(t, d.Ensure(Options{}))
+	cert := d.files("ca").Cert
+	check(t, os.Rename(cert, cert+".moved"))
+	if err := d.Ensure(Options{}); !errors.Is(err, fault.BadConfig) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	check(t, os.Rename(cert+".moved", cert))
+	check(t, d.Ensure(Options{})) // the key still matches
+}
+
 func TestBadOptionsWriteNothing(t *testing.T) {
 	d := Dir(filepath.Join(t.TempDir(), "new"))
 	for _, o := range []Options{{Hosts: []string{"a:1"}}, {Identity: "https://a/b"}, {Holder: "../a"}, {Life: -1}} {
