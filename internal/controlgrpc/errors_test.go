@@ -47,7 +47,7 @@ func TestPermanentFaultsNeverLookLikeAnOutage(t *testing.T) {
 	}
 }
 
-func TestOnlyTheContractsFaultsAreFailedPrecondition(t *testing.T) {
+func TestWeak24OnlyTheContractsFaultsAreFailedPrecondition(t *testing.T) {
 	var names []string
 	for _, code := range append(fault.All(), &fault.Code{Name: "added_later", Class: fault.Superseded}) {
 		if status.Code(toStatus(code)) == codes.FailedPrecondition {

@@ -62,7 +62,7 @@ func TestEveryRPCNeedsTheSPIFFEID(t *testing.T) {
 	}
 }
 
-func TestBoundCertificateCannotClaimAnotherHolderID(t *testing.T) {
+func TestWeak22BoundCertificateCannotClaimAnotherHolderID(t *testing.T) {
 	c := start(t)
 	check(t, c.certs.Ensure(certs.Options{Holder: "east"}))
 	east := must(c.certs.Controller("east").ClientTLS())(t)

@@ -63,7 +63,7 @@ func TestDroppedSignalIsRecoveredByClaim(t *testing.T) {
 	equal(t, c.claim(a).Operation.Id, string(unheard.ID))
 }
 
-func TestWatchEndsWithItsLease(t *testing.T) {
+func TestWeak18WatchEndsWithItsLease(t *testing.T) {
 	for name, end := range map[string]func(*cloud){
 		"released":   func(c *cloud) { must(c.as("a").ReleaseLease(c.ctx, &pb.ReleaseLeaseRequest{Epoch: 1}))(c) },
 		"superseded": func(c *cloud) { must(c.acquire(c.dial(controlclient.Options{Controller: "a", Instance: "new"})))(c) },
@@ -79,7 +79,7 @@ func TestWatchEndsWithItsLease(t *testing.T) {
 }
 
 // TestLifecycle covers polling for every kind of signal, on both databases.
-func TestSignalsCrossServers(t *testing.T) {
+func TestWeak17SignalsCrossServers(t *testing.T) {
 	for name, o := range map[string]signals.Options{
 		"by Redis":                       {Redis: config.Redis{Addr: service.Redis(t)}},
 		"by polling while Redis is down": {Redis: config.Redis{Addr: "127.0.0.1:1"}, Poll: 20 * time.Millisecond},

@@ -199,3 +199,35 @@ func TestPageOfPendingDispatchesSpansSeveralQueries(t *testing.T) {
 		r.is(all{first.Items, rest.Items, do(r, core.ListPendingDispatches{}).Items}, all{want[:65], want[65:], want})
 	})
 }
+
+func TestClaimOfCommandsIsBoundedInBytes(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		j := r.withAgent().running()
+		each(slices.Repeat([]string{strings.Repeat("x", 64<<10)}, 49), j.send)
+		r.is(len(do(r, core.ClaimThreadCommands{Limit: 100})), 48) // 3 MiB
+	})
+}
+
+func TestSnapshotHasTheLatestExecutions(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		w := r.creating(ws.StepClone)
+		var ids []ws.ExecutionID
+		for range 34 {
+			ids = append(ids, do(r, failure(do(r, w.dispatch()), ws.CloneFailed, ws.Interrupted)).ID)
+		}
+		r.is(each(do(r, core.ClaimOperation{}).Executions, func(e *ws.Execution) ws.ExecutionID { return e.ID }), ids[2:])
+	})
+}
+
+// Damaged Workspaces stay due, so only the cursor gets a sweep past a page of them.
+func TestSweepGoesBeyondItsFirstPage(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		last := r.ready().id
+		r.selectPlugin(agent, "1")
+		r.ok(r.sql(`CREATE TABLE copies AS WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 200) SELECT w.* FROM workspace w, n`,
+			`UPDATE copies SET id = '!' || rowid, sandbox_id = rowid, main_project_id = NULL, body = x'7b'`, // these ids sort first
+			`INSERT INTO workspace SELECT * FROM copies`))
+		r.fails(r.cloud.Sweep(r.Context()), fault.Bug)
+		r.is(r.claim().id, last)
+	})
+}

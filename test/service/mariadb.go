@@ -62,10 +62,10 @@ func (s *MariaDBServer) Stop(tb testing.TB) {
 	}
 }
 
-// Start runs the server again, on the same port and files.
-func (s *MariaDBServer) Start(tb testing.TB) {
+// Start runs the server again, on the same port and files, with further flags of mariadbd.
+func (s *MariaDBServer) Start(tb testing.TB, flags ...string) {
 	tb.Helper()
-	if err := s.m.run(); err != nil {
+	if err := s.m.run(flags...); err != nil {
 		tb.Fatal(err)
 	}
 }
@@ -138,7 +138,7 @@ func newMariaDB() (*mariaDB, error) {
 }
 
 // run starts the server on its files and waits until it answers.
-func (m *mariaDB) run() error {
+func (m *mariaDB) run(flags ...string) error {
 	server, err := program("mariadbd")
 	if err != nil {
 		return err
@@ -147,9 +147,12 @@ func (m *mariaDB) run() error {
 	if err != nil {
 		return err
 	}
-	m.p, err = start(m.dir, nil, server, "--no-defaults", "--user="+owner.Username, "--datadir="+filepath.Join(m.dir, "data"),
-		"--socket="+m.socket(), "--bind-address=127.0.0.1", "--port="+strconv.Itoa(m.port), "--skip-name-resolve", "--skip-log-bin",
-		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=32M", "--max-connections=400")
+	m.p, err = start(m.dir, nil, append([]string{
+		server,
+		"--no-defaults", "--user=" + owner.Username, "--datadir=" + filepath.Join(m.dir, "data"),
+		"--socket=" + m.socket(), "--bind-address=127.0.0.1", "--port=" + strconv.Itoa(m.port), "--skip-name-resolve", "--skip-log-bin",
+		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=32M", "--max-connections=400",
+	}, flags...)...)
 	if err != nil {
 		return err
 	}
