@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"math/rand/v2"
 	"strings"
@@ -29,12 +30,15 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 			clean := c.env
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
-			_, errs, code := c.run("", "tpl", "create-from-image", "--image", image, "--alias", "box")
-			if code == 0 {
-				_, errs, _ = c.run("", "sandbox", "create", "box")
-			}
-			t.Log(strings.SplitN(errs, "\n", 2)[0])
+			stop := c.user(func(ctx context.Context) {
+				_, errs, code := c.runUntil(ctx, "", "tpl", "create-from-image", "--image", image, "--alias", "box")
+				if code == 0 {
+					_, errs, _ = c.runUntil(ctx, "", "sandbox", "create", "box")
+				}
+				t.Log(errs)
+			})
 			c.crashed(place)
+			stop()
 			c.env = clean
 			c.start("up")
 			c.converge()
@@ -51,29 +55,41 @@ func TestCrashAtRandomMoments(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, seed))
 	for round := range 5 {
 		c.start("up")
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
+		stop := c.user(func(ctx context.Context) {
 			for range 50 {
-				if _, _, code := c.run("", "tpl", "create-from-image", "--image", image, "--alias", "r"); code != 0 && code != 5 {
+				if _, _, code := c.runUntil(ctx, "", "tpl", "create-from-image", "--image", image, "--alias", "r"); code != 0 && code != 5 {
 					return
 				}
-				id, _, code := c.run("", "sandbox", "create", "r")
+				id, _, code := c.runUntil(ctx, "", "sandbox", "create", "r")
 				if code != 0 {
 					return
 				}
-				_, _, _ = c.run("", "sandbox", "delete", strings.TrimSpace(id))
+				_, _, _ = c.runUntil(ctx, "", "sandbox", "delete", strings.TrimSpace(id))
 			}
-		}()
+		})
 		after := time.Duration(100+rng.IntN(1900)) * time.Millisecond
 		<-time.After(after)
 		c.kill()
-		<-done
+		stop()
 		t.Logf("round %d of seed %d: killed after %s", round, seed, after)
 	}
 	c.start("up")
 	c.converge()
 	c.demo(image)
+}
+
+// user runs commands beside the test until stop is called. Left alone, one that
+// follows a job would wait a minute for a crashed master to return.
+func (c *cluster) user(commands func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		commands(ctx)
+	}()
+	stop = func() { cancel(); <-done }
+	c.t.Cleanup(stop)
+	return stop
 }
 
 // crashed demands that the one process has ended by its own failpoint, and not
@@ -85,7 +101,7 @@ func (c *cluster) crashed(place string) {
 	go func() { ended <- cmd.Wait() }()
 	select {
 	case <-ended: // how is in its state
-	case <-time.After(30 * time.Second):
+	case <-time.After(2 * time.Minute):
 		_ = cmd.Process.Kill()
 		<-ended
 		c.cmds = nil

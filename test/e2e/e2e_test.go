@@ -8,18 +8,32 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
 )
+
+// The crash tests mostly wait for a dead process's lease to end, so more of them
+// run at once than a small machine has cores. -parallel overrides this.
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
+// clusters counts them, to give those that run at once different subnets.
+var clusters atomic.Int32
 
 // cluster is one data directory with what runs on it.
 type cluster struct {
@@ -30,6 +44,7 @@ type cluster struct {
 	data []string // the data directories
 	cmds []*exec.Cmd
 
+	subnet  string               // the first three bytes of its sandboxes' subnet
 	spawned map[string]time.Time // when each log's latest process began
 }
 
@@ -53,7 +68,8 @@ func newCluster(t *testing.T) *cluster {
 	}
 	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}, spawned: map[string]time.Time{}}
 	master, centre := service.FreeAddr(t), service.FreeAddr(t)
-	c.env = append(os.Environ(),
+	c.subnet = fmt.Sprintf("10.235.%d", clusters.Add(1)%64*4)
+	c.env = append(os.Environ(), "PADDOCK_SANDBOX_SUBNET="+c.subnet+".0/22",
 		"PADDOCK_DATA_DIR="+filepath.Join(dir, "data"), "PADDOCK_MASTER_LISTEN="+master, "CUBE_TEMPLATE_CENTER_LISTEN="+centre, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centre,
 		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
 		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0",
@@ -161,13 +177,19 @@ func (c *cluster) logs() string {
 // run is one command line.
 func (c *cluster) run(stdin string, args ...string) (stdout, stderr string, code int) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	return c.runUntil(context.Background(), stdin, args...)
+}
+
+// runUntil is run for a command that is killed when ctx ends.
+func (c *cluster) runUntil(ctx context.Context, stdin string, args ...string) (stdout, stderr string, code int) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, "paddock"), args...)
 	var out, errs bytes.Buffer
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.env, strings.NewReader(stdin), &out, &errs
 	err := cmd.Run()
-	if cmd.ProcessState == nil {
+	if cmd.ProcessState == nil && ctx.Err() == nil {
 		c.t.Fatal(err)
 	}
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
@@ -242,7 +264,7 @@ func TestLifeOfASandbox(t *testing.T) {
 				t.Errorf("a full layer: %d %s %s", code, out, errs)
 			}
 			// A sandbox cannot begin a connection to its host.
-			if out, errs, code := c.run("", "sandbox", "exec", id, "--", "wget", "-T", "2", "-q", "-O", "-", "http://10.231.0.1:80/"); code == 0 {
+			if out, errs, code := c.run("", "sandbox", "exec", id, "--", "wget", "-T", "2", "-q", "-O", "-", "http://"+c.subnet+".1:80/"); code == 0 {
 				t.Errorf("the host answered: %s %s", out, errs)
 			}
 			other := c.sandbox("box")

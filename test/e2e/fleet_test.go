@@ -61,7 +61,7 @@ func newFleet(t *testing.T) *fleet {
 		add(fmt.Sprintf("centre%d", i), "templatecenter", "CUBE_TEMPLATE_CENTER_LISTEN="+centreAt[i])
 	}
 	for i := range 3 {
-		add(fmt.Sprintf("host%d", i), "cubelet", fmt.Sprintf("PADDOCK_NODE_ID=host%d", i), fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.23%d.0.0/16", 2+i),
+		add(fmt.Sprintf("host%d", i), "cubelet", fmt.Sprintf("PADDOCK_NODE_ID=host%d", i), fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.23%d.0.0/16", 6+i),
 			"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t))
 	}
 	return f
