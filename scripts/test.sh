@@ -4,9 +4,13 @@
 cd "$ROOT"
 "$ROOT/scripts/image.sh" >/dev/null
 export PADDOCK_BIN=$ROOT/bin
+# The longest packages start first, so that none of them runs alone at the end.
+packages=("$@")
+[ $# -gt 0 ] || packages=(./test/e2e ./internal/master ./internal/cubelet ./...)
 # The pure Go SQLite is full of pointer arithmetic: checking each is a third of
-# the time of what uses it, and finds nothing of ours.
-go test -race '-gcflags=modernc.org/...=-d=checkptr=0' -count=1 -timeout 60m "${@:-./...}"
+# the time of what uses it, and finds nothing of ours. Do not add -race=false for
+# it: the detector then reports false races on values that pass through sync.Map.
+go test -race '-gcflags=modernc.org/...=-d=checkptr=0' -count=1 -timeout 60m "${packages[@]}"
 # The random tests ran a few seeds above. Their full counts are affordable only
 # without the race detector.
 if [ $# -eq 0 ]; then
