@@ -3,7 +3,6 @@ package controlgrpc
 import (
 	"context"
 	"net"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -19,7 +18,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/storetest"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 // cloud is one server with its own connection to a database.
@@ -67,7 +68,7 @@ func refused(t testing.TB, err error, want *fault.Code) {
 	equal(t, s.Proto().Details[0].TypeUrl, "type.googleapis.com/ora.cloud.internal.v1.ErrorDetail")
 }
 
-func sqlite(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDir(), "db") }
+func sqlite(t testing.TB) string { return storetest.MigratedSQLite(t, service.SQLiteFile(t)) }
 
 func start(t *testing.T) *cloud { return startOn(t, sqlite(t), signals.Options{}, nil) }
 

@@ -92,7 +92,7 @@ func scenario(t *testing.T, story func(rig)) {
 func onSQLite(t *testing.T, story func(rig)) {
 	t.Run("SQLite", func(t *testing.T) {
 		file, err := emptySQLite()
-		path := filepath.Join(t.TempDir(), "paddock.db")
+		path := service.SQLiteFile(t)
 		synctest.Test(t, func(t *testing.T) {
 			w := &world{T: t, now: time.Now().UTC(), dsn: func() string { return "sqlite:" + path }}
 			w.ok(errors.Join(err, os.WriteFile(path, file, 0o600)))

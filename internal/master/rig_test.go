@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/internal/template"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -103,6 +104,8 @@ func onBoth(t *testing.T, test func(t *testing.T, dsn string)) {
 	t.Run("sqlite", func(t *testing.T) { test(t, sqlite(t)) })
 	t.Run("mariadb", func(t *testing.T) { test(t, service.MariaDB(t)) })
 }
+
+func sqlite(t *testing.T) string { return storetest.MigratedSQLite(t, service.SQLiteFile(t)) }
 
 // newRig starts a master on dsn, without hosts. change may change its
 // configuration.

@@ -2,7 +2,6 @@ package store_test
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ import (
 )
 
 func sqlite(tb testing.TB) string {
-	return "sqlite:" + filepath.Join(tb.TempDir(), "paddock.db")
+	return "sqlite:" + service.SQLiteFile(tb)
 }
 
 var databases = []struct {

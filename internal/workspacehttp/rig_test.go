@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/openapi/openapitest"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -55,7 +56,7 @@ var documented struct {
 	*openapitest.Face
 }
 
-func sqlite(tb testing.TB) string { return "sqlite:" + filepath.Join(tb.TempDir(), "cloud.db") }
+func sqlite(tb testing.TB) string { return storetest.MigratedSQLite(tb, service.SQLiteFile(tb)) }
 
 func onBothDatabases(t *testing.T, test func(*testing.T, *rig)) {
 	t.Run("sqlite", func(t *testing.T) { test(t, newRig(t, sqlite(t))) })

@@ -110,7 +110,7 @@ func newMariaDB() (*mariaDB, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "paddock-mariadb-")
+	dir, err := os.MkdirTemp(databaseRoot(), "paddock-mariadb-")
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func newMariaDB() (*mariaDB, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, install, "--no-defaults", "--user="+owner.Username, "--datadir="+filepath.Join(dir, "data"),
-		"--auth-root-authentication-method=normal", "--skip-test-db", "--skip-log-bin").CombinedOutput()
+		"--auth-root-authentication-method=normal", "--skip-test-db", "--tmpdir="+dir, "--skip-log-bin").CombinedOutput()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("mariadb-install-db: %w: %s", err, out), os.RemoveAll(dir))
 	}
@@ -151,6 +151,7 @@ func (m *mariaDB) run(flags ...string) error {
 		server,
 		"--no-defaults", "--user=" + owner.Username, "--datadir=" + filepath.Join(m.dir, "data"),
 		"--socket=" + m.socket(), "--bind-address=127.0.0.1", "--port=" + strconv.Itoa(m.port), "--skip-name-resolve", "--skip-log-bin",
+		"--tmpdir=" + m.dir, // a server that starts deletes every temporary table that it finds there
 		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=32M", "--max-connections=400",
 	}, flags...)...)
 	if err != nil {

@@ -131,7 +131,7 @@ func TestKilled(t *testing.T) {
 	}
 	tmp := t.TempDir()
 	cmd := exec.Command(os.Args[0], "-test.run=^TestKilled$")
-	cmd.Env = append(os.Environ(), child+"=1", "TMPDIR="+tmp)
+	cmd.Env = append(os.Environ(), child+"=1", "TMPDIR="+tmp, "TEST_DATABASE_DIR="+tmp)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package master_test
+package storetest
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 // migrated is the file of an empty database. Under the race detector the
 // migrations take longer than most tests.
 var migrated = sync.OnceValues(func() (file []byte, err error) {
-	dir, err := os.MkdirTemp("", "paddock-master-")
+	dir, err := os.MkdirTemp("", "paddock-migrated-")
 	if err != nil {
 		return nil, err
 	}
@@ -30,9 +30,9 @@ var migrated = sync.OnceValues(func() (file []byte, err error) {
 	return os.ReadFile(path)
 })
 
-func sqlite(t *testing.T) string {
+// MigratedSQLite writes an empty database that has the schema to path, and returns its DSN.
+func MigratedSQLite(t testing.TB, path string) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "paddock.db")
 	file, err := migrated()
 	if err = errors.Join(err, os.WriteFile(path, file, 0o600)); err != nil {
 		t.Fatal(err)
