@@ -27,7 +27,7 @@ free_port() {
 	# subshell of its own, so its pid keeps it from repeating the calls before.
 	local p try
 	for try in {0..99}; do
-		p=$((20000 + (BASHPID + try * 997) % 12000))
+		p=$((21000 + (BASHPID + try * 997) % 11000))
 		(exec 3<>"/dev/tcp/127.0.0.1/$p") 2>/dev/null || { echo "$p"; return; }
 	done
 	die "no port is free"

@@ -10,8 +10,9 @@ import (
 )
 
 // The range lies below the kernel's ephemeral ports, any of which an outgoing
-// connection or a listener on port 0 may take at any moment.
-const firstPort, portCount = 20_000, 12_000
+// connection or a listener on port 0 may take at any moment, and above that of the
+// cubelet's resolvers.
+const firstPort, portCount = 21_000, 11_000
 
 // reservations keeps the sockets from the garbage collector, which would close them.
 var reservations sync.Map

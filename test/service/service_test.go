@@ -226,7 +226,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// Of 500 unreserved draws from the range, two are the same all but once in 30,000 runs.
+// Of 500 unreserved draws from the range, two would almost surely be the same.
 func TestNoAddressIsGivenTwice(t *testing.T) {
 	given := map[string]bool{}
 	for range 500 {

@@ -150,8 +150,11 @@ func TestInsideOneMachine(t *testing.T) {
 		if out := shell(t, "probe allocate 512 || echo $?"); !strings.HasSuffix(out, "137\n") {
 			t.Errorf("512 MiB of 384: %q", out)
 		}
-		if log, err := os.ReadFile(s.Log); err != nil || !regexp.MustCompile(`out of memory: Killed process \d+ \(probe\)`).Match(log) {
-			t.Errorf("the log does not name the cause: %s, %v", log, err)
-		}
+		// The kernel kills first and prints afterwards, on another port than the exit status.
+		runtimetest.Eventually(t, "the log names the cause", func() bool {
+			log, err := os.ReadFile(s.Log)
+			check(t, err)
+			return regexp.MustCompile(`out of memory: Killed process \d+ \(probe\)`).Match(log)
+		})
 	})
 }

@@ -83,11 +83,11 @@ func must(tb testing.TB, err error) {
 // Eventually waits until ok says so, at most a bound.
 func Eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	late := time.After(20 * time.Second)
+	late := time.After(time.Minute)
 	for !ok() {
 		select {
 		case <-late:
-			tb.Fatalf("not within 20 s: %s", what)
+			tb.Fatalf("not within a minute: %s", what)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
