@@ -208,6 +208,9 @@ func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
 	h.set(func(h *fakeHost) { h.port = through.port() })
 	must(t, h.register(t.Context()))
 	must(t, h.say(t.Context()))
+	// A sweep that still has the old address closes the connection to the new one.
+	lists := h.called("list")
+	eventually(t, "a sweep knows the new address", func() bool { return h.called("list") >= lists+2 })
 	ended := make(chan error, 1)
 	go func() {
 		_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"sleep"}, TimeoutMS: 120_000}, discard{}, discard{})
