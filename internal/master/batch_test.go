@@ -168,6 +168,7 @@ func TestABatchSurvivesACrash(t *testing.T) {
 			}
 			wait(t, step, reached)
 			r.crash()
+			r.ageCreates()
 			r.start()
 			r.settled(hosts, 0)
 			// It left nothing, and counts for nothing.

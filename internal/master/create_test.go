@@ -46,6 +46,16 @@ func roomFor(n int64) host.Resources {
 // patient gives creates the time that they need on a loaded machine.
 func patient(c *config.Config) { c.Master.CreateTimeout = time.Minute }
 
+// ageCreates skips all but the last second of the silence after which a create
+// counts as lost, so that a later sweep than the first still has to find it.
+func (r *rig) ageCreates() {
+	r.t.Helper()
+	r.update(func(ctx context.Context, tx *store.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE sandbox SET changed_us = ?`, tx.Now.Add(time.Second-r.m.CreateQuiet()).UnixMicro())
+		return err
+	})
+}
+
 // strict starts the master anew without the sweep that removes what no row
 // knows: what a create leaves must be removed by itself.
 func (r *rig) strict() {
@@ -482,6 +492,7 @@ func TestADeleteWinsOverACreate(t *testing.T) {
 
 // A create that takes long is no lost one: nobody ends it while it is made.
 func TestASlowCreateIsLeftAlone(t *testing.T) {
+	t.Parallel() // it waits for a minute
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty, patient)
 		r.process() // another master, which sweeps too
@@ -527,6 +538,7 @@ func TestACreateSurvivesACrashAtEachStep(t *testing.T) {
 				if rows := r.sandboxes(); len(rows) != 1 || rows[0].State == sandbox.Terminated {
 					t.Fatalf("rows: %+v", rows)
 				}
+				r.ageCreates()
 				r.start()
 				eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
 			})

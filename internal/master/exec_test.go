@@ -105,6 +105,7 @@ func TestExecIsAConversation(t *testing.T) {
 // A command that ends does not wait for the end of its input, nor does a
 // refusal; and input that breaks off ends the call of the host.
 func TestInputThatStaysOpen(t *testing.T) {
+	t.Parallel() // it waits for a minute
 	r, h, id := one(t, sqlite(t))
 	with := func(in io.Reader, q cubeapi.ExecRequest, api *cubeapi.Client) (cubeapi.ExecExit, error) {
 		return api.ExecWith(t.Context(), q, cubeapi.ExecStreams{Stdin: in, Stdout: io.Discard, Stderr: io.Discard})
