@@ -222,3 +222,11 @@ func TestFailedPluginIsNotRetriedUntilTheNextStart(t *testing.T) {
 		r.is(w.begin(ws.Restart).until(ws.StepDone).workspace().Plugins[agent].Failure, "")
 	})
 }
+
+func TestResultWithAnEmptyPartCanBeRepeated(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		end := failure(r.cloning(), ws.CloneFailed, ws.Interrupted)
+		end.Result.Revision = &ws.Declaration{}
+		r.is(do(r, end), do(r, end))
+	})
+}

@@ -56,10 +56,10 @@ const (
 // Input is what a Node is asked to do. Only the part of its Kind is set.
 type Input struct {
 	Kind     ExecutionKind
-	Clone    *CloneSpec    `json:",omitempty"`
+	Clone    *CloneSpec    `json:",omitzero"`
 	Plugins  []Plugin      `json:",omitempty"` // by id
-	Session  *SessionSpec  `json:",omitempty"`
-	Delivery *DeliverySpec `json:",omitempty"`
+	Session  *SessionSpec  `json:",omitzero"`
+	Delivery *DeliverySpec `json:",omitzero"`
 }
 
 // CloneSpec is the input of a clone.

@@ -19,9 +19,9 @@ const (
 type Plugin struct {
 	ID        string // namespace/identifier
 	Version   string
-	Universal *Download           `json:",omitempty"`
+	Universal *Download           `json:",omitzero"`
 	Targets   []Download          `json:",omitempty"`
-	Agent     *AgentConfiguration `json:",omitempty"`
+	Agent     *AgentConfiguration `json:",omitzero"`
 }
 
 // Download is a plugin's package.

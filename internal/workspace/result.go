@@ -60,7 +60,7 @@ type Result struct {
 	Path     string       `json:",omitempty"` // of a clone, or what a failed one retained
 	Commit   string       `json:",omitempty"` // of a clone
 	Items    []PluginItem `json:",omitempty"`
-	Revision *Declaration `json:",omitempty"`
+	Revision *Declaration `json:",omitzero"`
 }
 
 // MaxEvent is the most bytes of an execution's terminal event.

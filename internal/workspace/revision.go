@@ -45,7 +45,7 @@ type DeliverySpec struct {
 	Session, Checkout     ExecutionID
 	BaseCommit, Ref       string
 	BundleKey, HistoryKey string
-	Prior                 *PriorRevision `json:",omitempty"`
+	Prior                 *PriorRevision `json:",omitzero"`
 }
 
 // Declaration is what a Node says that it delivered.

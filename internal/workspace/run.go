@@ -93,7 +93,7 @@ type SessionSpec struct {
 	Checkout              ExecutionID
 	Git                   GitIdentity
 	Turn                  Turn
-	Prior                 *PriorRevision `json:",omitempty"`
+	Prior                 *PriorRevision `json:",omitzero"`
 	ModelBinding          string
 }
 

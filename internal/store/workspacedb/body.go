@@ -7,7 +7,8 @@ import (
 
 // format is that of a row's body. Equal records must give equal bytes, which is how
 // a unit finds what changed. Zero fields are left out: decoding is the largest
-// cost of a call, and a field that a release adds changes no old row.
+// cost of a call, and a field that a release adds changes no old row. Tag pointers
+// omitzero: here omitempty would turn one to an empty struct into nil.
 var format = json.JoinOptions(
 	json.Deterministic(true),
 	json.OmitZeroStructFields(true),
