@@ -16,6 +16,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/store"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
@@ -44,6 +45,7 @@ type history struct {
 	rand    *rand.Rand
 	dsn     string
 	db      *store.Store
+	shared  *core.Store  // of the writes that may form groups
 	ticks   atomic.Int64 // orders the beginnings and ends of calls
 	reached *coverage
 }
@@ -87,6 +89,14 @@ func (h *history) reopen() {
 	var err error
 	h.db, err = store.Open(h.t.Context(), store.Options{DSN: dsn, AutoMigrate: true})
 	must(h.t, err)
+	h.shared = &core.Store{DB: h.db, Signals: h, CallTime: 5 * time.Minute}
+}
+
+// Publish takes the signals of the shared Store, whose calls begin no operation.
+func (h *history) Publish(s ws.Signal) {
+	if s.Kind == ws.OperationAvailable {
+		h.t.Errorf("seed %d: a write has queued operation %s", h.seed, s.ID)
+	}
 }
 
 func (h *history) wait(seconds int64) {

@@ -49,8 +49,11 @@ type exchange struct {
 }
 
 func (h *history) exchange(c Call) *exchange {
-	x := &exchange{Call: c, ctx: h.t.Context(), turns: h.turns}
-	x.server = &core.Store{DB: h.db, Signals: x, CallTime: 5 * time.Minute}
+	x := &exchange{Call: c, ctx: h.t.Context(), turns: h.turns, server: h.shared}
+	// A signal does not name its call, so one that may begin an operation has its own Store.
+	if replayable[c.Action] == nil || c.State == "agent_session_ended" {
+		x.server = &core.Store{DB: h.db, Signals: x, CallTime: 5 * time.Minute}
+	}
 	return x
 }
 
