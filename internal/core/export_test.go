@@ -1,6 +1,7 @@
 package core
 
 import (
+	"context"
 	"runtime"
 	"sync"
 )
@@ -36,3 +37,10 @@ func (s *Store) InOneGroup(meanwhile func(), calls ...func() error) (errs []erro
 
 // LeftOut returns how many calls have run alone after they joined a group.
 func (s *Store) LeftOut() int64 { return s.writers.leftOut.Load() }
+
+// Panicking is a write with a defect.
+type Panicking struct{}
+
+func (Panicking) class() class { return writing }
+
+func (Panicking) run(context.Context, *txn) (None, error) { panic("a defect") }

@@ -65,9 +65,17 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 	s.writers.groups.Add(1)
 	var written []*txn
 	err := s.DB.Attempt(ctx, func(tx *store.Tx) (err error) {
+		defer func() {
+			if p := recover(); p != nil { // run alone, the call at fault panics in its own caller
+				err = fault.New(fault.Bug, "panic: %v", p)
+			}
+		}()
 		written, err = s.writeGroup(ctx, tx, group)
 		return err
 	})
+	if err != nil && fault.Of(err) == fault.Bug && s.Log != nil { // no caller may ever see it
+		s.Log.ErrorContext(ctx, "group commit", "calls", len(group), "error", err)
+	}
 	// An error of COMMIT itself leaves the outcome unknown. Run again, a call might
 	// be refused for what it wrote, so its caller gets that error.
 	for i, t := range written {

@@ -34,8 +34,11 @@ type writers struct {
 func (q *writers) init() { q.turn, q.full = make(chan struct{}, 1), make(chan struct{}, 1) }
 
 // await queues w and returns when its group has ended, or with ctx. A call whose
-// group has begun may be committed all the same.
+// group has begun may be committed all the same, and one that leads it stays to its end.
 func (q *writers) await(ctx context.Context, w *writer, commit func(context.Context, []*writer)) error {
+	if err := ctx.Err(); err != nil { // select might give it the turn
+		return err
+	}
 	q.once.Do(q.init)
 	q.add(w)
 	select {

@@ -64,6 +64,8 @@ const maxSilence = 30 * time.Second
 const (
 	connLife   = 30 * time.Minute
 	briefConns = 2
+	// briefAnswerTime bounds the COMMIT of an Attempt, which no context can interrupt.
+	briefAnswerTime = 10 * time.Second
 )
 
 func connectMySQL(source string) (dialect, pools, error) {
@@ -97,6 +99,7 @@ func connectMySQL(source string) (dialect, pools, error) {
 	}
 	inner, err := mysql.NewConnector(c.Clone())
 	c.Params["innodb_lock_wait_timeout"] = "1" // the least that MySQL takes
+	c.ReadTimeout = min(c.ReadTimeout, briefAnswerTime)
 	impatient, errImpatient := mysql.NewConnector(c)
 	if errors.Join(err, errLocking, errImpatient) != nil {
 		return dialect{}, pools{}, badDSN("the driver does not take it")

@@ -16,10 +16,15 @@ var errAlone = fault.New(fault.StoreUnavailable, "the call cannot share a transa
 // memberBytes is the most that a unit may write beside others.
 const memberBytes = 1 << 20
 
+// memberRounds is the most fetches that others wait for. A call takes about five,
+// and two more for each further Workspace of a Project that is being deleted.
+const memberRounds = 16
+
 // member is a unit's part in Together.
 type member struct {
 	yield   func([]*lookup) bool
 	holders map[key]*member // shared by all: the database cannot tell their locks apart
+	rounds  int
 }
 
 // Together runs work for n units of one transaction, as coroutines. Each runs
@@ -37,7 +42,7 @@ func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit
 	for i := range resumes {
 		resume, stop := iter.Pull(func(yield func([]*lookup) bool) {
 			u := NewUnit(tx)
-			u.member = &member{yield, holders}
+			u.member = &member{yield: yield, holders: holders}
 			if err := work(i, u); err != nil && fault.Of(err) == fault.Bug {
 				broken = err
 			}
@@ -45,7 +50,7 @@ func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit
 		defer stop()
 		resumes[i] = resume
 	}
-	for { // as often as the unit that reads most often
+	for { // memberRounds bounds it
 		var wanted []*lookup
 		for _, resume := range resumes {
 			more, _ := resume()
@@ -82,7 +87,10 @@ func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
 
 // await returns when the lookups are answered.
 func (m *member) await(lookups ...*lookup) error {
-	if len(lookups) > 0 && !m.yield(lookups) {
+	if len(lookups) == 0 {
+		return nil
+	}
+	if m.rounds++; m.rounds > memberRounds || !m.yield(lookups) {
 		return errAlone
 	}
 	return nil
