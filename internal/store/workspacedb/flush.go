@@ -20,7 +20,18 @@ type Write struct {
 }
 
 // Writes ends the unit, and returns the added records and those that changed.
-func (u *Unit) Writes(added []any) (writes []Write, _ error) {
+func (u *Unit) Writes(added []any) (writes []Write, err error) {
+	if u.member == nil {
+		return u.encode(added)
+	}
+	err = u.member.await(func() (err error) {
+		writes, err = u.encode(added)
+		return err
+	})
+	return writes, err
+}
+
+func (u *Unit) encode(added []any) (writes []Write, _ error) {
 	for _, record := range added {
 		if !slices.ContainsFunc(tables, func(t anyTable) bool { return t.add(u, record) }) {
 			return nil, fault.New(fault.Bug, "no table keeps a %T", record)

@@ -3,6 +3,10 @@ package workspacedb
 import (
 	"context"
 	"iter"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -22,9 +26,17 @@ const memberRounds = 16
 
 // member is a unit's part in Together.
 type member struct {
-	yield   func([]*lookup) bool
+	yield   func(*step) bool
 	holders map[key]*member // shared by all: the database cannot tell their locks apart
 	rounds  int
+}
+
+// step is what a unit waits for: lookups, and then work that touches nothing but
+// that unit, which is therefore done on all cores.
+type step struct {
+	lookups []*lookup
+	work    func() error
+	err     error
 }
 
 // Together runs work for n units of one transaction, as coroutines. Each runs
@@ -38,9 +50,9 @@ type member struct {
 // gone: it ends all, and is returned.
 func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit) error) error {
 	var broken error
-	holders, resumes := map[key]*member{}, make([]func() ([]*lookup, bool), n)
+	holders, resumes := map[key]*member{}, make([]func() (*step, bool), n)
 	for i := range resumes {
-		resume, stop := iter.Pull(func(yield func([]*lookup) bool) {
+		resume, stop := iter.Pull(func(yield func(*step) bool) {
 			u := NewUnit(tx)
 			u.member = &member{yield: yield, holders: holders}
 			if err := work(i, u); err != nil && fault.Of(err) == fault.Bug {
@@ -51,20 +63,51 @@ func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit
 		resumes[i] = resume
 	}
 	for { // memberRounds bounds it
+		var steps []*step
 		var wanted []*lookup
 		for _, resume := range resumes {
-			more, _ := resume()
-			if wanted = append(wanted, more...); broken != nil {
+			if s, waits := resume(); waits {
+				steps, wanted = append(steps, s), append(wanted, s.lookups...)
+			}
+			if broken != nil {
 				return broken
 			}
 		}
-		if len(wanted) == 0 {
+		if len(steps) == 0 {
 			return nil
 		}
 		if err := serve(ctx, tx, wanted); err != nil {
 			return err
 		}
+		compute(slices.DeleteFunc(steps, func(s *step) bool { return s.work == nil }))
 	}
+}
+
+// stepsPerWorker is how many are worth a goroutine.
+const stepsPerWorker = 8
+
+func compute(steps []*step) {
+	var taken atomic.Int64
+	worker := func() {
+		for i := taken.Add(1); i <= int64(len(steps)); i = taken.Add(1) {
+			steps[i-1].run()
+		}
+	}
+	var others sync.WaitGroup
+	for range min(runtime.GOMAXPROCS(0), len(steps)/stepsPerWorker) - 1 {
+		others.Go(worker)
+	}
+	worker()
+	others.Wait()
+}
+
+func (s *step) run() {
+	defer func() {
+		if recover() != nil { // it will panic again where its own caller handles that
+			s.err = errAlone
+		}
+	}()
+	s.err = s.work()
 }
 
 func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
@@ -85,33 +128,38 @@ func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
 	return fetch(ctx, tx, reads, "")
 }
 
-// await returns when the lookups are answered.
-func (m *member) await(lookups ...*lookup) error {
-	if len(lookups) == 0 {
-		return nil
+// await returns when the lookups are answered and work, which may be nil, is done.
+func (m *member) await(work func() error, lookups ...*lookup) error {
+	s := &step{lookups: lookups, work: work}
+	if len(lookups) > 0 {
+		m.rounds++
 	}
-	if m.rounds++; m.rounds > memberRounds || !m.yield(lookups) {
+	if m.rounds > memberRounds || !m.yield(s) {
 		return errAlone
 	}
-	return nil
+	return s.err
 }
 
-func (t Table[I, T]) lockInGroup(u *Unit, id I) (*T, error) {
+func (t Table[I, T]) lockInGroup(u *Unit, id I) (record *T, err error) {
 	m, k := u.member, key{t.name, string(id)}
 	if holder := m.holders[k]; holder != nil && holder != m {
 		return nil, errAlone
 	}
 	m.holders[k] = m
 	l := &lookup{source: source{t.name, "body"}, id: bounded(id), lock: true}
-	if m.await(l) != nil || !l.found() {
-		return nil, errAlone
-	}
-	return t.decode(u, l.rev, l.value)
+	err = m.await(func() (err error) {
+		if !l.found() {
+			return errAlone
+		}
+		record, err = t.decode(u, l.rev, l.value)
+		return err
+	}, l)
+	return record, err
 }
 
 func (t Table[I, T]) lockWorkspaceInGroup(u *Unit, id I) (*workspace.Workspace, error) {
 	l := &lookup{source: source{t.name, "workspace_id"}, id: bounded(id)}
-	if u.member.await(l) != nil || !l.found() {
+	if u.member.await(nil, l) != nil || !l.found() {
 		return nil, errAlone
 	}
 	return Workspaces.lockInGroup(u, workspace.ID(l.value))

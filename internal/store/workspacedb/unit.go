@@ -159,18 +159,21 @@ func (u *Unit) Load(ctx context.Context, refs ...Ref) error {
 			lookups = append(lookups, &lookup{source: source{r.table, "body"}, id: r.id})
 		}
 	}
-	var err error
-	if u.member != nil {
-		err = u.member.await(lookups...)
-	} else {
-		err = fetch(ctx, u.tx, lookups, "")
-	}
-	for i, l := range lookups {
-		if err == nil && l.found() {
-			err = wanted[i].decode(u, l.rev, l.value)
+	decode := func() (err error) {
+		for i, l := range lookups {
+			if err == nil && l.found() {
+				err = wanted[i].decode(u, l.rev, l.value)
+			}
 		}
+		return err
 	}
-	return err
+	if u.member != nil && len(lookups) > 0 {
+		return u.member.await(decode, lookups...)
+	}
+	if err := fetch(ctx, u.tx, lookups, ""); err != nil {
+		return err
+	}
+	return decode()
 }
 
 // Get returns a record, or fault.NoSuchThing.
