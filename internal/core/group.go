@@ -89,31 +89,23 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 	}
 }
 
-// errReplay leaves a call out of its group.
-var errReplay = fault.New(fault.SubmissionReused, "only the pipeline answers a replay")
+// errRepeat leaves a call out of its group.
+var errRepeat = fault.New(fault.SubmissionReused, "only the pipeline answers what may be a replay")
 
-// writeGroup takes the steps of pipeline once for all calls. It returns the txn of
-// each, which is nil for those that are left out.
+// writeGroup returns the txn of each call, which is nil for those that are left
+// out. It need not look at the lease or at old submissions as pipeline does: the
+// fence and the submission's key fail any write that those checks would refuse.
 func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) ([]*txn, error) {
-	fence := group[0].under
-	standing, err := tx.Standing(ctx, fence)
-	if err != nil {
-		return nil, err
-	}
 	ids := each(group, func(w *writer) string { return w.kept.ID })
-	answered, err := tx.Answered(ctx, controlNamespace, ids)
-	if err != nil {
-		return nil, err
-	}
 	var writes []workspacedb.Write
 	var answers []store.Answer
 	written := make([]*txn, len(group))
-	err = workspacedb.Together(ctx, tx, len(group), func(i int, u *workspacedb.Unit) error {
-		if id := ids[i]; id != "" && (slices.Contains(answered, id) || slices.Contains(ids[:i], id)) {
-			return errReplay
+	err := workspacedb.Together(ctx, tx, len(group), func(i int, u *workspacedb.Unit) error {
+		if id := ids[i]; id != "" && slices.Contains(ids[:i], id) {
+			return errRepeat
 		}
 		t := s.begin(tx, u)
-		rows, err := group[i].decide(ctx, t, standing)
+		rows, err := group[i].decide(ctx, t)
 		if err != nil {
 			return err
 		}
@@ -123,7 +115,7 @@ func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) (
 		return nil
 	})
 	if err == nil {
-		err = workspacedb.Flush(ctx, tx, writes, &fence)
+		err = workspacedb.Flush(ctx, tx, writes, &group[0].under)
 	}
 	if err == nil {
 		err = fail.Point("control.written")
@@ -138,14 +130,17 @@ func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) (
 }
 
 // decide runs the call's own rules.
-func (w *writer) decide(ctx context.Context, t *txn, standing lease.Lease) ([]workspacedb.Write, error) {
-	t.from, t.lease, t.verdict = w.Envelope, standing, workspace.NotVerified
+func (w *writer) decide(ctx context.Context, t *txn) ([]workspacedb.Write, error) {
+	t.from, t.lease, t.verdict = w.Envelope, lease.Lease{Epoch: w.Epoch}, workspace.NotVerified
 	if err := w.run(ctx, t); err != nil {
 		return nil, err
 	}
 	writes, err := t.stage(w.ctx)
 	if err != nil {
 		return nil, err
+	}
+	if len(writes) == 0 { // as with nearly every replay that the rules accept
+		return nil, errRepeat
 	}
 	w.kept.Body, err = json.Marshal(w.answer)
 	return writes, defect(err)

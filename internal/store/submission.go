@@ -71,19 +71,6 @@ func (tx *Tx) Keep(ctx context.Context, answers ...Answer) error {
 	return nil
 }
 
-// Answered returns those of a holder's ids, at most some hundred, that have an answer.
-func (tx *Tx) Answered(ctx context.Context, holder string, ids []string) ([]string, error) {
-	args := make([]any, len(ids))
-	for i, id := range ids {
-		args[i] = []byte(id)
-	}
-	in, args := In(args)
-	return Collect(ctx, tx, func(r Scanner) (id string, err error) {
-		err = r.Scan(&id)
-		return id, err
-	}, `SELECT id FROM submission WHERE id`+in+` AND holder = ?`, append(args, []byte(holder))...)
-}
-
 func (tx *Tx) submission(ctx context.Context, s Submission) ([]byte, bool, error) {
 	var fingerprint, answer []byte
 	found, err := tx.Row(ctx, `SELECT fingerprint, answer FROM submission WHERE holder = ? AND id = ?`, []any{[]byte(s.Holder), []byte(s.ID)}, &fingerprint, &answer)
