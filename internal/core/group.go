@@ -142,6 +142,8 @@ func (w *writer) decide(ctx context.Context, t *txn) ([]workspacedb.Write, error
 	if len(writes) == 0 { // as with nearly every replay that the rules accept
 		return nil, errRepeat
 	}
-	w.kept.Body, err = json.Marshal(w.answer)
-	return writes, defect(err)
+	return writes, t.u.Compute(func() (err error) {
+		w.kept.Body, err = json.Marshal(w.answer)
+		return defect(err)
+	})
 }

@@ -3,6 +3,7 @@ package workspace
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -71,6 +72,9 @@ func (in Input) OfRun() bool { return in.Kind == AgentSession || in.Kind == Deli
 // same compares as the wire does, where an empty list is no list. No field can
 // be left out by it when one is added.
 func same[T Input | Result](a, b T) bool {
+	if reflect.DeepEqual(a, b) { // the usual case, and cheap
+		return true
+	}
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
 	return errX == nil && errY == nil && bytes.Equal(x, y)

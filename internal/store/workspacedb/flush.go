@@ -21,10 +21,7 @@ type Write struct {
 
 // Writes ends the unit, and returns the added records and those that changed.
 func (u *Unit) Writes(added []any) (writes []Write, err error) {
-	if u.member == nil {
-		return u.encode(added)
-	}
-	err = u.member.await(func() (err error) {
+	err = u.Compute(func() (err error) {
 		writes, err = u.encode(added)
 		return err
 	})

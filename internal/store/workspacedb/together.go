@@ -128,6 +128,15 @@ func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
 	return fetch(ctx, tx, reads, "")
 }
 
+// Compute runs work, at the same time as that of the other units if u is one of
+// several. So it must touch nothing that they share, the transaction least of all.
+func (u *Unit) Compute(work func() error) error {
+	if u.member == nil {
+		return work()
+	}
+	return u.member.await(work)
+}
+
 // await returns when the lookups are answered and work, which may be nil, is done.
 func (m *member) await(work func() error, lookups ...*lookup) error {
 	s := &step{lookups: lookups, work: work}
