@@ -32,10 +32,11 @@ type dialer struct {
 	token config.Secret
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn
+	used  map[string]bool // addresses, since the last keep
 }
 
 func newDialer(token config.Secret) *dialer {
-	return &dialer{token: token, conns: map[string]*grpc.ClientConn{}}
+	return &dialer{token: token, conns: map[string]*grpc.ClientConn{}, used: map[string]bool{}}
 }
 
 // to returns the client of a host. Nothing is sent yet.
@@ -55,10 +56,12 @@ func (d *dialer) to(f host.Facts) (hostpb.HostServiceClient, error) {
 		}
 		d.conns[addr] = c
 	}
+	d.used[addr] = true
 	return hostpb.NewHostServiceClient(c), nil
 }
 
-// keep closes the connections to addresses that no host has any more.
+// keep closes the connections to addresses that no host has any more. One that was
+// used lately stays for now: its host may have come after hosts was read.
 func (d *dialer) keep(hosts []host.Facts) error {
 	known := map[string]bool{}
 	for _, f := range hosts {
@@ -66,9 +69,10 @@ func (d *dialer) keep(hosts []host.Facts) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	defer clear(d.used)
 	var errs []error
 	for addr, c := range d.conns {
-		if !known[addr] {
+		if !known[addr] && !d.used[addr] {
 			errs = append(errs, c.Close())
 			delete(d.conns, addr)
 		}
