@@ -51,7 +51,7 @@ type Publisher interface {
 	Publish(workspace.Signal)
 }
 
-// Store is the authority on Workspaces. It keeps no record in memory, so any
+// Store is the authority on Workspaces. It trusts no record in memory, so any
 // number of them may share a database. It is safe for concurrent use.
 type Store struct {
 	DB       *store.Store
@@ -63,6 +63,7 @@ type Store struct {
 
 	users   gate
 	writers writers
+	cache   workspacedb.Cache // of groups
 }
 
 // Page asks for a part of a list.

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -24,7 +26,7 @@ type writer struct {
 	ControlRequest
 	ctx   context.Context
 	under lease.Fence
-	kept  store.Answer // without an id if the call has none
+	kept  store.Submission // without an id if the call has none
 
 	done chan struct{} // closed when its group has ended, and set these:
 	t    *txn          // nil: it is left to run alone
@@ -44,7 +46,7 @@ func (s *Store) share(ctx context.Context, req ControlRequest, alone func(contex
 	defer cancel()
 	w := &writer{ControlRequest: req, ctx: ctx, under: req.fence(), done: make(chan struct{})}
 	if req.Submission != "" {
-		if w.kept.Submission, err = submission(controlNamespace, req.Submission, req); err != nil {
+		if w.kept, err = submission(controlNamespace, req.Submission, req); err != nil {
 			return err
 		}
 	}
@@ -65,11 +67,7 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 	s.writers.groups.Add(1)
 	var written []*txn
 	err := s.DB.Attempt(ctx, func(tx *store.Tx) (err error) {
-		defer func() {
-			if p := recover(); p != nil { // run alone, the call at fault panics in its own caller
-				err = fault.New(fault.Bug, "panic: %v", p)
-			}
-		}()
+		defer contain(&err)
 		written, err = s.writeGroup(ctx, tx, group)
 		return err
 	})
@@ -98,9 +96,8 @@ var errRepeat = fault.New(fault.SubmissionReused, "only the pipeline answers wha
 func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) ([]*txn, error) {
 	ids := each(group, func(w *writer) string { return w.kept.ID })
 	var writes []workspacedb.Write
-	var answers []store.Answer
 	written := make([]*txn, len(group))
-	err := workspacedb.Together(ctx, tx, len(group), func(i int, u *workspacedb.Unit) error {
+	err := workspacedb.Together(ctx, tx, &s.cache, len(group), func(i int, u *workspacedb.Unit) error {
 		if id := ids[i]; id != "" && slices.Contains(ids[:i], id) {
 			return errRepeat
 		}
@@ -109,15 +106,23 @@ func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) (
 		if err != nil {
 			return err
 		}
-		if written[i], writes = t, append(writes, rows...); ids[i] != "" {
-			answers = append(answers, group[i].kept)
-		}
+		written[i], writes = t, append(writes, rows...)
 		return nil
 	})
-	if err == nil {
-		err = workspacedb.Flush(ctx, tx, writes, &group[0].under)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
+	// Cloud would be idle while the database writes.
+	var answers []store.Answer
+	var meanwhile errgroup.Group
+	meanwhile.Go(func() (err error) {
+		defer contain(&err)
+		s.cache.Warm(writes)
+		answers, err = answersOf(group, written)
+		return err
+	})
+	err = workspacedb.Flush(ctx, tx, writes, &group[0].under)
+	if err = cmp.Or(err, meanwhile.Wait()); err == nil {
 		err = fail.Point("control.written")
 	}
 	if err == nil {
@@ -127,6 +132,29 @@ func (s *Store) writeGroup(ctx context.Context, tx *store.Tx, group []*writer) (
 		return nil, err
 	}
 	return written, nil
+}
+
+// answersOf returns what replays of the written calls will get.
+func answersOf(group []*writer, written []*txn) (answers []store.Answer, _ error) {
+	for i, w := range group {
+		if written[i] == nil || w.Submission == "" {
+			continue
+		}
+		body, err := json.Marshal(w.answer)
+		if err != nil {
+			return nil, defect(err)
+		}
+		answers = append(answers, store.Answer{Submission: w.kept, Body: body})
+	}
+	return answers, nil
+}
+
+// contain is deferred, and makes a panic the group's error. Run alone, the call at
+// fault panics in its own caller.
+func contain(err *error) {
+	if p := recover(); p != nil {
+		*err = fault.New(fault.Bug, "panic: %v", p)
+	}
 }
 
 // decide runs the call's own rules.
@@ -142,8 +170,5 @@ func (w *writer) decide(ctx context.Context, t *txn) ([]workspacedb.Write, error
 	if len(writes) == 0 { // as with nearly every replay that the rules accept
 		return nil, errRepeat
 	}
-	return writes, t.u.Compute(func() (err error) {
-		w.kept.Body, err = json.Marshal(w.answer)
-		return defect(err)
-	})
+	return writes, nil
 }

@@ -205,3 +205,28 @@ func TestFenceIsInsideStatementsOfManyRows(t *testing.T) {
 		r.ok(flush(r.from.Epoch, both, receipts...))
 	})
 }
+
+// As after a restore from a backup, where a rev comes again with other content.
+func TestGroupBelievesTheRowAndNotItsCache(t *testing.T) {
+	scenario(t, func(r rig) {
+		a := r.creating(ws.StepClone)
+		d := a.dispatch()
+		r.is(r.group(later(r, a.status(ws.NodeConnected))), all{1, "ok"})
+		r.ok(r.sql(`UPDATE node SET body = UNHEX(HEX(REPLACE(body, '"connected"', '"disconnected"')))`))
+		r.is(r.group(later(r, d)), all{0, "dispatch_conflict"})
+	})
+}
+
+func TestGroupNoticesThatItLockedTheWrongWorkspace(t *testing.T) {
+	scenario(t, func(r rig) {
+		a, b, _ := r.three()
+		failed, made := a.dispatch(), b.dispatch()
+		made.ID = failed.ID
+		disarm := fail.Arm("control.written", "error")
+		r.group(later(r, failed)) // the cache now has the id for one of a's
+		disarm()
+		e, err := core.Do(r.Context(), &core.Store{DB: r.cloud.DB}, r.from, made)
+		r.ok(err)
+		r.is(r.group(later(r, terminal(e))), all{0, "ok"})
+	})
+}

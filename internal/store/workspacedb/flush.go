@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -20,33 +21,31 @@ type Write struct {
 }
 
 // Writes ends the unit, and returns the added records and those that changed.
-func (u *Unit) Writes(added []any) (writes []Write, err error) {
-	err = u.Compute(func() (err error) {
-		writes, err = u.encode(added)
-		return err
-	})
-	return writes, err
-}
-
-func (u *Unit) encode(added []any) (writes []Write, _ error) {
+func (u *Unit) Writes(added []any) (writes []Write, _ error) {
+	if u.member != nil && !u.guessedRight() {
+		return nil, errAlone
+	}
 	for _, record := range added {
-		if !slices.ContainsFunc(tables, func(t anyTable) bool { return t.add(u, record) }) {
-			return nil, fault.New(fault.Bug, "no table keeps a %T", record)
+		if err := u.add(record); err != nil {
+			return nil, err
 		}
 	}
 	size := 0
 	for _, r := range u.rows {
+		if u.cache != nil && r.stored != nil && reflect.DeepEqual(r.record, r.stored.record) { // cheaper than encoding it
+			continue
+		}
 		body, err := encodeBody(r.record)
 		if err != nil {
 			return nil, fault.Wrap(fault.Bug, err, "%s %q", r.table, r.id)
 		}
-		if bytes.Equal(body, r.body) {
+		if r.stored != nil && bytes.Equal(body, r.stored.body) {
 			continue
 		}
 		if size += len(body); u.member != nil && size > memberBytes {
 			return nil, errAlone
 		}
-		writes = append(writes, Write{r, body, r.derive()})
+		writes = append(writes, Write{r, body, r.of.derive(r.record)})
 	}
 	return writes, nil
 }
@@ -121,7 +120,7 @@ func update(tx *store.Tx, writes []Write, fence statement) (s statement) {
 	s.byRow(writes, func(w Write) any { return w.body })
 	for i, c := range writes[0].columns {
 		// An unchanged column costs its indexes nothing.
-		if slices.ContainsFunc(writes, func(w Write) bool { return w.columns[i] != w.was.columns[i] }) {
+		if slices.ContainsFunc(writes, func(w Write) bool { return w.columns[i] != w.was.stored.columns[i] }) {
 			s.add(`, ` + c.name + ` = `)
 			s.byRow(writes, func(w Write) any { return w.columns[i].value })
 		}

@@ -106,7 +106,7 @@ func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (page
 			if size >= pendingBytes {
 				return page, err
 			}
-			size += len(u.byKey[Executions.Ref(e.ID).key].body)
+			size += len(u.byKey[Executions.Ref(e.ID).key].stored.body)
 			page.Items, page.Next = append(page.Items, e), cursor(e)
 		}
 		if page.Next = some.Next; err != nil || page.Next == "" || len(page.Items) == p.Limit {

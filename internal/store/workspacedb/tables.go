@@ -125,11 +125,8 @@ var (
 	}
 )
 
-// anyTable is a Table of any types.
-type anyTable interface {
-	fmt.Stringer
-	add(u *Unit, record any) bool
-}
+// ownerColumn names the Workspace whose lock guards a row. It never changes.
+const ownerColumn = "workspace_id"
 
 // tables are in the order of writing: each after those that it refers to.
 var tables = []anyTable{

@@ -3,10 +3,7 @@ package workspacedb
 import (
 	"context"
 	"iter"
-	"runtime"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -26,17 +23,16 @@ const memberRounds = 16
 
 // member is a unit's part in Together.
 type member struct {
-	yield   func(*step) bool
+	yield   func([]*lookup) bool
 	holders map[key]*member // shared by all: the database cannot tell their locks apart
 	rounds  int
+	guesses []guess
 }
 
-// step is what a unit waits for: lookups, and then work that touches nothing but
-// that unit, which is therefore done on all cores.
-type step struct {
-	lookups []*lookup
-	work    func() error
-	err     error
+// guess says that a Workspace was locked because the Cache had it for a row's owner.
+type guess struct {
+	row   key
+	owner workspace.ID
 }
 
 // Together runs work for n units of one transaction, as coroutines. Each runs
@@ -48,13 +44,13 @@ type step struct {
 // or transaction has it, or if there is no such row. A coded error ends only its
 // own unit, which has written nothing. Any other may mean that the transaction is
 // gone: it ends all, and is returned.
-func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit) error) error {
+func Together(ctx context.Context, tx *store.Tx, cache *Cache, n int, work func(i int, u *Unit) error) error {
 	var broken error
-	holders, resumes := map[key]*member{}, make([]func() (*step, bool), n)
+	holders, resumes := map[key]*member{}, make([]func() ([]*lookup, bool), n)
 	for i := range resumes {
-		resume, stop := iter.Pull(func(yield func(*step) bool) {
+		resume, stop := iter.Pull(func(yield func([]*lookup) bool) {
 			u := NewUnit(tx)
-			u.member = &member{yield: yield, holders: holders}
+			u.cache, u.member = cache, &member{yield: yield, holders: holders}
 			if err := work(i, u); err != nil && fault.Of(err) == fault.Bug {
 				broken = err
 			}
@@ -63,51 +59,21 @@ func Together(ctx context.Context, tx *store.Tx, n int, work func(i int, u *Unit
 		resumes[i] = resume
 	}
 	for { // memberRounds bounds it
-		var steps []*step
 		var wanted []*lookup
 		for _, resume := range resumes {
-			if s, waits := resume(); waits {
-				steps, wanted = append(steps, s), append(wanted, s.lookups...)
-			}
+			lookups, _ := resume()
+			wanted = append(wanted, lookups...)
 			if broken != nil {
 				return broken
 			}
 		}
-		if len(steps) == 0 {
+		if len(wanted) == 0 {
 			return nil
 		}
 		if err := serve(ctx, tx, wanted); err != nil {
 			return err
 		}
-		compute(slices.DeleteFunc(steps, func(s *step) bool { return s.work == nil }))
 	}
-}
-
-// stepsPerWorker is how many are worth a goroutine.
-const stepsPerWorker = 8
-
-func compute(steps []*step) {
-	var taken atomic.Int64
-	worker := func() {
-		for i := taken.Add(1); i <= int64(len(steps)); i = taken.Add(1) {
-			steps[i-1].run()
-		}
-	}
-	var others sync.WaitGroup
-	for range min(runtime.GOMAXPROCS(0), len(steps)/stepsPerWorker) - 1 {
-		others.Go(worker)
-	}
-	worker()
-	others.Wait()
-}
-
-func (s *step) run() {
-	defer func() {
-		if recover() != nil { // it will panic again where its own caller handles that
-			s.err = errAlone
-		}
-	}()
-	s.err = s.work()
 }
 
 func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
@@ -128,48 +94,46 @@ func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
 	return fetch(ctx, tx, reads, "")
 }
 
-// Compute runs work, at the same time as that of the other units if u is one of
-// several. So it must touch nothing that they share, the transaction least of all.
-func (u *Unit) Compute(work func() error) error {
-	if u.member == nil {
-		return work()
-	}
-	return u.member.await(work)
-}
-
-// await returns when the lookups are answered and work, which may be nil, is done.
-func (m *member) await(work func() error, lookups ...*lookup) error {
-	s := &step{lookups: lookups, work: work}
-	if len(lookups) > 0 {
-		m.rounds++
-	}
-	if m.rounds > memberRounds || !m.yield(s) {
+// await returns when the lookups, of which there must be some, are answered.
+func (m *member) await(lookups ...*lookup) error {
+	if m.rounds++; m.rounds > memberRounds || !m.yield(lookups) {
 		return errAlone
 	}
-	return s.err
+	return nil
 }
 
-func (t Table[I, T]) lockInGroup(u *Unit, id I) (record *T, err error) {
+func (t Table[I, T]) lockInGroup(u *Unit, id I) (*T, error) {
 	m, k := u.member, key{t.name, string(id)}
 	if holder := m.holders[k]; holder != nil && holder != m {
 		return nil, errAlone
 	}
 	m.holders[k] = m
 	l := &lookup{source: source{t.name, "body"}, id: bounded(id), lock: true}
-	err = m.await(func() (err error) {
-		if !l.found() {
-			return errAlone
-		}
-		record, err = t.decode(u, l.rev, l.value)
-		return err
-	}, l)
-	return record, err
+	if m.await(l) != nil || !l.found() {
+		return nil, errAlone
+	}
+	err := u.read(t, l.id, l.rev, l.value)
+	return t.Loaded(u, id), err
 }
 
 func (t Table[I, T]) lockWorkspaceInGroup(u *Unit, id I) (*workspace.Workspace, error) {
-	l := &lookup{source: source{t.name, "workspace_id"}, id: bounded(id)}
-	if u.member.await(nil, l) != nil || !l.found() {
+	k := key{t.name, string(id)}
+	if owner := u.cache.get(k).owner(); owner != "" {
+		u.member.guesses = append(u.member.guesses, guess{k, owner})
+		return Workspaces.lockInGroup(u, owner)
+	}
+	l := &lookup{source: source{t.name, ownerColumn}, id: bounded(id)}
+	if u.member.await(l) != nil || !l.found() {
 		return nil, errAlone
 	}
 	return Workspaces.lockInGroup(u, workspace.ID(l.value))
+}
+
+// guessedRight reports whether the rows that the unit has read confirm its guesses.
+// The Cache may know an id from a write that failed, and that is now another's.
+func (u *Unit) guessedRight() bool {
+	return !slices.ContainsFunc(u.member.guesses, func(g guess) bool {
+		r := u.byKey[g.row]
+		return r == nil || r.stored.owner() != g.owner
+	})
 }

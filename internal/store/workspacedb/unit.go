@@ -8,6 +8,7 @@ package workspacedb
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -20,6 +21,7 @@ type Unit struct {
 	rows   []*row       // as they were met
 	byKey  map[key]*row // nil: looked for, and not there
 	member *member      // nil: it has its transaction to itself
+	cache  *Cache
 }
 
 type key struct{ table, id string }
@@ -27,11 +29,10 @@ type key struct{ table, id string }
 // row is a record with what the database has of it.
 type row struct {
 	key
-	record  any
-	derive  func() []column
-	rev     int64 // 0: it is not stored yet
-	body    []byte
-	columns []column
+	of     anyTable
+	record any
+	rev    int64    // 0: it is not stored yet
+	stored *decoded // nil then; its record is a second copy only in a unit with a Cache
 }
 
 type column struct {
@@ -42,6 +43,40 @@ type column struct {
 // NewUnit begins a unit of work in tx.
 func NewUnit(tx *store.Tx) *Unit { return &Unit{tx: tx, byKey: map[key]*row{}} }
 
+func (u *Unit) track(r *row) { u.rows, u.byKey[r.key] = append(u.rows, r), r }
+
+// add takes a new record.
+func (u *Unit) add(record any) error {
+	for _, t := range tables {
+		if k, mine := t.identify(record); mine {
+			u.track(&row{key: k, of: t, record: record})
+			return nil
+		}
+	}
+	return fault.New(fault.Bug, "no table keeps a %T", record)
+}
+
+// read takes a row of the database.
+func (u *Unit) read(t anyTable, id string, rev int64, body []byte) error {
+	k := key{t.String(), id}
+	if r := u.byKey[k]; r != nil {
+		if r.rev != rev { // it was first read without its lock, and has changed since
+			return store.ErrLostRace
+		}
+		return nil
+	}
+	stored, err := u.cache.decode(t, id, body)
+	if err != nil {
+		return err
+	}
+	r := &row{key: k, of: t, record: stored.record, rev: rev, stored: stored}
+	if u.cache != nil {
+		r.record = clone(r.record)
+	}
+	u.track(r)
+	return nil
+}
+
 // Table keeps the records of one type by ids of one type.
 type Table[I ~string, T any] struct {
 	name    string
@@ -49,18 +84,29 @@ type Table[I ~string, T any] struct {
 	columns func(*T) []column
 }
 
-func (t Table[I, T]) track(u *Unit, record *T) *row {
-	r := &row{key: key{t.name, string(t.id(record))}, record: record, derive: func() []column { return t.columns(record) }}
-	u.rows, u.byKey[r.key] = append(u.rows, r), r
-	return r
+// anyTable is a Table of any types.
+type anyTable interface {
+	fmt.Stringer
+	identify(record any) (k key, mine bool)
+	derive(record any) []column
+	decode(body []byte) (*decoded, error)
 }
 
-func (t Table[I, T]) add(u *Unit, record any) bool {
-	mine, ok := record.(*T)
-	if ok {
-		t.track(u, mine)
+func (t Table[I, T]) identify(record any) (key, bool) {
+	if mine, ok := record.(*T); ok {
+		return key{t.name, string(t.id(mine))}, true
 	}
-	return ok
+	return key{}, false
+}
+
+func (t Table[I, T]) derive(record any) []column { return t.columns(record.(*T)) }
+
+func (t Table[I, T]) decode(body []byte) (*decoded, error) {
+	record := new(T)
+	if err := decodeBody(body, record); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
+	}
+	return &decoded{body, record, t.columns(record)}, nil
 }
 
 func (t Table[I, T]) String() string { return t.name }
@@ -68,29 +114,13 @@ func (t Table[I, T]) String() string { return t.name }
 // list reads the records that rest selects; it calls their table t.
 func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any) ([]*T, error) {
 	return store.Collect(ctx, u.tx, func(s store.Scanner) (*T, error) {
-		var rev int64
-		var body []byte
-		if err := s.Scan(&rev, &body); err != nil {
-			return nil, err
+		var got lookup
+		err := s.Scan(&got.id, &got.rev, &got.value)
+		if err == nil {
+			err = u.read(t, got.id, got.rev, got.value)
 		}
-		return t.decode(u, rev, body)
-	}, `SELECT t.rev, t.body FROM `+t.name+` t `+rest, args...)
-}
-
-func (t Table[I, T]) decode(u *Unit, rev int64, body []byte) (*T, error) {
-	record := new(T)
-	if err := decodeBody(body, record); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
-	}
-	if r := u.byKey[key{t.name, string(t.id(record))}]; r != nil {
-		if r.rev != rev { // it was first read without its lock, and has changed since
-			return nil, store.ErrLostRace
-		}
-		return r.record.(*T), nil
-	}
-	r := t.track(u, record)
-	r.rev, r.body, r.columns = rev, body, r.derive()
-	return record, nil
+		return t.Loaded(u, I(got.id)), err
+	}, `SELECT t.id, t.rev, t.body FROM `+t.name+` t `+rest, args...)
 }
 
 func (t Table[I, T]) first(ctx context.Context, u *Unit, rest string, args ...any) (*T, error) {
@@ -137,20 +167,15 @@ func (t Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err e
 // Ref names a record of any table.
 type Ref struct {
 	key
-	decode func(u *Unit, rev int64, body []byte) error
+	of anyTable
 }
 
 // Ref names a record for Load.
-func (t Table[I, T]) Ref(id I) Ref {
-	return Ref{key{t.name, string(id)}, func(u *Unit, rev int64, body []byte) error {
-		_, err := t.decode(u, rev, body)
-		return err
-	}}
-}
+func (t Table[I, T]) Ref(id I) Ref { return Ref{key{t.name, string(id)}, t} }
 
 // Load reads those of refs that the unit has not looked for yet, many in one
 // round trip whatever their tables.
-func (u *Unit) Load(ctx context.Context, refs ...Ref) error {
+func (u *Unit) Load(ctx context.Context, refs ...Ref) (err error) {
 	var wanted []Ref
 	var lookups []*lookup
 	for _, r := range refs {
@@ -159,21 +184,17 @@ func (u *Unit) Load(ctx context.Context, refs ...Ref) error {
 			lookups = append(lookups, &lookup{source: source{r.table, "body"}, id: r.id})
 		}
 	}
-	decode := func() (err error) {
-		for i, l := range lookups {
-			if err == nil && l.found() {
-				err = wanted[i].decode(u, l.rev, l.value)
-			}
-		}
-		return err
-	}
 	if u.member != nil && len(lookups) > 0 {
-		return u.member.await(decode, lookups...)
+		err = u.member.await(lookups...)
+	} else {
+		err = fetch(ctx, u.tx, lookups, "")
 	}
-	if err := fetch(ctx, u.tx, lookups, ""); err != nil {
-		return err
+	for i, l := range lookups {
+		if err == nil && l.found() {
+			err = u.read(wanted[i].of, l.id, l.rev, l.value)
+		}
 	}
-	return decode()
+	return err
 }
 
 // Get returns a record, or fault.NoSuchThing.
