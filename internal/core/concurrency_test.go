@@ -218,3 +218,48 @@ func TestRecordReadWithoutItsLockIsNeverOverwritten(t *testing.T) {
 		r.is(w.operation(), w.op)
 	})
 }
+
+// frozen runs fn with a view of this moment, which also keeps InnoDB from purging.
+func (r rig) frozen(fn func(view *store.Tx)) {
+	r.ok(r.cloud.DB.View(r.Context(), func(view *store.Tx) error {
+		_, err := view.Row(r.Context(), "SELECT COUNT(*) FROM execution", nil, new(int))
+		fn(view)
+		return err
+	}))
+}
+
+// InnoDB checks a unique key by locking its deleted entries, the next one and the gaps.
+func TestDispatchDoesNotWaitForANeighbourInTheIndex(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		a, b, c := r.three()
+		r.frozen(func(*store.Tx) {
+			for _, w := range []*worker{a, b, c} {
+				end := terminal(do(r, w.dispatch()))
+				end.Result = ws.Result{Node: end.Result.Node, Outcome: ws.CloneFailed, Reason: ws.Interrupted}
+				do(r, end)
+			}
+			before, open, after := a.dispatch(), b.dispatch(), c.dispatch()
+			r.ok(r.cloud.DB.Update(r.Context(), func(tx *store.Tx) error {
+				r.ok(core.Uncommitted(r.Context(), r.cloud, tx, tx, r.from.Epoch, open))
+				return r.cloud.DB.Attempt(r.Context(), func(tx *store.Tx) error { // it fails rather than wait
+					r.ok(core.Uncommitted(r.Context(), r.cloud, tx, tx, r.from.Epoch, before))
+					return core.Uncommitted(r.Context(), r.cloud, tx, tx, r.from.Epoch, after)
+				})
+			}))
+		})
+	})
+}
+
+// MariaDB has no unique key for it: the compare-and-set of the Workspace's row does it.
+func TestSecondPendingExecutionIsRefusedEvenWithoutTheLock(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		a := r.creating(ws.StepClone)
+		r.frozen(func(stale *store.Tx) {
+			do(r, a.dispatch())
+			r.fails(r.cloud.DB.Attempt(r.Context(), func(tx *store.Tx) error {
+				return core.Uncommitted(r.Context(), r.cloud, stale, tx, r.from.Epoch, a.dispatch())
+			}), fault.VersionConflict)
+		})
+		r.is(r.rows("execution"), 1)
+	})
+}

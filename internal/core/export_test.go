@@ -4,12 +4,16 @@ import (
 	"context"
 	"runtime"
 	"sync"
+
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 )
 
 // SeemBusy makes even a lone write try a group.
 func (s *Store) SeemBusy() { s.writers.active.Add(1) }
 
-// InOneGroup makes the calls at once, and starts no group before all are queued
+// InOneGroup makes at most minSplit calls at once, and starts no group before all are queued
 // and meanwhile has run. It returns how many were committed in a group.
 func (s *Store) InOneGroup(meanwhile func(), calls ...func() error) (errs []error, grouped int64) {
 	q := &s.writers
@@ -19,8 +23,7 @@ func (s *Store) InOneGroup(meanwhile func(), calls ...func() error) (errs []erro
 		return len(q.queue)
 	}
 	s.SeemBusy()
-	q.once.Do(q.init)
-	q.turn <- struct{}{}
+	q.change(func() { q.running += s.DB.Attempts() })
 	errs, grouped = make([]error, len(calls)), q.grouped.Load()
 	var all sync.WaitGroup
 	for i, call := range calls {
@@ -30,7 +33,7 @@ func (s *Store) InOneGroup(meanwhile func(), calls ...func() error) (errs []erro
 		}
 	}
 	meanwhile()
-	<-q.turn
+	q.change(func() { q.running -= s.DB.Attempts() })
 	all.Wait()
 	return errs, q.grouped.Load() - grouped
 }
@@ -44,3 +47,13 @@ type Panicking struct{}
 func (Panicking) class() class { return writing }
 
 func (Panicking) run(context.Context, *txn) (None, error) { panic("a defect") }
+
+// Uncommitted runs a call that reads in from, without locks if that is a View, and writes in tx.
+func Uncommitted[A any](ctx context.Context, s *Store, from, tx *store.Tx, epoch lease.Epoch, call Call[A]) error {
+	t := s.begin(tx, workspacedb.NewUnit(from))
+	t.lease.Epoch = epoch
+	if _, err := call.run(ctx, t); err != nil {
+		return err
+	}
+	return t.flush(ctx, nil)
+}

@@ -16,7 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// Group commit (ADR 0013). Writes that arrive while one group is at the database
+// Group commit (ADRs 0013, 0014). Writes that arrive while groups are at the database
 // form the next, which shares one transaction and its statements. A group commits
 // first-time successes and decides nothing else: a call that is refused, replayed
 // or in anybody's way has written nothing, and passes the pipeline alone.
@@ -28,9 +28,10 @@ type writer struct {
 	under lease.Fence
 	kept  store.Submission // without an id if the call has none
 
-	done chan struct{} // closed when its group has ended, and set these:
-	t    *txn          // nil: it is left to run alone
-	err  error         // of the commit
+	leads chan struct{} // says that it is to gather a group, and again when that is complete
+	done  chan struct{} // closed when its group has ended, and set these:
+	t     *txn          // nil: it is left to run alone
+	err   error         // of the commit
 }
 
 // share commits req in a group, or else runs alone, which has the same effect.
@@ -44,13 +45,13 @@ func (s *Store) share(ctx context.Context, req ControlRequest, alone func(contex
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.CallTime, callTime))
 	defer cancel()
-	w := &writer{ControlRequest: req, ctx: ctx, under: req.fence(), done: make(chan struct{})}
+	w := &writer{ControlRequest: req, ctx: ctx, under: req.fence()}
 	if req.Submission != "" {
 		if w.kept, err = submission(controlNamespace, req.Submission, req); err != nil {
 			return err
 		}
 	}
-	if err := s.writers.await(ctx, w, s.commit); err != nil {
+	if err := s.writers.await(ctx, w, s.DB.Attempts(), s.commit); err != nil {
 		return err
 	}
 	if w.t == nil {

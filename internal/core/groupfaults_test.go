@@ -143,7 +143,7 @@ func TestGroupIsNotLedByACancelledCall(t *testing.T) {
 		cancel()
 		r.cloud.SeemBusy()
 		r.leavesNothing(func() {
-			for range 32 { // select chooses at random between the turn and the cancellation
+			for range 32 { // select chooses at random between leading and the cancellation
 				_, err := core.Do(ctx, r.cloud, r.from, d)
 				r.fails(err, fault.CallCancelled)
 			}

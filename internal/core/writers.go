@@ -11,84 +11,96 @@ import (
 const (
 	// maxGroup is the most calls of one transaction.
 	maxGroup = 64
+	// minSplit is how many calls are not worth dividing between lanes.
+	minSplit = 8
 	// maxLinger is the longest that a group waits for calls which have not come yet.
 	maxLinger = 2 * time.Millisecond
 )
 
-// writers puts the controller's writes into groups, which run one at a time. It has
-// no goroutine: the caller that gets the turn runs a group. Its zero value is ready.
+// writers puts the controller's writes into groups, and runs one in each lane: while
+// the database works for one, Cloud works for another. It has no goroutine: when a
+// lane is free, the oldest caller gathers a group and runs it. Its zero value is ready.
 type writers struct {
 	active                   atomic.Int64 // writes, in a group or not
 	groups, grouped, leftOut atomic.Int64
 
-	once sync.Once
-	turn chan struct{} // full while a group runs
-	full chan struct{} // the queue has reached the expected length
-
 	mu       sync.Mutex
+	lanes    int
 	queue    []*writer
+	leader   *writer   // is gathering a group, and still in the queue
+	running  int       // groups
+	members  int       // calls in them
+	load     int       // calls that were queued or running when the last group ended
 	expected int       // calls of the next group
 	until    time.Time // they are waited for
 }
 
-func (q *writers) init() { q.turn, q.full = make(chan struct{}, 1), make(chan struct{}, 1) }
-
 // await queues w and returns when its group has ended, or with ctx. A call whose
 // group has begun may be committed all the same, and one that leads it stays to its end.
-func (q *writers) await(ctx context.Context, w *writer, commit func(context.Context, []*writer)) error {
-	if err := ctx.Err(); err != nil { // select might give it the turn
+func (q *writers) await(ctx context.Context, w *writer, lanes int, commit func(context.Context, []*writer)) error {
+	if err := ctx.Err(); err != nil { // select might let it lead
 		return err
 	}
-	q.once.Do(q.init)
-	q.add(w)
+	w.leads, w.done = make(chan struct{}, 2), make(chan struct{})
+	q.change(func() { q.lanes, q.queue = lanes, append(q.queue, w) })
 	select {
 	case <-ctx.Done():
-		q.take(w, 1)
+		q.change(func() { q.take(w, 1) })
 		return ctx.Err()
 	case <-w.done:
-	case q.turn <- struct{}{}:
-		defer func() { <-q.turn }()
-		select {
-		case <-w.done: // it was in the group before
-		default:
-			q.linger()
-			group := q.take(w, maxGroup)
-			defer q.finish(group, time.Now())
-			commit(ctx, group)
-		}
+	case <-w.leads:
+		group := q.gather(w)
+		defer q.finish(group, time.Now())
+		commit(ctx, group)
 	}
 	return nil
 }
 
-func (q *writers) add(w *writer) {
+// change runs fn under the lock, and wakes the caller that can go on afterwards.
+func (q *writers) change(fn func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.queue = append(q.queue, w); len(q.queue) >= q.expected && len(q.full) == 0 {
-		q.full <- struct{}{}
+	fn()
+	if q.leader == nil && q.running < q.lanes && len(q.queue) > 0 {
+		q.leader = q.queue[0]
+		q.leader.leads <- struct{}{}
+	}
+	if l := q.leader; l != nil && len(q.queue) >= q.expected && len(l.leads) < cap(l.leads) {
+		l.leads <- struct{}{}
 	}
 }
 
-// linger gives those that were just answered time to call again. Otherwise the
+// gather gives those that were just answered time to call again. Otherwise the
 // first of them would have a transaction to itself while all others wait.
-func (q *writers) linger() {
+func (q *writers) gather(leader *writer) (group []*writer) {
 	q.mu.Lock()
-	wait, short := time.Until(q.until), len(q.queue) < q.expected
-	if len(q.full) > 0 {
-		<-q.full
-	}
+	linger := time.Until(q.until)
 	q.mu.Unlock()
-	if short && wait > 0 {
+	if linger > 0 {
 		select {
-		case <-q.full:
-		case <-time.After(wait):
+		case <-leader.leads:
+		case <-time.After(linger):
 		}
 	}
+	q.change(func() {
+		group = q.take(leader, q.portion())
+		q.running, q.members = q.running+1, q.members+len(group)
+	})
+	return group
 }
 
-// take removes first from the queue, and the oldest under the same fence up to n in all.
+// portion is one lane's part of the calls. It needs the lock.
+func (q *writers) portion() int {
+	calls := max(q.load, q.members+len(q.queue))
+	return min(maxGroup, max(minSplit, (calls+q.lanes-1)/q.lanes))
+}
+
+// take removes first from the queue, and the oldest under the same fence up to n
+// in all. It needs the lock.
 func (q *writers) take(first *writer, n int) []*writer {
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	if q.leader == first {
+		q.leader = nil
+	}
 	group := []*writer{first}
 	q.queue = slices.DeleteFunc(q.queue, func(w *writer) bool {
 		joins := w != first && len(group) < n && w.under == first.under
@@ -103,10 +115,12 @@ func (q *writers) take(first *writer, n int) []*writer {
 // finish lets the calls of a group go on. Waiting for them in vain costs the next
 // group at most a quarter of this one's time.
 func (q *writers) finish(group []*writer, began time.Time) {
-	q.mu.Lock()
-	q.expected = min(maxGroup, len(q.queue)+len(group))
-	q.until = time.Now().Add(min(maxLinger, time.Since(began)/4))
-	q.mu.Unlock()
+	q.change(func() {
+		q.load = q.members + len(q.queue)
+		q.running, q.members = q.running-1, q.members-len(group)
+		q.expected = min(q.portion(), len(q.queue)+len(group))
+		q.until = time.Now().Add(min(maxLinger, time.Since(began)/4))
+	})
 	for _, w := range group {
 		close(w.done)
 	}

@@ -170,6 +170,14 @@ func (s *Store) Attempt(ctx context.Context, fn func(tx *Tx) error) error {
 	return s.coded(ctx, s.once(ctx, s.brief, sql.TxOptions{}, fn))
 }
 
+// Attempts returns how many calls of Attempt can be at the database at once.
+func (s *Store) Attempts() int {
+	if s.d.oneWriter {
+		return 1
+	}
+	return briefConns
+}
+
 // View runs fn in a transaction that only reads, as of one moment.
 func (s *Store) View(ctx context.Context, fn func(tx *Tx) error) error {
 	return s.run(ctx, s.d.read, fn)
