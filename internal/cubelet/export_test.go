@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
@@ -141,4 +142,23 @@ func LogText(tb testing.TB, path string, tail int) string {
 		tb.Fatal(err)
 	}
 	return string(b)
+}
+
+// ObserveKeeping calls reach before ("diff") and after ("diffed") the layer of a gVisor sandbox is written.
+func (c *Cubelet) ObserveKeeping(id string, reach func(step string)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.live[id]
+	s.driver = observed{s.driver.(*runsc.Driver), reach}
+}
+
+type observed struct {
+	*runsc.Driver
+	reach func(step string)
+}
+
+func (o observed) Diff(ctx context.Context, id, path string, limit int64) error {
+	o.reach("diff")
+	defer o.reach("diffed")
+	return o.Driver.Diff(ctx, id, path, limit)
 }

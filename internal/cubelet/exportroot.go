@@ -99,10 +99,10 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 		if limit, err = s.roomToKeep(filepath.Dir(path), false); err != nil {
 			return "", err
 		}
-		err = c.whileStill(ctx, s, func(ctx context.Context) error { return differ.Diff(ctx, s.box.ID, path, limit) })
+		err = c.whileStill(ctx, s, func(ctx context.Context) error { return s.writeLayer(ctx, differ, path, limit) })
 	}
 	if err != nil {
-		return "", fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id)
+		return "", orDiskFull(fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id))
 	}
 	return e.ArtifactID, nil
 }

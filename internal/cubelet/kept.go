@@ -66,7 +66,7 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 	if err := freezer.Freeze(ctx, s.box.ID); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", s.id)
 	}
-	if err := differ.Diff(ctx, s.box.ID, filepath.Join(draft, layerFile), limit); err != nil {
+	if err := s.writeLayer(ctx, differ, filepath.Join(draft, layerFile), limit); err != nil {
 		return k, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", s.id)
 	}
 	if withMemory {

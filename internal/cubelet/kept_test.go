@@ -40,7 +40,7 @@ func TestAnExportLeavesTheHostItsReserve(t *testing.T) {
 	if got := w.exec(id, "probe", "sparse", "/root/holes", "16"); got.out != "<nil>\n" {
 		t.Fatalf("%+v", got)
 	}
-	if err := exportWith("268m"); err == nil || !strings.Contains(err.Error(), "more than 12 MiB") {
+	if err := exportWith("268m"); !errors.Is(err, fault.DiskFull) || !strings.Contains(err.Error(), "more than 12 MiB") {
 		t.Errorf("16 MiB of holes, with 12 MiB beside the reserve: %v", err)
 	}
 	w.delete(id)

@@ -20,14 +20,21 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		{"the last attempt keeps files only", fault.CannotKeep, 1, "PAUSED"},
 		{"then it is deleted", fault.CannotKeep, 2, "TERMINATED"},
 		{"but not for its host's full disk", fault.DiskFull, 3, "PAUSED"},
+		{"nor for a lost answer, which may have said so", fault.HostUnreachable, 3, "PAUSED"},
 	} {
 		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout = "pause" })
 		h.set(func(h *fakeHost) {
 			h.life.before = on("pause", func() error {
 				// By generation: one attempt may reach the host twice.
-				if s, err := r.api.Sandbox(t.Context(), id); err == nil && s.Generation > 1+c.failures {
+				s, err := r.api.Sandbox(t.Context(), id)
+				if err == nil && s.Generation > 1+c.failures {
 					return nil
 				}
+				h.set(func(h *fakeHost) {
+					if b := h.boxes[id]; b != nil { // the host has heard of this attempt
+						b.Generation = max(b.GetGeneration(), s.Generation)
+					}
+				})
 				return fault.New(c.code, "too large")
 			})
 		})

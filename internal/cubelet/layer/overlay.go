@@ -22,6 +22,9 @@ const overlayRecords = "SCHILY.xattr.trusted.overlay."
 // through; a removed name is a device without a number.
 const opaqueRecord = "SCHILY.xattr.trusted.overlay.opaque"
 
+// ErrTooLarge is the cause when a layer exceeds its limit.
+var ErrTooLarge = errors.New("the layer is too large")
+
 // limitedWriter refuses the write that would exceed limit.
 type limitedWriter struct {
 	out            io.Writer
@@ -30,13 +33,14 @@ type limitedWriter struct {
 
 func (w *limitedWriter) Write(p []byte) (int, error) {
 	if w.written += int64(len(p)); w.written > w.limit {
-		return 0, fault.New(fault.ArchiveRefused, "the changed files take more than %d MiB; sparse ones count at full size", w.limit>>20)
+		return 0, fault.Wrap(fault.ArchiveRefused, ErrTooLarge,
+			"the changed files take more than %d MiB; sparse ones count at full size", w.limit>>20)
 	}
 	return w.out.Write(p)
 }
 
 // FromOverlay turns an archive of what an overlay has written into a layer of at
-// most limit bytes; a larger one is fault.ArchiveRefused.
+// most limit bytes; a larger one is fault.ArchiveRefused with ErrTooLarge.
 func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) error {
 	r, w := tar.NewReader(in), tar.NewWriter(&limitedWriter{out: out, limit: limit})
 	laid := laidFiles{}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
@@ -40,12 +42,20 @@ func (d *Driver) Thaw(ctx context.Context, id string) error {
 	return d.command(ctx, "resume", id)
 }
 
-// command runs one command of the runtime's.
+// command runs one command of the runtime's. The runtime reports a full disk only
+// as text, which is turned back into its errno.
 func (d *Driver) command(ctx context.Context, args ...string) error {
-	return d.commandWith(ctx, nil, args...)
+	err := d.commandWith(ctx, nil, args...)
+	for _, full := range []error{syscall.ENOSPC, syscall.EDQUOT} {
+		if err != nil && strings.Contains(err.Error(), full.Error()) {
+			return fmt.Errorf("%w: %w", full, err)
+		}
+	}
+	return err
 }
 
-// commandWith is command with files as the descriptors from 3 on.
+// commandWith runs a command with files as the descriptors from 3 on. Its output
+// is not interpreted: that of Diff quotes file names, which the sandbox chooses.
 func (d *Driver) commandWith(ctx context.Context, files []*os.File, args ...string) error {
 	var words bytes.Buffer
 	c := exec.CommandContext(ctx, d.binary, append(d.common(), args...)...)

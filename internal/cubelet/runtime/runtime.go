@@ -61,7 +61,8 @@ type Checkpointer interface {
 	// which exists and is empty. With stay it goes on afterwards, or is frozen as
 	// before; else its processes have ended when the call returns, and Delete
 	// removes the rest. A checkpoint that fails leaves the sandbox running, or
-	// ended, never stopped; what is in dir then is of no use.
+	// ended, never stopped; what is in dir then is of no use. A full disk is
+	// ENOSPC or EDQUOT to errors.Is.
 	Checkpoint(ctx context.Context, id, dir string, stay bool) error
 	// Restore starts s as it was when dir was written, as Start does. dir stays
 	// as it is: any number of sandboxes can be started from it.
@@ -73,7 +74,7 @@ type Differ interface {
 	// Diff writes all that a sandbox changed over its RootFS into a tar file at
 	// path, as OCI layers have it: a removed name is a whiteout. What is Laid is
 	// left out. The sandbox may run, or be frozen. Sandbox.Layer takes such a file.
-	// It fails rather than write more than limit bytes.
+	// It fails with layer.ErrTooLarge rather than write more than limit bytes.
 	Diff(ctx context.Context, id, path string, limit int64) error
 }
 

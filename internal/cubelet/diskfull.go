@@ -1,0 +1,33 @@
+package cubelet
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/layer"
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// orDiskFull makes fault.DiskFull the outermost code of an error that the host's
+// disk caused. Only that code reaches the master, which deletes a timed-out
+// sandbox whose pauses keep failing with any other.
+func orDiskFull(err error) error {
+	if fault.Of(err) != fault.DiskFull && (errors.Is(err, fault.DiskFull) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) {
+		return fault.Wrap(fault.DiskFull, err, "data_dir of the host")
+	}
+	return err
+}
+
+// writeLayer writes what s changed to path, within the limit that roomToKeep gave.
+// Exceeding it is fault.DiskFull if the host's free space set it.
+func (s *instance) writeLayer(ctx context.Context, differ runtime.Differ, path string, limit int64) error {
+	err := differ.Diff(ctx, s.box.ID, path, limit)
+	if errors.Is(err, layer.ErrTooLarge) && limit < s.entry.layerLimit() {
+		return fault.Wrap(fault.DiskFull, err, "%s has no more room beside its reserve", filepath.Dir(path))
+	}
+	return err
+}
