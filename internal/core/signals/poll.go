@@ -25,7 +25,8 @@ const (
 
 // polling finds the commits that nobody published to this process.
 type polling struct {
-	pollDue, foundDue <-chan time.Time
+	pollDue, foundDue <-chan time.Time // one is nil while the other runs
+	early             bool             // the next poll is brought forward
 
 	round     int
 	last      time.Time
@@ -41,15 +42,28 @@ type lead struct {
 	last  time.Time
 }
 
-// sentAhead reports whether polling has sent this publication already. If it is
-// in fact of a newer commit, the next poll finds that one.
+// sentAhead reports whether polling has sent this publication already. A publication
+// does not name its commit, so it may be of a newer one: an early poll finds that.
 func (p *polling) sentAhead(signal workspace.Signal) bool {
 	l := p.ahead[signal]
 	if l.count == 0 {
 		return false
 	}
 	p.ahead[signal] = lead{l.count - 1, l.last}
+	if !p.early && p.pollDue != nil {
+		p.pollDue = time.After(grace)
+	}
+	p.early = true
 	return true
+}
+
+// schedulePoll sets the next poll. An early one waits too, so that a burst shares it.
+func (s *stream) schedulePoll() {
+	wait := s.hub.options.Poll
+	if s.early {
+		wait = min(wait, grace)
+	}
+	s.pollDue, s.foundDue = time.After(wait), nil
 }
 
 func (h *Hub) queryWaiting(ctx context.Context) (list []workspacedb.Waiting, err error) {
@@ -73,16 +87,17 @@ func (s *stream) startPolling(ctx context.Context) error {
 }
 
 func (s *stream) poll(ctx context.Context) error {
-	if !s.hub.Relayed() || time.Since(s.last) >= pollWithRedis {
+	if s.early || !s.hub.Relayed() || time.Since(s.last) >= pollWithRedis {
+		s.early = false
 		if err := s.compare(ctx); err != nil {
 			return err
 		}
 		if len(s.found) > 0 {
-			s.foundDue = time.After(grace)
+			s.pollDue, s.foundDue = nil, time.After(grace)
 			return nil
 		}
 	}
-	s.pollDue = time.After(s.hub.options.Poll)
+	s.schedulePoll()
 	return nil
 }
 
@@ -120,6 +135,6 @@ func (s *stream) sendFound(ctx context.Context) error {
 			return err
 		}
 	}
-	s.pollDue = time.After(s.hub.options.Poll)
+	s.schedulePoll()
 	return nil
 }

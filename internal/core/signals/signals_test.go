@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -146,6 +147,41 @@ func TestPollingAnnouncesEachCommitOnce(t *testing.T) {
 			if got, want := c.rest(), []string{"local", "published just after the poll", "remote", "local", "local"}; !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
+		})
+	}
+}
+
+func TestAPolledSignalDoesNotHoldBackTheNextCommit(t *testing.T) {
+	for _, relayed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var mark, polls atomic.Int64
+			h := New(Options{Poll: pollWithRedis})
+			h.relayed.Store(relayed)
+			h.waiting = func(context.Context) ([]workspacedb.Waiting, error) {
+				polls.Add(1)
+				return []workspacedb.Waiting{{Signal: work("w"), Mark: strconv.FormatInt(mark.Load(), 10)}}, nil
+			}
+			c := watch(t, h, 99)
+			oneEach := func(when string, after time.Duration) {
+				time.Sleep(after)
+				if got := int64(len(c.got)); got != mark.Load() {
+					t.Errorf("relayed %t, %s: %d signals for %d commits", relayed, when, got, mark.Load())
+				}
+			}
+			commit := func() { mark.Add(1); h.Publish(work("w")) }
+			mark.Add(1)
+			oneEach("found by polling", pollWithRedis+2*grace)
+			for range 3 {
+				commit()
+				oneEach("published afterwards", 3*grace)
+			}
+			before := polls.Load()
+			h.Publish(work("w"))
+			oneEach("the first one is published late", pollWithRedis/2)
+			if n := polls.Load() - before; n != 1 {
+				t.Errorf("relayed %t: %d polls for one late publication", relayed, n)
+			}
+			oneEach("in the end", time.Minute)
 		})
 	}
 }
