@@ -78,7 +78,7 @@ type Options struct {
 	Identity string
 	// Holder, if set, is the only controller id that the certificate may claim.
 	Holder string
-	// Life of new certificates; zero means DefaultLife.
+	// Life of new certificates; zero means DefaultLife. None outlives the authority.
 	Life time.Duration
 }
 
@@ -156,6 +156,9 @@ func (d Dir) ensure(o Options, now time.Time) error {
 			continue
 		}
 		want.KeyUsage, want.NotBefore, want.NotAfter = x509.KeyUsageDigitalSignature, now.Add(-backdate), now.Add(o.Life)
+		if want.NotAfter.After(ca.Leaf.NotAfter) {
+			want.NotAfter = ca.Leaf.NotAfter
+		}
 		if err := issue(files, want, &ca); err != nil {
 			return err
 		}
@@ -210,7 +213,8 @@ func current(files Files, want, ca *x509.Certificate, now time.Time) bool {
 	}
 	c := pair.Leaf
 	life := c.NotAfter.Sub(c.NotBefore) - backdate
-	return c.CheckSignatureFrom(ca) == nil && slices.Equal(Names(c), Names(want)) && c.NotAfter.Sub(now) > life/3
+	fresh := c.NotAfter.Sub(now) > life/3 || c.NotAfter.Equal(ca.NotAfter) // a new one would last no longer
+	return c.CheckSignatureFrom(ca) == nil && slices.Equal(Names(c), Names(want)) && fresh
 }
 
 // issue writes a new key and its certificate, self-signed if ca is nil. The

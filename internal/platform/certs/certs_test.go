@@ -126,3 +126,23 @@ func TestServerFollowsRotation(t *testing.T) {
 	check(t, os.Remove(d.Server().Key))
 	servesNewName()
 }
+
+func TestNoCertificateOutlivesItsAuthority(t *testing.T) {
+	d := Dir(t.TempDir())
+	check(t, d.Ensure(Options{}))
+	ca, err := Read(d.Server().CA)
+	check(t, err)
+	check(t, d.ensureAt(Options{}, ca.NotAfter.Add(-DefaultLife/2)))
+	for _, path := range []string{d.Server().Cert, d.Controller("").Cert} {
+		c, err := Read(path)
+		check(t, err)
+		if !c.NotAfter.Equal(ca.NotAfter) {
+			t.Errorf("%s expires %s, its authority %s", path, c.NotAfter, ca.NotAfter)
+		}
+	}
+	before := serials(t, d)
+	check(t, d.ensureAt(Options{}, ca.NotAfter.Add(-time.Hour)))
+	if serials(t, d) != before {
+		t.Error("certificates were renewed although that gains no time")
+	}
+}
