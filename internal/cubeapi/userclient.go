@@ -209,6 +209,8 @@ func (c *Client) ExecWith(ctx context.Context, r ExecRequest, s ExecStreams) (Ex
 		input, give := io.Pipe()
 		// The end of the command ends the body, whatever the input does.
 		defer give.Close()
+		// net/http does not return from a cancelled request while it is reading the body.
+		defer context.AfterFunc(ctx, func() { _ = give.CloseWithError(ctx.Err()) })()
 		go func() { // until the input ends, or nobody reads it
 			_, err := io.Copy(give, s.Stdin)
 			_ = give.CloseWithError(err) // never fails; without an error the input just ended

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -105,10 +106,11 @@ func TestExecIsAConversation(t *testing.T) {
 // A command that ends does not wait for the end of its input, nor does a
 // refusal; and input that breaks off ends the call of the host.
 func TestInputThatStaysOpen(t *testing.T) {
-	t.Parallel() // it waits for a minute
 	r, h, id := one(t, sqlite(t))
 	with := func(in io.Reader, q cubeapi.ExecRequest, api *cubeapi.Client) (cubeapi.ExecExit, error) {
-		return api.ExecWith(t.Context(), q, cubeapi.ExecStreams{Stdin: in, Stdout: io.Discard, Stderr: io.Discard})
+		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second) // before the server gives up on a silent body
+		defer cancel()
+		return api.ExecWith(ctx, q, cubeapi.ExecStreams{Stdin: in, Stdout: io.Discard, Stderr: io.Discard})
 	}
 	open, hold := io.Pipe()
 	defer hold.Close()

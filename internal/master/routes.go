@@ -73,13 +73,13 @@ func (m *Master) table(center *url.URL, metrics http.Handler) []route {
 		{openapi.Operation{Method: "DELETE", Path: cubeapi.PathSandbox, Tag: sandboxes, Summary: "Ends a sandbox; answers when it is gone.", In: js(cubeapi.SandboxDeleteRequest{}), Out: js(cubeapi.Envelope{}), Security: byUser}, h(m.serveDelete), false},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxList, Tag: sandboxes, Summary: "The sandboxes that live, newest first.", Params: []openapi.Param{{Name: "all", What: "also those that ended", Type: "boolean"}, q("host_id", "only those"), q("template_id", "only those, by id or alias"), q("state", "only those: RUNNING, PAUSED..., several with commas"), q("label", "only those with it, as key=value; may be given several times"), {Name: "limit", What: "rows of a page: 1 to 1000; without limit and cursor all come", Type: "integer"}, q("cursor", "next of the page before")}, Out: js(cubeapi.SandboxListAnswer{}), Security: byUser}, h(m.serveList), false},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxInfo, Tag: sandboxes, Summary: "One sandbox.", Params: []openapi.Param{must("sandbox_id"), {Name: "tokens", What: "true: with its tokens", Type: "boolean"}}, Out: js(cubeapi.SandboxAnswer{}), Security: byUser}, h(m.serveInfo), false},
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxExec, Tag: sandboxes, Summary: "Runs a command; the answer is a stream of events, one a line.", In: js(cubeapi.ExecRequest{}), Out: openapi.Body{Value: cubeapi.ExecEvent{}, Media: "application/x-ndjson"}, Security: byUser}, duplex(h(m.serveExec)), false},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxExec, Tag: sandboxes, Summary: "Runs a command; the answer is a stream of events, one a line.", In: js(cubeapi.ExecRequest{}), Out: openapi.Body{Value: cubeapi.ExecEvent{}, Media: "application/x-ndjson"}, Security: byUser}, h(m.serveExec), false},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxSignal, Tag: sandboxes, Summary: "Signals a command that runs.", In: js(cubeapi.ExecSignalRequest{}), Out: js(cubeapi.Envelope{}), Security: byUser}, h(m.serveSignal), false},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxResize, Tag: sandboxes, Summary: "Changes the size of a command's terminal.", In: js(cubeapi.ExecResizeRequest{}), Out: js(cubeapi.Envelope{}), Security: byUser}, h(m.serveResize), false},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxFiles, Tag: sandboxes, Summary: "The bytes of a file.", Params: file, Out: openapi.Bytes("application/octet-stream"), Security: byUser}, h(m.serveRead), false},
 		{openapi.Operation{Method: "PUT", Path: cubeapi.PathSandboxFiles, Tag: sandboxes, Summary: "Writes the body to a file.", Params: file, In: openapi.Bytes("application/octet-stream"), Out: js(cubeapi.FileAnswer{}), Security: byUser}, h(m.serveWrite), false},
 
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxForward, Tag: sandboxes, Summary: "One connection to a TCP port of a sandbox: the body goes to the port as it comes, the answer is what the port sends.", Params: []openapi.Param{must("sandbox_id"), {Name: "port", Required: true, Type: "integer"}}, In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Security: byUser}, duplex(h(m.serveForward)), false},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxForward, Tag: sandboxes, Summary: "One connection to a TCP port of a sandbox: the body goes to the port as it comes, the answer is what the port sends.", Params: []openapi.Param{must("sandbox_id"), {Name: "port", Required: true, Type: "integer"}}, In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Security: byUser}, h(m.serveForward), false},
 
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxPause, Tag: lives, Summary: "Keeps a sandbox on the disk of its host; answers when it is kept.", In: js(cubeapi.PauseRequest{}), Out: js(cubeapi.SandboxAnswer{}), Security: byUser}, h(m.servePause), false},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxResume, Tag: lives, Summary: "Brings a paused sandbox back; answers when it is usable.", In: js(cubeapi.ResumeRequest{}), Out: js(cubeapi.SandboxAnswer{}), Security: byUser}, h(m.serveResume), false},
@@ -175,6 +175,9 @@ func (m *Master) routes(reg *prometheus.Registry) (http.Handler, error) {
 		h := gates[r.Security](r.serve)
 		if r.Security == byUser {
 			h = signed(h)
+		}
+		if r.Path == cubeapi.PathSandboxExec || r.Path == cubeapi.PathSandboxForward {
+			h = duplex(h) // around the gate, whose refusal must not wait for the input either
 		}
 		mux.Handle(r.Method+" "+r.Path, h)
 	}

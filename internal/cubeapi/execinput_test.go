@@ -1,0 +1,31 @@
+package cubeapi_test
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+func TestExecWithOpenInputEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = bufio.NewReader(r.Body).ReadString('\n') // then the client waits for input
+		cancel()
+		_, _ = io.Copy(io.Discard, r.Body) // until the client leaves
+	}))
+	defer silent.Close()
+	open, hold := io.Pipe()
+	defer hold.Close()
+	rescue := time.AfterFunc(30*time.Second, func() { _ = hold.Close() })
+	_, err := cubeapi.NewClient(silent.URL, "key").ExecWith(ctx, cubeapi.ExecRequest{}, cubeapi.ExecStreams{Stdin: open})
+	if inTime := rescue.Stop(); err == nil || !inTime {
+		t.Errorf("%v; returned before the input ended: %t", err, inTime)
+	}
+}
