@@ -154,10 +154,6 @@ func (m *Master) routes(reg *prometheus.Registry) (http.Handler, error) {
 		return nil, fault.Wrap(fault.BadConfig, err, "master.template_center_addr")
 	}
 	table := m.table(center, telemetry.Handler(reg))
-	text, err := document(table).YAML()
-	if err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "document of the master")
-	}
 	a := m.cfg.Auth
 	gates := map[string]func(http.Handler) http.Handler{
 		byUser:  auth.RequireAPIKey(a.APIKey, a.InsecureOpen),
@@ -170,7 +166,7 @@ func (m *Master) routes(reg *prometheus.Registry) (http.Handler, error) {
 	mux := http.NewServeMux()
 	for _, r := range table {
 		if r.Path == cubeapi.PathOpenAPI {
-			r.serve = openapi.Handler(text)
+			r.serve = openapi.Handler(document(table).YAML)
 		}
 		h := gates[r.Security](r.serve)
 		if r.Security == byUser {

@@ -109,9 +109,8 @@ func New(d Deps) (*Center, error) {
 		c.board = &progress.Memory{}
 	}
 	c.queue = newQueue(c, d.Config.TemplateCenter.MaxConcurrentBuilds)
-	var err error
-	c.handler, err = c.routes(d.Metrics)
-	return c, err
+	c.handler = c.routes(d.Metrics)
+	return c, nil
 }
 
 // Open is New, and prepares the directories at once, so that a bad one is told

@@ -6,7 +6,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -67,12 +66,8 @@ func document(table []route) openapi.Document {
 	return d
 }
 
-func (c *Center) routes(reg *prometheus.Registry) (http.Handler, error) {
+func (c *Center) routes(reg *prometheus.Registry) http.Handler {
 	table := c.table(telemetry.Handler(reg))
-	text, err := document(table).YAML()
-	if err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "document of the template centre")
-	}
 	open := func(h http.Handler) http.Handler { return h }
 	gates := map[string]func(http.Handler) http.Handler{
 		byRole:  auth.RequireToken(cubeapi.HeaderCallbackToken, c.cfg.Auth.CallbackToken, c.cfg.Auth.InsecureOpen),
@@ -82,9 +77,9 @@ func (c *Center) routes(reg *prometheus.Registry) (http.Handler, error) {
 	mux := http.NewServeMux()
 	for _, r := range table {
 		if r.Path == cubeapi.PathOpenAPI {
-			r.serve = openapi.Handler(text)
+			r.serve = openapi.Handler(document(table).YAML)
 		}
 		mux.Handle(r.Method+" "+r.Path, gates[r.Security](r.serve))
 	}
-	return serve.NewMiddleware("templatecenter", c.log, reg).Wrap(mux), nil
+	return serve.NewMiddleware("templatecenter", c.log, reg).Wrap(mux)
 }

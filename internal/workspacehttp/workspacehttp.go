@@ -39,10 +39,6 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 	if err != nil {
 		return err
 	}
-	document, err := Document()
-	if err != nil {
-		return err
-	}
 	if err := ensureTenant(ctx, o); err != nil {
 		return fmt.Errorf("create workspace_api.tenant for workspace_api.user: %w", err)
 	}
@@ -61,7 +57,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, r, http.StatusNotFound, &fault.Error{Code: fault.NoSuchThing, Message: "no such path", Remedy: "see /openapi.yaml"})
 	})
-	mux.Handle("GET /openapi.yaml", openapi.Handler(document))
+	mux.Handle("GET /openapi.yaml", openapi.Handler(Document))
 	return nil
 }
 

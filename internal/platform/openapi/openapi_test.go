@@ -1,6 +1,9 @@
 package openapi_test
 
 import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -85,5 +88,22 @@ func TestADocumentRefusesWhatIsTwice(t *testing.T) {
 	d.Operations[1].Out = openapi.JSON(thing{})
 	if _, err := d.YAML(); err == nil {
 		t.Error("two types of one name were taken")
+	}
+}
+
+func TestADocumentIsRenderedOnceAndOnDemand(t *testing.T) {
+	for status, err := range map[int]error{http.StatusOK: nil, http.StatusInternalServerError: errors.New("broken")} {
+		renders := 0
+		h := openapi.Handler(func() ([]byte, error) { renders++; return []byte("text"), err })
+		if renders != 0 {
+			t.Error("it was rendered before any request")
+		}
+		for range 2 {
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))
+			if w.Code != status || renders != 1 || (w.Body.String() == "text") != (err == nil) {
+				t.Errorf("HTTP %d, %q, after %d renders", w.Code, w.Body, renders)
+			}
+		}
 	}
 }

@@ -1,10 +1,23 @@
 package openapi
 
-import "net/http"
+import (
+	"net/http"
+	"sync"
 
-// Handler serves a document.
-func Handler(text []byte) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+// Handler serves a document. Rendering is slow and seldom needed, so render is
+// called once, at the first request; its error is answered as fault.Bug.
+func Handler(render func() ([]byte, error)) http.Handler {
+	render = sync.OnceValues(render)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		text, err := render()
+		if err != nil {
+			serve.WriteError(w, r, fault.Wrap(fault.Bug, err, "OpenAPI document"))
+			return
+		}
 		w.Header().Set("Content-Type", "application/yaml")
 		_, _ = w.Write(text) // a broken connection is the client's loss
 	})
