@@ -101,9 +101,9 @@ func (c *cycle) refusal(d *Decision) error {
 	}
 	code, parts := fault.NoHost, []string{}
 	for _, o := range d.Out {
-		if o.Plugin == "health" {
-			if n := c.cordoned(); n > 0 {
-				parts, o.Hosts = append(parts, fmt.Sprintf("cordon %d", n)), o.Hosts-n
+		if apart := filters[o.Plugin].apart; apart != nil {
+			if n := c.droppedFor(o.Plugin, apart); n > 0 {
+				parts, o.Hosts = append(parts, fmt.Sprintf("%s %d", apart.name, n)), o.Hosts-n
 			}
 		}
 		if o.Hosts > 0 {
@@ -125,17 +125,14 @@ func (c *cycle) refusal(d *Decision) error {
 	return fault.New(code, "place sandbox %s: %d hosts considered, %s", c.req.Sandbox, d.Considered, reasons)
 }
 
-// cordoned counts the hosts that the health filter dropped for their cordon alone.
-func (c *cycle) cordoned() (hosts int) {
+// droppedFor counts the hosts that reached the filter called plugin and were dropped for that cause.
+func (c *cycle) droppedFor(plugin string, why *cause) (hosts int) {
 	for k, p := range c.view.pages {
-		m := each(p.live&p.ready&p.cordoned, func(i int) bool { return p.heard[i] >= c.cut[0] })
-		if m == 0 {
-			continue
-		}
 		c.on(k)
+		m := why.drops(c, p.live)
 		for _, n := range c.running {
 			f := &c.prof.filters[n]
-			if f.name == "health" {
+			if m == 0 || f.name == plugin {
 				break
 			}
 			m = f.pass(c, m)

@@ -23,6 +23,13 @@ type filter struct {
 	direct   bool
 	pass     func(c *cycle, m uint64) uint64
 	why      func(c *cycle, i int) string
+	apart    *cause // may be nil
+}
+
+// cause is one of a filter's reasons that a refusal counts under its own name.
+type cause struct {
+	name  string
+	drops func(c *cycle, m uint64) uint64 // which of m the filter drops for this reason alone
 }
 
 // constant is a reason that is the same for every host.
@@ -39,7 +46,7 @@ var filters = map[string]filter{
 		pass: func(c *cycle, m uint64) uint64 { return m &^ c.barred.at(c.k) },
 		why:  constant("too many calls of it failed lately"),
 	},
-	"health": {direct: true, pass: healthy, why: whyUnhealthy},
+	"health": {direct: true, pass: healthy, why: whyUnhealthy, apart: &cause{"cordon", onlyCordoned}},
 	"scope": {
 		direct: true,
 		pass: func(c *cycle, m uint64) uint64 {
@@ -135,6 +142,10 @@ func healthy(c *cycle, m uint64) uint64 {
 		return m
 	}
 	return each(m, func(i int) bool { return c.p.heard[i] >= c.cut[0] })
+}
+
+func onlyCordoned(c *cycle, m uint64) uint64 {
+	return each(m&c.p.ready&c.p.cordoned, func(i int) bool { return c.p.heard[i] >= c.cut[0] })
 }
 
 func whyUnhealthy(c *cycle, i int) string {
