@@ -78,7 +78,7 @@ func (t *txn) workspaces(ctx context.Context, ids []workspace.ID) (all []*worksp
 }
 
 // owned reads a record under the lock of its Workspace, with that aggregate.
-func owned[I ~string, T any](ctx context.Context, t *txn, table workspacedb.Table[I, T], id I) (*workspace.Aggregate, *T, error) {
+func owned[I ~string, T any](ctx context.Context, t *txn, table *workspacedb.Table[I, T], id I) (*workspace.Aggregate, *T, error) {
 	w, err := table.LockWorkspace(ctx, t.u, id)
 	if err != nil {
 		return nil, nil, err

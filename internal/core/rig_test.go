@@ -198,7 +198,7 @@ func (w *world) number(query string) (n int64) {
 func (w *world) rows(table string) int { return int(w.number("SELECT COUNT(*) FROM " + table)) }
 
 // stored reads a record as it is in the database, past every rule of visibility.
-func stored[I ~string, T any](r rig, table workspacedb.Table[I, T], id I) (record *T) {
+func stored[I ~string, T any](r rig, table *workspacedb.Table[I, T], id I) (record *T) {
 	r.Helper()
 	r.ok(r.cloud.DB.View(r.Context(), func(tx *store.Tx) (err error) {
 		record, err = table.Get(r.Context(), workspacedb.NewUnit(tx), id)

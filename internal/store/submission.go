@@ -58,7 +58,7 @@ type Answer struct {
 // Keep stores answers, or fails with ErrLostRace if any submission has one.
 func (tx *Tx) Keep(ctx context.Context, answers ...Answer) error {
 	for some := range Batches(answers, func(a Answer) int { return len(a.Body) }) {
-		var args []any
+		args := make([]any, 0, 5*len(some))
 		for _, a := range some {
 			args = append(args, []byte(a.Holder), []byte(a.ID), a.Fingerprint, a.Body, tx.Now.UnixMicro())
 		}

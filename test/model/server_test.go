@@ -270,7 +270,7 @@ func (x *exchange) audit() any {
 	return all
 }
 
-func rows[I ~string, T any](x *exchange, tx *store.Tx, table workspacedb.Table[I, T], name string) []*T {
+func rows[I ~string, T any](x *exchange, tx *store.Tx, table *workspacedb.Table[I, T], name string) []*T {
 	ids, errIDs := store.Collect(x.ctx, tx, func(s store.Scanner) (id I, err error) {
 		err = s.Scan(&id)
 		return id, err

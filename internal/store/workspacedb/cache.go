@@ -58,6 +58,14 @@ func (c *Cache) keep(k key, d *decoded) {
 	c.young[k] = d
 }
 
+// intern returns a copy of value, which is the Cache's own if it has these bytes for k.
+func (c *Cache) intern(k key, value []byte) []byte {
+	if d := c.get(k); d != nil && bytes.Equal(d.body, value) {
+		return d.body
+	}
+	return bytes.Clone(value)
+}
+
 // decode returns the meaning of a row's body, which the caller must not change.
 func (c *Cache) decode(t anyTable, id string, body []byte) (*decoded, error) {
 	k := key{t.String(), id}

@@ -3,6 +3,7 @@ package workspacedb
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,10 +13,13 @@ import (
 )
 
 // source is a column of a table.
-type source struct{ table, column string }
+type source struct {
+	table  anyTable
+	column string
+}
 
 func (s source) compare(o source) int {
-	return cmp.Or(strings.Compare(s.table, o.table), strings.Compare(s.column, o.column))
+	return cmp.Or(strings.Compare(s.table.String(), o.table.String()), strings.Compare(s.column, o.column))
 }
 
 // lookup asks for one column of one row, and takes the answer.
@@ -25,7 +29,7 @@ type lookup struct {
 	lock bool // for Together: it is found only if its lock is free
 
 	rev   int64
-	value []byte // shared by lookups of the same row
+	value []byte // shared with other lookups, and with the Cache
 }
 
 func (l *lookup) found() bool { return l.rev != 0 }
@@ -34,7 +38,7 @@ func (l *lookup) found() bool { return l.rev != 0 }
 const fetchAtOnce = 256
 
 // fetch answers lookups. locking ends the query, and needs them to have one source.
-func fetch(ctx context.Context, tx *store.Tx, lookups []*lookup, locking string) error {
+func fetch(ctx context.Context, tx *store.Tx, cache *Cache, lookups []*lookup, locking string) error {
 	for some := range slices.Chunk(lookups, fetchAtOnce) {
 		ids, byID := map[source][]any{}, make(map[string][]*lookup, len(some))
 		for _, l := range some {
@@ -45,18 +49,20 @@ func fetch(ctx context.Context, tx *store.Tx, lookups []*lookup, locking string)
 		var args []any
 		for i, s := range sources {
 			in, more := store.In(ids[s])
-			selects = append(selects, `SELECT `+strconv.Itoa(i)+`, id, rev, `+s.column+` FROM `+s.table+tx.ByKey()+` WHERE id`+in)
+			selects = append(selects, `SELECT `+strconv.Itoa(i)+`, id, rev, `+s.column+` FROM `+s.table.String()+tx.ByKey()+` WHERE id`+in)
 			args = append(args, more...)
 		}
-		_, err := store.Collect(ctx, tx, func(s store.Scanner) (i int64, err error) {
-			var got lookup
-			err = s.Scan(&i, &got.id, &got.rev, &got.value)
-			for _, l := range byID[got.id] {
+		var i, rev int64
+		var id, value sql.RawBytes // the driver's, until the next row
+		into := []any{&i, &id, &rev, &value}
+		_, err := store.Collect(ctx, tx, func(s store.Scanner) (none struct{}, err error) {
+			err = s.Scan(into...)
+			for _, l := range byID[string(id)] {
 				if l.source == sources[i] {
-					l.rev, l.value = got.rev, got.value
+					l.rev, l.value = rev, cache.intern(key{l.table.String(), l.id}, value)
 				}
 			}
-			return i, err
+			return none, err
 		}, strings.Join(selects, ` UNION ALL `)+locking, args...)
 		if err != nil {
 			return err

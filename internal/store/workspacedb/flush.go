@@ -99,6 +99,11 @@ type statement struct {
 	args []any
 }
 
+// reserve makes room for a usual statement, so that it is not copied while it grows.
+func (s *statement) reserve(writes []Write) {
+	s.text, s.args = make([]byte, 0, 256+64*len(writes)), make([]any, 0, 4+9*len(writes))
+}
+
 func (s *statement) add(text string, args ...any) {
 	s.text, s.args = append(s.text, text...), append(s.args, args...)
 }
@@ -116,6 +121,7 @@ func (s *statement) byRow(writes []Write, value func(Write) any) {
 }
 
 func update(tx *store.Tx, writes []Write, fence statement) (s statement) {
+	s.reserve(writes)
 	s.add(`UPDATE ` + writes[0].was.table + tx.ByKey() + ` SET rev = rev + 1, body = `)
 	s.byRow(writes, func(w Write) any { return w.body })
 	for i, c := range writes[0].columns {
@@ -136,6 +142,7 @@ func update(tx *store.Tx, writes []Write, fence statement) (s statement) {
 
 // insert has the fence for the rev of its first row: 1, or a null that fails them all.
 func insert(_ *store.Tx, writes []Write, fence statement) (s statement) {
+	s.reserve(writes)
 	s.add(`INSERT INTO ` + writes[0].was.table + ` (rev, id, body`)
 	for _, c := range writes[0].columns {
 		s.add(`, ` + c.name)

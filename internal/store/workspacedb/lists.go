@@ -22,7 +22,7 @@ type List[T any] struct {
 
 // pageBy lists by a unique column, whose value cursor returns. Rows in which it
 // is null are left out.
-func (t Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by string, cursor func(*T) string, where string, args ...any) (List[*T], error) {
+func (t *Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by string, cursor func(*T) string, where string, args ...any) (List[*T], error) {
 	items, err := t.list(ctx, u, `WHERE `+where+` AND `+by+` > ? ORDER BY `+by+` LIMIT ?`, append(args, bounded(p.After), p.Limit+1)...)
 	if len(items) <= p.Limit {
 		return List[*T]{Items: items}, err
@@ -31,7 +31,7 @@ func (t Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by string, cur
 }
 
 // page lists by id, which for Cloud's own ids is by age.
-func (t Table[I, T]) page(ctx context.Context, u *Unit, p Page, where string, args ...any) (List[*T], error) {
+func (t *Table[I, T]) page(ctx context.Context, u *Unit, p Page, where string, args ...any) (List[*T], error) {
 	return t.pageBy(ctx, u, p, "id", func(r *T) string { return string(t.id(r)) }, where, args...)
 }
 
@@ -106,7 +106,7 @@ func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (page
 			if size >= pendingBytes {
 				return page, err
 			}
-			size += len(u.byKey[Executions.Ref(e.ID).key].stored.body)
+			size += len(u.byKey[Executions.Ref(e.ID).key()].stored.body)
 			page.Items, page.Next = append(page.Items, e), cursor(e)
 		}
 		if page.Next = some.Next; err != nil || page.Next == "" || len(page.Items) == p.Limit {

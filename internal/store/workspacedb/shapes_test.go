@@ -60,7 +60,7 @@ func leaves(path string, v any) (lines []string) {
 
 // shape describes what the table stores of a record with every field set, which
 // must come back whole: JSON drops an embedded field that another hides.
-func (t Table[I, T]) shape(test *testing.T) []string {
+func (t *Table[I, T]) shape(test *testing.T) []string {
 	var record, back T
 	var plain any
 	fill(test, reflect.ValueOf(&record).Elem(), t.name)

@@ -10,40 +10,40 @@ import (
 
 // The tables, each with the columns that are derived from its records.
 var (
-	Tenants = Table[workspace.TenantID, workspace.Tenant]{
+	Tenants = &Table[workspace.TenantID, workspace.Tenant]{
 		name: "tenant",
 		id:   func(t *workspace.Tenant) workspace.TenantID { return t.ID },
 		columns: func(t *workspace.Tenant) []column {
 			return []column{{"plugins_version", t.Version}}
 		},
 	}
-	Members = Table[Key, workspace.Member]{
+	Members = &Table[Key, workspace.Member]{
 		name: "tenant_member",
 		id:   func(m *workspace.Member) Key { return MemberKey(m.Tenant, m.User) },
 		columns: func(m *workspace.Member) []column {
 			return []column{{"tenant_id", m.Tenant}, {"active_admin", m.Admin && m.Active()}}
 		},
 	}
-	Catalog = Table[Key, workspace.CatalogEntry]{
+	Catalog = &Table[Key, workspace.CatalogEntry]{
 		name: "plugin_catalog",
 		id:   func(e *workspace.CatalogEntry) Key { return CatalogKey(e.Tenant, e.ID, e.Version) },
 		columns: func(e *workspace.CatalogEntry) []column {
 			return []column{{"tenant_id", e.Tenant}}
 		},
 	}
-	Projects = Table[workspace.ProjectID, workspace.Project]{
+	Projects = &Table[workspace.ProjectID, workspace.Project]{
 		name: "project",
 		id:   func(p *workspace.Project) workspace.ProjectID { return p.ID },
 		columns: func(p *workspace.Project) []column {
 			return []column{{"tenant_id", p.Tenant}, {"state", p.State}}
 		},
 	}
-	Workspaces = Table[workspace.ID, workspace.Workspace]{
+	Workspaces = &Table[workspace.ID, workspace.Workspace]{
 		name:    "workspace",
 		id:      func(w *workspace.Workspace) workspace.ID { return w.ID },
 		columns: workspaceColumns,
 	}
-	Operations = Table[workspace.OperationID, workspace.Operation]{
+	Operations = &Table[workspace.OperationID, workspace.Operation]{
 		name: "operation",
 		id:   func(o *workspace.Operation) workspace.OperationID { return o.ID },
 		columns: func(o *workspace.Operation) []column {
@@ -58,14 +58,14 @@ var (
 			}
 		},
 	}
-	Effects = Table[workspace.EffectID, workspace.Effect]{
+	Effects = &Table[workspace.EffectID, workspace.Effect]{
 		name: "effect",
 		id:   func(e *workspace.Effect) workspace.EffectID { return e.ID },
 		columns: func(e *workspace.Effect) []column {
 			return []column{{"workspace_id", e.Workspace}, {"operation_id", e.Operation}, {"kind", e.Kind}, {"state", e.State}}
 		},
 	}
-	Nodes = Table[workspace.NodeInstanceID, workspace.Node]{
+	Nodes = &Table[workspace.NodeInstanceID, workspace.Node]{
 		name: "node",
 		id:   func(n *workspace.Node) workspace.NodeInstanceID { return n.ID },
 		columns: func(n *workspace.Node) []column {
@@ -78,7 +78,7 @@ var (
 			}
 		},
 	}
-	Executions = Table[workspace.ExecutionID, workspace.Execution]{
+	Executions = &Table[workspace.ExecutionID, workspace.Execution]{
 		name: "execution",
 		id:   func(e *workspace.Execution) workspace.ExecutionID { return e.ID },
 		columns: func(e *workspace.Execution) []column {
@@ -90,12 +90,12 @@ var (
 			}
 		},
 	}
-	Receipts = Table[Key, workspace.Receipt]{
+	Receipts = &Table[Key, workspace.Receipt]{
 		name:    "receipt",
 		id:      func(r *workspace.Receipt) Key { return ReceiptKey(r.Execution, r.Sequence) },
 		columns: func(*workspace.Receipt) []column { return nil },
 	}
-	ForceStops = Table[workspace.ForceStopID, workspace.ForceStop]{
+	ForceStops = &Table[workspace.ForceStopID, workspace.ForceStop]{
 		name: "force_stop",
 		id:   func(f *workspace.ForceStop) workspace.ForceStopID { return f.ID },
 		columns: func(f *workspace.ForceStop) []column {
@@ -106,17 +106,17 @@ var (
 			}
 		},
 	}
-	Runs = Table[workspace.RunID, workspace.Run]{
+	Runs = &Table[workspace.RunID, workspace.Run]{
 		name:    "run",
 		id:      func(r *workspace.Run) workspace.RunID { return r.ID },
 		columns: runColumns,
 	}
-	Entries = Table[Key, workspace.Entry]{
+	Entries = &Table[Key, workspace.Entry]{
 		name:    "thread_entry",
 		id:      func(e *workspace.Entry) Key { return entryKey(e.Run, e.Seq) },
 		columns: func(*workspace.Entry) []column { return nil },
 	}
-	Commands = Table[workspace.CommandID, workspace.Command]{
+	Commands = &Table[workspace.CommandID, workspace.Command]{
 		name: "thread_command",
 		id:   func(c *workspace.Command) workspace.CommandID { return c.ID },
 		columns: func(c *workspace.Command) []column {

@@ -3,6 +3,7 @@ package workspacedb
 import (
 	"context"
 	"iter"
+	"runtime"
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -49,6 +50,7 @@ func Together(ctx context.Context, tx *store.Tx, cache *Cache, n int, work func(
 	holders, resumes := map[key]*member{}, make([]func() ([]*lookup, bool), n)
 	for i := range resumes {
 		resume, stop := iter.Pull(func(yield func([]*lookup) bool) {
+			growStack()
 			u := NewUnit(tx)
 			u.cache, u.member = cache, &member{yield: yield, holders: holders}
 			if err := work(i, u); err != nil && fault.Of(err) == fault.Bug {
@@ -70,14 +72,23 @@ func Together(ctx context.Context, tx *store.Tx, cache *Cache, n int, work func(
 		if len(wanted) == 0 {
 			return nil
 		}
-		if err := serve(ctx, tx, wanted); err != nil {
+		if err := serve(ctx, tx, cache, wanted); err != nil {
 			return err
 		}
 	}
 }
 
-func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
-	var reads []*lookup
+// growStack gives a new coroutine at once the stack that a call needs. Growing it
+// step by step would copy and adjust every frame of the rules, two or three times.
+//
+//go:noinline
+func growStack() {
+	var frame [8 << 10]byte
+	runtime.KeepAlive(&frame)
+}
+
+func serve(ctx context.Context, tx *store.Tx, cache *Cache, wanted []*lookup) error {
+	reads := make([]*lookup, 0, len(wanted))
 	locks := map[source][]*lookup{}
 	for _, l := range wanted {
 		if l.lock {
@@ -87,11 +98,11 @@ func serve(ctx context.Context, tx *store.Tx, wanted []*lookup) error {
 		}
 	}
 	for _, some := range locks {
-		if err := fetch(ctx, tx, some, tx.SkipLocked()); err != nil {
+		if err := fetch(ctx, tx, cache, some, tx.SkipLocked()); err != nil {
 			return err
 		}
 	}
-	return fetch(ctx, tx, reads, "")
+	return fetch(ctx, tx, cache, reads, "")
 }
 
 // await returns when the lookups, of which there must be some, are answered.
@@ -102,13 +113,13 @@ func (m *member) await(lookups ...*lookup) error {
 	return nil
 }
 
-func (t Table[I, T]) lockInGroup(u *Unit, id I) (*T, error) {
+func (t *Table[I, T]) lockInGroup(u *Unit, id I) (*T, error) {
 	m, k := u.member, key{t.name, string(id)}
 	if holder := m.holders[k]; holder != nil && holder != m {
 		return nil, errAlone
 	}
 	m.holders[k] = m
-	l := &lookup{source: source{t.name, "body"}, id: bounded(id), lock: true}
+	l := &lookup{source: source{t, "body"}, id: bounded(id), lock: true}
 	if m.await(l) != nil || !l.found() {
 		return nil, errAlone
 	}
@@ -116,13 +127,13 @@ func (t Table[I, T]) lockInGroup(u *Unit, id I) (*T, error) {
 	return t.Loaded(u, id), err
 }
 
-func (t Table[I, T]) lockWorkspaceInGroup(u *Unit, id I) (*workspace.Workspace, error) {
+func (t *Table[I, T]) lockWorkspaceInGroup(u *Unit, id I) (*workspace.Workspace, error) {
 	k := key{t.name, string(id)}
 	if owner := u.cache.get(k).owner(); owner != "" {
 		u.member.guesses = append(u.member.guesses, guess{k, owner})
 		return Workspaces.lockInGroup(u, owner)
 	}
-	l := &lookup{source: source{t.name, ownerColumn}, id: bounded(id)}
+	l := &lookup{source: source{t, ownerColumn}, id: bounded(id)}
 	if u.member.await(l) != nil || !l.found() {
 		return nil, errAlone
 	}

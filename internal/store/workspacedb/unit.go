@@ -9,6 +9,7 @@ package workspacedb
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -92,16 +93,16 @@ type anyTable interface {
 	decode(body []byte) (*decoded, error)
 }
 
-func (t Table[I, T]) identify(record any) (key, bool) {
+func (t *Table[I, T]) identify(record any) (key, bool) {
 	if mine, ok := record.(*T); ok {
 		return key{t.name, string(t.id(mine))}, true
 	}
 	return key{}, false
 }
 
-func (t Table[I, T]) derive(record any) []column { return t.columns(record.(*T)) }
+func (t *Table[I, T]) derive(record any) []column { return t.columns(record.(*T)) }
 
-func (t Table[I, T]) decode(body []byte) (*decoded, error) {
+func (t *Table[I, T]) decode(body []byte) (*decoded, error) {
 	record := new(T)
 	if err := decodeBody(body, record); err != nil {
 		return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
@@ -109,10 +110,10 @@ func (t Table[I, T]) decode(body []byte) (*decoded, error) {
 	return &decoded{body, record, t.columns(record)}, nil
 }
 
-func (t Table[I, T]) String() string { return t.name }
+func (t *Table[I, T]) String() string { return t.name }
 
 // list reads the records that rest selects; it calls their table t.
-func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any) ([]*T, error) {
+func (t *Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any) ([]*T, error) {
 	return store.Collect(ctx, u.tx, func(s store.Scanner) (*T, error) {
 		var got lookup
 		err := s.Scan(&got.id, &got.rev, &got.value)
@@ -123,7 +124,7 @@ func (t Table[I, T]) list(ctx context.Context, u *Unit, rest string, args ...any
 	}, `SELECT t.id, t.rev, t.body FROM `+t.name+` t `+rest, args...)
 }
 
-func (t Table[I, T]) first(ctx context.Context, u *Unit, rest string, args ...any) (*T, error) {
+func (t *Table[I, T]) first(ctx context.Context, u *Unit, rest string, args ...any) (*T, error) {
 	list, err := t.list(ctx, u, rest, args...)
 	if err != nil || len(list) == 0 {
 		return nil, err
@@ -136,13 +137,13 @@ func (t Table[I, T]) first(ctx context.Context, u *Unit, rest string, args ...an
 const maxKey = 400
 
 // Find returns a record, or nil. The empty id names none.
-func (t Table[I, T]) Find(ctx context.Context, u *Unit, id I) (*T, error) {
+func (t *Table[I, T]) Find(ctx context.Context, u *Unit, id I) (*T, error) {
 	err := u.Load(ctx, t.Ref(id))
 	return t.Loaded(u, id), err
 }
 
 // Loaded returns a record that the unit has read, or nil.
-func (t Table[I, T]) Loaded(u *Unit, id I) *T {
+func (t *Table[I, T]) Loaded(u *Unit, id I) *T {
 	if r := u.byKey[key{t.name, string(id)}]; r != nil {
 		return r.record.(*T)
 	}
@@ -150,7 +151,7 @@ func (t Table[I, T]) Loaded(u *Unit, id I) *T {
 }
 
 // All returns the records that ids name, in their order.
-func (t Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err error) {
+func (t *Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err error) {
 	refs := make([]Ref, len(ids))
 	for i, id := range ids {
 		refs[i] = t.Ref(id)
@@ -166,39 +167,41 @@ func (t Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err e
 
 // Ref names a record of any table.
 type Ref struct {
-	key
 	of anyTable
+	id string
 }
 
+func (r Ref) key() key { return key{r.of.String(), r.id} }
+
 // Ref names a record for Load.
-func (t Table[I, T]) Ref(id I) Ref { return Ref{key{t.name, string(id)}, t} }
+func (t *Table[I, T]) Ref(id I) Ref { return Ref{t, string(id)} }
 
 // Load reads those of refs that the unit has not looked for yet, many in one
 // round trip whatever their tables.
 func (u *Unit) Load(ctx context.Context, refs ...Ref) (err error) {
-	var wanted []Ref
 	var lookups []*lookup
-	for _, r := range refs {
-		if _, known := u.byKey[r.key]; !known && r.id != "" && len(r.id) <= maxKey {
-			wanted, u.byKey[r.key] = append(wanted, r), nil
-			lookups = append(lookups, &lookup{source: source{r.table, "body"}, id: r.id})
+	for i, r := range refs {
+		k := r.key()
+		if _, known := u.byKey[k]; !known && r.id != "" && len(r.id) <= maxKey {
+			u.byKey[k] = nil
+			lookups = append(slices.Grow(lookups, len(refs)-i), &lookup{source: source{r.of, "body"}, id: r.id})
 		}
 	}
 	if u.member != nil && len(lookups) > 0 {
 		err = u.member.await(lookups...)
 	} else {
-		err = fetch(ctx, u.tx, lookups, "")
+		err = fetch(ctx, u.tx, u.cache, lookups, "")
 	}
-	for i, l := range lookups {
+	for _, l := range lookups {
 		if err == nil && l.found() {
-			err = u.read(wanted[i].of, l.id, l.rev, l.value)
+			err = u.read(l.table, l.id, l.rev, l.value)
 		}
 	}
 	return err
 }
 
 // Get returns a record, or fault.NoSuchThing.
-func (t Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
+func (t *Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
 	record, err := t.Find(ctx, u, id)
 	if err == nil && record == nil {
 		err = t.Missing(id)
@@ -208,10 +211,12 @@ func (t Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
 
 // Missing is the error for an id that names nothing, or nothing that the caller
 // may know of.
-func (t Table[I, T]) Missing(id I) error { return fault.New(fault.NoSuchThing, "%s %.64q", t.name, id) }
+func (t *Table[I, T]) Missing(id I) error {
+	return fault.New(fault.NoSuchThing, "%s %.64q", t.name, id)
+}
 
 // Lock is Get that keeps other writers of the record waiting until the commit.
-func (t Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
+func (t *Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
 	if u.member != nil {
 		return t.lockInGroup(u, id)
 	}
@@ -224,7 +229,7 @@ func (t Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
 
 // LockWorkspace locks the Workspace that a record belongs to, which guards the
 // record too: read it afterwards.
-func (t Table[I, T]) LockWorkspace(ctx context.Context, u *Unit, id I) (*workspace.Workspace, error) {
+func (t *Table[I, T]) LockWorkspace(ctx context.Context, u *Unit, id I) (*workspace.Workspace, error) {
 	if u.member != nil {
 		return t.lockWorkspaceInGroup(u, id)
 	}
