@@ -48,15 +48,17 @@ func (l *load) round(ctx context.Context, span time.Duration) error {
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
-// over is the median of the rounds' ratios.
+// over is the median of the rounds' ratios, with their quartiles in its note.
 func (l *load) over(peer *load, name, note string) bench.Figure {
 	ratios := make([]float64, len(l.rates))
 	for i := range ratios {
 		ratios[i] = l.rates[i] / peer.rates[i]
 	}
+	slices.Sort(ratios)
+	low, high := ratios[len(ratios)/4], ratios[len(ratios)-1-len(ratios)/4]
 	return bench.Figure{
 		Name: name, Value: median(ratios), Unit: "x", N: len(ratios),
-		Note: fmt.Sprintf("%.0f/s over %.0f/s; %s", median(l.rates), median(peer.rates), note),
+		Note: fmt.Sprintf("quartiles %.2f-%.2f; %.0f/s over %.0f/s; %s", low, high, median(l.rates), median(peer.rates), note),
 	}
 }
 
@@ -112,7 +114,7 @@ func writes(ctx context.Context, name, dsn string, o options) (figures []bench.F
 		return apart[0].write(ctx, f)
 	}}
 	for range o.rounds {
-		for _, l := range []*load{plain, fenced, many, one, serial} {
+		for _, l := range []*load{fenced, plain, many, one, serial} { // the peer between the two it is compared with: machines drift
 			for _, c := range slices.Concat(apart, together) { // a silent Node takes no dispatch
 				if err := c.heartbeat(ctx, f); err != nil {
 					return nil, err
