@@ -47,7 +47,7 @@ func (m *Master) serveExec(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
-	if err := m.exec(ctx, w, c); err != nil {
+	if err := m.exec(ctx, w, r, c); err != nil {
 		serve.WriteError(w, r, err)
 	}
 }
@@ -146,7 +146,7 @@ func terminalOut(t *cubeapi.TerminalSize) *hostpb.TerminalSize {
 }
 
 // exec runs a command. An error means that nothing was sent to w yet.
-func (m *Master) exec(ctx context.Context, w http.ResponseWriter, c command) error {
+func (m *Master) exec(ctx context.Context, w http.ResponseWriter, r *http.Request, c command) error {
 	client, id, done, err := m.use(ctx, c.SandboxID)
 	if err != nil {
 		return err
@@ -158,6 +158,7 @@ func (m *Master) exec(ctx context.Context, w http.ResponseWriter, c command) err
 		cancel()
 		return hostFault(ctx, err, id)
 	}
+	serve.AllowIdle(r)
 	fed := make(chan struct{})
 	go func() { // c.end waits for it
 		defer close(fed)

@@ -58,6 +58,7 @@ func (m *Master) forward(w http.ResponseWriter, r *http.Request, sandboxID strin
 	if flush.Flush() != nil {
 		return nil // the caller went away
 	}
+	serve.AllowIdle(r)
 	sent := make(chan struct{})
 	go func() { // waited for below
 		defer close(sent)

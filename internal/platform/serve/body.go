@@ -21,17 +21,29 @@ func patient(w http.ResponseWriter, r *http.Request, limit time.Duration) {
 	r.Body = b
 }
 
+// AllowIdle lifts the time limit from the body of r, for a stream whose caller is
+// accepted. Call it while nothing reads the body. The handler must then read to the
+// end, or set a read deadline before it returns: net/http would wait for the rest.
+func AllowIdle(r *http.Request) {
+	if b, ok := r.Body.(*body); ok {
+		b.limit = 0
+		b.wait(0)
+	}
+}
+
 type body struct {
 	io.ReadCloser
 	conn  *http.ResponseController
-	limit time.Duration
+	limit time.Duration // 0: the deadline is the handler's
 }
 
 // Read reads with a limit of its own. The end of the body lifts it: from then on
 // the server reads only to learn that the client went away, and such a read
 // that timed out would be taken for that.
 func (b *body) Read(p []byte) (int, error) {
-	b.wait(b.limit)
+	if b.limit > 0 {
+		b.wait(b.limit)
+	}
 	n, err := b.ReadCloser.Read(p)
 	if err == io.EOF { //nolint:errorlint // as io.Reader has it
 		b.wait(0)
