@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"crypto/sha256"
+	"database/sql"
 	"embed"
 	"encoding/hex"
 	"errors"
@@ -68,9 +69,29 @@ func (s *Store) migrate(ctx context.Context, apply bool) error {
 	}
 	locked, err := s.WithLock(ctx, "paddock_migration", migrateTime, s.applySteps)
 	if err == nil && !locked {
-		err = fault.New(fault.StoreUnavailable, "schema: another program has been migrating it for over %s", migrateTime)
+		err = errMigrating
 	}
 	return err
+}
+
+var errMigrating = fault.New(fault.StoreUnavailable, "schema: another program has been migrating it for over %s", migrateTime)
+
+// stepLock names a MySQL lock that goose takes on the connection of the steps. The
+// server goes on with the ALTER of a program that died, and this lock lasts as long,
+// while that of migrate ends at once.
+type stepLock string
+
+func (l stepLock) SessionLock(ctx context.Context, c *sql.Conn) error {
+	locked, err := getLock(ctx, c, string(l), migrateTime)
+	if err == nil && !locked {
+		err = errMigrating
+	}
+	return err
+}
+
+func (l stepLock) SessionUnlock(ctx context.Context, c *sql.Conn) error {
+	releaseLock(ctx, c, string(l))
+	return nil
 }
 
 func (s *Store) applySteps(ctx context.Context) error {
@@ -84,11 +105,11 @@ func (s *Store) applySteps(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	kind := goose.DialectSQLite3
+	kind, options := goose.DialectSQLite3, []goose.ProviderOption{goose.WithLogger(goose.NopLogger())}
 	if s.d.name == "mysql" {
-		kind = goose.DialectMySQL
+		kind, options = goose.DialectMySQL, append(options, goose.WithSessionLocker(stepLock(LockName(s.scope+"paddock_step"))))
 	}
-	p, err := goose.NewProvider(kind, s.db, dir, goose.WithLogger(goose.NopLogger()))
+	p, err := goose.NewProvider(kind, s.db, dir, options...)
 	if err != nil {
 		return fmt.Errorf("schema: %w", err)
 	}
