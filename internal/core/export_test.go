@@ -48,6 +48,15 @@ func (Panicking) class() class { return writing }
 
 func (Panicking) run(context.Context, *txn) (None, error) { panic("a defect") }
 
+// Calling is a write that calls Func inside its transaction.
+type Calling struct {
+	Func func() error `json:"-"`
+}
+
+func (Calling) class() class { return writing }
+
+func (c Calling) run(context.Context, *txn) (None, error) { return None{}, c.Func() }
+
 // Uncommitted runs a call that reads in from, without locks if that is a View, and writes in tx.
 func Uncommitted[A any](ctx context.Context, s *Store, from, tx *store.Tx, epoch lease.Epoch, call Call[A]) error {
 	t := s.begin(tx, workspacedb.NewUnit(from))
