@@ -14,7 +14,7 @@ have=$(GOTOOLCHAIN=local go env GOVERSION)
 [ "$(printf '%s\n' "$GO_NEEDED" "$have" | sort -V | head -n 1)" = "$GO_NEEDED" ] || die "$have is too old: install $GO_NEEDED or newer from https://go.dev/dl"
 
 packages=(ca-certificates iproute2 nftables mmdebstrap docker-registry runc e2fsprogs)
-[ "$level" = run ] || packages+=(gcc libc6-dev mariadb-server redis-server busybox-static skopeo umoci zstd)
+[ "$level" = run ] || packages+=(gcc libc6-dev mariadb-server redis-server busybox-static skopeo umoci zstd curl jq openssl)
 [ "$level" = run ] || command -v npm >/dev/null || packages+=(nodejs npm)
 [ -z "$microvm" ] || packages+=(qemu-system-x86 kmod xz-utils)
 missing=()

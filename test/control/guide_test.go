@@ -1,0 +1,41 @@
+package control_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The guide takes a Workspace through its life with curl and `paddock ctl`. Its
+// comment lines are what the commands print.
+func TestWorkspaceGuideRunsAsWritten(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/guides/workspaces.md")
+	check(t, err)
+	var script strings.Builder
+	script.WriteString("trap 'kill $RENEWER 2>/dev/null || true' EXIT\n")
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(guide, -1) {
+		script.Write(block[1])
+	}
+	c := newCloud(t)
+	bash := exec.CommandContext(c.ctx, "bash", "-eo", "pipefail", "-c", strings.ReplaceAll(script.String(), "http://127.0.0.1:8091", c.http))
+	bash.Env = []string{
+		"PATH=" + filepath.Dir(c.process.Path) + ":" + os.Getenv("PATH"), "PADDOCK_DATA_DIR=" + c.dir, "CLOUD_CONTROL_GRPC_ADDR=" + c.grpc,
+	}
+	bash.WaitDelay = time.Minute
+	out, err := bash.CombinedOutput()
+	t.Logf("%s", out)
+	check(t, err)
+	promised := regexp.MustCompile(`(?m)^# (.*\n)`).FindAllStringSubmatch(script.String(), -1)
+	if len(promised) == 0 {
+		t.Error("the guide shows no output")
+	}
+	for _, line := range promised {
+		if !strings.Contains(string(out), line[1]) {
+			t.Errorf("nothing printed %s", line[1])
+		}
+	}
+}
