@@ -56,13 +56,15 @@ func fetch(ctx context.Context, tx *store.Tx, cache *Cache, lookups []*lookup, l
 		var id, value sql.RawBytes // the driver's, until the next row
 		into := []any{&i, &id, &rev, &value}
 		_, err := store.Collect(ctx, tx, func(s store.Scanner) (none struct{}, err error) {
-			err = s.Scan(into...)
+			if err = s.Scan(into...); err != nil {
+				return none, err
+			}
 			for _, l := range byID[string(id)] {
 				if l.source == sources[i] {
 					l.rev, l.value = rev, cache.intern(key{l.table.String(), l.id}, value)
 				}
 			}
-			return none, err
+			return none, nil
 		}, strings.Join(selects, ` UNION ALL `)+locking, args...)
 		if err != nil {
 			return err
