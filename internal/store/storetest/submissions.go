@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -107,6 +108,33 @@ func twinsGetOneAnswer(t *testing.T, fresh Fresh) {
 	}
 	if n := count(t, stores[0], `SELECT COUNT(*) FROM sandbox`); n != 1 {
 		t.Errorf("twelve twins wrote %d rows", n)
+	}
+}
+
+// Retries of a failed request delete its key and add it again, all at once.
+func twinsBeginAnewOnce(t *testing.T, fresh Fresh) {
+	s := open(t, fresh(t))
+	sub, last := store.Submission{ID: "twin", Holder: "a"}, "none"
+	for round := range 10 {
+		answers := make([]string, 12)
+		errs := together(len(answers), func(i int) error {
+			return tryUpdate(t, s, func(ctx context.Context, tx *store.Tx) error {
+				if err := tx.Forget(ctx, sub.Holder, sub.ID, []byte(last)); err != nil {
+					return err
+				}
+				answer, err := tx.Once(ctx, sub, func() ([]byte, error) { return fmt.Appendf(nil, "%d.%d", round, i), nil })
+				answers[i] = string(answer)
+				return err
+			})
+		})
+		answers = slices.Compact(answers)
+		if err := errors.Join(errs...); err != nil || len(answers) != 1 || answers[0] == last {
+			t.Fatalf("after %q the twins got %q, %v", last, answers, err)
+		}
+		last = answers[0]
+	}
+	if n := count(t, s, `SELECT COUNT(*) FROM submission`); n != 1 {
+		t.Errorf("%d answers under one id", n)
 	}
 }
 
