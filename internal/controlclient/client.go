@@ -111,7 +111,8 @@ func Fault(err error) error {
 	for _, d := range s.Details() {
 		switch d := d.(type) {
 		case *controlpb.FaultDetail:
-			return fault.Parse(fault.Detail{Code: d.GetCode(), Message: d.GetMessage(), Remedy: d.GetRemedy(), Retryable: d.GetRetryable()}, class)
+			cause := fault.Of(fault.FromName(d.GetCode(), class, "")).Meaning // the wire has none
+			return fault.Parse(fault.Detail{Code: d.GetCode(), Message: d.GetMessage(), Cause: cause, Remedy: d.GetRemedy(), Retryable: d.GetRetryable()}, class)
 		case *controlpb.ErrorDetail: // all that other servers of the contract send
 			coded = fault.FromName(s.Message(), class, "control call")
 		}
@@ -120,10 +121,12 @@ func Fault(err error) error {
 		return coded
 	}
 	code, ok := transportFaults[s.Code()]
+	remedy := ""
 	if !ok {
-		code = fault.PeerUnavailable
+		// A refused certificate may show only as a broken pipe, so one remedy names all three.
+		code, remedy = fault.PeerUnavailable, "check that `paddock cloud` runs, that the address is its control.grpc_addr, and that each side trusts the other's certificate"
 	}
-	return fault.Wrap(code, errors.New(s.Message()), "control call to the cloud role")
+	return &fault.Error{Code: code, Message: "control call to the cloud role", Cause: errors.New(s.Message()), Remedy: remedy}
 }
 
 // transportFaults are for the statuses that gRPC itself produces.
