@@ -48,6 +48,7 @@ runsc=$ROOT/bin/runsc
 pin=$(cat "$ROOT"/tools/runsc/* "$ROOT/scripts/runsc.sh" | sha256sum | cut -c1-16)-$(go env GOVERSION)
 if ! [ -x "$runsc" ] || [ "$(cat "$runsc.stamp" 2>/dev/null)" != "$pin" ]; then
 	rm -f "$runsc" "$runsc.stamp" # they may be links to another checkout's
+	say "building gVisor; with empty Go caches, it and Paddock each take minutes"
 	quiet "tool runsc" "$ROOT/scripts/runsc.sh" "$runsc"
 	echo "$pin" >"$runsc.stamp"
 fi
