@@ -69,7 +69,7 @@ func (c AcquireLease) run(ctx context.Context, t *txn) (lease.Lease, error) {
 		if l.Epoch > 0 { // it may have held the lease for longer than it was remembered
 			_, err = t.meet(ctx, l.Holder)
 		}
-		t.Signal(workspace.LeaseChanged, "")
+		t.Signal(workspace.LeaseChanged, "", 0)
 		return lease.Lease{Subject: l.Subject, Holder: me, Epoch: l.Epoch + 1, Until: t.fullTerm()}, err
 	})
 }
@@ -112,7 +112,7 @@ func (c ReleaseLease) run(ctx context.Context, t *txn) (lease.Lease, error) {
 	// Not "now": a statement that began earlier, or a clock set back, would find it alive.
 	l, err := t.endLeaseAt(ctx, func() time.Time { return time.UnixMicro(0) })
 	l.Until = t.tx.Now
-	t.Signal(workspace.LeaseChanged, "")
+	t.Signal(workspace.LeaseChanged, "", 0)
 	return l, err
 }
 

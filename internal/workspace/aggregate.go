@@ -37,25 +37,27 @@ type Move struct{ Machine, ID, Event, From, To string }
 type Signal struct {
 	Kind SignalKind
 	ID   string
+	// Mark tells the commits of one Kind and ID apart. It is a stored value, so
+	// that polling derives the same Signal as the commit published.
+	Mark int64
 }
 
 // SignalKind is what a signal is about.
 type SignalKind string
 
-// The kinds of signals, with what their ID names.
+// The kinds of signals, with what their ID names and what their Mark is.
 const (
-	WorkAvailable          SignalKind = "work_available"           // a run
-	OperationAvailable     SignalKind = "operation_available"      // an operation
-	ThreadCommandAvailable SignalKind = "thread_command_available" // a run
-	RuntimeControlChanged  SignalKind = "runtime_control_changed"  // a Workspace
+	WorkAvailable          SignalKind = "work_available"           // a run; when its work is due, in Unix microseconds
+	OperationAvailable     SignalKind = "operation_available"      // an operation; when it was queued, likewise
+	ThreadCommandAvailable SignalKind = "thread_command_available" // a run; its last command's ordinal, or 0 without a session
+	RuntimeControlChanged  SignalKind = "runtime_control_changed"  // a Workspace; its control's version
 	LeaseChanged           SignalKind = "lease_changed"            // nothing; it ends streams and is not sent on them
 )
 
-// Signal notes a signal, once however often it is raised.
-func (c *Change) Signal(kind SignalKind, id string) {
-	if s := (Signal{kind, id}); !slices.Contains(c.Signals, s) {
-		c.Signals = append(c.Signals, s)
-	}
+// Signal notes a signal, once however often it is raised, with its last mark.
+func (c *Change) Signal(kind SignalKind, id string, mark int64) {
+	c.Signals = slices.DeleteFunc(c.Signals, func(s Signal) bool { return s.Kind == kind && s.ID == id })
+	c.Signals = append(c.Signals, Signal{kind, id, mark})
 }
 
 func add[T any](c *Change, record *T) *T {

@@ -90,7 +90,7 @@ func (a *Aggregate) moveControl(on ControlEvent) {
 func (a *Aggregate) controlChanged() {
 	a.W.Control.Version++
 	if a.Node != nil && a.W.Control.State != ControlIdle {
-		a.Signal(RuntimeControlChanged, string(a.W.ID))
+		a.Signal(RuntimeControlChanged, string(a.W.ID), a.W.Control.Version)
 	}
 }
 

@@ -188,7 +188,7 @@ func (a *Aggregate) DispatchWork(d Dispatch, epoch lease.Epoch) (*Execution, err
 			return nil, fault.New(fault.ModelProxyRequired, "node %s", a.Node.ID)
 		}
 		if r.Session, r.Epoch = e.ID, epoch; r.Thread.Commands > 0 {
-			a.Signal(ThreadCommandAvailable, string(r.ID))
+			a.Signal(ThreadCommandAvailable, string(r.ID), r.Thread.Commands)
 		}
 	}
 	r.Work = nil // the execution has its input from now on

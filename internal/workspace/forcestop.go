@@ -94,7 +94,7 @@ func (a *Aggregate) force(by UserID, reason string) {
 		a.want(OnDesiredStopAsked, OnForceStopAsked)
 	}
 	a.moveControl(OnControlForced)
-	a.Signal(RuntimeControlChanged, string(w.ID))
+	a.Signal(RuntimeControlChanged, string(w.ID), w.Control.Version)
 }
 
 // Confirmation is the Substrate's proof for a force stop.

@@ -185,7 +185,7 @@ func begin(kind OperationKind, by UserID, all ...*Aggregate) *Operation {
 		o.Workspaces, a.Op = append(o.Workspaces, a.W.ID), o
 		a.reserve(OwnerID(o.ID), by)
 	}
-	c.Signal(OperationAvailable, string(o.ID))
+	c.Signal(OperationAvailable, string(o.ID), o.ClaimAt.UnixMicro())
 	return o
 }
 
@@ -250,7 +250,7 @@ func (o *Operation) Retry(c *Change, version int64) error {
 	}
 	err := o.try(c, OnOpRetryAsked, OperationFacts{})
 	o.ClaimAt, o.Deferred, o.ErrorCode = c.Now, time.Time{}, ""
-	c.Signal(OperationAvailable, string(o.ID))
+	c.Signal(OperationAvailable, string(o.ID), o.ClaimAt.UnixMicro())
 	return err
 }
 

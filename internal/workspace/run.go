@@ -223,7 +223,7 @@ func (a *Aggregate) moveRun(on RunEvent) {
 func (a *Aggregate) offer(in Input, wait time.Duration) {
 	a.Run.Work = &Work{Input: in, Due: a.Now.Add(wait)}
 	if wait == 0 {
-		a.Signal(WorkAvailable, string(a.Run.ID))
+		a.Signal(WorkAvailable, string(a.Run.ID), a.Run.Work.Due.UnixMicro())
 	}
 }
 

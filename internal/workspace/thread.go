@@ -194,7 +194,11 @@ func (a *Aggregate) command(turn *Turn, end Reason) {
 	add(a.Change, &Command{
 		ID: CommandID(a.NewID()), Run: r.ID, Workspace: a.W.ID, Ordinal: r.Thread.Commands, State: Commands.Initial(), Turn: turn, End: end, Created: a.Now,
 	})
-	a.Signal(ThreadCommandAvailable, string(r.ID))
+	var mark int64
+	if r.Listens() { // otherwise the ordinal will mark the session's dispatch
+		mark = r.Thread.Commands
+	}
+	a.Signal(ThreadCommandAvailable, string(r.ID), mark)
 }
 
 func checkContent(blocks []string) error {

@@ -19,7 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -42,8 +41,8 @@ type Options struct {
 // Hub passes signals from commits to watchers. It is safe for concurrent use.
 type Hub struct {
 	options  Options
-	waiting  func(context.Context) ([]workspacedb.Waiting, error) // nil: no polling
-	outgoing chan workspace.Signal                                // to Redis; nil without it
+	waiting  func(context.Context) ([]workspace.Signal, error) // nil: no polling
+	outgoing chan workspace.Signal                             // to Redis; nil without it
 	relayed  atomic.Bool
 	draining chan struct{}
 	drain    sync.Once

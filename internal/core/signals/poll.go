@@ -13,9 +13,6 @@ import (
 const (
 	// pollWithRedis is the interval while Redis is up: a peer may still be cut off from it.
 	pollWithRedis = 5 * time.Second
-	// grace is how long a polled signal is held back. A commit is visible just
-	// before it is published, and should not be announced both ways.
-	grace = 50 * time.Millisecond
 	// lateness is how long the publication of a polled commit is expected. Without Redis it never comes.
 	lateness = 10 * time.Minute
 
@@ -25,48 +22,22 @@ const (
 
 // polling finds the commits that nobody published to this process.
 type polling struct {
-	pollDue, foundDue <-chan time.Time // one is nil while the other runs
-	early             bool             // the next poll is brought forward
-
-	round     int
-	last      time.Time
-	seen      map[workspacedb.Waiting]bool // the result of the last poll
-	found     map[workspace.Signal]bool    // what was new in it
-	announced map[workspace.Signal]int     // recently forwarded signals, with the round
-	ahead     map[workspace.Signal]lead    // polled signals that may yet be published
+	pollDue <-chan time.Time
+	last    time.Time
+	// known has the signals that a poll must not send. Those that a poll has sent
+	// have the time until which their publication is expected; the rest have zero.
+	known map[workspace.Signal]time.Time
 }
 
-// lead counts the times that polling sent a signal ahead of its publication.
-type lead struct {
-	count int
-	last  time.Time
-}
-
-// sentAhead reports whether polling has sent this publication already. A publication
-// does not name its commit, so it may be of a newer one: an early poll finds that.
-func (p *polling) sentAhead(signal workspace.Signal) bool {
-	l := p.ahead[signal]
-	if l.count == 0 {
-		return false
+// published notes a publication, and reports whether a poll has sent it already.
+func (p *polling) published(signal workspace.Signal) (sent bool) {
+	if p.known != nil {
+		sent, p.known[signal] = !p.known[signal].IsZero(), time.Time{}
 	}
-	p.ahead[signal] = lead{l.count - 1, l.last}
-	if !p.early && p.pollDue != nil {
-		p.pollDue = time.After(grace)
-	}
-	p.early = true
-	return true
+	return sent
 }
 
-// schedulePoll sets the next poll. An early one waits too, so that a burst shares it.
-func (s *stream) schedulePoll() {
-	wait := s.hub.options.Poll
-	if s.early {
-		wait = min(wait, grace)
-	}
-	s.pollDue, s.foundDue = time.After(wait), nil
-}
-
-func (h *Hub) queryWaiting(ctx context.Context) (list []workspacedb.Waiting, err error) {
+func (h *Hub) queryWaiting(ctx context.Context) (list []workspace.Signal, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
 	err = h.options.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -81,60 +52,37 @@ func (s *stream) startPolling(ctx context.Context) error {
 	if s.hub.waiting == nil {
 		return nil
 	}
-	s.announced, s.pollDue = map[workspace.Signal]int{}, time.After(s.hub.options.Poll)
-	s.ahead = map[workspace.Signal]lead{}
-	return s.compare(ctx)
+	list, err := s.hub.waiting(ctx)
+	s.polling = polling{time.After(s.hub.options.Poll), time.Now(), map[workspace.Signal]time.Time{}}
+	for _, signal := range list {
+		s.known[signal] = time.Time{}
+	}
+	return err
 }
 
 func (s *stream) poll(ctx context.Context) error {
-	if s.early || !s.hub.Relayed() || time.Since(s.last) >= pollWithRedis {
-		s.early = false
-		if err := s.compare(ctx); err != nil {
-			return err
-		}
-		if len(s.found) > 0 {
-			s.pollDue, s.foundDue = nil, time.After(grace)
-			return nil
-		}
+	defer func() { s.pollDue = time.After(s.hub.options.Poll) }()
+	if s.hub.Relayed() && time.Since(s.last) < pollWithRedis {
+		return nil
 	}
-	s.schedulePoll()
-	return nil
-}
-
-func (s *stream) compare(ctx context.Context) error {
 	list, err := s.hub.waiting(ctx)
 	if err != nil {
 		return err
 	}
-	// What was forwarded before the previous poll began was in its result.
-	maps.DeleteFunc(s.announced, func(_ workspace.Signal, round int) bool { return round < s.round })
-	maps.DeleteFunc(s.ahead, func(_ workspace.Signal, l lead) bool { return l.count == 0 || time.Since(l.last) > lateness })
-	before := s.seen
-	s.seen, s.found = make(map[workspacedb.Waiting]bool, len(list)), map[workspace.Signal]bool{}
-	for _, w := range list {
-		s.seen[w] = true
-		if !before[w] {
-			s.found[w.Signal] = true
-		}
-	}
-	s.round, s.last = s.round+1, time.Now()
-	return nil
-}
-
-func (s *stream) sendFound(ctx context.Context) error {
-	if err := s.flush(ctx); err != nil {
-		return err
-	}
-	for signal := range s.found {
-		if _, done := s.announced[signal]; done {
+	s.last = time.Now()
+	waiting := make(map[workspace.Signal]bool, len(list))
+	for _, signal := range list {
+		waiting[signal] = true
+		if _, known := s.known[signal]; known {
 			continue
 		}
-		s.ahead[signal] = lead{s.ahead[signal].count + 1, time.Now()}
+		s.known[signal] = s.last.Add(lateness)
 		s.hub.count(signal, "polled")
 		if err := s.send(ctx, signal); err != nil {
 			return err
 		}
 	}
-	s.schedulePoll()
+	// All that is known was committed before this poll, so what it lacks has left its queue.
+	maps.DeleteFunc(s.known, func(signal workspace.Signal, until time.Time) bool { return !waiting[signal] && until.Before(s.last) })
 	return nil
 }

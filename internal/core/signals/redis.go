@@ -2,7 +2,9 @@ package signals
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -15,7 +17,7 @@ import (
 )
 
 const (
-	// channel carries messages of the form "origin kind id".
+	// channel carries messages of the form "origin kind mark id".
 	channel    = "paddock:control:signals"
 	redisTime  = 2 * time.Second
 	redisRetry = time.Second
@@ -56,7 +58,7 @@ func (h *Hub) export(ctx context.Context, client *redis.Client, origin string) {
 			return
 		case s := <-h.outgoing:
 			// Signals queued through an outage would arrive after polling has found them.
-			if !h.Relayed() || client.Publish(ctx, channel, origin+" "+string(s.Kind)+" "+s.ID).Err() != nil {
+			if !h.Relayed() || client.Publish(ctx, channel, fmt.Sprintf("%s %s %d %s", origin, s.Kind, s.Mark, s.ID)).Err() != nil {
 				h.count(s, "dropped")
 			}
 		}
@@ -93,9 +95,11 @@ func (h *Hub) listen(ctx context.Context, client *redis.Client, origin string) e
 			return err
 		}
 		from, rest, _ := strings.Cut(m.Payload, " ")
-		kind, subject, _ := strings.Cut(rest, " ")
-		s := workspace.Signal{Kind: workspace.SignalKind(kind), ID: subject}
-		if from != origin && slices.Contains(kinds, s.Kind) && (s.ID == "" || workspace.ValidID(s.ID)) {
+		kind, rest, _ := strings.Cut(rest, " ")
+		number, subject, _ := strings.Cut(rest, " ")
+		mark, err := strconv.ParseInt(number, 10, 64)
+		s := workspace.Signal{Kind: workspace.SignalKind(kind), ID: subject, Mark: mark}
+		if err == nil && from != origin && slices.Contains(kinds, s.Kind) && (s.ID == "" || workspace.ValidID(s.ID)) {
 			h.count(s, "received")
 			h.deliver(s)
 		}

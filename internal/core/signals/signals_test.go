@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -24,7 +22,7 @@ import (
 type controller struct {
 	deposed atomic.Bool
 	opened  chan struct{}
-	got     chan string
+	got     chan workspace.Signal
 	err     error // of Watch, once got is closed
 }
 
@@ -36,23 +34,21 @@ func (c *controller) CheckLease(context.Context) error {
 }
 
 func (c *controller) Opened() error                 { close(c.opened); return nil }
-func (c *controller) Send(s workspace.Signal) error { c.got <- s.ID; return nil }
+func (c *controller) Send(s workspace.Signal) error { c.got <- s; return nil }
 
 // rest reads until the stream ends.
-func (c *controller) rest() (ids []string) {
-	for id := range c.got {
-		ids = append(ids, id)
+func (c *controller) rest() (all []workspace.Signal) {
+	for s := range c.got {
+		all = append(all, s)
 	}
-	return ids
+	return all
 }
 
 // watch opens a stream that blocks after room unread signals.
 func watch(t *testing.T, h *Hub, room int) *controller {
-	c := &controller{opened: make(chan struct{}), got: make(chan string, room)}
+	c := &controller{opened: make(chan struct{}), got: make(chan workspace.Signal, room)}
 	go func() {
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-		defer cancel()
-		c.err = h.Watch(ctx, c)
+		c.err = h.Watch(t.Context(), c)
 		close(c.got)
 	}()
 	<-c.opened
@@ -60,14 +56,16 @@ func watch(t *testing.T, h *Hub, room int) *controller {
 	return c
 }
 
-func work(id string) workspace.Signal { return workspace.Signal{Kind: workspace.WorkAvailable, ID: id} }
+func work(mark int64) workspace.Signal {
+	return workspace.Signal{Kind: workspace.WorkAvailable, ID: "w", Mark: mark}
+}
 
 // overflow returns a watcher that is stuck in one Send, with a full buffer.
 func overflow(t *testing.T) (*Hub, *controller) {
 	h := New(Options{Redis: config.Redis{Addr: "127.0.0.1:1"}}) // never run, so its queue fills too
 	c := watch(t, h, 0)
 	for range 3 * buffer {
-		h.Publish(work("w"))
+		h.Publish(work(1))
 		synctest.Wait()
 	}
 	return h, c
@@ -114,74 +112,41 @@ func TestWatchersAreBounded(t *testing.T) {
 func TestPollingAnnouncesEachCommitOnce(t *testing.T) {
 	for _, relayed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			var mu sync.Mutex
-			var rows []workspacedb.Waiting
-			commit := func(id, mark string) {
-				mu.Lock()
-				defer mu.Unlock()
-				rows = append(rows, workspacedb.Waiting{Signal: work(id), Mark: mark})
-			}
+			var stored atomic.Int64
 			h := New(Options{Poll: time.Second})
 			h.relayed.Store(relayed)
-			h.waiting = func(context.Context) ([]workspacedb.Waiting, error) {
-				mu.Lock()
-				defer mu.Unlock()
-				return slices.Clone(rows), nil
-			}
-			commit("before the stream", "1")
+			h.waiting = func(context.Context) ([]workspace.Signal, error) { return []workspace.Signal{work(stored.Load())}, nil }
 			c := watch(t, h, 99)
-			commit("local", "1")
-			h.Publish(work("local"))
-			commit("published just after the poll", "1")
-			commit("remote", "1")
-			time.Sleep(time.Second + grace/2)
-			h.Publish(work("published just after the poll"))
-			time.Sleep(time.Minute)
-			h.Publish(work("remote")) // long after polling sent it
-			commit("local", "2")      // this time by another process
-			time.Sleep(time.Minute)
-			commit("local", "3")
-			h.Publish(work("local")) // taken for the late publication of 2, so left to polling
-			time.Sleep(time.Minute)
-			h.Drain()
-			if got, want := c.rest(), []string{"local", "published just after the poll", "remote", "local", "local"}; !slices.Equal(got, want) {
-				t.Errorf("got %q, want %q", got, want)
-			}
-		})
-	}
-}
-
-func TestAPolledSignalDoesNotHoldBackTheNextCommit(t *testing.T) {
-	for _, relayed := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			var mark, polls atomic.Int64
-			h := New(Options{Poll: pollWithRedis})
-			h.relayed.Store(relayed)
-			h.waiting = func(context.Context) ([]workspacedb.Waiting, error) {
-				polls.Add(1)
-				return []workspacedb.Waiting{{Signal: work("w"), Mark: strconv.FormatInt(mark.Load(), 10)}}, nil
-			}
-			c := watch(t, h, 99)
-			oneEach := func(when string, after time.Duration) {
+			expect := func(what string, after time.Duration, want ...int64) {
 				time.Sleep(after)
-				if got := int64(len(c.got)); got != mark.Load() {
-					t.Errorf("relayed %t, %s: %d signals for %d commits", relayed, when, got, mark.Load())
+				synctest.Wait()
+				var got []int64
+				for len(c.got) > 0 {
+					got = append(got, (<-c.got).Mark)
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("relayed %t, %s: got %d, want %d", relayed, what, got, want)
 				}
 			}
-			commit := func() { mark.Add(1); h.Publish(work("w")) }
-			mark.Add(1)
-			oneEach("found by polling", pollWithRedis+2*grace)
-			for range 3 {
-				commit()
-				oneEach("published afterwards", 3*grace)
-			}
-			before := polls.Load()
-			h.Publish(work("w"))
-			oneEach("the first one is published late", pollWithRedis/2)
-			if n := polls.Load() - before; n != 1 {
-				t.Errorf("relayed %t: %d polls for one late publication", relayed, n)
-			}
-			oneEach("in the end", time.Minute)
+			const polls = 3 * pollWithRedis
+			expect("older than the stream", polls)
+			h.Publish(work(stored.Add(1)))
+			expect("published, then polled", polls, 1)
+			h.Publish(work(stored.Add(1)))
+			stored.Add(1)
+			expect("a published commit hides no polled one", polls, 2, 3)
+			h.Publish(work(stored.Add(1)))
+			expect("a polled commit delays no published one", 0, 4)
+			h.Publish(work(99))
+			expect("never seen by a poll", polls, 99)
+			h.Publish(work(3))
+			expect("polled, gone, then published", polls)
+			stored.Add(1)
+			expect("waiting for long", 2*lateness, 5)
+			stored.Add(1)
+			expect("the next", polls, 6)
+			h.Publish(work(5))
+			expect("forgotten in the end", 0, 5)
 		})
 	}
 }
@@ -195,6 +160,7 @@ func TestRedisRelaysOnceIgnoresNoiseAndReconnects(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	a, b := New(o), New(o)
+	context.AfterFunc(ctx, func() { a.Drain(); b.Drain() })
 	running.Go(func() { _ = a.Run(ctx) })
 	running.Go(func() { _ = b.Run(ctx) })
 	watchers := []*controller{watch(t, a, 9), watch(t, b, 9)}
@@ -210,22 +176,23 @@ func TestRedisRelaysOnceIgnoresNoiseAndReconnects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	relay := func(from *Hub, id string) {
-		from.Publish(work(id))
+	relay := func(from *Hub, mark int64) {
+		from.Publish(work(mark))
 		for _, c := range watchers {
-			if got := <-c.got; got != id {
-				t.Fatalf("got %q, want %q", got, id)
+			if got := <-c.got; got != work(mark) {
+				t.Fatalf("got %v, want %v", got, work(mark))
 			}
 		}
 	}
 	await(true)
-	command("PUBLISH", channel, "x unknown_kind 1")
-	command("PUBLISH", channel, "x work_available \xff")
-	relay(a, "1")
-	relay(b, "2")
+	command("PUBLISH", channel, "x unknown_kind 1 w")
+	command("PUBLISH", channel, "x work_available no_mark")
+	command("PUBLISH", channel, "x work_available 1 \xff")
+	relay(a, 1)
+	relay(b, 2)
 	command("ACL", "SETUSER", "default", "resetchannels") // disconnects subscribers and keeps them out
 	await(false)
 	command("ACL", "SETUSER", "default", "allchannels")
 	await(true)
-	relay(a, "3")
+	relay(a, 3)
 }

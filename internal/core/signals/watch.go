@@ -51,8 +51,6 @@ func (h *Hub) Watch(ctx context.Context, w Watcher) error {
 			err = s.forward(ctx, signal)
 		case <-s.pollDue:
 			err = s.poll(ctx)
-		case <-s.foundDue:
-			err = s.sendFound(ctx)
 		}
 	}
 	return err
@@ -68,11 +66,8 @@ type stream struct {
 
 // forward sends a signal that a commit published.
 func (s *stream) forward(ctx context.Context, signal workspace.Signal) error {
-	if s.sentAhead(signal) {
+	if s.published(signal) {
 		return nil
-	}
-	if s.announced != nil {
-		s.announced[signal] = s.round
 	}
 	return s.send(ctx, signal)
 }

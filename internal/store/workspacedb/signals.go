@@ -7,17 +7,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// Waiting is something that awaits the controller, as the signal that announces
-// it. Mark changes when the signal is due again.
-type Waiting struct {
-	workspace.Signal
-	Mark string
-}
-
-// ListWaiting returns at most limit items from each of the controller's queues.
+// ListWaiting returns the signals of at most limit items from each of the controller's queues.
 // Comparing two results finds the commits of other processes, so that no write
 // has to pay for a signal table.
-func ListWaiting(ctx context.Context, tx *store.Tx, limit int) (all []Waiting, err error) {
+func ListWaiting(ctx context.Context, tx *store.Tx, limit int) (all []workspace.Signal, err error) {
 	for _, q := range []struct {
 		kind  workspace.SignalKind
 		query string
@@ -27,12 +20,13 @@ func ListWaiting(ctx context.Context, tx *store.Tx, limit int) (all []Waiting, e
 		{workspace.WorkAvailable, `SELECT id, work_us FROM run WHERE work_us <= ?`, tx.Now.UnixMicro()},
 		{workspace.ThreadCommandAvailable, `SELECT r.id, MAX(c.ordinal) FROM run r JOIN thread_command c ON c.run_id = r.id AND c.state = ?
 			WHERE r.listens = 1 GROUP BY r.id`, workspace.CommandQueued},
-		{workspace.RuntimeControlChanged, `SELECT w.id, w.control_state FROM node n JOIN workspace w ON w.id = n.live_workspace_id
+		{workspace.RuntimeControlChanged, `SELECT w.id, w.control_version FROM node n JOIN workspace w ON w.id = n.live_workspace_id
 			WHERE n.live_workspace_id > '' AND w.control_state <> ?`, workspace.ControlIdle},
-		{workspace.RuntimeControlChanged, `SELECT workspace_id, id FROM force_stop WHERE live_workspace_id > ?`, ""},
+		{workspace.RuntimeControlChanged, `SELECT w.id, w.control_version FROM force_stop f JOIN workspace w ON w.id = f.live_workspace_id
+			WHERE f.live_workspace_id > ?`, ""},
 	} {
-		some, err := store.Collect(ctx, tx, func(s store.Scanner) (Waiting, error) {
-			w := Waiting{Signal: workspace.Signal{Kind: q.kind}}
+		some, err := store.Collect(ctx, tx, func(s store.Scanner) (workspace.Signal, error) {
+			w := workspace.Signal{Kind: q.kind}
 			err := s.Scan(&w.ID, &w.Mark)
 			return w, err
 		}, q.query+` LIMIT ?`, q.arg, limit)

@@ -142,6 +142,7 @@ func workspaceColumns(w *workspace.Workspace) []column {
 		{"desired", w.Desired},
 		{"sandbox_state", when(w.Sandbox != nil, box.State)},
 		{"control_state", w.Control.State},
+		{"control_version", w.Control.Version},
 		{"run_id", when(w.Run != "", w.Run)},
 		{"live_project_id", when(live, w.Project)},
 		{"main_project_id", when(w.Kind == workspace.Main, w.Project)},
