@@ -26,11 +26,12 @@ type Forwarded struct {
 func (c *Client) Forward(ctx context.Context, sandboxID string, port int) (*Forwarded, error) {
 	ctx, stop := context.WithCancel(ctx)
 	body, out := io.Pipe()
+	// net/http does not return from a cancelled request while it is reading the body.
+	context.AfterFunc(ctx, func() { _ = out.CloseWithError(ctx.Err()) })
 	path := PathSandboxForward + "?" + url.Values{"sandbox_id": {sandboxID}, "port": {strconv.Itoa(port)}}.Encode()
 	answer, err := c.request(ctx, http.MethodPost, path, body, ContentForward) //nolint:bodyclose // Close does
 	if err != nil {
 		stop()
-		_ = out.Close() // never fails
 		return nil, err
 	}
 	return &Forwarded{out: out, in: answer.Body, stop: stop}, nil

@@ -1,0 +1,35 @@
+package cubeapi_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+func TestUnansweredForwardEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		cancel()
+		_, _ = io.Copy(io.Discard, r.Body) // until the client leaves
+	}))
+	defer silent.Close()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := cubeapi.NewClient(silent.URL, "key").Forward(ctx, "box", 80)
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		if err == nil {
+			t.Error("a connection without an answer")
+		}
+	case <-time.After(30 * time.Second):
+		t.Error("Forward outlives its context")
+	}
+}
