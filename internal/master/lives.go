@@ -126,11 +126,27 @@ func (m *Master) live(ctx context.Context, msg store.Message) error {
 		return err
 	}
 	next, err := m.carry(ctx, s)
+	if err != nil && s.State == sandbox.Pausing && s.Life.Wish.Timeout {
+		m.reportOverdue(ctx, s, next, err)
+	}
 	if !isPassing(next.State) || next.Life.Generation != s.Life.Generation {
 		m.deliverSoon(topicLife) // what follows from it, if anything does
 		return nil               // it is settled, whichever way
 	}
 	return err
+}
+
+// reportOverdue tells operators of a pause on timeout that failed and left s as
+// next. What the host causes is retried without a limit, so only they can end it.
+func (m *Master) reportOverdue(ctx context.Context, s, next sandbox.Sandbox, why error) {
+	if next.State == sandbox.Paused || s.Life.WithMemory && errors.Is(why, fault.Unsupported) {
+		return // only the answer was lost, or it is paused without memory next
+	}
+	m.metrics.overdue.WithLabelValues(fault.Of(why).Name).Inc()
+	if next.State == sandbox.Running || next.State == sandbox.Pausing {
+		m.log.WarnContext(ctx, "sandbox whose time is up could not be paused; it is tried again",
+			slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", why.Error()))
+	}
 }
 
 // carry calls the host and settles the row by its answer. The error is the
@@ -364,9 +380,6 @@ func (m *Master) arrive(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on
 	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
 	if err != nil {
 		return s, err
-	}
-	if on == sandbox.OnPauseVoid && wish.Timeout && wish.Tries == 0 && !errors.Is(why, fault.Unsupported) {
-		m.log.WarnContext(ctx, "sandbox whose time is up could not be paused; it is tried again", slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", s.Reason))
 	}
 	return s, m.routeChanged(ctx, tx, s.ID)
 }

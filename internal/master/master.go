@@ -182,6 +182,7 @@ type metrics struct {
 	refused  *prometheus.CounterVec
 	outbox   *prometheus.GaugeVec
 	retries  *prometheus.CounterVec
+	overdue  *prometheus.CounterVec
 	blind    prometheus.Counter
 }
 
@@ -210,6 +211,7 @@ func New(d Deps) (*Master, error) {
 			refused:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_scheduler_dropped_total", Help: "Hosts dropped, by plugin."}, []string{"plugin"}),
 			outbox:   prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "paddock_outbox_messages", Help: "Messages that wait, and those that were given up, at the last sweep of this master."}, []string{"state"}),
 			retries:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Attempts of creates that failed on a host, by class of failure and whether it was tried again."}, []string{"class", "verdict"}),
+			overdue:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_timeout_pause_failures_total", Help: "Failed attempts to pause a sandbox whose time is up, by fault code."}, []string{"code"}),
 			blind:    prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_scheduler_blind_decisions_total", Help: "Decisions by what hosts last said, because too many fell silent at once."}),
 		},
 	}
@@ -237,7 +239,7 @@ func New(d Deps) (*Master, error) {
 	if m.routing != nil {
 		m.topics = append(m.topics, newTopic(topicRoute, 4, m.route))
 	}
-	d.Metrics.MustRegister(m.metrics.create, m.metrics.decision, m.metrics.refused, m.metrics.outbox, m.metrics.retries, m.metrics.blind, m.gauges())
+	d.Metrics.MustRegister(m.metrics.create, m.metrics.decision, m.metrics.refused, m.metrics.outbox, m.metrics.retries, m.metrics.overdue, m.metrics.blind, m.gauges())
 	d.Metrics.MustRegister(slices.Concat(m.gate.metrics.all(), m.ruleFile.all())...)
 	var err error
 	m.handler, err = m.routes(d.Metrics)

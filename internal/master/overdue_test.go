@@ -1,8 +1,11 @@
 package master_test
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -60,5 +63,47 @@ func TestARequestedPauseThatFailsOnlySaysSo(t *testing.T) {
 	refused(t, r.pause(id), fault.CannotKeep)
 	if got := r.info(id); got.Status != "RUNNING" || !strings.HasPrefix(got.Reason, "last pause failed: ") {
 		t.Errorf("it is %s: %q", got.Status, got.Reason)
+	}
+}
+
+func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
+	const failures = 4
+	// If the host has heard of the attempt, the sweep makes the next; if not, the outbox repeats it.
+	for name, heard := range map[string]bool{"the answer is lost": true, "the request is lost": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
+			id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout = "pause" })
+			var calls []time.Time
+			h.set(func(h *fakeHost) {
+				h.life.before = on("pause", func() (err error) {
+					h.set(func(h *fakeHost) {
+						if calls = append(calls, time.Now()); len(calls) > failures {
+							return
+						}
+						if err = fault.New(fault.HostUnreachable, "lost"); heard {
+							h.boxes[id].Generation = int64(1 + len(calls))
+						}
+					})
+					return err
+				})
+			})
+			_, err := r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: id, Timeout: 0})
+			must(t, err)
+			r.stands(id, "PAUSED")
+			h.set(func(*fakeHost) {
+				if gap := calls[failures].Sub(calls[failures-1]); gap < 400*time.Millisecond { // load only makes it longer
+					t.Errorf("the last retry came after %s", gap)
+				}
+			})
+			metrics := httptest.NewRecorder()
+			r.m.Handler().ServeHTTP(metrics, httptest.NewRequestWithContext(t.Context(), http.MethodGet, cubeapi.PathMetrics, nil))
+			if want := `paddock_timeout_pause_failures_total{code="host_unreachable"} 4`; !strings.Contains(metrics.Body.String(), want) {
+				t.Errorf("the metrics lack %s", want)
+			}
+			if n := strings.Count(r.said.String(), "could not be paused; it is tried again"); n != failures {
+				t.Errorf("%d warnings for %d failures", n, failures)
+			}
+		})
 	}
 }
