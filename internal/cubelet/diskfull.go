@@ -12,12 +12,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// orDiskFull makes fault.DiskFull the outermost code of an error that the host's
-// disk caused. Only that code reaches the master, which deletes a timed-out
-// sandbox whose pauses keep failing with any other.
-func orDiskFull(err error) error {
-	if fault.Of(err) != fault.DiskFull && (errors.Is(err, fault.DiskFull) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) {
-		return fault.Wrap(fault.DiskFull, err, "data_dir of the host")
+// orDiskFault makes fault.DiskFull or fault.DiskFailed the outermost code of an error
+// that the host's disk caused. Only that code reaches the master, which deletes a
+// timed-out sandbox whose pauses keep failing with any other.
+func orDiskFault(err error) error {
+	switch {
+	case fault.Of(err) == fault.DiskFull:
+	case errors.Is(err, fault.DiskFull), errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		return fault.Wrap(fault.DiskFull, err, "data_dir or /run of the host")
+	case errors.Is(err, unix.EROFS), errors.Is(err, unix.EIO):
+		return fault.Wrap(fault.DiskFailed, err, "data_dir or /run of the host")
 	}
 	return err
 }

@@ -102,7 +102,7 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 		err = c.whileStill(ctx, s, func(ctx context.Context) error { return s.writeLayer(ctx, differ, path, limit) })
 	}
 	if err != nil {
-		return "", orDiskFull(fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id))
+		return "", orDiskFault(fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id))
 	}
 	return e.ArtifactID, nil
 }

@@ -147,7 +147,7 @@ func voided(ctx context.Context, code *fault.Code, s *instance, err error) error
 	case errors.Is(cause, errStopping):
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
-	for _, clear := range []*fault.Code{fault.DiskFull, fault.Unsupported, fault.HostFull, fault.HostBusy, fault.SandboxGone} {
+	for _, clear := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.HostFull, fault.HostBusy, fault.SandboxGone} {
 		if errors.Is(err, clear) {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 // Pause keeps a sandbox on disk, with its memory or without, and gives back
 // what it had of the host but disk. The same generation again joins the first
 // call, or answers what it came to. A pause that fails leaves the sandbox
-// running: fault.DiskFull if the host lacks space, else fault.CannotKeep.
+// running: fault.DiskFull or fault.DiskFailed for the host's disk, else fault.CannotKeep.
 func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMemory bool, reason string) error {
 	c.mu.Lock()
 	s, p, mine, err := c.meetLocked(id, toPause, generation, running)
@@ -36,7 +36,7 @@ func (c *Cubelet) pause(ctx context.Context, s *instance, generation int64, with
 	s.life.Lock()
 	err := c.rest(ctx, s, generation, withMemory)
 	if err != nil {
-		err = c.goOn(ctx, s, generation, voided(ctx, fault.CannotKeep, s, orDiskFull(err)))
+		err = c.goOn(ctx, s, generation, voided(ctx, fault.CannotKeep, s, orDiskFault(err)))
 	}
 	s.life.Unlock()
 	if err != nil {

@@ -115,7 +115,7 @@ func (c *Cubelet) takeSnapshot(ctx context.Context, s *instance, k *snapshot) {
 	unhook := context.AfterFunc(c.base, cancel)
 	defer unhook()
 	made := *k // what others look at changes under the lock alone
-	err := orDiskFull(c.keepSnapshot(ctx, s, &made))
+	err := orDiskFault(c.keepSnapshot(ctx, s, &made))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer close(k.made)

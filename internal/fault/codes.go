@@ -100,6 +100,7 @@ var (
 	SandboxNotReady  = code("sandbox_not_ready", Conflict, 130490, "the sandbox is not running", "look at its state with `paddock sandbox info`")
 	StaleGeneration  = code("stale_generation", Superseded, 0, "the host has met a later life of the sandbox", "none needed: the later command stands")
 	SandboxGone      = code("sandbox_gone", NotFound, 130410, "the sandbox has ended", "create another; `paddock sandbox info` says why it ended")
+	DiskFailed       = code("disk_failed", Unavailable, 0, "a disk of the host is read-only or reports I/O errors", "repair the file system that the message names")
 	CannotKeep       = code("pause_failed", Unavailable, 0, "the host could not keep the sandbox; it runs as before", "look at the cause, then pause it again, or delete it")
 	CannotResume     = code("resume_failed", Unavailable, 0, "the host could not bring the sandbox back; it is kept as before", "look at the cause, then resume it again, or delete it")
 	CannotRollBack   = code("rollback_failed", Unavailable, 0, "the host could not give the sandbox its earlier state", "look at its state: it runs as before, or has ended")

@@ -372,8 +372,8 @@ func (m *Master) arrive(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on
 		l.Wish.Tries = wish.Tries + 1
 		s.ExpiresAt = tx.Now.Add(min(m.pace.pauseFirst<<min(wish.Tries, 10), m.pace.pauseLast))
 		l.Wish.Strikes, l.Wish.RetryUS = wish.Strikes, s.ExpiresAt.UnixMicro()
-		// The operator can mend a full disk and lose nothing; a lost answer may have reported one.
-		if firm(why) && !errors.Is(why, fault.DiskFull) {
+		// The operator can mend a full or failed disk and lose nothing; a lost answer may have reported one.
+		if firm(why) && !errors.Is(why, fault.DiskFull) && !errors.Is(why, fault.DiskFailed) {
 			l.Wish.Strikes++
 		}
 	}

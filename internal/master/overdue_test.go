@@ -23,6 +23,7 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		{"the last attempt keeps files only", fault.CannotKeep, 1, "PAUSED"},
 		{"then it is deleted", fault.CannotKeep, 2, "TERMINATED"},
 		{"but not for its host's full disk", fault.DiskFull, 3, "PAUSED"},
+		{"nor for a failed one", fault.DiskFailed, 3, "PAUSED"},
 		{"nor for a lost answer, which may have said so", fault.HostUnreachable, 3, "PAUSED"},
 	} {
 		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout = "pause" })

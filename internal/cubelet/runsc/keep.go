@@ -28,18 +28,24 @@ const mendTime = 10 * time.Second
 
 // Freeze stops all processes of a sandbox: see runtime.Freezer.
 func (d *Driver) Freeze(ctx context.Context, id string) error {
-	if s, ok, err := d.read(id); err == nil && ok && s.Status == "paused" {
+	if s, ok, err := d.read(id); err == nil && ok && s.Status == paused {
 		return nil
 	}
-	return d.command(ctx, "pause", id)
+	if err := d.writeSpares(id); err != nil {
+		return fmt.Errorf("spare state of sandbox %s: %w", id, err)
+	}
+	return d.change(ctx, "pause", id, paused)
 }
 
 // Thaw lets the processes of a sandbox go on: see runtime.Freezer.
 func (d *Driver) Thaw(ctx context.Context, id string) error {
-	if s, ok, err := d.read(id); err == nil && ok && s.Status == "running" {
+	if s, ok, err := d.read(id); err == nil && ok && s.Status == running {
 		return nil
 	}
-	return d.command(ctx, "resume", id)
+	if _, err := d.spend(id, paused); err != nil { // the process that froze it may have died midway
+		return err
+	}
+	return d.change(ctx, "resume", id, running)
 }
 
 // command runs one command of the runtime's. The runtime reports a full disk only
@@ -94,7 +100,7 @@ func (d *Driver) mend(ctx context.Context, id string) error {
 	}
 	// It may be stopped although its state says that it runs, so it is tried: a
 	// program that starts proves that it is not.
-	resumed := d.command(ctx, "resume", id)
+	resumed := d.change(ctx, "resume", id, running)
 	if _, err := d.Exec(ctx, id, runtime.Command{Args: []string{"/.paddock/none"}}); err == nil || ctx.Err() == nil && st.Process.Alive() && resumed == nil {
 		return nil
 	}

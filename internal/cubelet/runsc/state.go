@@ -61,7 +61,7 @@ func (d *Driver) Status(_ context.Context, id string) (runtime.Status, bool, err
 	}
 	st := runtime.Status{ID: id}
 	if p, ok := runtime.Find(s.Sandbox.PID); ok && d.started(p.PID, id) {
-		st.Process, st.Running = p, s.Status == "running" || s.Status == "created"
+		st.Process, st.Running = p, s.Status == running || s.Status == "created"
 	}
 	return st, true, nil
 }
@@ -100,8 +100,13 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 }
 
 func (d *Driver) forget(id string) error {
+	return d.remove(stateOf(id), spareOf(id, paused), spareOf(id, running), lockOf(id), socketOf(id))
+}
+
+// remove removes those of the named files that are in the root.
+func (d *Driver) remove(names ...string) error {
 	var errs []error
-	for _, name := range []string{stateOf(id), lockOf(id), socketOf(id)} {
+	for _, name := range names {
 		if err := os.Remove(filepath.Join(d.root, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
