@@ -197,7 +197,7 @@ type Route struct {
 func (m *Master) Routes() []Route {
 	var all []Route
 	for _, r := range m.table(&url.URL{}, http.NotFoundHandler()) {
-		one := Route{Call: r.Method + " " + r.Path, Security: r.Security, Proxied: r.proxied}
+		one := Route{Call: r.Method + " " + r.Path, Security: r.Security, Proxied: r.mode == proxied}
 		for _, p := range r.Params {
 			if p.Required {
 				one.Required = append(one.Required, p.Name)
