@@ -163,13 +163,13 @@ func TestSQLRefusesWhatTheRulesWould(t *testing.T) {
 			"workspace SET tenant_id = '" + string(other) + "'", "project SET tenant_id = '" + string(other) + "'",
 			"workspace SET main_project_id = project_id", "workspace SET run_id = 'one'", "workspace SET sandbox_id = 'one'",
 			"workspace SET desired = 'stopped'", "workspace SET sandbox_id = NULL",
-			"operation SET live_workspace_id = 'one'", "node SET live_workspace_id = 'one'",
 			"node SET sandbox_id = 'one'", "run SET workspace_id = '" + string(p.id) + "'",
 			"effect SET operation_id = 'one', workspace_id = '" + string(p.id) + "'",
 			"operation SET workspace_id = 'none'", "effect SET workspace_id = 'none'", "node SET workspace_id = 'none'", "execution SET workspace_id = 'none'",
 		}
-		if r.cloud.DB.Dialect() == "sqlite" { // see TestSecondPendingExecutionIsRefusedEvenWithoutTheLock
-			changes = append(changes, "execution SET live_workspace_id = workspace_id")
+		if r.cloud.DB.Dialect() == "sqlite" { // see TestSecondPendingExecutionIsRefusedEvenWithoutTheLock, TestSecondLiveRowIsRefused
+			changes = append(changes, "execution SET live_workspace_id = workspace_id",
+				"operation SET live_workspace_id = 'one'", "node SET live_workspace_id = 'one'")
 		}
 		for _, change := range changes {
 			said := strings.ToLower(fmt.Sprint(r.sql("UPDATE " + change)))

@@ -66,3 +66,15 @@ func Uncommitted[A any](ctx context.Context, s *Store, from, tx *store.Tx, epoch
 	}
 	return t.flush(ctx, nil)
 }
+
+// UncommittedRequest is Uncommitted for a user's request.
+func UncommittedRequest[A any](ctx context.Context, s *Store, from, tx *store.Tx, by Caller, req Request[A]) error {
+	t := s.begin(tx, workspacedb.NewUnit(from))
+	if err := t.admit(ctx, by, req.access()); err != nil {
+		return err
+	}
+	if _, err := req.run(ctx, t); err != nil {
+		return err
+	}
+	return t.flush(ctx, nil)
+}

@@ -97,6 +97,14 @@ type Aggregate struct {
 	Run       *Run       // that owns the Workspace
 }
 
+// requireVacant is a defect unless vacant: a second live record would displace the
+// first from the Workspace's pointer, and MySQL has no key against that (ADR 0014).
+func (a *Aggregate) requireVacant(vacant bool, what string) {
+	if !vacant && a.Defect == nil {
+		a.Defect = fault.New(fault.Bug, "workspace %s has an unfinished %s already", a.W.ID, what)
+	}
+}
+
 // Settle draws the conclusions of time and of the aggregate's other records,
 // and brings the Workspace's pointers up to date. It is applied after loading
 // and before storing. It is deterministic, so a read can show an expired

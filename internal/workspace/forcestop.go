@@ -89,6 +89,7 @@ func (a *Aggregate) force(by UserID, reason string) {
 		f.Effect.State = Effects.Initial()
 		a.moveSandbox(OnSandboxEndPlanned)
 	}
+	a.requireVacant(a.ForceStop == nil, "force stop")
 	a.ForceStop = add(a.Change, f)
 	if !a.pastReturn() {
 		a.want(OnDesiredStopAsked, OnForceStopAsked)

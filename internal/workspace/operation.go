@@ -182,6 +182,7 @@ func begin(kind OperationKind, by UserID, all ...*Aggregate) *Operation {
 		Step: steps[kind][0], ClaimAt: c.Now, Version: 1, Created: c.Now, Changed: c.Now,
 	})
 	for _, a := range all {
+		a.requireVacant(a.Op == nil, "operation")
 		o.Workspaces, a.Op = append(o.Workspaces, a.W.ID), o
 		a.reserve(OwnerID(o.ID), by)
 	}
