@@ -29,13 +29,20 @@ func migrationsTakeTurns(t *testing.T, fresh Fresh) {
 }
 
 // migrationsCanRunTwice forgets that they ran, as a crash between a step and
-// its record does: the databases commit a schema change at once.
+// its record does: MySQL commits a schema change at once.
 func migrationsCanRunTwice(t *testing.T, fresh Fresh) {
 	dsn := fresh(t)
 	s := open(t, dsn)
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
 		if _, err := sandboxes.add(ctx, tx, 1); err != nil {
 			return err
+		}
+		// SQLite has no conditional ADD COLUMN, and needs none: it commits a step
+		// together with its record, so a crash that loses one loses both.
+		if s.Dialect() == "sqlite" {
+			if _, err := tx.Exec(ctx, `ALTER TABLE workspace DROP COLUMN control_version`); err != nil {
+				return err
+			}
 		}
 		_, err1 := tx.Exec(ctx, `DELETE FROM schema_step`)
 		_, err2 := tx.Exec(ctx, `DELETE FROM goose_db_version WHERE version_id > 0`)
