@@ -21,9 +21,10 @@ func TestWorkspaceGuideRunsAsWritten(t *testing.T) {
 		script.Write(block[1])
 	}
 	c := newCloud(t)
-	bash := exec.CommandContext(c.ctx, "bash", "-eo", "pipefail", "-c", strings.ReplaceAll(script.String(), "http://127.0.0.1:8091", c.http))
+	bash := exec.CommandContext(c.ctx, "bash", "-eo", "pipefail", "-c", script.String())
 	bash.Env = []string{
 		"PATH=" + filepath.Dir(c.process.Path) + ":" + os.Getenv("PATH"), "PADDOCK_DATA_DIR=" + c.dir, "CLOUD_CONTROL_GRPC_ADDR=" + c.grpc,
+		"CLOUD_CONTROL_HTTP_ADDR=" + strings.TrimPrefix(c.http, "http://"),
 	}
 	bash.WaitDelay = time.Minute
 	out, err := bash.CombinedOutput()
