@@ -80,6 +80,28 @@ func TestOutage(t *testing.T) {
 	}
 }
 
+// A refusal tells the caller that its submission left nothing, which is unknown
+// if the connection breaks before the look for a twin.
+func TestCommittedSubmissionIsNotRefusedOnABrokenConnection(t *testing.T) {
+	s, ctx := open(t, service.MariaDB(t)), t.Context()
+	submit := func(do func(*store.Tx) error) error {
+		return s.Update(ctx, func(tx *store.Tx) error {
+			_, err := tx.Once(ctx, store.Submission{ID: "twin", Holder: "a"}, func() ([]byte, error) { return nil, do(tx) })
+			return err
+		})
+	}
+	err := submit(func(tx *store.Tx) error {
+		if err := submit(func(*store.Tx) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = tx.Exec(ctx, `KILL CONNECTION_ID()`) // its error is the killed connection
+		return fault.VersionConflict
+	})
+	if fault.Of(err) != fault.StoreUnavailable {
+		t.Errorf("got %v, want an error that has the caller resend", err)
+	}
+}
+
 // TestLockIsLostWithItsServer: who holds a lock must hear that it is gone.
 func TestLockIsLostWithItsServer(t *testing.T) {
 	server := service.OwnMariaDB(t)

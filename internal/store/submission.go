@@ -35,9 +35,13 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 	answer, err := do()
 	if err != nil {
 		// do may have waited for its twin, and been refused for what that one wrote.
-		// If this look fails too, do's own error says more.
-		if _, twin, _ := tx.submission(ctx, s); twin {
+		// So a refusal stands only if this look succeeds. An error without a code is no
+		// refusal, and says more than the look's.
+		switch _, twin, unknown := tx.submission(ctx, s); {
+		case twin:
 			err = ErrLostRace
+		case unknown != nil && fault.Of(err) != fault.Bug:
+			err = unknown
 		}
 		return nil, err
 	}
