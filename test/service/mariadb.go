@@ -62,6 +62,15 @@ func (s *MariaDBServer) Stop(tb testing.TB) {
 	}
 }
 
+// Kill is Stop by SIGKILL, so the next Start has to recover the files.
+func (s *MariaDBServer) Kill(tb testing.TB) {
+	tb.Helper()
+	if err := s.m.p.kill(); err != nil {
+		tb.Fatal(err)
+	}
+	s.Stop(tb)
+}
+
 // Start runs the server again, on the same port and files, with further flags of mariadbd.
 func (s *MariaDBServer) Start(tb testing.TB, flags ...string) {
 	tb.Helper()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -70,6 +71,19 @@ func start(dir string, env []string, args ...string) (*process, error) {
 	p := &process{dir: dir, stdin: stdin, ended: make(chan error, 1)}
 	go func() { p.ended <- cmd.Wait() }()
 	return p, nil
+}
+
+// kill sends SIGKILL to the server, and leaves its keeper running.
+func (p *process) kill() error {
+	text, err := os.ReadFile(filepath.Join(p.dir, "pid"))
+	if err != nil {
+		return err
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return err
+	}
+	return syscall.Kill(pid, syscall.SIGKILL)
 }
 
 // pause ends the server as stop does, but keeps its files.
