@@ -82,7 +82,7 @@ func New(o Options) *grpc.Server {
 	}
 	s := &server{Options: o}
 	g := serve.NewGRPCWith("control", o.Log, o.Metrics, toStatus,
-		grpc.Creds(credentials.NewTLS(o.TLS)),
+		grpc.Creds(newLoggedTLS(o.TLS, o.Log)),
 		grpc.InTapHandle(s.admit),
 		grpc.ConnectionTimeout(handshakeTime),
 		grpc.ForceServerCodecV2(newCodec()),

@@ -8,7 +8,7 @@ var (
 	VersionRequired         = code("version_required", Invalid, 0, "the write names no version", "read the resource and send its version").withStatus(428)
 	InvalidSubmission       = code("invalid_submission", Invalid, 0, "the submission id or idempotency key is missing where it is required, or longer than 200 bytes", "send a UUID")
 	IdempotencyConflict     = code("idempotency_conflict", Conflict, 0, "the idempotency key was used before for another request", "use a new key for a new request")
-	ServiceForbidden        = code("service_forbidden", Forbidden, 0, "the certificate is not a controller's", "use a certificate with the configured SPIFFE URI")
+	ServiceForbidden        = code("service_forbidden", Forbidden, 0, "the certificate is not a controller's", "use a certificate with the configured SPIFFE URI, and the controller id that it is bound to, if any")
 	InvalidLimit            = code("invalid_limit", Invalid, 0, "the limit or page size is out of range", "send a number in the range that the message names")
 	WatchUnavailable        = code("watch_unavailable", Unavailable, 0, "this server opens no signal stream, because it is stopping or has too many", "watch again later or on another server, and close streams that are not read")
 	OperationInProgress     = code("operation_in_progress", Conflict, 0, "the Workspace has an unfinished operation", "wait for it, retry it if it is blocked, or force stop the Workspace")
