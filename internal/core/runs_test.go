@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,6 +52,9 @@ func TestRunWorkspaceIsHiddenAndWaitsForPlugins(t *testing.T) {
 		p := r.withAgent()
 		j := p.newRun()
 		w := r.claim().until(ws.StepPlugin)
+		busy := tryAsk(r, p.projectDeletion())
+		r.fails(busy, fault.OperationInProgress)
+		r.is(strings.Contains(busy.Error(), "run "+string(j.run().ID)), true) // not its hidden operation
 		r.is(do(r, core.ClaimWork{}), nil)
 		w.until(ws.StepDone)
 		r.is(do(r, core.ClaimWork{}).Target, ws.Target{Workspace: j.id, Sandbox: j.workspace().Sandbox.ID, NodeID: j.nodeID()})
