@@ -7,9 +7,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -19,6 +22,8 @@ import (
 
 type options struct {
 	paddock string
+	mariaDB string
+	only    string
 	rounds  int
 	span    time.Duration
 }
@@ -29,6 +34,8 @@ func main() {
 	flag.IntVar(&o.rounds, "n", 5, "rounds of each figure")
 	flag.DurationVar(&o.span, "span", time.Second, "how long one round of writes lasts, at most 20s")
 	flag.StringVar(&o.paddock, "paddock", "bin/paddock", "the program that `make build` makes")
+	flag.StringVar(&o.mariaDB, "mariadb", "", "further flags of mariadbd, which has a buffer pool of 64M and a log of 32M")
+	flag.StringVar(&o.only, "only", "", "measure one family of figures: latencies, mariadb or sqlite")
 	hold := flag.String("hold", "", "internal: be the controller that is killed, at this address")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -53,19 +60,27 @@ func run(ctx context.Context, o options) (figures []bench.Figure, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	mariaDB, stop, err := service.LaunchMariaDB()
+	mariaDB, stop, err := service.LaunchMariaDB(strings.Fields(o.mariaDB)...)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	for _, family := range []func() ([]bench.Figure, error){
-		func() ([]bench.Figure, error) { return processes(ctx, dir, o) },
-		func() ([]bench.Figure, error) { return writes(ctx, "mariadb", mariaDB, o) },
-		func() ([]bench.Figure, error) {
+	families := map[string]func() ([]bench.Figure, error){
+		"latencies": func() ([]bench.Figure, error) { return processes(ctx, dir, o) },
+		"mariadb":   func() ([]bench.Figure, error) { return writes(ctx, "mariadb", mariaDB, o) },
+		"sqlite": func() ([]bench.Figure, error) {
 			return writes(ctx, "sqlite", "sqlite:"+filepath.Join(dir, "bench.sqlite"), o)
 		},
-	} {
-		more, err := family()
+	}
+	names := slices.Sorted(maps.Keys(families))
+	if o.only != "" {
+		if families[o.only] == nil {
+			return nil, fmt.Errorf("-only %q is none of %q", o.only, names)
+		}
+		names = []string{o.only}
+	}
+	for _, name := range names {
+		more, err := families[name]()
 		if figures = append(figures, more...); err != nil {
 			return figures, err
 		}

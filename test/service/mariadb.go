@@ -19,7 +19,7 @@ import (
 
 // shared is the one server of this test process. Nobody stops it: its keeper
 // does when the process ends.
-var shared = sync.OnceValues(launchMariaDB)
+var shared = sync.OnceValues(func() (*mariaDB, error) { return launchMariaDB() })
 
 // MariaDB returns the DSN of a fresh database, as store.Open takes it. The
 // database goes with the test; its server serves the whole test process.
@@ -79,10 +79,10 @@ func (s *MariaDBServer) Start(tb testing.TB, flags ...string) {
 	}
 }
 
-// LaunchMariaDB starts a server for a program that is no test. stop ends it and
-// removes what it had.
-func LaunchMariaDB() (dsn string, stop func() error, err error) {
-	m, err := launchMariaDB()
+// LaunchMariaDB starts a server for a program that is no test, with further flags of
+// mariadbd. stop ends it and removes what it had.
+func LaunchMariaDB(flags ...string) (dsn string, stop func() error, err error) {
+	m, err := launchMariaDB(flags...)
 	if err != nil {
 		return "", nil, err
 	}
@@ -101,16 +101,16 @@ type mariaDB struct {
 	made     atomic.Int64 // databases
 }
 
-func launchMariaDB() (m *mariaDB, err error) {
+func launchMariaDB(flags ...string) (m *mariaDB, err error) {
 	for range startTries {
-		if m, err = newMariaDB(); err == nil {
+		if m, err = newMariaDB(flags); err == nil {
 			return m, nil
 		}
 	}
 	return nil, fmt.Errorf("mariadb: %w", err)
 }
 
-func newMariaDB() (*mariaDB, error) {
+func newMariaDB(flags []string) (*mariaDB, error) {
 	install, err := program("mariadb-install-db")
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func newMariaDB() (*mariaDB, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("mariadb-install-db: %w: %s", err, out), os.RemoveAll(dir))
 	}
-	if err := m.run(); err != nil {
+	if err := m.run(flags...); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	// The tests' account has a password, so that a test can look for it in
