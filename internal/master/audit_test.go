@@ -96,10 +96,13 @@ func TestTheAuditLogIsForgotten(t *testing.T) {
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.AuditKept = time.Hour })
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.FromImage(t.Context(), image(spec(1)))
 	must(t, err)
-	_, err = r.api.FromImage(t.Context(), image())
+	_, err = r.api.FromImage(t.Context(), image(spec(2)))
 	must(t, err)
+	if n := len(r.audited("")); n != 2 {
+		t.Fatalf("%d entries of two builds", n)
+	}
 	must(t, r.db.Update(t.Context(), func(tx *store.Tx) error {
 		_, err := tx.Exec(t.Context(), `UPDATE audit SET at_us = 1 WHERE subject = ?`, []byte(j.TemplateID))
 		return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -205,8 +206,17 @@ func TestARedoNeverReusesWhatIsNotReady(t *testing.T) {
 		},
 	} {
 		made := r.template(other(i))
-		spoil(made.ArtifactID)
-		j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID})
+		// The sweep of deletes would find that the template uses the bytes, and take them back.
+		var asked cubeapi.RedoAnswer
+		held, err := r.db.WithLock(t.Context(), "paddock_master_deletes", time.Minute, func(ctx context.Context) (err error) {
+			spoil(made.ArtifactID)
+			asked, err = r.api.Redo(ctx, cubeapi.RedoRequest{TemplateID: made.TemplateID})
+			return err
+		})
+		if must(t, err); !held {
+			t.Fatal("the sweep never let go of its lock")
+		}
+		j := r.ended(asked.Job.JobID)
 		if j.ResumePhase != "PULLING" {
 			t.Errorf("case %d: it was not built again: %+v", i, j)
 		}

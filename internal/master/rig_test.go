@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,6 +35,13 @@ const (
 	hostToken     = "host-token"
 )
 
+// fallBehind holds a test back by TEST_LAG, such as 100ms, before each of its calls
+// and reads. The master's loops then win every race with the test, as they win the
+// odd one on a busy machine.
+func fallBehind() { <-time.After(lag) }
+
+var lag, _ = time.ParseDuration(os.Getenv("TEST_LAG")) // none if it is not set
+
 // face is an address that outlives the process behind it.
 type face struct {
 	*httptest.Server
@@ -44,6 +52,9 @@ type face struct {
 func newFace(t *testing.T) *face {
 	f := &face{}
 	f.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(cubeapi.HeaderAPIKey) != "" {
+			fallBehind()
+		}
 		if h := f.behind.Load(); h != nil {
 			(*h).ServeHTTP(w, r)
 			return
@@ -300,10 +311,10 @@ func (r *rig) template(change ...func(*cubeapi.FromImageRequest)) *cubeapi.Job {
 // sandboxes returns the rows of all sandboxes.
 func (r *rig) sandboxes() (list []sandbox.Sandbox) {
 	r.t.Helper()
-	must(r.t, r.db.View(r.t.Context(), func(tx *store.Tx) (err error) {
-		list, err = sandboxdb.ListSandboxes(r.t.Context(), tx, sandboxdb.Filter{Limit: 10_000})
+	r.view(func(ctx context.Context, tx *store.Tx) (err error) {
+		list, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{Limit: 10_000})
 		return err
-	}))
+	})
 	return list
 }
 
@@ -314,6 +325,7 @@ func (r *rig) create(name string) (cubeapi.SandboxAnswer, error) {
 // view runs a read in a transaction.
 func (r *rig) view(do func(ctx context.Context, tx *store.Tx) error) {
 	r.t.Helper()
+	fallBehind()
 	must(r.t, r.db.View(r.t.Context(), func(tx *store.Tx) error { return do(r.t.Context(), tx) }))
 }
 
