@@ -52,9 +52,6 @@ func TestRunWorkspaceIsHiddenAndWaitsForPlugins(t *testing.T) {
 		p := r.withAgent()
 		j := p.newRun()
 		w := r.claim().until(ws.StepPlugin)
-		busy := tryAsk(r, p.projectDeletion())
-		r.fails(busy, fault.OperationInProgress)
-		r.is(strings.Contains(busy.Error(), "run "+string(j.run().ID)), true) // not its hidden operation
 		r.is(do(r, core.ClaimWork{}), nil)
 		w.until(ws.StepDone)
 		r.is(do(r, core.ClaimWork{}).Target, ws.Target{Workspace: j.id, Sandbox: j.workspace().Sandbox.ID, NodeID: j.nodeID()})
@@ -63,7 +60,27 @@ func TestRunWorkspaceIsHiddenAndWaitsForPlugins(t *testing.T) {
 		denied(r, fault.NoSuchThing, core.GetOperation{Operation: w.op.ID})
 		r.is(len(ask(r, core.ListWorkspaces{Project: p.project}).Items), 1)
 		r.is(len(ask(r, core.ListOperations{Project: p.project}).Items), 1)
-		denied(r, fault.ResourceInUse, p.projectDeletion())
+	})
+}
+
+// Its Workspace, operation and force stop are hidden: their ids would lead to a 404.
+func TestRunThatHoldsUpAProjectsDeletionIsNamed(t *testing.T) {
+	scenario(t, func(r rig) {
+		p := r.withAgent()
+		j := p.newRun()
+		for _, c := range []struct {
+			step      func()
+			canCancel bool
+		}{
+			{func() {}, true},
+			{func() { j.provision().start() }, true},
+			{func() { ask(r, core.CancelRun{Run: j.runID, Force: true}) }, false},
+		} {
+			c.step()
+			busy := fault.Describe(tryAsk(r, p.projectDeletion()))
+			r.is(all{busy.Code, strings.Contains(busy.Message, "run "+string(j.runID)), strings.Contains(busy.Remedy, "cancel")},
+				all{"resource_in_use", true, c.canCancel})
+		}
 	})
 }
 
@@ -202,7 +219,19 @@ func TestDeletedWorkflowRunCanStillBeCancelled(t *testing.T) {
 		j.remove()
 		ask(r, core.CancelRun{Run: j.runID})
 		r.is(r.commands()[0].End, "cancelled")
+		ask(r, core.CancelRun{Run: j.runID, Force: true}) // the session does not obey
 		denied(r, fault.NoSuchThing, core.CancelRun{Run: j.runID})
+	})
+}
+
+// Its delivery gets no permit any more, so no result would ever release the run.
+func TestDeletedRunWaitsForNoDelivery(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().running()
+		j.delivering()
+		j.remove()
+		r.is(j.standing(), all{"releasing", "completed", "skipped"})
+		j.clearsResidual()
 	})
 }
 
@@ -347,6 +376,19 @@ func TestOutageOfTheControllerAbandonsNoSession(t *testing.T) {
 		r.is(all{alive.run().State, dead.run().State}, all{"running", "running"})
 		alive.after(ws.HandoverGrace, reporting)
 		r.is(all{alive.run().State, dead.run().Failure}, all{"running", "node_unavailable"})
+	})
+}
+
+func TestOutageOfTheControllerFailsNoRelease(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().running()
+		do(r, r.upload(terminal(j.delivering())))
+		do(r, core.ReleaseLease{})
+		j.after(3*time.Hour, silent)
+		j.rig = r.acquire()
+		j.after(time.Minute, reporting)
+		j.isReleased()
+		r.is(j.run().Failure, "")
 	})
 }
 

@@ -83,7 +83,7 @@ func (c ListRuns) run(ctx context.Context, t *txn) (List[*workspace.Run], error)
 }
 
 // CancelRun ends a run early; see workspace.Aggregate.CancelRun. It also reaches a
-// deleted WorkflowRun that goes on, which nothing else could end.
+// deleted run that goes on, which nothing else could end.
 type CancelRun struct {
 	Run   workspace.RunID
 	Force bool
@@ -96,7 +96,7 @@ func (c CancelRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.Tenant != t.by.Tenant || r.Deleted && r.End != "" {
+	if r.Tenant != t.by.Tenant || r.Deleted && r.Settled() {
 		return nil, workspacedb.Runs.Missing(r.ID)
 	}
 	return r, a.CancelRun(t.by, c.Force)

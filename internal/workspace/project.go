@@ -131,10 +131,13 @@ func (p *Project) Delete(c *Change, by Member, version int64, all []*Aggregate) 
 		return nil, err
 	}
 	for _, a := range all {
+		if a.Run != nil {
+			return nil, a.Run.inTheWay()
+		}
 		if err := a.unoccupied(); err != nil {
 			return nil, err
 		}
-		if a.Run != nil || a.W.Control.State != ControlIdle {
+		if a.W.Control.State != ControlIdle {
 			return nil, fault.New(fault.ResourceInUse, "the control of workspace %s is %s", a.W.ID, a.W.Control.State)
 		}
 		a.want(OnDesiredDeleteAsked, OnDeleteAsked)

@@ -171,7 +171,7 @@ func (a *Aggregate) deliver() {
 
 func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 	r := a.Run
-	if r.closing() { // the fact is kept, so that the Node can forget it; the run's account stands
+	if r.Settled() { // the fact is kept, so that the Node can forget it; the run's account stands
 		return nil
 	}
 	if res.Outcome == RevisionFailed || v == ObjectsDiffer {

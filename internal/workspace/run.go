@@ -153,11 +153,11 @@ type Run struct {
 // Status returns how r stands, or how it ended.
 func (r *Run) Status() RunStatus {
 	switch {
-	case r.closing() && (r.End == UserEnded || r.End == IdleTimeout):
+	case r.Settled() && (r.End == UserEnded || r.End == IdleTimeout):
 		return StatusCompleted
-	case r.closing() && r.End == Cancelled:
+	case r.Settled() && r.End == Cancelled:
 		return StatusCancelled
-	case r.closing():
+	case r.Settled():
 		return StatusFailed
 	case r.Session == "":
 		return StatusQueued
@@ -167,12 +167,22 @@ func (r *Run) Status() RunStatus {
 	return StatusRunning
 }
 
-func (r *Run) closing() bool { return r.State == RunReleasing || r.State == RunDone }
+// Settled reports whether r's outcome stands, and at most its Workspace is left.
+func (r *Run) Settled() bool { return r.State == RunReleasing || r.State == RunDone }
+
+// inTheWay names r as what keeps a Project in use: users see neither its Workspace
+// nor its operations.
+func (r *Run) inTheWay() error {
+	if r.Settled() {
+		return &fault.Error{Code: fault.ResourceInUse, Message: "run " + string(r.ID) + " is being cleaned up", Remedy: "wait until the controller has removed its sandbox and data"}
+	}
+	return &fault.Error{Code: fault.ResourceInUse, Message: "run " + string(r.ID) + " is " + string(r.State), Remedy: "wait until the run has ended, or cancel it"}
+}
 
 // takes is the eligibility of the spec's ClaimWork paragraph: a run that is
 // closing, deleted or residual begins nothing, but for a WorkflowRun's session.
 func (r *Run) takes(kind ExecutionKind) bool {
-	return r.Kind == WorkflowRun && kind == AgentSession || !r.closing() && !r.Deleted && !r.Residual
+	return r.Kind == WorkflowRun && kind == AgentSession || !r.Settled() && !r.Deleted && !r.Residual
 }
 
 // Offers reports whether r has work that may be claimed when it is due.
@@ -249,7 +259,7 @@ func (a *Aggregate) runProvisioned() {
 }
 
 func (a *Aggregate) sessionEnded(why Reason) {
-	if a.endThread(); a.Run.closing() {
+	if a.endThread(); a.Run.Settled() {
 		return
 	}
 	a.Run.End = cmp.Or(a.Run.End, why)
@@ -303,7 +313,7 @@ func (a *Aggregate) abandon(by UserID, why Reason) {
 	case a.Op != nil:
 		conclude(OnOpFailed, ReasonNodeUnavailable, a)
 	}
-	if r.End = cmp.Or(r.End, why); !r.closing() {
+	if r.End = cmp.Or(r.End, why); !r.Settled() {
 		a.settle()
 	}
 	if why != Cancelled {
@@ -317,6 +327,15 @@ func (a *Aggregate) abandon(by UserID, why Reason) {
 	a.force(by, fmt.Sprintf("run %s was given up: %s", r.ID, why))
 }
 
+// giveUpDelivery ends a run that is delivering, by force if its Node may be at that.
+func (a *Aggregate) giveUpDelivery(by UserID, why Reason) {
+	if a.Pending() == nil {
+		a.release()
+	} else {
+		a.abandon(by, why)
+	}
+}
+
 // CancelRun ends a run early. A session is asked to end and still delivers what
 // it has; with force, which is for administrators, nothing is asked or delivered.
 // A run that is settled stays as it is.
@@ -325,7 +344,7 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 	switch {
 	case force && !by.Admin:
 		return fault.New(fault.AdminRequired, "force run %s to end", r.ID)
-	case r.closing():
+	case r.Settled():
 		return nil
 	}
 	r.End = cmp.Or(r.End, Cancelled)
@@ -352,8 +371,8 @@ func (a *Aggregate) DeleteRun(by Member, version int64) error {
 	}
 	r.Deleted = true
 	r.Version++
-	if r.State == RunDelivering && a.Pending() == nil {
-		a.release()
+	if r.State == RunDelivering {
+		a.giveUpDelivery(by.User, Cancelled) // one that is registered gets no permit any more
 	}
 	if r.Kind == WorkflowRun {
 		return nil
@@ -366,7 +385,7 @@ func (a *Aggregate) DeleteRun(by Member, version int64) error {
 // Cloud or the controller would delete the undelivered work of every agent.
 func (a *Aggregate) AwaitController(l lease.Lease) {
 	switch r := a.Run; {
-	case r.Session == "" || r.closing() || r.TickAt.After(a.Now):
+	case r.Session == "" || r.State == RunDone || r.TickAt.After(a.Now):
 	case !l.Until.After(a.Now):
 		r.TickAt = a.Now.Add(TickEvery)
 	case l.Epoch != r.Epoch:
@@ -384,7 +403,7 @@ func (a *Aggregate) Tick() error {
 		r.Heard = a.Node.Seen
 	}
 	switch {
-	case r.closing():
+	case r.Settled():
 		return a.tickRelease()
 	case r.State == RunProvisioning:
 		if a.Op.State == OpBlocked && a.overdue(a.Op.Changed) || a.Now.Sub(r.Since) >= ProvisionFor {
@@ -393,11 +412,7 @@ func (a *Aggregate) Tick() error {
 	case a.overdue(r.Heard):
 		a.abandon("", ReasonNodeUnavailable)
 	case r.State == RunDelivering && a.Now.Sub(r.Since) >= DeliverFor:
-		if a.Pending() == nil {
-			a.release()
-		} else {
-			a.abandon("", ReasonWorkspaceUnavailable)
-		}
+		a.giveUpDelivery("", ReasonWorkspaceUnavailable)
 	case r.State == RunStarting && a.overdue(r.Since):
 		a.abandon("", ReasonNeverStarted)
 	case r.State == RunRunning && r.Thread.State == ThreadEnding && a.overdue(r.Thread.Since):

@@ -284,7 +284,7 @@ func (w *world) checkChange(before, after any) {
 		w.holds(was.Result == nil || is.Result == was.Result, "the first result stands")
 	case *Run:
 		was := before.(*Run)
-		w.holds(!was.closing() || is.Status() == was.Status() && is.Delivery == was.Delivery, "a settled run's account stands")
+		w.holds(!was.Settled() || is.Status() == was.Status() && is.Delivery == was.Delivery, "a settled run's account stands")
 		w.holds(was.Session == "" || is.Session == was.Session, "a run has one session")
 	}
 }
@@ -310,7 +310,7 @@ func (w *world) checkInvariants(a *Aggregate) {
 	w.holds(s.Sandbox == nil || s.Sandbox.Generation == s.Generation, "the sandbox is of the current generation")
 	w.holds((a.ForceStop == nil) == (c.State != ControlReconciling), "a force stop has the control")
 	w.holds(a.Op == nil || a.ForceStop != nil || c.maintainedBy(OwnerID(a.Op.ID)), "an operation has the control")
-	w.holds(c.State != ControlMaintenance || a.Op != nil || a.Run != nil && !a.Run.closing(), "maintenance has an owner")
+	w.holds(c.State != ControlMaintenance || a.Op != nil || a.Run != nil && !a.Run.Settled(), "maintenance has an owner")
 	w.holds(a.Pending() == nil || a.ForceStop != nil || c.maintainedBy(a.Pending().Owner), "the owner of a pending execution has the control")
 	w.holds(project.State != ProjectDeleted || s.State == Deleted, "a deleted Project has no Workspace")
 	switch s.State {
@@ -326,8 +326,8 @@ func (w *world) checkInvariants(a *Aggregate) {
 		w.holds(r.TickAt.IsZero() == (s.State == Deleted), "a run is ticked until its Workspace is gone")
 		w.holds(r.State != RunDone || r.Residual != (s.State == Deleted), "a done run is residual until its Workspace is gone")
 		w.holds(s.State != Deleted || r.State == RunDone, "a run is done when its Workspace is gone")
-		w.holds(!r.closing() || r.Thread.State == ThreadEnded && r.Delivery.State != DeliveryPending && !r.Offers(), "a settled run begins nothing")
-		w.holds(r.closing() || a.Op != nil || a.Pending() != nil || r.Offers(), "something drives an open run")
+		w.holds(!r.Settled() || r.Thread.State == ThreadEnded && r.Delivery.State != DeliveryPending && !r.Offers(), "a settled run begins nothing")
+		w.holds(r.Settled() || a.Op != nil || a.Pending() != nil || r.Offers(), "something drives an open run")
 	}
 }
 

@@ -148,9 +148,6 @@ func (a *Aggregate) want(desired DesiredEvent, observed Event) {
 
 func (a *Aggregate) unoccupied() error {
 	if a.ForceStop == nil && a.Op != nil {
-		if a.W.Run != "" { // users see neither its Workspace nor its operations
-			return &fault.Error{Code: fault.OperationInProgress, Message: "run " + string(a.W.Run), Remedy: "wait until the run has ended, or cancel it"}
-		}
 		return fault.New(fault.OperationInProgress, "workspace %s: operation %s (%s) is %s", a.W.ID, a.Op.ID, a.Op.Kind, a.Op.State)
 	}
 	return a.notForced()
