@@ -66,21 +66,36 @@ func (c AcquireLease) run(ctx context.Context, t *txn) (lease.Lease, error) {
 		if held && (!newcomer || !strings.HasPrefix(l.Holder, holderOf(t.from.Controller))) {
 			return l, fault.New(fault.LeaseHeld, "epoch %d lasts until %s", l.Epoch, l.Until.UTC().Format(time.RFC3339))
 		}
-		if l.Epoch > 0 { // it may have held the lease for longer than it was remembered
-			_, err = t.meet(ctx, l.Holder)
+		if l.Epoch > 0 {
+			err = t.remember(ctx, l.Holder)
 		}
 		t.Signal(workspace.LeaseChanged, "", 0)
 		return lease.Lease{Subject: l.Subject, Holder: me, Epoch: l.Epoch + 1, Until: t.fullTerm()}, err
 	})
 }
 
-// meet remembers a holder for as long as submissions are kept.
+// holderNamespace has a submission for each process that has had the lease.
+const holderNamespace = "control-holder"
+
+// meet remembers a holder that is new, for as long as submissions are kept.
 func (t *txn) meet(ctx context.Context, holder string) (first bool, err error) {
-	err = t.once(ctx, "control-holder", holder, nil, &None{}, func() error {
+	err = t.once(ctx, holderNamespace, holder, nil, &None{}, func() error {
 		first = true
 		return nil
 	})
 	return first, err
+}
+
+// remember begins that time anew, for a holder that loses the lease.
+func (t *txn) remember(ctx context.Context, holder string) error {
+	s, err := submission(holderNamespace, holder, nil)
+	if err == nil {
+		err = t.tx.Forget(ctx, s.Holder, s.ID, []byte("{}"))
+	}
+	if err == nil {
+		_, err = t.meet(ctx, holder)
+	}
+	return err
 }
 
 // endLeaseAt moves the end of the caller's lease, which must stand.

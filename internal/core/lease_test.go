@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/store"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -130,6 +131,17 @@ func TestWeak06NewProcessFencesItsZombie(t *testing.T) {
 		zombie.isFencedEverywhere()
 		refused(zombie, fault.LeaseHeld, core.AcquireLease{})
 		r.is(fresh.acquire().from.Epoch, fresh.from.Epoch)
+	})
+}
+
+func TestZombieIsRememberedFromWhenItWasDeposed(t *testing.T) {
+	scenario(t, func(r rig) {
+		zombie := r.instance("1").acquire()
+		r.pass(store.SubmissionKept - time.Hour)
+		r.instance("2").acquire()
+		r.pass(2 * time.Hour)
+		r.sweep()
+		refused(zombie, fault.LeaseHeld, core.AcquireLease{})
 	})
 }
 
