@@ -142,16 +142,6 @@ func TestFullDatabaseIsReportedAsSuchAndLosesNothing(t *testing.T) {
 	})
 }
 
-func TestDamagedWorkspaceHoldsUpNoSweep(t *testing.T) {
-	scenario(t, func(r rig) {
-		damaged, sound := r.ready(), r.ready()
-		r.selectPlugin(agent, "1")
-		r.ok(r.sql(fmt.Sprintf("UPDATE workspace SET body = x'7b' WHERE id = '%s'", damaged.id)))
-		r.fails(r.cloud.Sweep(r.Context()), fault.Bug)
-		r.is(r.claim().id, sound.id)
-	})
-}
-
 func TestSQLRefusesWhatTheRulesWould(t *testing.T) {
 	scenario(t, func(r rig) {
 		p := r.withAgent()
@@ -223,6 +213,23 @@ func TestSnapshotHasTheLatestExecutions(t *testing.T) {
 	})
 }
 
+// Each try repeats the input. A snapshot that a client cannot receive would be
+// claimed for ever, since its operation could not even be deferred.
+func TestSnapshotIsBoundedInBytes(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		w := r.creating(ws.StepClone)
+		var last *ws.Execution
+		for range 3 {
+			last = do(r, failure(do(r, w.dispatch()), ws.CloneFailed, ws.Interrupted))
+		}
+		for _, c := range []struct{ bytes, kept int }{{400 << 10, 2}, {2 << 20, 1}} {
+			r.ok(r.sql(fmt.Sprintf(`UPDATE execution SET body = CAST(printf('%%-%ds', body) AS BLOB)`, c.bytes))) // as many plugins
+			got := do(r, core.ClaimOperation{}).Executions
+			r.is(all{len(got), got[len(got)-1].ID}, all{c.kept, last.ID})
+		}
+	})
+}
+
 // Damaged Workspaces stay due, so only the cursor gets a sweep past a page of them.
 func TestSweepGoesBeyondItsFirstPage(t *testing.T) {
 	onSQLite(t, func(r rig) {
@@ -231,7 +238,7 @@ func TestSweepGoesBeyondItsFirstPage(t *testing.T) {
 		r.ok(r.sql(`CREATE TABLE copies AS WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 200) SELECT w.* FROM workspace w, n`,
 			`UPDATE copies SET id = '!' || rowid, sandbox_id = rowid, main_project_id = NULL, body = x'7b'`, // these ids sort first
 			`INSERT INTO workspace SELECT * FROM copies`))
-		r.fails(r.cloud.Sweep(r.Context()), fault.Bug)
+		r.fails(r.cloud.Sweep(r.Context()), fault.RecordDamaged)
 		r.is(r.claim().id, last)
 	})
 }

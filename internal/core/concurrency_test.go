@@ -263,3 +263,19 @@ func TestSecondPendingExecutionIsRefusedEvenWithoutTheLock(t *testing.T) {
 		r.is(r.rows("execution"), 1)
 	})
 }
+
+// Otherwise each of a large Project's effects would stop the heartbeats of all its Nodes.
+func TestEffectOfAProjectsDeletionLocksNoSibling(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		p := r.ready()
+		target, busy := p.sibling().settle(), p.sibling().settle()
+		ask(r, p.projectDeletion())
+		w := r.claim().until(ws.StepTerminate)
+		w.id, r.cloud.CallTime = target.id, 30*time.Second
+		r.ok(r.cloud.DB.Update(r.Context(), func(tx *store.Tx) error {
+			_, err := workspacedb.Workspaces.Lock(r.Context(), workspacedb.NewUnit(tx), busy.id)
+			w.succeed(w.plan(ws.SandboxTerminate))
+			return err
+		}))
+	})
+}

@@ -102,6 +102,11 @@ func (s *Store) transact(ctx context.Context, writes bool, fn func(context.Conte
 		t = s.begin(tx, workspacedb.NewUnit(tx))
 		return fn(ctx, t)
 	})
+	if t != nil && s.Log != nil {
+		for damage := range t.u.Damage() {
+			s.Log.ErrorContext(ctx, "damaged record", "error", damage)
+		}
+	}
 	if errors.Is(err, store.ErrLostRace) { // every time: that is load, and no fault of the caller's version
 		return fault.New(fault.StoreUnavailable, "too many writers at once (%s)", err.Error())
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -34,17 +35,28 @@ func (c ClaimWork) run(ctx context.Context, t *txn) (*WorkItem, error) {
 		return nil, err
 	}
 	waiting, err := t.u.Offering(ctx, c.Skip, MaxPage)
-	if err != nil || len(waiting) == 0 {
-		return nil, err
-	}
-	r, err := workspacedb.Runs.Get(ctx, t.u, waiting[0])
-	if err == nil && t.Now.Sub(r.Work.Due) >= WorkPatience {
-		r, err = workspacedb.Runs.Get(ctx, t.u, waiting[rand.IntN(len(waiting))])
-	}
 	if err != nil {
 		return nil, err
 	}
+	r, err := t.firstSound(ctx, waiting)
+	if r != nil && t.Now.Sub(r.Work.Due) >= WorkPatience {
+		lot := rand.IntN(len(waiting))
+		r, err = t.firstSound(ctx, slices.Concat(waiting[lot:], waiting[:lot]))
+	}
+	if r == nil {
+		return nil, err
+	}
 	return &WorkItem{Run: r.ID, Kind: r.Kind, Input: r.Work.Input, Target: r.Target}, nil
+}
+
+// firstSound returns the first of the runs that is not damaged, or nil.
+func (t *txn) firstSound(ctx context.Context, ids []workspace.RunID) (*workspace.Run, error) {
+	for _, id := range ids {
+		if r, err := workspacedb.Runs.Get(ctx, t.u, id); !errors.Is(err, fault.RecordDamaged) {
+			return r, err
+		}
+	}
+	return nil, nil
 }
 
 // RecordDispatch registers an execution. Only then may it be sent.

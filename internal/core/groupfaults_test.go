@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -154,11 +153,15 @@ func TestGroupIsNotLedByACancelledCall(t *testing.T) {
 func TestGroupLeavesOutACallOfManyRoundTrips(t *testing.T) {
 	onSQLite(t, func(r rig) {
 		p, other := r.ready(), r.ready()
-		for range 8 {
+		for range 16 {
 			p.sibling().settle()
 		}
 		ask(r, p.projectDeletion())
-		wide := core.DeferOperation{Claim: r.claim().claimed(), State: ws.OpRetryWait, Reason: ws.ReasonNodeUnavailable, Delay: time.Second}
+		w := r.claim()
+		for _, w.id = range w.op.Workspaces {
+			w.prove()
+		}
+		wide := w.advancement()
 		r.is(r.group(later(r, wide), later(r, other.status(ws.NodeConnected))), all{1, "ok", "ok"})
 	})
 }

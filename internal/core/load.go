@@ -39,14 +39,26 @@ func (t *txn) open(ctx context.Context, w *workspace.Workspace, also ...workspac
 	return a, nil
 }
 
-// openAll is open for a page of a list, in a few queries for all of it.
+// openAll is open for a page of a list, in a few queries for all of it. It leaves
+// out those with a damaged row.
 func (t *txn) openAll(ctx context.Context, page []*workspace.Workspace) ([]*workspace.Aggregate, error) {
-	err := t.u.Load(ctx, slices.Concat(each(page, parts)...)...)
-	all := make([]*workspace.Aggregate, len(page))
-	for i := 0; i < len(page) && err == nil; i++ {
-		all[i], err = t.open(ctx, page[i])
+	if err := t.u.Load(ctx, slices.Concat(each(page, parts)...)...); workspacedb.PassOver(err) != nil {
+		return nil, err
 	}
-	return all, err
+	return eachSound(page, func(w *workspace.Workspace) (*workspace.Aggregate, error) { return t.open(ctx, w) })
+}
+
+// eachSound is each for an f that reads, without the items that need a damaged row.
+func eachSound[T, U any](list []T, f func(T) (U, error)) (out []U, _ error) {
+	for _, v := range list {
+		switch u, err := f(v); {
+		case err == nil:
+			out = append(out, u)
+		case workspacedb.PassOver(err) != nil:
+			return nil, err
+		}
+	}
+	return out, nil
 }
 
 func each[T, U any](list []T, f func(T) U) []U {
@@ -69,12 +81,17 @@ func (t *txn) workspace(ctx context.Context, id workspace.ID) (*workspace.Aggreg
 	return t.open(ctx, w)
 }
 
-func (t *txn) workspaces(ctx context.Context, ids []workspace.ID) (all []*workspace.Aggregate, err error) {
-	all = make([]*workspace.Aggregate, len(ids))
-	for i := 0; i < len(ids) && err == nil; i++ {
-		all[i], err = t.workspace(ctx, ids[i])
+// workspaces is workspace for sorted ids, in a few queries for all of them.
+func (t *txn) workspaces(ctx context.Context, ids []workspace.ID) ([]*workspace.Aggregate, error) {
+	wanted := slices.DeleteFunc(slices.Clone(ids), func(id workspace.ID) bool { return t.opens[id] != nil })
+	locked, err := workspacedb.Workspaces.LockAll(ctx, t.u, wanted)
+	if err == nil {
+		err = t.u.Load(ctx, slices.Concat(each(locked, parts)...)...)
 	}
-	return all, err
+	for i := 0; i < len(locked) && err == nil; i++ {
+		_, err = t.open(ctx, locked[i])
+	}
+	return each(ids, func(id workspace.ID) *workspace.Aggregate { return t.opens[id] }), err
 }
 
 // owned reads a record under the lock of its Workspace, with that aggregate.
@@ -91,19 +108,25 @@ func owned[I ~string, T any](ctx context.Context, t *txn, table *workspacedb.Tab
 	return a, record, err
 }
 
-// scope locks all that an operation works on.
+// scope locks an operation by its first Workspace, which for all but a Project's
+// deletion is the only one.
 func (t *txn) scope(ctx context.Context, id workspace.OperationID) (s *workspace.Scope, err error) {
-	s = &workspace.Scope{Change: t.Change}
-	if _, s.Op, err = owned(ctx, t, workspacedb.Operations, id); err != nil {
+	first, o, err := owned(ctx, t, workspacedb.Operations, id)
+	if err != nil {
 		return nil, err
 	}
-	if s.Workspaces, err = t.workspaces(ctx, s.Op.Workspaces); err != nil {
-		return nil, err
-	}
+	s = &workspace.Scope{Change: t.Change, Op: o, Workspaces: []*workspace.Aggregate{first}}
 	// Without a lock: few steps change the Project, and those compare its row.
 	if s.Project, err = workspacedb.Projects.Get(ctx, t.u, s.Op.Project); err != nil {
 		return nil, err
 	}
 	s.Effects, err = t.u.Effects(ctx, id)
 	return s, err
+}
+
+// include locks those of ids that are the operation's, and makes them the scope's Workspaces.
+func (t *txn) include(ctx context.Context, s *workspace.Scope, ids ...workspace.ID) (err error) {
+	own := slices.DeleteFunc(slices.Clone(s.Op.Workspaces), func(id workspace.ID) bool { return !slices.Contains(ids, id) })
+	s.Workspaces, err = t.workspaces(ctx, own)
+	return err
 }

@@ -86,6 +86,9 @@ func (c ReportNodeIdle) run(ctx context.Context, t *txn) (IdleAnswer, error) {
 	// For a Project's deletion this locks out of order. The database finds the rare
 	// deadlock, and the loser runs again.
 	s, err := t.scope(ctx, c.Operation)
+	if err == nil {
+		err = t.include(ctx, s, s.Op.Workspaces...)
+	}
 	if err != nil {
 		return IdleAnswer{}, err
 	}

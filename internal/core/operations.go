@@ -32,14 +32,16 @@ func (c ClaimOperation) run(ctx context.Context, t *txn) (*Snapshot, error) {
 	if err := checkSkip(len(c.Skip)); err != nil {
 		return nil, err
 	}
-	o, err := t.u.NextOperation(ctx, t.lease.Epoch, c.Skip)
-	if err != nil || o == nil {
-		return nil, err
-	}
-	if err := o.Claim(t.Change, t.lease.Epoch); err != nil {
-		return nil, err
-	}
-	return t.snapshot(ctx, o)
+	var claimed *Snapshot
+	err := t.u.NextOperation(ctx, t.lease.Epoch, c.Skip, func(o *workspace.Operation) error {
+		s, err := t.snapshot(ctx, o)
+		if err != nil {
+			return err
+		}
+		claimed = s
+		return o.Claim(t.Change, t.lease.Epoch)
+	})
+	return claimed, err
 }
 
 // snapshot locks no Workspace, so that a busy one holds up no claim. Every step
@@ -63,15 +65,22 @@ func (t *txn) snapshot(ctx context.Context, o *workspace.Operation) (s *Snapshot
 	return s, err
 }
 
-// keptExecutions is how many of an operation's executions a snapshot has.
-const keptExecutions = 32
+// A snapshot has its operation's latest execution, and earlier ones within these
+// bounds. With the largest plugin input it then fits the 4 MiB of a stock client.
+const (
+	keptExecutions = 32
+	keptBytes      = 1 << 20
+)
 
 // executionsOf returns those of o that lead up to id, oldest first.
 func (t *txn) executionsOf(ctx context.Context, o *workspace.Operation, id workspace.ExecutionID) (list []*workspace.Execution, _ error) {
-	for id != "" && len(list) < keptExecutions {
+	for size := 0; id != "" && len(list) < keptExecutions; {
 		e, err := workspacedb.Executions.Get(ctx, t.u, id)
 		if err != nil || e.Owner != workspace.OwnerID(o.ID) { // a run's
 			return nil, err
+		}
+		if size += workspacedb.Executions.Size(t.u, id); size > keptBytes && len(list) > 0 {
+			break
 		}
 		list, id = append(list, e), e.Previous
 	}
@@ -115,6 +124,9 @@ func (c PlanEffect) run(ctx context.Context, t *txn) (EffectAnswer, error) {
 	if err != nil {
 		return EffectAnswer{}, err
 	}
+	if err := t.include(ctx, s, c.Workspace); err != nil {
+		return EffectAnswer{}, err
+	}
 	e, err := s.Plan(c.Kind, c.Workspace)
 	return EffectAnswer{e, s.Op}, err
 }
@@ -133,6 +145,11 @@ func (c RecordEffectResult) run(ctx context.Context, t *txn) (EffectAnswer, erro
 	if err != nil {
 		return EffectAnswer{}, err
 	}
+	if e := workspacedb.Effects.Loaded(t.u, c.Effect); e != nil {
+		if err := t.include(ctx, s, e.Workspace); err != nil {
+			return EffectAnswer{}, err
+		}
+	}
 	e, err := s.Record(c.Effect, c.Report)
 	return EffectAnswer{e, s.Op}, err
 }
@@ -145,6 +162,9 @@ func (AdvanceOperation) class() class { return writing }
 func (c AdvanceOperation) run(ctx context.Context, t *txn) (*workspace.Operation, error) {
 	s, err := t.claimed(ctx, c.Claim)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.include(ctx, s, s.Op.Workspaces...); err != nil {
 		return nil, err
 	}
 	tenant, err := workspacedb.Tenants.Get(ctx, t.u, s.Op.Tenant)
@@ -229,12 +249,13 @@ func (c ListLiveSandboxes) run(ctx context.Context, t *txn) (list List[LiveSandb
 	if err != nil {
 		return list, err
 	}
-	nodes, err := workspacedb.Nodes.All(ctx, t.u, each(page.Items, nodeOf))
-	current := map[workspace.ID]*workspace.Node{}
-	for _, n := range nodes {
-		current[n.Workspace] = n
+	if _, err := workspacedb.Nodes.All(ctx, t.u, each(page.Items, nodeOf)); workspacedb.PassOver(err) != nil {
+		return list, err
 	}
-	list.Items = each(page.Items, func(w *workspace.Workspace) LiveSandbox { return LiveSandbox{w.Sandbox, current[w.ID]} })
+	list.Items, err = eachSound(page.Items, func(w *workspace.Workspace) (LiveSandbox, error) {
+		n, err := workspacedb.Nodes.Find(ctx, t.u, w.Node)
+		return LiveSandbox{w.Sandbox, n}, err
+	})
 	list.Next = page.Next
 	return list, err
 }

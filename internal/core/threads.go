@@ -11,6 +11,8 @@ import (
 
 const (
 	maxCommands = 100
+	// spareCommands are listed beyond a claim's limit, to take the place of damaged ones.
+	spareCommands = 64
 	// commandBytes ends a list of commands early. With one more turn of the largest
 	// size it still fits the 4 MiB that gRPC clients take by default.
 	commandBytes = 3 << 20
@@ -69,19 +71,21 @@ func (c ClaimThreadCommands) run(ctx context.Context, t *txn) (list []AddressedC
 	if err := checkSkip(len(c.Skip)); err != nil {
 		return nil, err
 	}
-	queued, err := t.u.QueuedCommands(ctx, c.Skip, c.Limit)
+	queued, err := t.u.QueuedCommands(ctx, c.Skip, c.Limit+spareCommands)
 	if err != nil {
 		return nil, err
 	}
-	for i, size := 0, 0; i < len(queued) && size < commandBytes; i++ {
-		command, err := workspacedb.Commands.Get(ctx, t.u, queued[i])
-		if err != nil {
+	held := map[workspace.RunID]bool{} // by a damaged row: later commands must not overtake it
+	for i, size := 0, 0; i < len(queued) && len(list) < c.Limit && size < commandBytes; i++ {
+		q := queued[i]
+		err := t.u.Load(ctx, workspacedb.Commands.Ref(q.ID), workspacedb.Runs.Ref(q.Run))
+		if workspacedb.PassOver(err) != nil {
 			return nil, err
 		}
-		r, err := workspacedb.Runs.Get(ctx, t.u, command.Run)
-		if err != nil {
-			return nil, err
+		if held[q.Run] = held[q.Run] || err != nil; held[q.Run] {
+			continue
 		}
+		command, r := workspacedb.Commands.Loaded(t.u, q.ID), workspacedb.Runs.Loaded(t.u, q.Run)
 		if command.Turn != nil {
 			size += len(strings.Join(command.Turn.Content, ""))
 		}

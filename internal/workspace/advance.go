@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,7 +9,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// Scope is an operation with all that it works on.
+// Scope is an operation with what it works on. Advance and Refuse need all its
+// Workspaces; a rule on one effect needs only that effect's.
 type Scope struct {
 	*Change
 	Op         *Operation
@@ -26,11 +28,19 @@ func (s *Scope) facts() (f OperationFacts) {
 	return f
 }
 
+// whole refuses to go on with only some of the operation's Workspaces.
+func (s *Scope) whole() error {
+	if len(s.Workspaces) != len(s.Op.Workspaces) {
+		return fault.New(fault.Bug, "operation %s with %d of its %d Workspaces", s.Op.ID, len(s.Workspaces), len(s.Op.Workspaces))
+	}
+	return nil
+}
+
 // Advance takes a claimed operation to its next step if there is proof that
 // the present one is done, and finishes it after the last.
 func (s *Scope) Advance(t *Tenant) error {
 	o := s.Op
-	if err := o.try(s.Change, OnOpAdvanced, s.facts()); err != nil {
+	if err := cmp.Or(s.whole(), o.try(s.Change, OnOpAdvanced, s.facts())); err != nil {
 		return err
 	}
 	for _, a := range s.Workspaces {
@@ -124,6 +134,9 @@ func (s *Scope) finish() error {
 // Refuse fails a quiescing operation because a Node is busy. Every Workspace of
 // it goes on as it is.
 func (s *Scope) Refuse() error {
+	if err := s.whole(); err != nil {
+		return err
+	}
 	for _, a := range s.Workspaces {
 		if err := a.notForced(); err != nil {
 			return err

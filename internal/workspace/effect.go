@@ -103,7 +103,7 @@ func (s *Scope) effect(kind EffectKind, w ID) *Effect {
 }
 
 func (s *Scope) workspace(id ID) *Aggregate {
-	if i := slices.Index(s.Op.Workspaces, id); i >= 0 {
+	if i := slices.IndexFunc(s.Workspaces, func(a *Aggregate) bool { return a.W.ID == id }); i >= 0 {
 		return s.Workspaces[i]
 	}
 	return nil

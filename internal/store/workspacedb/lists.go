@@ -20,19 +20,34 @@ type List[T any] struct {
 	Next  string
 }
 
-// pageBy lists by a unique column, whose value cursor returns. Rows in which it
-// is null are left out.
-func (t *Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by string, cursor func(*T) string, where string, args ...any) (List[*T], error) {
-	items, err := t.list(ctx, u, `WHERE `+where+` AND `+by+` > ? ORDER BY `+by+` LIMIT ?`, append(args, bounded(p.After), p.Limit+1)...)
-	if len(items) <= p.Limit {
-		return List[*T]{Items: items}, err
+// pageBy lists by a unique column. Rows in which it is null are left out, and so
+// are damaged ones: a page may be short and still have a next one.
+func (t *Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by, where string, args ...any) (page List[*T], _ error) {
+	met := 0
+	cursors, err := store.Collect(ctx, u.tx, func(s store.Scanner) (cursor string, _ error) {
+		var got lookup
+		if err := s.Scan(&got.id, &got.rev, &got.value, &cursor); err != nil {
+			return "", err
+		}
+		if met++; met > p.Limit {
+			return cursor, nil
+		}
+		err := u.read(t, got.id, got.rev, got.value)
+		if err == nil {
+			page.Items = append(page.Items, t.Loaded(u, I(got.id)))
+		}
+		return cursor, PassOver(err)
+	}, `SELECT id, rev, body, `+by+` FROM `+t.name+` t WHERE `+where+` AND `+by+` > ? ORDER BY `+by+` LIMIT ?`,
+		append(args, bounded(p.After), p.Limit+1)...)
+	if len(cursors) > p.Limit {
+		page.Next = cursors[p.Limit-1]
 	}
-	return List[*T]{Items: items[:p.Limit], Next: cursor(items[p.Limit-1])}, err
+	return page, err
 }
 
 // page lists by id, which for Cloud's own ids is by age.
 func (t *Table[I, T]) page(ctx context.Context, u *Unit, p Page, where string, args ...any) (List[*T], error) {
-	return t.pageBy(ctx, u, p, "id", func(r *T) string { return string(t.id(r)) }, where, args...)
+	return t.pageBy(ctx, u, p, "id", where, args...)
 }
 
 // Members lists a tenant's members.
@@ -75,11 +90,9 @@ func (u *Unit) Entries(ctx context.Context, r *workspace.Run, after int64, limit
 	return Entries.list(ctx, u, `WHERE id > ? AND id <= ? ORDER BY id LIMIT ?`, entryKey(r.ID, after), entryKey(r.ID, r.Thread.Length), limit)
 }
 
-func sandboxOf(w *workspace.Workspace) string { return string(w.Sandbox.ID) }
-
 // WithLiveSandbox lists the Workspaces that have a live sandbox, by its id.
 func (u *Unit) WithLiveSandbox(ctx context.Context, p Page) (List[*workspace.Workspace], error) {
-	return Workspaces.pageBy(ctx, u, p, "sandbox_id", sandboxOf, `sandbox_id IS NOT NULL`)
+	return Workspaces.pageBy(ctx, u, p, "sandbox_id", `sandbox_id IS NOT NULL`)
 }
 
 // Controlled lists the Workspaces that have a Node and a control that is not idle.
@@ -98,16 +111,15 @@ const pendingAtOnce = 64
 // Pending lists the executions without a result on one Node, or on all. A page
 // may be short and still have a next one.
 func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (page List[*workspace.Execution], _ error) {
-	cursor := func(e *workspace.Execution) string { return string(e.Workspace) }
 	for size := 0; ; {
 		part := Page{After: cmp.Or(page.Next, p.After), Limit: min(pendingAtOnce, p.Limit-len(page.Items))}
-		some, err := Executions.pageBy(ctx, u, part, "live_workspace_id", cursor, `(? OR node_id = ?)`, node == "", bounded(node))
+		some, err := Executions.pageBy(ctx, u, part, "live_workspace_id", `(? OR node_id = ?)`, node == "", bounded(node))
 		for _, e := range some.Items {
 			if size >= pendingBytes {
 				return page, err
 			}
-			size += len(u.byKey[Executions.Ref(e.ID).key()].stored.body)
-			page.Items, page.Next = append(page.Items, e), cursor(e)
+			size += Executions.Size(u, e.ID)
+			page.Items, page.Next = append(page.Items, e), string(e.Workspace)
 		}
 		if page.Next = some.Next; err != nil || page.Next == "" || len(page.Items) == p.Limit {
 			return page, err
@@ -117,8 +129,7 @@ func (u *Unit) Pending(ctx context.Context, node workspace.NodeID, p Page) (page
 
 // UnfinishedForceStops lists the force stops that await their confirmation.
 func (u *Unit) UnfinishedForceStops(ctx context.Context, p Page) (List[*workspace.ForceStop], error) {
-	return ForceStops.pageBy(ctx, u, p, "live_workspace_id", func(f *workspace.ForceStop) string { return string(f.Workspace) },
-		`live_workspace_id IS NOT NULL`)
+	return ForceStops.pageBy(ctx, u, p, "live_workspace_id", `live_workspace_id IS NOT NULL`)
 }
 
 // LastForceStop returns a Workspace's latest force stop, or nil.

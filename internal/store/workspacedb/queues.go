@@ -19,11 +19,12 @@ func without[I ~string](name string, ids []I, args ...any) (string, []any) {
 	return ` AND ` + name + ` NOT IN (` + store.Marks(len(ids)) + `)`, append(args, values(ids)...)
 }
 
-// NextOperation locks the operation that is to be claimed next, or returns nil.
+// NextOperation locks the operation that is to be claimed next, and hands it to claim.
 // First come those that no worker of this epoch is at, of the Project with the
 // fewest workers, the longest waiting first. Then those in work, the quietest
-// first. One that another claim takes meanwhile is passed over.
-func (u *Unit) NextOperation(ctx context.Context, epoch lease.Epoch, skip []workspace.OperationID) (*workspace.Operation, error) {
+// first. One that another claim takes meanwhile is passed over, and so is one for
+// which claim meets a damaged row; it must have changed nothing then.
+func (u *Unit) NextOperation(ctx context.Context, epoch lease.Epoch, skip []workspace.OperationID, claim func(*workspace.Operation) error) error {
 	type candidate struct {
 		id  string
 		rev int64
@@ -41,11 +42,17 @@ func (u *Unit) NextOperation(ctx context.Context, epoch lease.Epoch, skip []work
 		ORDER BY in_work, workers * (1 - in_work), claim_us - (state = 'running' AND claim_us > ?) * ?, id LIMIT ?`,
 		append(args, now, workspace.ClaimQuiet.Microseconds(), candidates)...)
 	for _, c := range list {
-		if o, err := Operations.first(ctx, u, `WHERE id = ? AND rev = ?`+u.tx.SkipLocked(), c.id, c.rev); o != nil || err != nil {
-			return o, err
+		o, err := Operations.first(ctx, u, `WHERE id = ? AND rev = ?`+u.tx.SkipLocked(), c.id, c.rev)
+		if o != nil {
+			if err = claim(o); err == nil {
+				return nil
+			}
+		}
+		if PassOver(err) != nil {
+			return err
 		}
 	}
-	return nil, err
+	return err
 }
 
 // Offering returns the runs whose work is due and whose Workspace is open, the
@@ -56,12 +63,21 @@ func (u *Unit) Offering(ctx context.Context, skip []workspace.RunID, limit int) 
 		WHERE r.work_us <= ? AND w.state = ?`+skipped+` ORDER BY r.work_us, r.id LIMIT ?`, append(args, limit)...)
 }
 
+// QueuedCommand names a command and its run.
+type QueuedCommand struct {
+	ID  workspace.CommandID
+	Run workspace.RunID
+}
+
 // QueuedCommands returns what sessions are to be told: the first command of each
 // run, then the second of each, and so on. Runs whose Node is cut off come last.
-func (u *Unit) QueuedCommands(ctx context.Context, skip []workspace.RunID, limit int) ([]workspace.CommandID, error) {
+func (u *Unit) QueuedCommands(ctx context.Context, skip []workspace.RunID, limit int) ([]QueuedCommand, error) {
 	skipped, args := without("r.id", skip, workspace.Ready, workspace.CommandQueued)
-	return ids[workspace.CommandID](ctx, u, `SELECT id FROM (
-			SELECT c.id, w.state <> ? AS cut_off, ROW_NUMBER() OVER (PARTITION BY c.run_id ORDER BY c.ordinal) AS turn
+	return store.Collect(ctx, u.tx, func(s store.Scanner) (c QueuedCommand, err error) {
+		err = s.Scan(&c.ID, &c.Run)
+		return c, err
+	}, `SELECT id, run_id FROM (
+			SELECT c.id, c.run_id, w.state <> ? AS cut_off, ROW_NUMBER() OVER (PARTITION BY c.run_id ORDER BY c.ordinal) AS turn
 			FROM run r JOIN thread_command c ON c.run_id = r.id AND c.state = ? JOIN workspace w ON w.id = r.workspace_id
 			WHERE r.listens = 1 AND w.sandbox_id IS NOT NULL`+skipped+`) q
 		ORDER BY cut_off, turn, id LIMIT ?`, append(args, limit)...)

@@ -19,7 +19,7 @@ var errAlone = fault.New(fault.StoreUnavailable, "the call cannot share a transa
 const memberBytes = 1 << 20
 
 // memberRounds is the most fetches that others wait for. A call takes about five,
-// and two more for each further Workspace of a Project that is being deleted.
+// and one more for each further Workspace that it locks.
 const memberRounds = 16
 
 // member is a unit's part in Together.

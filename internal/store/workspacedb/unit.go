@@ -7,8 +7,12 @@
 package workspacedb
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -23,6 +27,8 @@ type Unit struct {
 	byKey  map[key]*row // nil: looked for, and not there
 	member *member      // nil: it has its transaction to itself
 	cache  *Cache
+
+	damaged map[key]error // rows that cannot be decoded
 }
 
 type key struct{ table, id string }
@@ -68,7 +74,11 @@ func (u *Unit) read(t anyTable, id string, rev int64, body []byte) error {
 	}
 	stored, err := u.cache.decode(t, id, body)
 	if err != nil {
-		return err
+		if u.damaged == nil {
+			u.damaged = map[key]error{}
+		}
+		u.damaged[k] = fault.Wrap(fault.RecordDamaged, err, "%s %q", t, id)
+		return u.damaged[k]
 	}
 	r := &row{key: k, of: t, record: stored.record, rev: rev, stored: stored}
 	if u.cache != nil {
@@ -76,6 +86,19 @@ func (u *Unit) read(t anyTable, id string, rev int64, body []byte) error {
 	}
 	u.track(r)
 	return nil
+}
+
+// Damage returns the fault.RecordDamaged of each row that the unit could not
+// decode, also of those that were passed over.
+func (u *Unit) Damage() iter.Seq[error] { return maps.Values(u.damaged) }
+
+// PassOver returns err unless it is of a damaged row, which must hold up no other
+// item of a list or a queue.
+func PassOver(err error) error {
+	if errors.Is(err, fault.RecordDamaged) {
+		return nil
+	}
+	return err
 }
 
 // Table keeps the records of one type by ids of one type.
@@ -105,7 +128,7 @@ func (t *Table[I, T]) derive(record any) []column { return t.columns(record.(*T)
 func (t *Table[I, T]) decode(body []byte) (*decoded, error) {
 	record := new(T)
 	if err := decodeBody(body, record); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "a row of %s", t.name)
+		return nil, err
 	}
 	return &decoded{body, record, t.columns(record)}, nil
 }
@@ -150,6 +173,9 @@ func (t *Table[I, T]) Loaded(u *Unit, id I) *T {
 	return nil
 }
 
+// Size returns the bytes in which a record that the unit has read is stored.
+func (t *Table[I, T]) Size(u *Unit, id I) int { return len(u.byKey[t.Ref(id).key()].stored.body) }
+
 // All returns the records that ids name, in their order.
 func (t *Table[I, T]) All(ctx context.Context, u *Unit, ids []I) (all []*T, err error) {
 	refs := make([]Ref, len(ids))
@@ -177,7 +203,7 @@ func (r Ref) key() key { return key{r.of.String(), r.id} }
 func (t *Table[I, T]) Ref(id I) Ref { return Ref{t, string(id)} }
 
 // Load reads those of refs that the unit has not looked for yet, many in one
-// round trip whatever their tables.
+// round trip whatever their tables. If one is damaged, the others are read all the same.
 func (u *Unit) Load(ctx context.Context, refs ...Ref) (err error) {
 	var lookups []*lookup
 	for i, r := range refs {
@@ -192,9 +218,20 @@ func (u *Unit) Load(ctx context.Context, refs ...Ref) (err error) {
 	} else {
 		err = fetch(ctx, u.tx, u.cache, lookups, "")
 	}
+	if err == nil {
+		err = u.take(lookups)
+	}
+	for i := 0; i < len(refs) && err == nil && u.damaged != nil; i++ {
+		err = u.damaged[refs[i].key()]
+	}
+	return err
+}
+
+// take reads the rows that lookups have found.
+func (u *Unit) take(lookups []*lookup) (err error) {
 	for _, l := range lookups {
-		if err == nil && l.found() {
-			err = u.read(l.table, l.id, l.rev, l.value)
+		if l.found() {
+			err = cmp.Or(err, u.read(l.table, l.id, l.rev, l.value))
 		}
 	}
 	return err
@@ -225,6 +262,30 @@ func (t *Table[I, T]) Lock(ctx context.Context, u *Unit, id I) (*T, error) {
 		err = t.Missing(id)
 	}
 	return record, err
+}
+
+// LockAll is Lock for any number of records that exist, in few round trips. ids
+// must be sorted, which is the order of locking.
+func (t *Table[I, T]) LockAll(ctx context.Context, u *Unit, ids []I) ([]*T, error) {
+	if u.member != nil { // memberRounds limits how many it keeps from the rest of its group
+		for _, id := range ids {
+			if _, err := t.lockInGroup(u, id); err != nil {
+				return nil, err
+			}
+		}
+		return t.All(ctx, u, ids)
+	}
+	lookups := make([]*lookup, len(ids))
+	for i, id := range ids {
+		lookups[i] = &lookup{source: source{t, "body"}, id: string(id)}
+	}
+	if err := fetch(ctx, u.tx, u.cache, lookups, ` ORDER BY id`+u.tx.ForUpdate()); err != nil {
+		return nil, err
+	}
+	if err := u.take(lookups); err != nil {
+		return nil, err
+	}
+	return t.All(ctx, u, ids)
 }
 
 // LockWorkspace locks the Workspace that a record belongs to, which guards the
