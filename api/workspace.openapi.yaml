@@ -1644,6 +1644,13 @@ components:
       properties:
         state:
           type: string
+          enum:
+            - idle
+            - acquiring
+            - held
+            - maintenance
+            - draining
+            - reconciling
         controlEpoch:
           type: integer
           format: int64
@@ -1680,6 +1687,8 @@ components:
       properties:
         executorType:
           type: string
+          enum:
+            - agent
         executorId:
           type: string
         input:
@@ -1712,6 +1721,12 @@ components:
       properties:
         state:
           type: string
+          enum:
+            - pending
+            - saved
+            - unchanged
+            - failed
+            - skipped
         attempts:
           type: integer
         errorCode:
@@ -1797,6 +1812,9 @@ components:
           type: string
         state:
           type: string
+          enum:
+            - registered
+            - succeeded
         version:
           type: integer
           format: int64
@@ -1830,8 +1848,14 @@ components:
           type: string
         role:
           type: string
+          enum:
+            - admin
+            - member
         status:
           type: string
+          enum:
+            - active
+            - disabled
       required:
         - userId
         - role
@@ -1853,8 +1877,14 @@ components:
       properties:
         role:
           type: string
+          enum:
+            - admin
+            - member
         status:
           type: string
+          enum:
+            - active
+            - disabled
       required:
         - role
     MessageRequest:
@@ -1881,6 +1911,13 @@ components:
           type: string
         state:
           type: string
+          enum:
+            - queued
+            - running
+            - retry_wait
+            - blocked
+            - succeeded
+            - failed
         step:
           type: string
         errorCode:
@@ -1976,6 +2013,11 @@ components:
           type: string
         state:
           type: string
+          enum:
+            - provisioning
+            - active
+            - deleting
+            - deleted
         version:
           type: integer
           format: int64
@@ -2063,6 +2105,9 @@ components:
           type: string
         kind:
           type: string
+          enum:
+            - issue
+            - workflow
         subjectId:
           type: string
         actorUserId:
@@ -2075,10 +2120,30 @@ components:
           type: string
         status:
           type: string
+          enum:
+            - queued
+            - dispatched
+            - running
+            - completed
+            - failed
+            - cancelled
         phase:
           type: string
+          enum:
+            - provisioning
+            - starting
+            - running
+            - delivering
+            - releasing
+            - done
         threadState:
           type: string
+          enum:
+            - pending
+            - active
+            - idle
+            - ending
+            - ended
         endReason:
           type: string
         errorCode:
@@ -2215,6 +2280,12 @@ components:
       properties:
         state:
           type: string
+          enum:
+            - pending
+            - active
+            - idle
+            - ending
+            - ended
         items:
           type: array
           items:
@@ -2244,6 +2315,9 @@ components:
           type: string
         kind:
           type: string
+          enum:
+            - main
+            - isolated
         title:
           type: string
         baseRef:
@@ -2252,8 +2326,21 @@ components:
           type: string
         desiredState:
           type: string
+          enum:
+            - running
+            - stopped
+            - deleted
         observedState:
           type: string
+          enum:
+            - provisioning
+            - starting
+            - ready
+            - unavailable
+            - stopping
+            - stopped
+            - deleting
+            - deleted
         runtimeGeneration:
           type: integer
           format: int64

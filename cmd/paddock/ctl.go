@@ -144,6 +144,12 @@ func (t *ctl) connect() (*controlclient.Client, error) {
 	}
 	o, own := t.options, certsDir(l.Config).Controller("")
 	files := certs.Files{Cert: first(t.files.Cert, own.Cert), Key: first(t.files.Key, own.Key), CA: first(t.files.CA, own.CA)}
+	if _, err := os.Stat(own.Cert); errors.Is(err, os.ErrNotExist) && files.Cert == own.Cert {
+		return nil, &fault.Error{
+			Code: fault.BadConfig, Message: "the data directory has no controller certificate", Cause: err,
+			Remedy: "pass the server's --data-dir, or --cert, --key and --ca from `paddock certs issue`",
+		}
+	}
 	if o.TLS, err = files.ClientTLS(); err != nil {
 		return nil, err
 	}

@@ -127,6 +127,9 @@ func (t *ctl) fieldValue(f protoreflect.FieldDescriptor, v pflag.Value) (any, er
 		return list.GetSlice(), nil
 	case f.Message() != nil:
 		text, err := t.readArgument(v.String())
+		if err == nil && !json.Valid(text) {
+			err = fmt.Errorf("%.64q is not JSON; this flag takes a %s", text, f.Message().Name())
+		}
 		return json.RawMessage(text), err
 	case f.Enum() != nil:
 		words := enumWords(f.Enum())

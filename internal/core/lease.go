@@ -101,8 +101,8 @@ func (t *txn) remember(ctx context.Context, holder string) error {
 // endLeaseAt moves the end of the caller's lease, which must stand.
 func (t *txn) endLeaseAt(ctx context.Context, until func() time.Time) (lease.Lease, error) {
 	return t.changeLease(ctx, func(l lease.Lease) (lease.Lease, error) {
-		if l.Fence() != t.from.fence() || !l.Until.After(t.tx.Now) {
-			return l, fault.New(fault.StaleController, "epoch %d, now %d", t.from.Epoch, l.Epoch)
+		if err := l.Check(t.from.fence(), t.tx.Now); err != nil {
+			return l, err
 		}
 		l.Until = until()
 		return l, nil

@@ -2,7 +2,9 @@ package core
 
 import (
 	"context"
+	"errors"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -17,6 +19,9 @@ func (c RegisterNode) run(ctx context.Context, t *txn) (*workspace.Node, error) 
 		return nil, err
 	}
 	a, _, err := owned(ctx, t, workspacedb.Effects, workspace.EffectID(c.Sandbox))
+	if errors.Is(err, fault.NoSuchThing) {
+		err = fault.New(fault.NoSuchThing, "sandbox %.64q; its id is that of its ensure effect", c.Sandbox)
+	}
 	if err != nil {
 		return nil, err
 	}

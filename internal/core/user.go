@@ -77,6 +77,12 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 	return answer, nil
 }
 
+// errNoMember does not tell a stranger whether the tenant exists.
+var errNoMember = &fault.Error{
+	Code: fault.NoSuchThing, Message: "there is no such tenant, or the user is no active member of it",
+	Remedy: "have one of its administrators add the user, or create the tenant",
+}
+
 func (t *txn) admit(ctx context.Context, by Caller, may access) error {
 	switch t.by = (workspace.Member{Tenant: by.Tenant, User: by.User}); {
 	case !workspace.ValidID(by.User):
@@ -84,9 +90,9 @@ func (t *txn) admit(ctx context.Context, by Caller, may access) error {
 	case may.stranger:
 		return nil
 	case !workspace.IsUUID(by.Tenant):
-		return workspacedb.Tenants.Missing(by.Tenant)
+		return errNoMember
 	case may.admin: // they take turns, or two could remove each other
-		if _, err := workspacedb.Tenants.Lock(ctx, t.u, by.Tenant); err != nil {
+		if _, err := workspacedb.Tenants.Lock(ctx, t.u, by.Tenant); err != nil && !errors.Is(err, fault.NoSuchThing) {
 			return err
 		}
 	}
@@ -95,7 +101,7 @@ func (t *txn) admit(ctx context.Context, by Caller, may access) error {
 	case err != nil:
 		return err
 	case !m.Active():
-		return workspacedb.Tenants.Missing(by.Tenant)
+		return errNoMember
 	case may.admin && !m.Admin:
 		return fault.New(fault.AdminRequired, "user %q", by.User)
 	}

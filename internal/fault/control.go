@@ -6,7 +6,7 @@ var (
 	// Operations and effects.
 	StaleOperation          = code("stale_operation", Superseded, 0, "the operation is not running, or was claimed at another epoch; the lease itself is valid", "drop this operation and claim again; keep the lease")
 	VersionRequired         = code("version_required", Invalid, 0, "the write names no version", "read the resource and send its version").withStatus(428)
-	InvalidSubmission       = code("invalid_submission", Invalid, 0, "the submission id or idempotency key is missing where it is required, or longer than 200 bytes", "send a UUID")
+	InvalidSubmission       = code("invalid_submission", Invalid, 0, "the submission id or idempotency key is missing where it is required, or longer than 200 bytes", "send a UUID as submission_id, or over HTTP in the header Idempotency-Key")
 	IdempotencyConflict     = code("idempotency_conflict", Conflict, 0, "the idempotency key was used before for another request", "use a new key for a new request")
 	ServiceForbidden        = code("service_forbidden", Forbidden, 0, "the certificate is not a controller's", "use a certificate with the configured SPIFFE URI, and the controller id that it is bound to, if any")
 	InvalidLimit            = code("invalid_limit", Invalid, 0, "the limit or page size is out of range", "send a number in the range that the message names")
@@ -51,12 +51,12 @@ var (
 
 	// Executions, threads and Revisions.
 	InvalidDispatch         = code("invalid_dispatch", Invalid, 0, "the dispatch lacks an execution id, a node id or an input", "correct the named field")
-	DispatchConflict        = code("dispatch_conflict", Conflict, 0, "the dispatch is not the work that is due, or another execution has it", "claim again and dispatch exactly what is offered")
+	DispatchConflict        = code("dispatch_conflict", Conflict, 0, "the dispatch is not the work that is due, another execution has it, or its Node is not connected", "claim again and dispatch exactly what is due, to a Node that has reported in the last 30 seconds")
 	InvalidResult           = code("invalid_result", Invalid, 0, "the result is malformed", "correct the named field")
 	ResultConflict          = code("result_conflict", Conflict, 0, "the result does not fit the execution, or the execution has another", "read the dispatch; its first result stands")
 	InvalidReceipt          = code("invalid_receipt", Invalid, 0, "the event is empty or too large, or this kind of execution ends only by an event", "take over the Node's own event")
 	ReceiptConflict         = code("receipt_conflict", Conflict, 0, "the event leaves a gap, or differs from its receipt", "do not acknowledge it; have the Node replay its events")
-	InvalidEvent            = code("invalid_event", Invalid, 0, "the batch is not 1 to 64 events of at most 256 KiB each", "split the batch; truncate the record and mark it so")
+	InvalidEvent            = code("invalid_event", Invalid, 0, "the batch is not 1 to 64 events of at most 256 KiB each, numbered from 1 in their session", "split the batch, or truncate the record and mark it so; send no sequence 0")
 	InvalidCommand          = code("invalid_command", Invalid, 0, "the message for the thread is empty or too large", "send 1 to 100,000 characters")
 	InvalidPluginEvidence   = code("invalid_plugin_evidence", Invalid, 0, "the result does not cover exactly the planned plugins and versions", "report each planned plugin once")
 	ExecutionClosed         = code("execution_closed", Conflict, 0, "the Workspace, run or thread takes no new work", "read its state; send nothing to the Node")

@@ -6,7 +6,11 @@
 // grow.
 package lease
 
-import "time"
+import (
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
 
 // Epoch counts the holders that a subject has had. It is the fencing token:
 // a higher one always wins.
@@ -29,6 +33,20 @@ type Fence struct {
 
 // Fence returns what a write must carry to prove l.
 func (l Lease) Fence() Fence { return Fence{l.Subject, l.Holder, l.Epoch} }
+
+// Check refuses with fault.StaleController, and says why, unless f is of l and l
+// lasts beyond now.
+func (l Lease) Check(f Fence, now time.Time) error {
+	switch {
+	case l.Epoch != f.Epoch:
+		return fault.New(fault.StaleController, "lease %s is at epoch %d, not %d", f.Subject, l.Epoch, f.Epoch)
+	case l.Fence() != f:
+		return fault.New(fault.StaleController, "epoch %d of lease %s was acquired by another holder or instance", f.Epoch, f.Subject)
+	case !l.Until.After(now):
+		return fault.New(fault.StaleController, "epoch %d of lease %s has expired or was released", f.Epoch, f.Subject)
+	}
+	return nil
+}
 
 // StopAt returns when a holder must stop acting, by its own clock: counted
 // from the moment the renewal was sent, not from its answer, less a margin for

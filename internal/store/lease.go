@@ -78,13 +78,10 @@ func (tx *Tx) Standing(ctx context.Context, f lease.Fence) (lease.Lease, error) 
 
 func (tx *Tx) standing(ctx context.Context, f lease.Fence, lock string) (lease.Lease, error) {
 	l, _, err := tx.leaseRow(ctx, f.Subject, lock)
-	if err == nil && (l.Fence() != f || !l.Until.After(tx.Now)) {
-		err = fault.StaleController
-	}
 	if err != nil {
-		return l, fmt.Errorf("guard %s at epoch %d, now %d: %w", f.Subject, f.Epoch, l.Epoch, err)
+		return l, fmt.Errorf("lease %s: %w", f.Subject, err)
 	}
-	return l, nil
+	return l, l.Check(f, tx.Now)
 }
 
 // Fence returns an expression that is 1 while f stands and null afterwards: a

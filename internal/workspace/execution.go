@@ -113,7 +113,7 @@ func (d Dispatch) Check() error {
 // CheckRepeat refuses d unless it is the dispatch that e was registered by.
 func (e *Execution) CheckRepeat(d Dispatch) error {
 	if e.Owner != d.Owner || e.NodeID != d.NodeID || !same(e.Input, d.Input) {
-		return fault.New(fault.DispatchConflict, "execution %q is registered with other content", e.ID)
+		return fault.New(fault.DispatchConflict, "execution %q is registered with other content; its id must be unique in the deployment", e.ID)
 	}
 	return nil
 }
@@ -197,12 +197,16 @@ func (a *Aggregate) DispatchWork(d Dispatch, epoch lease.Epoch) (*Execution, err
 
 func (a *Aggregate) register(d Dispatch, epoch lease.Epoch, due Input) (*Execution, error) {
 	switch {
+	case !same(d.Input, due) && due.Kind == Clone:
+		return nil, fault.New(fault.DispatchConflict, "the clone that is due is of repository %q, branch %q", due.Clone.Repository, due.Clone.Branch)
 	case !same(d.Input, due):
 		return nil, fault.New(fault.DispatchConflict, "the input is not the %s that is due", due.Kind)
 	case a.ForceStop != nil:
 		return nil, a.notForced()
-	case !a.Node.ready(a.Now) || a.Node.NodeID != d.NodeID:
-		return nil, fault.New(fault.DispatchConflict, "node %q is not the connected one of workspace %s", d.NodeID, a.W.ID)
+	case a.Node == nil || a.Node.NodeID != d.NodeID:
+		return nil, fault.New(fault.DispatchConflict, "node %q is not the registered one of workspace %s", d.NodeID, a.W.ID)
+	case !a.Node.ready(a.Now):
+		return nil, fault.New(fault.DispatchConflict, "node %q is disconnected or silent: report its status first", d.NodeID)
 	case a.Pending() != nil:
 		return nil, fault.New(fault.DispatchConflict, "execution %q is pending", a.Pending().ID)
 	}

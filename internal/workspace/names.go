@@ -114,9 +114,9 @@ func CheckRepository(address string) error {
 	return nil
 }
 
-// CheckBranch refuses with fault.InvalidInput what git-check-ref-format(1)
+// checkBranch refuses with fault.InvalidInput what git-check-ref-format(1)
 // takes for no branch, and full or symbolic refs.
-func CheckBranch(name string) error {
+func checkBranch(what, name string) error {
 	bad := !ValidID(name) || name == "HEAD" || name == "@" || strings.HasPrefix(name, "refs/") || strings.HasPrefix(name, "-") ||
 		strings.HasSuffix(name, ".") || strings.Contains(name, "..") || strings.Contains(name, "@{") ||
 		strings.ContainsAny(name, `~^:?*[\`) || strings.ContainsFunc(name, blank)
@@ -124,7 +124,7 @@ func CheckBranch(name string) error {
 		bad = bad || part == "" || strings.HasPrefix(part, ".") || strings.HasSuffix(part, ".lock")
 	}
 	if bad {
-		return fault.New(fault.InvalidInput, "%.64q is not the name of a branch", name)
+		return fault.New(fault.InvalidInput, "%s, %.64q, is not the name of a branch", what, name)
 	}
 	return nil
 }

@@ -42,7 +42,9 @@ func sorts(t *testing.T, check func(string) error, good, bad []string) {
 
 func TestCheckRepository(t *testing.T) { sorts(t, CheckRepository, goodRepositories, badRepositories) }
 
-func TestCheckBranch(t *testing.T) { sorts(t, CheckBranch, goodBranches, badBranches) }
+func aBranch(name string) error { return checkBranch("it", name) }
+
+func TestCheckBranch(t *testing.T) { sorts(t, aBranch, goodBranches, badBranches) }
 
 func seed(f *testing.F, lists ...[]string) {
 	for _, list := range lists {
@@ -70,7 +72,7 @@ func FuzzCheckRepository(f *testing.F) {
 func FuzzCheckBranch(f *testing.F) {
 	seed(f, goodBranches, badBranches)
 	f.Fuzz(func(t *testing.T, name string) {
-		if CheckBranch(name) != nil {
+		if aBranch(name) != nil {
 			return
 		}
 		if err := exec.CommandContext(t.Context(), "git", "check-ref-format", "refs/heads/"+name).Run(); err != nil {

@@ -84,7 +84,7 @@ func (p *Project) move(c *Change, on ProjectEvent) {
 // NewProject adds a Project, its main Workspace, and the operation that
 // provisions it.
 func NewProject(c *Change, by Member, spec ProjectSpec) (*Project, *Aggregate, error) {
-	err := cmp.Or(checkName("name", spec.Name), CheckRepository(spec.Repository), CheckBranch(spec.DefaultBranch),
+	err := cmp.Or(checkName("name", spec.Name), CheckRepository(spec.Repository), checkBranch("the default branch", spec.DefaultBranch),
 		checkReference("the credential reference", spec.CredentialRef))
 	if err != nil {
 		return nil, nil, err
@@ -101,7 +101,7 @@ func NewProject(c *Change, by Member, spec ProjectSpec) (*Project, *Aggregate, e
 // ones already. An empty ref is the default branch.
 func (p *Project) NewWorkspace(c *Change, by UserID, live int, title, ref string) (*Aggregate, error) {
 	ref = cmp.Or(ref, p.DefaultBranch)
-	switch err := cmp.Or(checkName("title", title), CheckBranch(ref)); {
+	switch err := cmp.Or(checkName("title", title), checkBranch("the base ref", ref)); {
 	case err != nil:
 		return nil, err
 	case p.State != ProjectActive:

@@ -161,9 +161,9 @@ func (a *authenticator) throughGateway(serviceToken, userToken string) (identity
 func (a *authenticator) user(token, gateway string) (identity, error) {
 	c, err := a.verify(token, a.users)
 	switch {
+	case c.Role == roleGateway: // whoever signed it: both kinds may have one key
+		err = errors.New("it is a gateway's token, which goes with its user's in " + headerUserToken)
 	case err != nil:
-	case c.Role == roleGateway: // both kinds may be signed by one key
-		err = errors.New("it is a gateway's token")
 	case c.Caller != gateway:
 		err = errors.New("its caller is not who presents it")
 	case c.Tenant != "":

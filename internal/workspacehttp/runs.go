@@ -91,7 +91,7 @@ func showRuns(r *request, l core.List[*workspace.Run]) RunList {
 
 // CreateRunRequest gives a task to an agent, which is a selected plugin.
 type CreateRunRequest struct {
-	ExecutorType string   `json:"executorType" api:"required"`
+	ExecutorType string   `json:"executorType" api:"required" enum:"agent"`
 	ExecutorID   string   `json:"executorId" api:"required"`
 	Input        RunInput `json:"input" api:"required"`
 }

@@ -29,13 +29,13 @@ type CreateTenantRequest struct {
 }
 
 func createTenant(r *request, in CreateTenantRequest) core.CreateTenant {
-	if r.who.tenant == "" { // or any user of a gateway could administer a tenant that others' credentials name
+	// Or any user of a gateway could administer a tenant that others' credentials name.
+	if r.by.Tenant = core.TenantOf(in.Slug); r.by.Tenant != r.who.tenant {
 		r.reject(&fault.Error{
-			Code: fault.TenantForbidden, Message: "a token that names no tenant cannot create one",
-			Remedy: "use a token whose tenant claim is the new slug",
+			Code: fault.TenantForbidden, Message: "only a credential that names a tenant can create it",
+			Remedy: "add a key for the new slug to workspace_api.keys, or use a token with it as the tenant claim",
 		})
 	}
-	r.by.Tenant = r.tenant(in.Slug)
 	return core.CreateTenant{Name: in.Name, Slug: in.Slug}
 }
 
@@ -49,8 +49,8 @@ const (
 // Member is a user's standing in a tenant.
 type Member struct {
 	UserID workspace.UserID `json:"userId"`
-	Role   string           `json:"role"`
-	Status string           `json:"status"`
+	Role   string           `json:"role" enum:"admin,member"`
+	Status string           `json:"status" enum:"active,disabled"`
 }
 
 // MemberList is a page of members.
@@ -75,8 +75,8 @@ func listMembers(r *request) core.ListMembers { return core.ListMembers{Page: r.
 
 // MemberRequest replaces a member's role and status.
 type MemberRequest struct {
-	Role   string `json:"role" api:"required"`
-	Status string `json:"status"` // empty: active
+	Role   string `json:"role" api:"required" enum:"admin,member"`
+	Status string `json:"status" enum:"active,disabled"` // empty: active
 }
 
 func setMember(r *request, in MemberRequest) core.SetMember {
@@ -152,7 +152,10 @@ type SelectionRequest struct {
 	Version       int64  `json:"version" api:"required"`
 }
 
-func selectPlugin(_ *request, in SelectionRequest) core.SelectPlugin {
+func selectPlugin(r *request, in SelectionRequest) core.SelectPlugin {
+	if in.PluginVersion == "" {
+		r.reject(badField(fault.InvalidInput, "pluginVersion", "is missing"))
+	}
 	return core.SelectPlugin{Plugin: in.Identifier, PluginVersion: in.PluginVersion, Version: in.Version}
 }
 

@@ -70,7 +70,7 @@ func TestTenantIsolation(t *testing.T) {
 
 	ids := strings.NewReplacer("{project}", path.Base(project), "{workspace}", path.Base(w), "{run}", run, "{space}", "default",
 		"{operation}", r.admin.get(project+"/operations").text("items.0.id"))
-	bodies := map[string]any{"runs": aRun(project), "{user}": object{"role": "admin"}}
+	bodies := map[string]any{"runs": aRun(project), "{user}": object{"role": "admin"}, "plugins": object{"pluginVersion": "1"}}
 	for _, rt := range routes() {
 		below, inTenant := strings.CutPrefix(rt.Path, atTenant)
 		if !inTenant || below == "/clones" {

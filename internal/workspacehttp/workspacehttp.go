@@ -81,6 +81,13 @@ func Document() ([]byte, error) {
 			Headers: []string{"Authorization", headerAPIKey},
 			What:    "An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in " + headerUserToken + ".",
 		}},
+		Enums: []openapi.Enum{
+			openapi.EnumOf(workspace.Projects.States()...), openapi.EnumOf(workspace.Workspaces.States()...), openapi.EnumOf(workspace.Desires.States()...),
+			openapi.EnumOf(workspace.Operations.States()...), openapi.EnumOf(workspace.Controls.States()...), openapi.EnumOf(workspace.ForceStops.States()...),
+			openapi.EnumOf(workspace.Runs.States()...), openapi.EnumOf(workspace.Threads.States()...), openapi.EnumOf(workspace.Deliveries.States()...),
+			openapi.EnumOf(workspace.StatusQueued, workspace.StatusDispatched, workspace.StatusRunning, workspace.StatusCompleted, workspace.StatusFailed, workspace.StatusCancelled),
+			openapi.EnumOf(workspace.Main, workspace.Isolated), openapi.EnumOf(workspace.IssueRun, workspace.WorkflowRun),
+		},
 	}
 	for _, rt := range routes() {
 		d.Operations = append(d.Operations, rt.Operation)

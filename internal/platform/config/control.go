@@ -31,10 +31,15 @@ func (c Control) DialAddr() string { return reachable(c.GRPCAddr) }
 func (c Control) check(k *checker) {
 	k.address("control.grpc_addr", c.GRPCAddr)
 	k.address("control.http_addr", c.HTTPAddr)
-	if c.CertificateFile+c.PrivateKeyFile+c.ClientCAFile != "" { // all three, or none
-		k.path("control.certificate_file", c.CertificateFile)
-		k.path("control.private_key_file", c.PrivateKeyFile)
-		k.path("control.client_ca_file", c.ClientCAFile)
+	if c.CertificateFile+c.PrivateKeyFile+c.ClientCAFile != "" {
+		file := func(key, path string) {
+			if k.require(path != "", key, path, "certificate, key and client CA are set together, or none of them") {
+				k.path(key, path)
+			}
+		}
+		file("control.certificate_file", c.CertificateFile)
+		file("control.private_key_file", c.PrivateKeyFile)
+		file("control.client_ca_file", c.ClientCAFile)
 	}
 	k.require(certs.ValidIdentity(c.ControllerIdentity), "control.controller_identity", c.ControllerIdentity,
 		"must be a SPIFFE ID such as "+certs.DefaultIdentity)

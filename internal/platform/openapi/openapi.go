@@ -68,12 +68,13 @@ type Document struct {
 	// Refusal is a zero value of the type that every failure is answered with.
 	Refusal    any
 	Operations []Operation
+	Enums      []Enum
 }
 
 // YAML returns the document, always with the same bytes. Two types of one name,
 // or two operations of one method and path, are an error.
 func (d Document) YAML() ([]byte, error) {
-	s := newSchemas()
+	s := newSchemas(d.Enums)
 	refusal := s.of(d.Refusal)
 	paths, err := d.paths(s)
 	if err != nil {

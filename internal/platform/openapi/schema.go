@@ -12,10 +12,23 @@ import (
 // schemas collects the types that the bodies of a document are made of.
 type schemas struct {
 	types map[string]reflect.Type
+	enums []Enum
 	clash error
 }
 
-func newSchemas() *schemas { return &schemas{types: map[string]reflect.Type{}} }
+func newSchemas(enums []Enum) *schemas {
+	return &schemas{types: map[string]reflect.Type{}, enums: enums}
+}
+
+// Enum is all values of a string type.
+type Enum struct {
+	of     reflect.Type
+	values any
+}
+
+// EnumOf says that every field of type T has one of values. A field of a plain
+// string lists its own in a tag, such as enum:"on,off".
+func EnumOf[T ~string](values ...T) Enum { return Enum{reflect.TypeFor[T](), values} }
 
 // body returns the schema of a body.
 func (s *schemas) body(b Body) yaml.MapSlice {
@@ -39,6 +52,9 @@ func (s *schemas) schema(t reflect.Type) yaml.MapSlice {
 	case reflect.Pointer:
 		return s.schema(t.Elem())
 	case reflect.String:
+		if i := slices.IndexFunc(s.enums, func(e Enum) bool { return e.of == t }); i >= 0 {
+			return append(kind("string"), yaml.MapItem{Key: "enum", Value: s.enums[i].values})
+		}
 		return kind("string")
 	case reflect.Bool:
 		return kind("boolean")
@@ -82,6 +98,7 @@ type field struct {
 	name     string
 	kind     reflect.Type
 	required bool
+	enum     string // its values, with commas between them
 }
 
 // fieldsOf returns the fields of a struct on the wire, those of embedded ones
@@ -110,7 +127,7 @@ func fieldsOf(t reflect.Type) []field {
 		if strings.HasSuffix(t.Name(), "Request") {
 			required = f.Tag.Get("api") == "required"
 		}
-		list = append(list, field{name, f.Type, required})
+		list = append(list, field{name, f.Type, required, f.Tag.Get("enum")})
 	}
 	return list
 }
@@ -126,7 +143,11 @@ func (s *schemas) components() (yaml.MapSlice, error) {
 	for _, name := range names {
 		properties, required := yaml.MapSlice{}, []string{}
 		for _, f := range fieldsOf(s.types[name]) {
-			properties = append(properties, yaml.MapItem{Key: f.name, Value: s.schema(f.kind)})
+			schema := s.schema(f.kind)
+			if f.enum != "" {
+				schema = append(schema, yaml.MapItem{Key: "enum", Value: strings.Split(f.enum, ",")})
+			}
+			properties = append(properties, yaml.MapItem{Key: f.name, Value: schema})
 			if f.required {
 				required = append(required, f.name)
 			}
