@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/paddock-dev/paddock/internal/core"
@@ -146,6 +147,13 @@ type claims struct {
 	Caller string `json:"caller"` // the only gateway that may present a user's token
 }
 
+// UnmarshalJSON matches names exactly (RFC 7519, 7.3). With encoding/json a claim
+// Sub, which an issuer may let users set, would take the place of sub.
+func (c *claims) UnmarshalJSON(text []byte) error {
+	type plain claims
+	return json.Unmarshal(text, (*plain)(c))
+}
+
 func (a *authenticator) throughGateway(serviceToken, userToken string) (identity, error) {
 	c, err := a.verify(serviceToken, a.gateways)
 	if err == nil && c.Role != roleGateway {
@@ -183,9 +191,11 @@ func (a *authenticator) verify(token string, keys jwt.VerificationKeySet) (c cla
 	case len(token) > maxToken:
 		return c, errors.New("it is too long")
 	}
-	switch _, err := a.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return keys, nil }); {
+	switch parsed, err := a.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return keys, nil }); {
 	case err != nil:
 		return c, err
+	case parsed.Header["crit"] != nil: // RFC 7515, 4.1.11
+		return c, errors.New("it has a critical extension, and this server knows none")
 	case c.IssuedAt == nil || c.ExpiresAt.Sub(c.IssuedAt.Time) > a.maxLife:
 		return c, errors.New("it must have an iat at most " + a.maxLife.String() + " before its exp")
 	case !workspace.ValidID(c.Subject):

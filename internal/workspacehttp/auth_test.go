@@ -70,6 +70,11 @@ func TestCredentials(t *testing.T) {
 		return gateway.with(headerUserToken, token(t, "EdDSA", userKey, changes))
 	}
 	now := time.Now().Unix()
+	extended, _, err := jwt.NewParser().ParseUnverified(token(t, "EdDSA", userKey, nil), jwt.MapClaims{})
+	check(t, err)
+	extended.Header["crit"] = []string{"b64"}
+	critical, err := extended.SignedString(userKey)
+	check(t, err)
 	for status, cases := range map[int]map[string]user{
 		200: {
 			"key as a bearer":         r.admin,
@@ -100,6 +105,9 @@ func TestCredentials(t *testing.T) {
 			"no user":                     alone(object{"sub": nil}),
 			"no tenant":                   alone(object{"tenant": nil}),
 			"too large":                   alone(object{"x": strings.Repeat("x", maxToken)}),
+			"user in another case":        alone(object{"sub": nil, "Sub": "admin"}),
+			"tenant in another case":      alone(object{"tenant": nil, "Tenant": "default"}),
+			"critical extension":          r.as(critical),
 			"gateway alone":               gateway,
 			"gateway as a user":           alone(object{"role": "gateway"}),
 			"user without the gateway":    alone(object{"caller": "gw"}),
@@ -114,6 +122,7 @@ func TestCredentials(t *testing.T) {
 			"other tenant by a gateway": pair(gateway, object{"caller": "gw", "tenant": "other"}),
 		},
 		404: {
+			"a twin of its sub":      alone(object{"sub": "bob", "\u017fub": "admin"}),
 			"no member":              alone(object{"sub": "Admin"}),
 			"no member by a gateway": pair(gateway, object{"caller": "gw", "tenant": nil, "sub": "bob"}),
 		},
