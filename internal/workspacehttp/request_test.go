@@ -20,6 +20,8 @@ func TestBadRequestsAreCodedAndLeaveNothing(t *testing.T) {
 		{"POST /projects", `{` + fields + `,"Name":"y"}`, 400, "code=invalid_input"},
 		{"POST /projects", `{` + fields + `}{}`, 400, "code=invalid_input"},
 		{"POST /projects", `{` + fields + ",\"credentialRefId\":\"\xff\"}", 400, "code=invalid_input"},
+		{"POST /projects", `{` + fields + `,"credent\u0130alRefId":"x"}`, 400, "code=unknown_field"},
+		{"POST /spaces/default/plugins", `{"identifier":"a/b","version":1}`, 400, "params.field=pluginVersion"},
 		{"POST /projects", `{"name":1}`, 400, "params.field=name"},
 		{"POST /projects", padded(maxBody + 1), 400, "code=invalid_input"},
 		{"POST /runs/x/thread/end", `null`, 400, "code=invalid_input"},

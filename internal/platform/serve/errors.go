@@ -87,9 +87,13 @@ func refused(w http.ResponseWriter, r *http.Request, err error) refusal {
 	return body
 }
 
+// answerTime is how long a client has to take an answer, which is in memory until then.
+const answerTime = 2 * time.Minute
+
 // WriteJSON answers with v. An encoding failure can only be our own mistake; a
 // broken connection is the client's loss.
 func WriteJSON(w http.ResponseWriter, status int, v any) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTime)) // a writer without a connection waits for nobody
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v) // the status is sent: nobody is left to tell

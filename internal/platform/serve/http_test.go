@@ -353,3 +353,31 @@ func TestServersLogNoNoise(t *testing.T) {
 		t.Errorf("%v: %s", err, log.String())
 	}
 }
+
+// hurried is a connection that notes its write deadline.
+type hurried struct {
+	*httptest.ResponseRecorder
+	until time.Time
+}
+
+func (h *hurried) SetWriteDeadline(until time.Time) error {
+	h.until = until
+	return nil
+}
+
+// Its bytes are held in memory until the client has read them.
+func TestAnAnswerHasADeadline(t *testing.T) {
+	w := &hurried{ResponseRecorder: httptest.NewRecorder()}
+	if WriteJSON(w, http.StatusOK, "answer"); w.until.IsZero() {
+		t.Error("a client that does not read could keep the answer for ever")
+	}
+}
+
+func TestALongPathIsNotLoggedInFull(t *testing.T) {
+	server, log, _ := face(t)
+	call(t, http.MethodGet, server.URL+"/"+strings.Repeat("x", 60_000), "")
+	server.Close() // waits for the handler, which logs last
+	if text := log.String(); !strings.Contains(text, "/xxx") || len(text) > 4096 {
+		t.Errorf("%d bytes in the log: %.200s", len(text), text)
+	}
+}

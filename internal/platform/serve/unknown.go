@@ -58,7 +58,8 @@ func unknown(body []byte, t reflect.Type, path string) (list []string) {
 		}
 		known := fields(t)
 		for name, value := range object {
-			if f, ok := known[strings.ToLower(name)]; ok { // as encoding/json has it
+			lower := strings.ToLower(name)
+			if f, ok := known[lower]; ok && strings.EqualFold(name, lower) { // as encoding/json has it
 				list = append(list, unknown(value, f, path+name+".")...)
 			} else {
 				list = append(list, path+clipName(name))

@@ -98,7 +98,11 @@ func NewRegistry() *prometheus.Registry {
 	return r
 }
 
+// maxScrapes bounds the scrapes at once; more are answered 503. Anybody may scrape,
+// and a collector may take a connection to the database.
+const maxScrapes = 4
+
 // Handler serves r to Prometheus.
 func Handler(r *prometheus.Registry) http.Handler {
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 }

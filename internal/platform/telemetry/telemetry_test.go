@@ -8,8 +8,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/trace"
 
@@ -92,4 +95,26 @@ func TestMetricsAreServed(t *testing.T) {
 			t.Errorf("no %s", want)
 		}
 	}
+}
+
+// A collector may ask the database, and anybody may scrape.
+func TestFloodOfScrapesReachesTheCollectorsOnlyInPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var collecting atomic.Int64
+		registry, answer := prometheus.NewRegistry(), make(chan struct{})
+		registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "slow"}, func() float64 {
+			collecting.Add(1)
+			<-answer
+			return 0
+		}))
+		h := telemetry.Handler(registry)
+		for range 32 {
+			go h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+		}
+		synctest.Wait()
+		if n := collecting.Load(); n != 4 {
+			t.Errorf("%d scrapes at once, want 4", n)
+		}
+		close(answer)
+	})
 }
