@@ -2,6 +2,7 @@ package controlgrpc
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -21,6 +22,9 @@ func (s *server) Watch(r *pb.WatchRequest, stream grpc.ServerStreamingServer[pb.
 	}
 	return hungUp(stream.Send(&pb.WatchResponse{Signal: &pb.WatchResponse_Drain{Drain: &pb.Drain{}}}))
 }
+
+// sendTime is how long a full stream may go unread. Its lease is not checked meanwhile.
+const sendTime = 10 * time.Second
 
 // watcher is a stream as a signals.Watcher.
 type watcher struct {
@@ -50,7 +54,14 @@ func (w watcher) Send(s ws.Signal) error {
 	default:
 		return nil
 	}
-	return hungUp(w.stream.Send(&r))
+	sent := make(chan error, 1)
+	go func() { sent <- w.stream.Send(&r) }() // at the latest it ends with the stream
+	select {
+	case err := <-sent:
+		return hungUp(err)
+	case <-time.After(sendTime):
+		return fault.New(fault.WatchUnavailable, "the stream was not read for %s", sendTime)
+	}
 }
 
 // hungUp keeps a failed send from being logged as a fault of the server.

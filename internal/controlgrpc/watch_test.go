@@ -3,7 +3,10 @@ package controlgrpc
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/paddock-dev/paddock/internal/controlclient"
 	pb "github.com/paddock-dev/paddock/internal/controlpb"
@@ -11,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
+	ws "github.com/paddock-dev/paddock/internal/workspace"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -96,4 +100,23 @@ func TestWeak17SignalsCrossServers(t *testing.T) {
 			refused(t, errorOf(stream.Recv()), fault.StaleController)
 		})
 	}
+}
+
+// unread is a stream whose window is full until it ends.
+type unread struct {
+	grpc.ServerStreamingServer[pb.WatchResponse]
+	ended <-chan struct{}
+}
+
+func (s unread) Send(*pb.WatchResponse) error {
+	<-s.ended
+	return io.EOF
+}
+
+// While it blocks, nobody looks at its lease, and it keeps one of the hub's places.
+func TestWatchThatIsNotReadEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		err := watcher{stream: unread{ended: t.Context().Done()}}.Send(ws.Signal{Kind: ws.OperationAvailable})
+		equal(t, fault.Of(err), fault.WatchUnavailable)
+	})
 }

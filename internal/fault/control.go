@@ -10,7 +10,7 @@ var (
 	IdempotencyConflict     = code("idempotency_conflict", Conflict, 0, "the idempotency key was used before for another request", "use a new key for a new request")
 	ServiceForbidden        = code("service_forbidden", Forbidden, 0, "the certificate is not a controller's", "use a certificate with the configured SPIFFE URI, and the controller id that it is bound to, if any")
 	InvalidLimit            = code("invalid_limit", Invalid, 0, "the limit or page size is out of range", "send a number in the range that the message names")
-	WatchUnavailable        = code("watch_unavailable", Unavailable, 0, "this server opens no signal stream, because it is stopping or has too many", "watch again later or on another server, and close streams that are not read")
+	WatchUnavailable        = code("watch_unavailable", Unavailable, 0, "this server is stopping or has too many signal streams, or this one was not read", "watch again later or on another server, and close streams that are not read")
 	OperationInProgress     = code("operation_in_progress", Conflict, 0, "the Workspace has an unfinished operation", "wait for it, retry it if it is blocked, or force stop the Workspace")
 	InvalidStep             = code("invalid_step", Conflict, 0, "the operation's current step has no effect of this kind", "plan the effect of the step that the operation is at")
 	ReconcileRequired       = code("reconcile_required", Conflict, 0, "an effect was last recorded by an earlier holder of the lease", "look each effect up in the Substrate and record what is found")
