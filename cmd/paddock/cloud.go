@@ -46,7 +46,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	contract := controlgrpc.New(controlgrpc.Options{Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics})
 
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", p.cloudHealth)
+	mux.HandleFunc("GET /healthz", cloudHealth(s))
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
 	if err := workspacehttp.Mount(ctx, mux, workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI}); err != nil {
 		return err
@@ -77,14 +77,16 @@ func drainThenStop(hub *signals.Hub, servers ...serve.Service) serve.Func {
 	}
 }
 
-func (p *process) cloudHealth(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
-	defer cancel()
-	if p.db.Ping(ctx) != nil { // anybody may ask, so the cause is left out
-		serve.WriteError(w, r, fault.New(fault.StoreUnavailable, "database"))
-		return
+func cloudHealth(s *core.Store) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+		defer cancel()
+		if s.Ping(ctx) != nil { // anybody may ask, so the cause is left out
+			serve.WriteError(w, r, fault.New(fault.StoreUnavailable, "database"))
+			return
+		}
+		serve.WriteJSON(w, http.StatusOK, map[string]string{"status": "ok"})
 	}
-	serve.WriteJSON(w, http.StatusOK, map[string]string{"status": "ok"})
 }
 
 // controlTLS loads the configured certificates. Without any, it makes a set in

@@ -202,6 +202,28 @@ func TestClaimOfCommandsIsBoundedInBytes(t *testing.T) {
 	})
 }
 
+func TestPageOfAThreadIsBoundedInBytes(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().running()
+		each(slices.Repeat([]string{strings.Repeat("x", 100_000)}, 12), j.send)
+		r.is(all{len(j.thread().Entries), len(ask(r, core.ReadThread{Run: j.runID, After: 11}).Entries)}, all{11, 2})
+	})
+}
+
+// An empty request must not cost a prompt's worth of the database for a week.
+func TestKeptAnswersHaveNoPrompt(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		p := r.withAgent()
+		long := but(p.runOf(ws.WorkflowRun), func(c *core.CreateRun) { c.Prompt = []string{strings.Repeat("x", 100_000)} })
+		j := p.submit(long)
+		ask(r, core.EndThread{Run: j.runID})
+		ask(r, core.EndThread{Run: j.provision().runID})
+		j.remove()
+		ask(r, core.CancelRun{Run: p.submit(long).runID})
+		r.is(r.number(`SELECT COUNT(*) FROM submission WHERE LENGTH(answer) > 10000`), 0)
+	})
+}
+
 func TestSnapshotHasTheLatestExecutions(t *testing.T) {
 	onSQLite(t, func(r rig) {
 		w := r.creating(ws.StepClone)

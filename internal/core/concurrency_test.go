@@ -3,6 +3,7 @@ package core_test
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
@@ -13,10 +14,12 @@ import (
 	ws "github.com/paddock-dev/paddock/internal/workspace"
 )
 
+// waits counts the transactions that wait for a row.
+const waits = `SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'INNODB_ROW_LOCK_CURRENT_WAITS'`
+
 // stalled starts a call while another transaction has the Workspace's row, runs
 // meanwhile once the call waits for it, frees the row, and returns the call's error.
 func (p place) stalled(call func() error, meanwhile func()) error {
-	const waits = `SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'INNODB_ROW_LOCK_CURRENT_WAITS'`
 	done := make(chan error, 1)
 	p.ok(p.cloud.DB.Update(p.Context(), func(tx *store.Tx) error {
 		_, err := workspacedb.Workspaces.Lock(p.Context(), workspacedb.NewUnit(tx), p.id)
@@ -277,5 +280,22 @@ func TestEffectOfAProjectsDeletionLocksNoSibling(t *testing.T) {
 			w.succeed(w.plan(ws.SandboxTerminate))
 			return err
 		}))
+	})
+}
+
+func TestDisablingFindsASessionThatIsNotCommittedYet(t *testing.T) {
+	onMariaDB(t, func(r rig) {
+		p, bob := r.ready(), r.member("bob")
+		acquire, disabled := p.acquisition(), make(chan error, 1)
+		r.ok(r.cloud.DB.Update(r.Context(), func(tx *store.Tx) error {
+			err := core.UncommittedRequest(r.Context(), r.cloud, tx, tx, bob.by, acquire)
+			go func() { disabled <- tryAsk(r, core.SetMember{User: "bob", Disabled: true}) }()
+			for len(disabled) == 0 && r.number(waits) == 0 {
+				runtime.Gosched()
+			}
+			return err
+		}))
+		r.ok(<-disabled)
+		r.is(p.control().State, "draining")
 	})
 }

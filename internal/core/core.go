@@ -4,7 +4,7 @@
 // Each call is a struct with a typed answer. It locks the Workspaces that it
 // changes and no others, has package workspace decide, and stores the outcome in
 // one short transaction, which concurrent writes of the controller share. Locks
-// are taken in the order tenant, Project, Workspaces by id, lease.
+// are taken in the order tenant, member, Project, Workspaces by id, lease.
 // This package must never know a transport, and never call the
 // object store or publish a signal inside a transaction.
 package core

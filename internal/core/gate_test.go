@@ -7,6 +7,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/store"
+	ws "github.com/paddock-dev/paddock/internal/workspace"
 )
 
 func TestFloodOfUsersDoesNotQueueBeforeOtherWriters(t *testing.T) {
@@ -31,5 +32,24 @@ func TestFloodOfUsersDoesNotQueueBeforeOtherWriters(t *testing.T) {
 		callers.Wait()
 		r.ok(err)
 		r.is(all{ahead, outcomes["ok"]}, all{core.MaxUserCalls, flood})
+	})
+}
+
+func TestFloodOfOneTenantDoesNotQueueBeforeAnother(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		other := r
+		other.by.Tenant = ask(r, core.CreateTenant{Name: "Other", Slug: "other"}).ID
+		var callers sync.WaitGroup
+		var late ws.ProjectID
+		r.ok(r.cloud.DB.Update(r.Context(), func(*store.Tx) error { // holds up all writers
+			callers.Go(func() { race(4*core.MaxUserCalls, func(int) error { return tryAsk(r, newProject) }) })
+			synctest.Wait()
+			callers.Go(func() { late = ask(other, newProject).Project.ID })
+			synctest.Wait()
+			return nil
+		}))
+		callers.Wait()
+		ahead := r.number(`SELECT rowid - 1 FROM project WHERE id = '` + string(late) + `'`)
+		r.is(ahead <= 2*core.MaxUserCalls, true)
 	})
 }

@@ -339,6 +339,26 @@ func TestTimeoutOfASessionThatNeverStarts(t *testing.T) {
 	})
 }
 
+func TestSessionThatIsDispatchedLateHasAllItsTimeToStart(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().newRun().provision()
+		j.after(29*time.Minute, reporting)
+		j.start().givesUpAfter(30*time.Minute, reporting)
+		r.is(j.run().Failure, "session_not_started")
+	})
+}
+
+func TestSessionThatWasAskedToEndBeforeItBeganHasAllItsTime(t *testing.T) {
+	scenario(t, func(r rig) {
+		j := r.withAgent().newRun()
+		ask(r, core.EndThread{Run: j.runID})
+		j.after(time.Hour, silent)
+		j.provision().start().say("", update)
+		j.givesUpAfter(30*time.Minute, reporting)
+		r.is(j.run().Failure, "session_not_ended")
+	})
+}
+
 func TestTimeoutOfASilentNode(t *testing.T) {
 	scenario(t, func(r rig) {
 		j := r.withAgent().running()

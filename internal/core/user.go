@@ -45,12 +45,8 @@ type Request[A any] interface {
 // fault.NoSuchThing, as is the tenant itself to who is no active member.
 func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, error) {
 	var answer, none A
-	if err := s.users.enter(ctx, cmp.Or(s.CallTime, callTime)); err != nil {
-		return none, err
-	}
-	defer s.users.leave()
 	may := req.access()
-	err := s.transact(ctx, may.writes, func(ctx context.Context, t *txn) (err error) {
+	serve := func(ctx context.Context, t *txn) (err error) {
 		if err := t.admit(ctx, by, may); err != nil {
 			return err
 		}
@@ -67,7 +63,8 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 			}
 			return t.flush(ctx, nil)
 		})
-	})
+	}
+	err := s.users.pass(ctx, by.Tenant, cmp.Or(s.CallTime, callTime), func() error { return s.transact(ctx, may.writes, serve) })
 	if errors.Is(err, fault.SubmissionReused) {
 		err = fault.New(fault.IdempotencyConflict, "key %q", by.Key)
 	}

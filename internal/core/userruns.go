@@ -51,7 +51,11 @@ func (c CreateRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.NewRun(tenant, c.RunSpec, c.Prompt, prior)
+	r, err := a.NewRun(tenant, c.RunSpec, c.Prompt, prior)
+	if err != nil {
+		return nil, err
+	}
+	return r.Summary(), nil
 }
 
 // GetRun returns a run that is not deleted.
@@ -99,7 +103,8 @@ func (c CancelRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if r.Tenant != t.by.Tenant || r.Deleted && r.Settled() {
 		return nil, workspacedb.Runs.Missing(r.ID)
 	}
-	return r, a.CancelRun(t.by, c.Force)
+	err = a.CancelRun(t.by, c.Force)
+	return r.Summary(), err
 }
 
 // DeleteRun hides a run; see workspace.Aggregate.DeleteRun.
@@ -115,7 +120,8 @@ func (c DeleteRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.Run, a.DeleteRun(t.by, c.Version)
+	err = a.DeleteRun(t.by, c.Version)
+	return a.Run.Summary(), err
 }
 
 // ThreadPage is some entries, with the state of their thread.
@@ -124,7 +130,7 @@ type ThreadPage struct {
 	Entries []*workspace.Entry
 }
 
-// ReadThread returns the entries behind the one numbered After.
+// ReadThread returns the entries behind the one numbered After: fewer than Limit if they are large.
 type ReadThread struct {
 	Run   workspace.RunID
 	After int64
@@ -174,5 +180,5 @@ func (c EndThread) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 		return nil, err
 	}
 	a.EndThread(workspace.UserEnded)
-	return a.Run, nil
+	return a.Run.Summary(), nil
 }

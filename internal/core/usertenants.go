@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/google/uuid"
 
@@ -68,8 +69,8 @@ func (c SetMember) run(ctx context.Context, t *txn) (*workspace.Member, error) {
 	if !workspace.ValidID(c.User) {
 		return nil, fault.New(fault.InvalidInput, "a user's id has 1 to %d bytes", workspace.MaxID)
 	}
-	m, err := workspacedb.Members.Find(ctx, t.u, workspacedb.MemberKey(t.by.Tenant, c.User))
-	if err != nil {
+	m, err := workspacedb.Members.Lock(ctx, t.u, workspacedb.MemberKey(t.by.Tenant, c.User))
+	if err != nil && !errors.Is(err, fault.NoSuchThing) {
 		return nil, err
 	}
 	if m == nil {

@@ -144,6 +144,11 @@ type AcquireControl struct {
 func (AcquireControl) access() access { return changing }
 
 func (c AcquireControl) run(ctx context.Context, t *txn) (*workspace.Workspace, error) {
+	// Whoever disables the user now waits, and then finds the session. If that was
+	// faster, the row has changed since admit read it, and the request begins again.
+	if _, err := workspacedb.Members.Lock(ctx, t.u, workspacedb.MemberKey(t.by.Tenant, t.by.User)); err != nil {
+		return nil, err
+	}
 	a, err := t.visible(ctx, c.Workspace)
 	if err != nil {
 		return nil, err

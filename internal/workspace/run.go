@@ -185,6 +185,13 @@ func (r *Run) takes(kind ExecutionKind) bool {
 	return r.Kind == WorkflowRun && kind == AgentSession || !r.Settled() && !r.Deleted && !r.Residual
 }
 
+// Summary returns r without what carries its prompt, for an answer that is kept.
+func (r *Run) Summary() *Run {
+	s := *r
+	s.Prompt, s.Work = nil, nil
+	return &s
+}
+
 // Offers reports whether r has work that may be claimed when it is due.
 func (r *Run) Offers() bool { return r.Work != nil && r.takes(r.Work.Input.Kind) }
 
@@ -413,9 +420,10 @@ func (a *Aggregate) Tick() error {
 		a.abandon("", ReasonNodeUnavailable)
 	case r.State == RunDelivering && a.Now.Sub(r.Since) >= DeliverFor:
 		a.giveUpDelivery("", ReasonWorkspaceUnavailable)
-	case r.State == RunStarting && a.overdue(r.Since):
+	// A session has all of Patience from when it could first begin, or obey.
+	case r.State == RunStarting && a.overdue(r.Since) && (r.Session == "" || a.overdue(a.Latest.Created)):
 		a.abandon("", ReasonNeverStarted)
-	case r.State == RunRunning && r.Thread.State == ThreadEnding && a.overdue(r.Thread.Since):
+	case r.State == RunRunning && r.Thread.State == ThreadEnding && a.overdue(r.Thread.Since) && a.overdue(r.Since):
 		a.abandon("", ReasonNeverEnded)
 	case r.Thread.State == ThreadIdle && a.overdue(r.Thread.Since):
 		a.EndThread(IdleTimeout)

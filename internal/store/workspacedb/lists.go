@@ -85,9 +85,27 @@ func (u *Unit) Runs(ctx context.Context, t workspace.TenantID, kind workspace.Ru
 	return Runs.page(ctx, u, p, `tenant_id = ? AND subject = ? AND kind = ? AND deleted = 0`, t, bounded(subject), kind)
 }
 
+// entryBytes of stored entries end a page of a thread, which is in memory until its
+// reader has taken it.
+const entryBytes = 1 << 20
+
 // Entries returns at most limit entries of a thread, behind the one numbered after.
+// It returns fewer if they are large, but one at least.
 func (u *Unit) Entries(ctx context.Context, r *workspace.Run, after int64, limit int) ([]*workspace.Entry, error) {
-	return Entries.list(ctx, u, `WHERE id > ? AND id <= ? ORDER BY id LIMIT ?`, entryKey(r.ID, after), entryKey(r.ID, r.Thread.Length), limit)
+	const next = `WHERE id > ? AND id <= ? ORDER BY id LIMIT ?`
+	from, to := entryKey(r.ID, after), entryKey(r.ID, r.Thread.Length)
+	sizes, err := store.Collect(ctx, u.tx, func(s store.Scanner) (size int, err error) {
+		err = s.Scan(&size)
+		return size, err
+	}, `SELECT LENGTH(body) FROM thread_entry `+next, from, to, limit)
+	n := 0
+	for total := 0; n < len(sizes) && (n == 0 || total+sizes[n] <= entryBytes); n++ {
+		total += sizes[n]
+	}
+	if err != nil || n == 0 {
+		return nil, err
+	}
+	return Entries.list(ctx, u, next, from, to, n)
 }
 
 // WithLiveSandbox lists the Workspaces that have a live sandbox, by its id.
