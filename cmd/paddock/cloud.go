@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/controlgrpc"
@@ -46,7 +47,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	contract := controlgrpc.New(controlgrpc.Options{Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics})
 
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", cloudHealth(s))
+	mux.HandleFunc("GET /healthz", cloudHealth(db.Ping))
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
 	if err := workspacehttp.Mount(ctx, mux, workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI}); err != nil {
 		return err
@@ -77,11 +78,17 @@ func drainThenStop(hub *signals.Hub, servers ...serve.Service) serve.Func {
 	}
 }
 
-func cloudHealth(s *core.Store) http.HandlerFunc {
+// cloudHealth answers by ping. Anybody may ask, so callers share one connection
+// to the database, and the cause is left out.
+func cloudHealth(ping func(context.Context) error) http.HandlerFunc {
+	var shared singleflight.Group
 	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
-		defer cancel()
-		if s.Ping(ctx) != nil { // anybody may ask, so the cause is left out
+		_, err, _ := shared.Do("", func() (any, error) {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 5*time.Second)
+			defer cancel()
+			return nil, ping(ctx)
+		})
+		if err != nil {
 			serve.WriteError(w, r, fault.New(fault.StoreUnavailable, "database"))
 			return
 		}

@@ -66,8 +66,3 @@ func (g *gate) leave(of workspace.TenantID) {
 		delete(g.tenants, of)
 	}
 }
-
-// Ping checks the database for whoever asks. It passes the gate, as one more tenant.
-func (s *Store) Ping(ctx context.Context) error {
-	return s.users.pass(ctx, "", callTime, func() error { return s.DB.Ping(ctx) })
-}

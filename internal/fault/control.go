@@ -78,7 +78,7 @@ var (
 	ForceStopTargetUnknown              = code("force_stop_target_unknown", Conflict, 0, "the force stop has no such effect", "name an effect of its plan")
 	ForceStopImpactConfirmationRequired = code("force_stop_impact_confirmation_required", Invalid, 0, "a force stop loses unsaved work, and the request does not accept that", "send impactConfirmed: true")
 
-	RecordDamaged = code("record_damaged", Internal, 0, "a stored record cannot be decoded, so lists and claims leave out what needs it", "restore its row from a backup; the server's log names table and id")
+	RecordDamaged = code("record_damaged", Internal, 0, "a stored record that the call needs cannot be decoded", "restore its row from a backup; the server's log names table and id; a controller skips the item meanwhile")
 
 	// Tenants.
 	AdminRequired        = code("admin_required", Forbidden, 0, "only an administrator of the tenant may do this", "ask one")

@@ -98,11 +98,9 @@ func NewRegistry() *prometheus.Registry {
 	return r
 }
 
-// maxScrapes bounds the scrapes at once; more are answered 503. Anybody may scrape,
-// and a collector may take a connection to the database.
-const maxScrapes = 4
-
-// Handler serves r to Prometheus.
+// Handler serves r to Prometheus. Scrapes that overlap share one collection: anybody
+// may scrape, and a collector may take a connection to the database. A limit on
+// requests would let a few clients that do not read keep Prometheus out.
 func Handler(r *prometheus.Registry) http.Handler {
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{CoalesceGather: true})
 }

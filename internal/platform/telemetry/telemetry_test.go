@@ -98,7 +98,7 @@ func TestMetricsAreServed(t *testing.T) {
 }
 
 // A collector may ask the database, and anybody may scrape.
-func TestFloodOfScrapesReachesTheCollectorsOnlyInPart(t *testing.T) {
+func TestFloodOfScrapesIsOneCollection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var collecting atomic.Int64
 		registry, answer := prometheus.NewRegistry(), make(chan struct{})
@@ -112,8 +112,8 @@ func TestFloodOfScrapesReachesTheCollectorsOnlyInPart(t *testing.T) {
 			go h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 		}
 		synctest.Wait()
-		if n := collecting.Load(); n != 4 {
-			t.Errorf("%d scrapes at once, want 4", n)
+		if n := collecting.Load(); n != 1 {
+			t.Errorf("%d collections at once", n)
 		}
 		close(answer)
 	})
