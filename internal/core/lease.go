@@ -90,7 +90,7 @@ func (t *txn) meet(ctx context.Context, holder string) (first bool, err error) {
 func (t *txn) remember(ctx context.Context, holder string) error {
 	s, err := submission(holderNamespace, holder, nil)
 	if err == nil {
-		err = t.tx.Forget(ctx, s.Holder, s.ID, []byte("{}"))
+		err = t.tx.Forget(ctx, s.Holder, s.ID, []byte("{}")) // None, as meet kept it
 	}
 	if err == nil {
 		_, err = t.meet(ctx, holder)

@@ -85,10 +85,10 @@ func refuse(rec *recorder, r *http.Request, h http.Handler) {
 	said := &answer{header: rec.Header()}
 	h.ServeHTTP(said, r)
 	if said.status == http.StatusMethodNotAllowed {
-		writeError(rec, r, fault.New(fault.InvalidInput, "%s takes %s, not %s", clipped(r.URL.Path), rec.Header().Get("Allow"), clipped(r.Method)), said.status)
+		writeError(rec, r, fault.New(fault.InvalidInput, "%s takes %s, not %s", fault.Clip(r.URL.Path, maxEcho), rec.Header().Get("Allow"), fault.Clip(r.Method, maxEcho)), said.status)
 		return
 	}
-	WriteError(rec, r, &fault.Error{Code: fault.NoSuchThing, Message: "no such path: " + clipped(r.Method+" "+r.URL.Path), Remedy: "check the address: is it that of the right role?"})
+	WriteError(rec, r, &fault.Error{Code: fault.NoSuchThing, Message: "no such path: " + fault.Clip(r.Method+" "+r.URL.Path, maxEcho), Remedy: "check the address: is it that of the right role?"})
 }
 
 // answer keeps the status of a handler whose body is not wanted.
@@ -112,8 +112,8 @@ func (m *Middleware) panicked(rec *recorder, r *http.Request, p any) {
 	}
 }
 
-// clipped bounds what strangers choose and the log repeats.
-func clipped(text string) string { return text[:min(len(text), 512)] }
+// maxEcho bounds, in bytes, what strangers choose and the log repeats.
+const maxEcho = 512
 
 func (m *Middleware) done(rec *recorder, r *http.Request, began time.Time) {
 	route := r.Pattern
@@ -123,7 +123,7 @@ func (m *Middleware) done(rec *recorder, r *http.Request, began time.Time) {
 	took := time.Since(began)
 	m.duration.WithLabelValues(route, strconv.Itoa(rec.status)).Observe(took.Seconds())
 	level := slog.LevelDebug
-	attrs := []slog.Attr{slog.String("route", route), slog.String("path", clipped(r.URL.Path)), slog.Int("status", rec.status), slog.Duration(logs.KeyTook, took)}
+	attrs := []slog.Attr{slog.String("route", route), slog.String("path", fault.Clip(r.URL.Path, maxEcho)), slog.Int("status", rec.status), slog.Duration(logs.KeyTook, took)}
 	if rec.err != nil {
 		attrs, level = append(attrs, logs.Err(rec.err)), levelOf(rec.err)
 	}
