@@ -27,13 +27,16 @@ const (
 
 // fleet is what the scheduler looks at.
 type fleet struct {
-	db         *store.Store
+	list       listHosts
 	ledger     *scheduler.Ledger
 	staleAfter time.Duration
 	left       func(host.ID) // told of hosts that are out of the books; may be nil
 
 	reading chan struct{} // held by the one who reads
 	asked   atomic.Uint64 // counts what a view must be read anew for
+	// said tells, by host.ID, whether those that reported since the last reading
+	// began are ready: that reading may have come too early for their reports.
+	said sync.Map
 
 	// seen is held while the view and what the ledger takes for unseen change
 	// together, and shared by those who choose: what a choice counts on is
@@ -45,8 +48,26 @@ type fleet struct {
 	got  uint64    // asked, when that began
 }
 
-func newFleet(db *store.Store, staleAfter time.Duration) *fleet {
-	return &fleet{db: db, ledger: scheduler.NewLedger(), staleAfter: staleAfter, reading: make(chan struct{}, 1)}
+// listHosts returns all hosts, and the database's time at which they were so.
+type listHosts func(context.Context) ([]host.Facts, time.Time, error)
+
+func storedHosts(db *store.Store, staleAfter time.Duration) listHosts {
+	return func(ctx context.Context) (hosts []host.Facts, now time.Time, err error) {
+		err = db.View(ctx, func(tx *store.Tx) (err error) {
+			now = tx.Now
+			if hosts, err = sandboxdb.ListHosts(ctx, tx); err != nil {
+				return err
+			}
+			noted, err := templatedb.PlacementsSince(ctx, tx, tx.Now.Add(-2*staleAfter))
+			hosts = withNoted(hosts, noted, staleAfter)
+			return err
+		})
+		return hosts, now, err
+	}
+}
+
+func newFleet(list listHosts, staleAfter time.Duration) *fleet {
+	return &fleet{list: list, ledger: scheduler.NewLedger(), staleAfter: staleAfter, reading: make(chan struct{}, 1)}
 }
 
 // changed makes the next look read anew.
@@ -107,17 +128,8 @@ func (f *fleet) readSince(t time.Time) bool {
 
 func (f *fleet) refresh(ctx context.Context) (*scheduler.View, time.Time, error) {
 	asked, from := f.asked.Load(), time.Now()
-	var hosts []host.Facts
-	var now time.Time
-	err := f.db.View(ctx, func(tx *store.Tx) (err error) {
-		now = tx.Now
-		if hosts, err = sandboxdb.ListHosts(ctx, tx); err != nil {
-			return err
-		}
-		noted, err := templatedb.PlacementsSince(ctx, tx, tx.Now.Add(-2*f.staleAfter))
-		hosts = withNoted(hosts, noted, f.staleAfter)
-		return err
-	})
+	f.said.Clear()
+	hosts, now, err := f.list(ctx)
 	if err != nil {
 		return nil, time.Time{}, err
 	}
@@ -148,6 +160,12 @@ func (f *fleet) become(hosts []host.Facts, now time.Time, asked uint64, from tim
 	}
 	f.read, f.from, f.got = time.Now(), from, asked
 	f.ledger.Observe(f.view)
+	for id, ready := range f.said.Range {
+		if f.isNews(id.(host.ID), ready.(bool)) { //nolint:forcetypeassert // see heard
+			f.changed()
+			break
+		}
+	}
 	return f.view, gone
 }
 
@@ -193,13 +211,18 @@ func withNoted(hosts []host.Facts, noted []template.Placement, lately time.Durat
 func (f *fleet) heard(id host.ID, s host.Status) {
 	f.seen.RLock()
 	defer f.seen.RUnlock()
-	if f.view == nil {
-		return
-	}
-	known, ok := f.view.Host(id)
-	if !ok || known.Ready != s.Ready || f.view.BuiltAt().Sub(known.HeardAt) > f.staleAfter {
+	f.said.Store(id, s.Ready)
+	if f.view != nil && f.isNews(id, s.Ready) {
 		f.changed()
 	}
+}
+
+// isNews reports whether the view shows a host otherwise than it has just
+// reported, or would take it for silent before the view is old. Whoever calls it
+// holds seen.
+func (f *fleet) isNews(id host.ID, ready bool) bool {
+	known, ok := f.view.Host(id)
+	return !ok || known.Ready != ready || f.view.BuiltAt().Add(viewAge).Sub(known.HeardAt) > f.staleAfter
 }
 
 // choosing runs do, which takes no time, on a view that stays as it is.

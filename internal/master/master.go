@@ -195,7 +195,7 @@ func New(d Deps) (*Master, error) {
 		hosts:       newDialer(d.Config.Auth.HostToken),
 		spread:      spread{runs: map[template.ArtifactID]*run{}},
 		feed:        newFeed(),
-		fleet:       newFleet(d.Store, d.Config.Master.HostStaleAfter),
+		fleet:       newFleet(storedHosts(d.Store, d.Config.Master.HostStaleAfter), d.Config.Master.HostStaleAfter),
 		pace:        defaultPace(d.Config.Master),
 		kick:        make(chan struct{}, 1),
 		step:        fail.Point,

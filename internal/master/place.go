@@ -173,8 +173,10 @@ func (m *Master) choose(ctx context.Context, r *rules, q scheduler.Request) (d s
 	if _, _, err := m.fleet.now(ctx); err != nil {
 		return d, at, err
 	}
+	// Asked before the pick: afterwards the answer may be about a newer view.
+	fresh, sinceRequest := m.fleet.fresh(), m.fleet.readSince(began)
 	d, at, err = m.pick(r, q)
-	if err == nil || m.fleet.fresh() && (!missesArtifact(d) || m.fleet.readSince(began)) {
+	if err == nil || fresh && (!missesArtifact(d) || sinceRequest) {
 		return d, at, err
 	}
 	m.fleet.changed()
