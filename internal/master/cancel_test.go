@@ -42,6 +42,7 @@ func (r *rig) submitIdle(change ...func(*cubeapi.FromImageRequest)) (*cubeapi.Jo
 
 func (r *rig) update(do func(ctx context.Context, tx *store.Tx) error) {
 	r.t.Helper()
+	fallBehind()
 	must(r.t, r.db.Update(r.t.Context(), func(tx *store.Tx) error { return do(r.t.Context(), tx) }))
 }
 

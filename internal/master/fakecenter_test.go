@@ -67,6 +67,7 @@ func newFakeCenter(t *testing.T, masterURL string) *fakeCenter {
 
 // set turns knobs.
 func (c *fakeCenter) set(turn func(*fakeCenter)) {
+	fallBehind()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	turn(c)

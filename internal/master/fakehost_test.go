@@ -74,10 +74,18 @@ var plenty = host.Resources{MilliCPU: 64_000, MemBytes: 64 << 30, DiskBytes: 1 <
 // host starts a host that reports to the master until the test ends.
 func (r *rig) host(i int, room host.Resources, drivers ...string) *fakeHost {
 	r.t.Helper()
+	return r.hostWith(i, func(h *fakeHost) { h.room, h.drivers = room, drivers })
+}
+
+// hostWith is host with knobs that are turned before the master knows of it: a
+// repair may come to a host at once.
+func (r *rig) hostWith(i int, turn func(*fakeHost)) *fakeHost {
+	r.t.Helper()
 	h := &fakeHost{
-		t: r.t, id: hostID(i), room: room, drivers: drivers, tell: cubeapi.NewHostClient(r.front.URL, hostToken),
+		t: r.t, id: hostID(i), room: plenty, tell: cubeapi.NewHostClient(r.front.URL, hostToken),
 		artifacts: map[string]bool{}, boxes: map[string]*hostpb.Sandbox{}, files: map[string][]byte{}, calls: map[string]int{}, life: newFakeLife(),
 	}
+	turn(h)
 	h.listen("127.0.0.1:0")
 	r.t.Cleanup(func() { h.server.Stop() })
 	ctx, cancel := context.WithCancel(context.Background())
@@ -152,13 +160,20 @@ func (h *fakeHost) address() string { return net.JoinHostPort("127.0.0.1", strco
 
 // set turns knobs.
 func (h *fakeHost) set(turn func(*fakeHost)) {
+	fallBehind()
+	h.locked(turn)
+}
+
+// locked is set for the host's own calls, which do not fall behind.
+func (h *fakeHost) locked(do func(*fakeHost)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	turn(h)
+	do(h)
 }
 
 // hush ends the reports; none is on its way when it returns.
 func (h *fakeHost) hush() {
+	fallBehind()
 	h.telling.Lock()
 	defer h.telling.Unlock()
 	h.silent = true
@@ -304,7 +319,7 @@ func (h *fakeHost) EnsureArtifact(ctx context.Context, q *hostpb.EnsureArtifactR
 	}
 	n, err := fetch(ctx, q)
 	if err == nil {
-		h.set(func(h *fakeHost) {
+		h.locked(func(h *fakeHost) {
 			if h.artifacts[q.GetArtifactId()] = true; h.fetched != nil {
 				h.fetched()
 			}
@@ -470,7 +485,7 @@ func (h *fakeHost) exec(stream hostpb.HostService_ExecServer) error {
 	h.count("exec_" + program)
 	signals := make(chan int32, 1)
 	if program == "sleep" {
-		h.set(func(h *fakeHost) { h.signals = signals })
+		h.locked(func(h *fakeHost) { h.signals = signals })
 	}
 	say(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Started{Started: &hostpb.ExecStarted{Pid: 7}}})
 	switch program {
@@ -558,7 +573,7 @@ func (h *fakeHost) WriteFile(stream hostpb.HostService_WriteFileServer) error {
 	if path == "/full" {
 		return serve.GRPCError(fault.New(fault.SandboxDiskFull, "%s", path))
 	}
-	h.set(func(h *fakeHost) { h.files[path] = data })
+	h.locked(func(h *fakeHost) { h.files[path] = data })
 	return stream.SendAndClose(&hostpb.WriteFileResponse{WrittenBytes: int64(len(data))})
 }
 

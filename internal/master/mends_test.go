@@ -63,8 +63,7 @@ func TestRepairDoesNotWaitForRoom(t *testing.T) {
 	a := r.host(0, plenty)
 	made := r.template(alias("app"), probed)
 	r.reported(made.ArtifactID, a)
-	b := r.host(1, plenty)
-	b.set(func(h *fakeHost) { h.create = full })
+	b := r.hostWith(1, func(h *fakeHost) { h.create = full })
 	eventually(t, "the full host has failed", func() bool {
 		for _, p := range r.shown("app").Replicas {
 			if p.Status == "FAILED" && strings.Contains(p.ErrorMessage, "room") {

@@ -176,9 +176,7 @@ func TestARemovedHostHasNoReplica(t *testing.T) {
 				r.host(0, plenty)
 				r.template(alias("app"))
 				asked, gate, told := make(chan struct{}, 100), make(chan struct{}), make(chan struct{}, 100)
-				b := r.host(1, plenty)
-				b.set(func(h *fakeHost) {
-					clear(h.artifacts)
+				b := r.hostWith(1, func(h *fakeHost) {
 					h.ensure = func(ctx context.Context) error {
 						asked <- struct{}{}
 						defer func() { told <- struct{}{} }()
@@ -217,8 +215,7 @@ func TestADeleteWinsOverARepair(t *testing.T) {
 		asked, gate := make(chan struct{}, 100), make(chan struct{})
 		var on atomic.Bool
 		on.Store(true)
-		c := r.host(1, plenty)
-		c.set(func(h *fakeHost) {
+		c := r.hostWith(1, func(h *fakeHost) {
 			h.ensure = func(ctx context.Context) error {
 				if on.Load() {
 					asked <- struct{}{}
@@ -230,10 +227,6 @@ func TestADeleteWinsOverARepair(t *testing.T) {
 				return ctx.Err()
 			}
 		})
-		// It may have been served before it was told to wait; then it loses it.
-		if c.holds(made.ArtifactID) {
-			c.set(func(h *fakeHost) { clear(h.artifacts) })
-		}
 		wait(t, "the repair is at the host", asked)
 		gone := make(chan error, 1)
 		go func() { gone <- r.api.DeleteTemplate(t.Context(), "app") }()
@@ -262,8 +255,7 @@ func TestARepairLeavesNoRowOfADeletedTemplate(t *testing.T) {
 		// Of the same bytes, so that the delete need not wait for a host.
 		other := r.template(func(q *cubeapi.FromImageRequest) { q.DistributionScope = []string{string(hostID(0))} })
 		asked, gate := make(chan struct{}, 100), make(chan struct{})
-		c := r.host(1, plenty)
-		c.set(func(h *fakeHost) {
+		c := r.hostWith(1, func(h *fakeHost) {
 			h.ensure = func(ctx context.Context) error {
 				asked <- struct{}{}
 				select {
@@ -273,9 +265,6 @@ func TestARepairLeavesNoRowOfADeletedTemplate(t *testing.T) {
 				return ctx.Err()
 			}
 		})
-		if c.holds(made.ArtifactID) {
-			c.set(func(h *fakeHost) { clear(h.artifacts) })
-		}
 		wait(t, "the repair is at the host", asked)
 		must(t, r.api.DeleteTemplate(t.Context(), "app"))
 		close(gate)

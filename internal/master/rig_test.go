@@ -35,9 +35,9 @@ const (
 	hostToken     = "host-token"
 )
 
-// fallBehind holds a test back by TEST_LAG, such as 100ms, before each of its calls
-// and reads. The master's loops then win every race with the test, as they win the
-// odd one on a busy machine.
+// fallBehind holds a test back by TEST_LAG, such as 100ms, before each of its calls,
+// reads and turns of a knob. The master's loops then win every race with the test, as
+// they win the odd one on a busy machine.
 func fallBehind() { <-time.After(lag) }
 
 var lag, _ = time.ParseDuration(os.Getenv("TEST_LAG")) // none if it is not set
