@@ -15,7 +15,7 @@ import (
 )
 
 // waits counts the transactions that wait for a row.
-const waits = `SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'INNODB_ROW_LOCK_CURRENT_WAITS'`
+const waits = `SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'`
 
 // stalled starts a call while another transaction has the Workspace's row, runs
 // meanwhile once the call waits for it, frees the row, and returns the call's error.

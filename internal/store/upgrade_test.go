@@ -30,8 +30,10 @@ func TestUpgradeThatIsCutOffInsideAStep(t *testing.T) {
 			`ALTER TABLE execution DROP KEY execution_pending, ADD CONSTRAINT execution_one_pending UNIQUE (live_workspace_id)`,
 			`DELETE FROM goose_db_version WHERE version_id > 6`,
 			`DELETE FROM schema_step WHERE name > '0007'`,
-			`SET STATEMENT foreign_key_checks = 0 FOR INSERT INTO execution (id, workspace_id, live_workspace_id, node_id, state, rev, body)
+			`SET foreign_key_checks = 0`,
+			`INSERT INTO execution (id, workspace_id, live_workspace_id, node_id, state, rev, body)
 				VALUES ('old', 'w', NULL, 'n', 'settled', 2, '{}'), ('new', 'w', 'w', 'n', 'pending', 1, '{}')`,
+			`SET foreign_key_checks = 1`,
 		} {
 			_, err := tx.Exec(ctx, backToStep6)
 			must(err)

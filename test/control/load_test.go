@@ -333,7 +333,7 @@ func (l *load) audit() {
 		}
 	}
 	l.none("two executions with one predecessor",
-		`SELECT workspace_id FROM execution GROUP BY 1, JSON_VALUE(CONVERT(body USING utf8mb4), '$.Previous') HAVING COUNT(*) > 1`)
+		`SELECT workspace_id FROM execution GROUP BY 1, JSON_VALUE(CONVERT(body USING utf8mb4), _utf8mb4'$.Previous') HAVING COUNT(*) > 1`)
 	l.none("a result written twice, or apart from its receipt",
 		`SELECT e.id FROM execution e LEFT JOIN receipt r ON r.id = CONCAT(e.id, '/', LPAD(1, 20, 0)) WHERE e.rev <> 1 + COALESCE(r.rev, 0)`)
 }

@@ -10,12 +10,45 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 )
+
+// mysqlBin is TEST_MYSQL: a directory with the mysqld and mysql of MySQL 8, which
+// then stand in for MariaDB in every test. Debian does not carry them.
+var mysqlBin = os.Getenv("TEST_MYSQL")
+
+// The commands that make a server's files, serve them, and talk to it.
+const (
+	installer = iota
+	server
+	client
+)
+
+// command returns one of them, with the flags that only its maker knows.
+func command(which int) ([]string, error) {
+	if mysqlBin != "" {
+		c := [][]string{
+			installer: {"mysqld", "--no-defaults", "--initialize-insecure"},
+			server:    {"mysqld", "--no-defaults", "--mysqlx=OFF"},
+			client:    {"mysql", "--no-defaults"},
+		}[which]
+		c[0] = filepath.Join(mysqlBin, c[0])
+		return c, nil
+	}
+	c := [][]string{
+		installer: {"mariadb-install-db", "--no-defaults", "--auth-root-authentication-method=normal", "--skip-test-db"},
+		server:    {"mariadbd", "--no-defaults"},
+		client:    {"mariadb", "--no-defaults"},
+	}[which]
+	var err error
+	c[0], err = program(c[0])
+	return c, err
+}
 
 // shared is the one server of this test process. Nobody stops it: its keeper
 // does when the process ends.
@@ -111,7 +144,7 @@ func launchMariaDB(flags ...string) (m *mariaDB, err error) {
 }
 
 func newMariaDB(flags []string) (*mariaDB, error) {
-	install, err := program("mariadb-install-db")
+	install, err := command(installer)
 	if err != nil {
 		return nil, err
 	}
@@ -130,10 +163,10 @@ func newMariaDB(flags []string) (*mariaDB, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, install, "--no-defaults", "--user="+owner.Username, "--datadir="+filepath.Join(dir, "data"),
-		"--auth-root-authentication-method=normal", "--skip-test-db", "--tmpdir="+dir, "--skip-log-bin").CombinedOutput()
+	install = append(install, "--user="+owner.Username, "--datadir="+filepath.Join(dir, "data"), "--tmpdir="+dir, "--skip-log-bin")
+	out, err := exec.CommandContext(ctx, install[0], install[1:]...).CombinedOutput()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("mariadb-install-db: %w: %s", err, out), os.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("%s: %w: %s", install[0], err, out), os.RemoveAll(dir))
 	}
 	if err := m.run(flags...); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
@@ -148,7 +181,7 @@ func newMariaDB(flags []string) (*mariaDB, error) {
 
 // run starts the server on its files and waits until it answers.
 func (m *mariaDB) run(flags ...string) error {
-	server, err := program("mariadbd")
+	serve, err := command(server)
 	if err != nil {
 		return err
 	}
@@ -156,13 +189,12 @@ func (m *mariaDB) run(flags ...string) error {
 	if err != nil {
 		return err
 	}
-	m.p, err = start(m.dir, nil, append([]string{
-		server,
-		"--no-defaults", "--user=" + owner.Username, "--datadir=" + filepath.Join(m.dir, "data"),
+	m.p, err = start(m.dir, nil, slices.Concat(serve, []string{
+		"--user=" + owner.Username, "--datadir=" + filepath.Join(m.dir, "data"),
 		"--socket=" + m.socket(), "--bind-address=127.0.0.1", "--port=" + strconv.Itoa(m.port), "--skip-name-resolve", "--skip-log-bin",
 		"--tmpdir=" + m.dir, // a server that starts deletes every temporary table that it finds there
 		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=32M", "--max-connections=400",
-	}, flags...)...)
+	}, flags)...)
 	if err != nil {
 		return err
 	}
@@ -202,11 +234,12 @@ func (m *mariaDB) create() (name, dsn string, err error) {
 // sql runs statements as root, through the server's own client: only the store
 // may open databases from Go.
 func (m *mariaDB) sql(ctx context.Context, statements string) error {
-	client, err := program("mariadb")
+	ask, err := command(client)
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, client, "--no-defaults", "--user=root", "--socket="+m.socket(), "--batch", "--execute", statements)
+	ask = append(ask, "--user=root", "--socket="+m.socket(), "--batch", "--execute", statements)
+	cmd := exec.CommandContext(ctx, ask[0], ask[1:]...)
 	cmd.WaitDelay = time.Second
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("mariadb client: %w: %s", err, out)
