@@ -273,9 +273,10 @@ func TestAJobEndsWhenTheCentreStaysAway(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			j, err := r.api.FromImage(t.Context(), image(change))
 			must(t, err)
-			if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "peer_unavailable" || r.m.Lends(j.JobID) {
+			if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "peer_unavailable" {
 				t.Errorf("job: %+v", j)
 			}
+			eventually(t, "the credentials are forgotten", func() bool { return !r.m.Lends(j.JobID) })
 		})
 	}
 }
