@@ -296,6 +296,19 @@ func TestArtifactsOfAnOvertakenReportCount(t *testing.T) {
 	}
 }
 
+// Nor does a truth say whether the host is ready.
+func TestReadinessOfAnOvertakenReportCounts(t *testing.T) {
+	for _, ready := range []bool{true, false} {
+		told, row := fit("a"), fit("a")
+		told.Usage.Revision, told.Ready, told.Reason = 8, !ready, "before"
+		row.Usage.Revision, row.Ready, row.Reason = 7, ready, "after"
+		v := scheduler.NewView([]host.Facts{told}, now).With(now, []host.Facts{row})
+		if got, _ := v.Host("a"); got.Ready != ready || got.Reason != "after" || got.Usage.Revision != 8 {
+			t.Errorf("the row says ready %t: %+v", ready, got)
+		}
+	}
+}
+
 func TestDecisionsAllocateNothing(t *testing.T) {
 	s, err := scheduler.New(scheduler.ClusterConfig())
 	if err != nil {

@@ -89,7 +89,7 @@ func NewView(hosts []host.Facts, now time.Time) *View {
 // With returns the view at now in which the given hosts are new or changed and
 // others are gone. It copies the pages and sets that they touch and shares the
 // rest; v stays as it is. A host whose Revision is below the known one keeps
-// its known status: the report was overtaken on its way.
+// its known status, except for artifacts and readiness: the report was overtaken on its way.
 func (v *View) With(now time.Time, changed []host.Facts, gone ...host.ID) *View {
 	b := builder{View: &View{gen: v.gen + 1, pages: slices.Clone(v.pages), roster: v.roster, builtAt: now}, tags: v.tags.write(), domains: v.domains.write()}
 	for _, id := range gone {
@@ -192,10 +192,10 @@ func (b *builder) put(h *host.Facts) {
 	p := b.page(n)
 	old := p.facts[n%lanes]
 	if old != nil && old.Usage.Revision > 0 && h.Usage.Revision > 0 && h.Usage.Revision < old.Usage.Revision {
-		// What it holds of artifacts no truth tells: there the row is the newer.
-		artifacts := h.Artifacts
-		h.Status, h.Usage, h.HeardAt = old.Status, old.Usage, old.HeardAt
-		h.Artifacts = artifacts
+		// No truth tells of artifacts or readiness: there the row is the newer.
+		row := h.Status
+		h.Status, h.HeardAt = old.Status, old.HeardAt
+		h.Artifacts, h.Ready, h.Reason = row.Artifacts, row.Ready, row.Reason
 	}
 	b.retag(n, old, h)
 	p.put(int(n%lanes), h)
