@@ -96,6 +96,7 @@ func (r *rig) hostWith(i int, turn func(*fakeHost)) *fakeHost {
 		shown, err := r.api.Host(r.t.Context(), string(h.id))
 		return err == nil && shown.Health == string(host.Healthy)
 	})
+	h.speak() // waits for the answer to that report: the row is there before the scheduler knows
 	return h
 }
 

@@ -73,12 +73,12 @@ func newFleet(list listHosts, staleAfter time.Duration) *fleet {
 // changed makes the next look read anew.
 func (f *fleet) changed() { f.asked.Add(1) }
 
-// within returns the view if it is younger than age and nothing is known to
-// have changed since, and the database's time that belongs to it.
-func (f *fleet) within(age time.Duration) (*scheduler.View, time.Time, bool) {
+// within returns the view if it is younger than age and shows the first asked
+// changes, and the database's time that belongs to it.
+func (f *fleet) within(age time.Duration, asked uint64) (*scheduler.View, time.Time, bool) {
 	f.seen.RLock()
 	defer f.seen.RUnlock()
-	if f.view == nil || f.got != f.asked.Load() || time.Since(f.read) >= age {
+	if f.view == nil || f.got < asked || time.Since(f.read) >= age {
 		return nil, time.Time{}, false
 	}
 	return f.view, f.clock(), true
@@ -91,13 +91,14 @@ func (f *fleet) clock() time.Time { return f.view.BuiltAt().Add(time.Since(f.rea
 // now returns a view that is fresh enough, and the database's time that belongs
 // to it. One caller reads; those who come meanwhile use the last one.
 func (f *fleet) now(ctx context.Context) (*scheduler.View, time.Time, error) {
-	if v, now, ok := f.within(viewAge); ok {
+	asked := f.asked.Load() // what changes later is no reason for each who waits to read again
+	if v, now, ok := f.within(viewAge, asked); ok {
 		return v, now, nil
 	}
 	select {
 	case f.reading <- struct{}{}:
 	default:
-		if v, now, ok := f.within(viewMost); ok {
+		if v, now, ok := f.within(viewMost, asked); ok {
 			return v, now, nil
 		}
 		select {
@@ -107,15 +108,43 @@ func (f *fleet) now(ctx context.Context) (*scheduler.View, time.Time, error) {
 		}
 	}
 	defer func() { <-f.reading }()
-	if v, now, ok := f.within(viewAge); ok {
+	if v, now, ok := f.within(viewAge, asked); ok {
 		return v, now, nil // whoever read before us
 	}
 	return f.refresh(ctx)
 }
 
+// decide calls try once there is a view, and returns its refusal or why no view could
+// be read. A refusal by a view that is not the newest is no answer yet; nor is one
+// for want of an artifact by a view that is older than the request, which may know
+// that a template is ready. Then try is called again, on a new view.
+func (f *fleet) decide(ctx context.Context, try func() (scheduler.Decision, error)) error {
+	began := time.Now()
+	if _, _, err := f.now(ctx); err != nil {
+		return err
+	}
+	// Asked before the try: afterwards the answer may be about a newer view.
+	fresh, sinceRequest := f.fresh(), f.readSince(began)
+	d, err := try()
+	if err == nil || fresh && (sinceRequest || !missesArtifact(d)) {
+		return err
+	}
+	f.changed()
+	if _, _, err := f.now(ctx); err != nil {
+		return err
+	}
+	_, err = try()
+	return err
+}
+
+// missesArtifact reports whether hosts were left out for lack of the artifact.
+func missesArtifact(d scheduler.Decision) bool {
+	return slices.ContainsFunc(d.Out, func(o scheduler.Count) bool { return o.Plugin == "template_locality" })
+}
+
 // fresh reports whether nobody need read anew.
 func (f *fleet) fresh() bool {
-	_, _, ok := f.within(viewAge)
+	_, _, ok := f.within(viewAge, f.asked.Load())
 	return ok
 }
 
@@ -222,7 +251,8 @@ func (f *fleet) heard(id host.ID, s host.Status) {
 // holds seen.
 func (f *fleet) isNews(id host.ID, ready bool) bool {
 	known, ok := f.view.Host(id)
-	return !ok || known.Ready != ready || f.view.BuiltAt().Add(viewAge).Sub(known.HeardAt) > f.staleAfter
+	ahead := min(viewAge, f.staleAfter/4) // heartbeats come within half of it, and are no news
+	return !ok || known.Ready != ready || f.view.BuiltAt().Add(ahead).Sub(known.HeardAt) > f.staleAfter
 }
 
 // choosing runs do, which takes no time, on a view that stays as it is.

@@ -5,15 +5,19 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
 // Whatever the view showed of a host, and whatever a reading under way has found:
-// the first look after a report shows the report, and a report that is no news
-// costs no reading.
+// the first look after a report shows whether the host is there and ready, and a
+// report that is no news costs no reading.
 func TestAReportIsNotLostToAReading(t *testing.T) {
 	const staleAfter = time.Minute
 	now := time.Unix(1_800_000_000, 0)
@@ -64,5 +68,110 @@ func TestAReportIsNotLostToAReading(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// counted is a fleet whose readings take 10 ms of a synctest bubble's time.
+type counted struct {
+	*fleet
+	t        *testing.T
+	hosts    []host.Facts
+	readings int
+}
+
+func newCounted(t *testing.T, staleAfter time.Duration) *counted {
+	c := &counted{t: t, hosts: []host.Facts{{Registration: host.Registration{ID: "a"}, Status: host.Status{Ready: true}, HeardAt: time.Now()}}}
+	c.fleet = newFleet(func(context.Context) ([]host.Facts, time.Time, error) {
+		c.readings++
+		defer func() { <-time.After(10 * time.Millisecond) }()
+		return slices.Clone(c.hosts), time.Now(), nil
+	}, staleAfter)
+	c.look()
+	c.readings = 0
+	return c
+}
+
+func (c *counted) look() {
+	if _, _, err := c.now(c.t.Context()); err != nil {
+		c.t.Error(err)
+	}
+}
+
+// A reading of 10,000 hosts is dear.
+func TestTheFleetIsReadNoMoreThanItMustBe(t *testing.T) {
+	for name, c := range map[string]struct {
+		staleAfter time.Duration
+		run        func(*counted)
+		want       int
+	}{
+		"a host that reported is removed": {time.Minute, func(f *counted) {
+			f.heard("a", host.Status{Ready: true})
+			f.hosts = nil
+			f.changed()
+			for range 3 {
+				f.look()
+			}
+		}, 1},
+		"hosts count as silent sooner than a view is old": {viewAge / 2, func(f *counted) {
+			f.heard("a", host.Status{Ready: true})
+			f.look()
+		}, 0},
+		"many wait while the fleet keeps changing": {time.Minute, func(f *counted) {
+			list := f.list
+			f.list = func(ctx context.Context) ([]host.Facts, time.Time, error) {
+				defer f.changed()
+				return list(ctx)
+			}
+			f.changed()
+			var all sync.WaitGroup
+			for range 20 {
+				all.Go(f.look)
+			}
+			all.Wait()
+		}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newCounted(t, c.staleAfter)
+				if c.run(f); f.readings != c.want {
+					t.Errorf("%d readings, want %d", f.readings, c.want)
+				}
+			})
+		})
+	}
+}
+
+// A refusal stands only if the view that it came from was new enough, even when
+// somebody has read a newer one since.
+func TestARefusalIsJudgedByItsOwnView(t *testing.T) {
+	for name, c := range map[string]struct {
+		age       time.Duration // of the view
+		by        string
+		wantTries int
+	}{
+		"a fresh view":                        {viewAge / 2, "health", 1},
+		"an old view":                         {viewAge, "health", 2},
+		"no artifact in a view of before now": {viewAge / 2, "template_locality", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, tries := newCounted(t, time.Minute), 0
+				<-time.After(c.age)
+				f.reading <- struct{}{} // somebody else is about to read
+				err := f.decide(t.Context(), func() (scheduler.Decision, error) {
+					if tries++; tries == 1 {
+						<-time.After(time.Millisecond)
+						if _, _, err := f.refresh(t.Context()); err != nil {
+							t.Error(err)
+						}
+						<-f.reading
+					}
+					return scheduler.Decision{Out: []scheduler.Count{{Plugin: c.by, Hosts: 1}}}, fault.New(fault.NoHost, "refused")
+				})
+				if fault.Of(err) != fault.NoHost || tries != c.wantTries {
+					t.Errorf("%d tries, want %d: %v", tries, c.wantTries, err)
+				}
+			})
+		})
 	}
 }

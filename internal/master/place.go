@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -165,30 +164,13 @@ func gate(ctx context.Context, tx *store.Tx, id host.ID) (f host.Facts, shut str
 	return f, "", nil
 }
 
-// choose takes a host by the rules and charges it. A refusal by a view that is
-// not the newest is no answer yet; nor is one for want of an artifact by a view
-// that is older than the request, which may know that a template is ready.
+// choose takes a host by the rules and charges it.
 func (m *Master) choose(ctx context.Context, r *rules, q scheduler.Request) (d scheduler.Decision, at time.Time, err error) {
-	began := time.Now()
-	if _, _, err := m.fleet.now(ctx); err != nil {
-		return d, at, err
-	}
-	// Asked before the pick: afterwards the answer may be about a newer view.
-	fresh, sinceRequest := m.fleet.fresh(), m.fleet.readSince(began)
-	d, at, err = m.pick(r, q)
-	if err == nil || fresh && (!missesArtifact(d) || sinceRequest) {
-		return d, at, err
-	}
-	m.fleet.changed()
-	if _, _, err := m.fleet.now(ctx); err != nil {
-		return d, at, err
-	}
-	return m.pick(r, q)
-}
-
-// missesArtifact reports whether hosts were left out for lack of the artifact.
-func missesArtifact(d scheduler.Decision) bool {
-	return slices.ContainsFunc(d.Out, func(o scheduler.Count) bool { return o.Plugin == "template_locality" })
+	err = m.fleet.decide(ctx, func() (scheduler.Decision, error) {
+		d, at, err = m.pick(r, q)
+		return d, err
+	})
+	return d, at, err
 }
 
 func (m *Master) pick(r *rules, q scheduler.Request) (d scheduler.Decision, at time.Time, err error) {

@@ -83,23 +83,17 @@ func (m *Master) tryOut(ctx context.Context, req cubeapi.SandboxCreateRequest, s
 	if err := m.score(ctx, p.rules, &d.request); err != nil {
 		return d, err
 	}
-	// A refusal by a view that is not the newest is no answer yet.
-	for range 2 {
-		if _, _, err := m.fleet.now(ctx); err != nil {
-			return d, err
-		}
+	err = m.fleet.decide(ctx, func() (scheduler.Decision, error) {
 		m.fleet.choosing(func(v *scheduler.View, now time.Time) {
 			began := time.Now()
 			d.view, d.at = v, now
 			d.decision, d.refused = p.rules.placer.Decide(v, m.fleet.ledger, d.request, now)
 			d.took = time.Since(began)
 		})
-		if _, _, fresh := m.fleet.within(viewAge); fresh || d.refused == nil {
-			break
-		}
-	}
-	if d.refused != nil && !noHostFits(d.refused) {
-		return d, d.refused
+		return d.decision, d.refused
+	})
+	if err != nil && !noHostFits(err) {
+		return d, err
 	}
 	d.host, _ = d.view.Host(d.decision.Host)
 	d.out = p.rules.breakers.Out(d.view, d.at)
