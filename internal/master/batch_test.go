@@ -258,6 +258,52 @@ func TestRoutesFollowTheRows(t *testing.T) {
 	}
 }
 
+// beforeWrite runs, before a transaction of Redis, the func that its context has
+// under this key.
+type beforeWrite struct{}
+
+func (beforeWrite) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (beforeWrite) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (key beforeWrite) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if do, ok := ctx.Value(key).(func()); ok && cmds[0].Name() == "multi" {
+			do()
+			ctx = context.WithoutCancel(ctx) // that may have taken the call's time
+		}
+		return next(ctx, cmds)
+	}
+}
+
+// The sweep has read a row, and the sandbox ends before it has written: the address
+// may soon be another's.
+func TestASweepBringsNoRouteBack(t *testing.T) {
+	addr := service.Redis(t)
+	client := redis.NewClient(&redis.Options{Addr: addr})
+	defer client.Close()
+	r := newRig(t, sqlite(t), func(c *config.Config) { c.Redis.Addr = addr })
+	r.start(func(p *running) { p.RoutesByHand(beforeWrite{}) })
+	r.host(0, plenty)
+	r.template(alias("base"))
+	a, err := r.create("base")
+	must(t, err)
+	key := "bypass_host_proxy:" + a.SandboxID
+	routed := func() bool {
+		n, err := client.Exists(t.Context(), key).Result()
+		must(t, err)
+		return n > 0
+	}
+	eventually(t, "its route is there", routed)
+	must(t, client.HSet(t.Context(), key, "SandboxIP", "10.9.9.9").Err())
+	must(t, r.m.SweepRoutes(context.WithValue(t.Context(), beforeWrite{}, sync.OnceFunc(func() {
+		must(t, r.api.DeleteSandbox(t.Context(), a.SandboxID))
+		eventually(t, "its route is gone", func() bool { return !routed() })
+	}))))
+	if routed() {
+		t.Error("the route is back, or the sweep wrote nothing")
+	}
+}
+
 // A Redis that is away stops nobody.
 func TestWithoutRedisNothingBreaks(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty, func(c *config.Config) { c.Redis.Addr = "127.0.0.1:1" })

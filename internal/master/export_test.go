@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -227,3 +229,13 @@ func (m *Master) LineOf(kind string) string { return m.lineOf(kind) }
 
 // CloneKept sets how long what clones are made of is kept.
 func (m *Master) CloneKept(d time.Duration) { m.pace.cloneKept = d }
+
+// RoutesByHand leaves the sweeps of routes to SweepRoutes, and has hook see what is
+// said to Redis.
+func (m *Master) RoutesByHand(hook redis.Hook) {
+	m.pace.routes, m.rerouted = time.Hour, time.Now()
+	m.routing.AddHook(hook)
+}
+
+// SweepRoutes holds the routes against the rows once.
+func (m *Master) SweepRoutes(ctx context.Context) error { return m.checkAllRoutes(ctx) }

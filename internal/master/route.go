@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,7 @@ const routeKey = "bypass_host_proxy:"
 const (
 	routeTime = 2 * time.Second // of one call of Redis
 	routePage = 500
+	mendTries = 4
 )
 
 // routing writes routes into a Redis, for those who bring requests to sandboxes.
@@ -62,9 +64,33 @@ func (m *Master) routeChanged(ctx context.Context, tx *store.Tx, id sandbox.ID) 
 // route makes the route of a sandbox what its row says now. So a message that
 // comes twice or late does no harm.
 func (m *Master) route(ctx context.Context, msg store.Message) error {
-	id := sandbox.ID(msg.Key)
-	var fields map[string]string
-	err := m.db.View(ctx, func(tx *store.Tx) error {
+	fields, err := m.storedRoute(ctx, sandbox.ID(msg.Key))
+	if err != nil {
+		return err
+	}
+	return m.routing.put(ctx, sandbox.ID(msg.Key), fields)
+}
+
+// mendRoute is route for the sweep. It is not in line with the messages, so its
+// write may land on that of a later change: it reads the row again afterwards.
+func (m *Master) mendRoute(ctx context.Context, id sandbox.ID) error {
+	var written map[string]string
+	for try := range mendTries {
+		fields, err := m.storedRoute(ctx, id)
+		if err != nil || try > 0 && maps.Equal(fields, written) {
+			return err
+		}
+		if err := m.routing.put(ctx, id, fields); err != nil {
+			return err
+		}
+		written = fields
+	}
+	return fault.New(fault.VersionConflict, "the route of sandbox %s keeps changing", id)
+}
+
+// storedRoute returns the fields of a sandbox's route; nil when it has none.
+func (m *Master) storedRoute(ctx context.Context, id sandbox.ID) (fields map[string]string, err error) {
+	err = m.db.View(ctx, func(tx *store.Tx) error {
 		fields = nil
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
 		if errors.Is(err, fault.SandboxNotFound) || err == nil && !isRouted(s.State) {
@@ -75,10 +101,7 @@ func (m *Master) route(ctx context.Context, msg store.Message) error {
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return m.routing.put(ctx, id, fields)
+	return fields, err
 }
 
 // routeOf returns the fields of a sandbox's route; nil when its host is in no
@@ -159,6 +182,16 @@ func (m *Master) sweepRoutes(ctx context.Context) error {
 	if !due {
 		return nil
 	}
+	if err := m.checkAllRoutes(ctx); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	m.rerouted = time.Now()
+	m.mu.Unlock()
+	return nil
+}
+
+func (m *Master) checkAllRoutes(ctx context.Context) error {
 	var rows []sandboxdb.Placed
 	var hosts []host.Facts
 	err := m.db.View(ctx, func(tx *store.Tx) (err error) {
@@ -181,13 +214,7 @@ func (m *Master) sweepRoutes(ctx context.Context) error {
 		errs = append(errs, m.checkRoutes(ctx, rows[:n], ips))
 		rows = rows[n:]
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	m.mu.Lock()
-	m.rerouted = time.Now()
-	m.mu.Unlock()
-	return nil
+	return errors.Join(errs...)
 }
 
 // checkRoutes writes the routes that are not there, or lead elsewhere.
@@ -207,7 +234,7 @@ func (m *Master) checkRoutes(ctx context.Context, rows []sandboxdb.Placed, ips m
 	var errs []error
 	for i, s := range rows {
 		if ip := ips[s.HostID]; ip != "" && !slices.Equal(found[i].Val(), []any{ip, s.IP}) {
-			errs = append(errs, m.route(ctx, store.Message{Key: string(s.ID)}))
+			errs = append(errs, m.mendRoute(ctx, s.ID))
 		}
 	}
 	return errors.Join(errs...)
@@ -232,7 +259,7 @@ func (m *Master) dropRoutes(ctx context.Context, rows []sandboxdb.Placed) error 
 		for _, k := range keys {
 			if id := strings.TrimPrefix(k, routeKey); !in[id] {
 				// As its row says now: it may have started since.
-				errs = append(errs, m.route(ctx, store.Message{Key: id}))
+				errs = append(errs, m.mendRoute(ctx, sandbox.ID(id)))
 			}
 		}
 		if cursor = next; cursor == 0 {
