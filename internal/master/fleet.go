@@ -30,6 +30,7 @@ type fleet struct {
 	list       listHosts
 	ledger     *scheduler.Ledger
 	staleAfter time.Duration
+	age        time.Duration // viewAge, or less: a view must not outlast the heartbeats in it
 	left       func(host.ID) // told of hosts that are out of the books; may be nil
 
 	reading chan struct{} // held by the one who reads
@@ -41,11 +42,12 @@ type fleet struct {
 	// seen is held while the view and what the ledger takes for unseen change
 	// together, and shared by those who choose: what a choice counts on is
 	// either in the one or in the other, and never in both or none.
-	seen sync.RWMutex
-	view *scheduler.View
-	read time.Time // when the view was read, by this process's clock
-	from time.Time // when that began
-	got  uint64    // asked, when that began
+	seen  sync.RWMutex
+	view  *scheduler.View
+	read  time.Time // when the view was read, by this process's clock
+	from  time.Time // when that began
+	got   uint64    // asked, when that began
+	early bool      // it came too early for a report that is news
 }
 
 // listHosts returns all hosts, and the database's time at which they were so.
@@ -67,7 +69,7 @@ func storedHosts(db *store.Store, staleAfter time.Duration) listHosts {
 }
 
 func newFleet(list listHosts, staleAfter time.Duration) *fleet {
-	return &fleet{list: list, ledger: scheduler.NewLedger(), staleAfter: staleAfter, reading: make(chan struct{}, 1)}
+	return &fleet{list: list, ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), reading: make(chan struct{}, 1)}
 }
 
 // changed makes the next look read anew.
@@ -78,7 +80,8 @@ func (f *fleet) changed() { f.asked.Add(1) }
 func (f *fleet) within(age time.Duration, asked uint64) (*scheduler.View, time.Time, bool) {
 	f.seen.RLock()
 	defer f.seen.RUnlock()
-	if f.view == nil || f.got < asked || time.Since(f.read) >= age {
+	// A view that came too early serves only those who asked before it was begun.
+	if f.view == nil || f.got < asked || f.got == asked && f.early || time.Since(f.read) >= age {
 		return nil, time.Time{}, false
 	}
 	return f.view, f.clock(), true
@@ -92,7 +95,7 @@ func (f *fleet) clock() time.Time { return f.view.BuiltAt().Add(time.Since(f.rea
 // to it. One caller reads; those who come meanwhile use the last one.
 func (f *fleet) now(ctx context.Context) (*scheduler.View, time.Time, error) {
 	asked := f.asked.Load() // what changes later is no reason for each who waits to read again
-	if v, now, ok := f.within(viewAge, asked); ok {
+	if v, now, ok := f.within(f.age, asked); ok {
 		return v, now, nil
 	}
 	select {
@@ -108,7 +111,7 @@ func (f *fleet) now(ctx context.Context) (*scheduler.View, time.Time, error) {
 		}
 	}
 	defer func() { <-f.reading }()
-	if v, now, ok := f.within(viewAge, asked); ok {
+	if v, now, ok := f.within(f.age, asked); ok {
 		return v, now, nil // whoever read before us
 	}
 	return f.refresh(ctx)
@@ -144,7 +147,7 @@ func missesArtifact(d scheduler.Decision) bool {
 
 // fresh reports whether nobody need read anew.
 func (f *fleet) fresh() bool {
-	_, _, ok := f.within(viewAge, f.asked.Load())
+	_, _, ok := f.within(f.age, f.asked.Load())
 	return ok
 }
 
@@ -187,10 +190,11 @@ func (f *fleet) become(hosts []host.Facts, now time.Time, asked uint64, from tim
 		}
 		f.view = f.view.With(now, hosts)
 	}
-	f.read, f.from, f.got = time.Now(), from, asked
+	f.read, f.from, f.got, f.early = time.Now(), from, asked, false
 	f.ledger.Observe(f.view)
 	for id, ready := range f.said.Range {
 		if f.isNews(id.(host.ID), ready.(bool)) { //nolint:forcetypeassert // see heard
+			f.early = true
 			f.changed()
 			break
 		}
@@ -251,8 +255,7 @@ func (f *fleet) heard(id host.ID, s host.Status) {
 // holds seen.
 func (f *fleet) isNews(id host.ID, ready bool) bool {
 	known, ok := f.view.Host(id)
-	ahead := min(viewAge, f.staleAfter/4) // heartbeats come within half of it, and are no news
-	return !ok || known.Ready != ready || f.view.BuiltAt().Add(ahead).Sub(known.HeardAt) > f.staleAfter
+	return !ok || known.Ready != ready || f.view.BuiltAt().Add(f.age).Sub(known.HeardAt) > f.staleAfter
 }
 
 // choosing runs do, which takes no time, on a view that stays as it is.

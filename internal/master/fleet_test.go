@@ -91,10 +91,16 @@ func newCounted(t *testing.T, staleAfter time.Duration) *counted {
 	return c
 }
 
-func (c *counted) look() {
-	if _, _, err := c.now(c.t.Context()); err != nil {
+func (c *counted) look() { c.shown() }
+
+func (c *counted) shown() (h host.Facts) {
+	v, _, err := c.now(c.t.Context())
+	if err != nil {
 		c.t.Error(err)
+		return h
 	}
+	h, _ = v.Host("a")
+	return h
 }
 
 // A reading of 10,000 hosts is dear.
@@ -172,6 +178,42 @@ func TestARefusalIsJudgedByItsOwnView(t *testing.T) {
 					t.Errorf("%d tries, want %d: %v", tries, c.wantTries, err)
 				}
 			})
+		})
+	}
+}
+
+// A look that begins after a report was answered shows it, also when it has to wait
+// for a reading that came too early.
+func TestALookThatWaitsShowsTheReportBeforeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newCounted(t, time.Minute)
+		f.hosts[0].Ready = false // it has registered again
+		f.changed()
+		go f.look()
+		synctest.Wait()
+		f.hosts[0].Ready = true
+		f.heard("a", f.hosts[0].Status)
+		if h := f.shown(); !h.Ready {
+			t.Error("the host is not ready")
+		}
+	})
+}
+
+// However soon hosts count as silent, one that keeps reporting does not.
+func TestAHostThatReportsIsNeverShownSilent(t *testing.T) {
+	for _, staleAfter := range []time.Duration{viewAge / 2, viewAge, 3 * viewAge, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newCounted(t, staleAfter)
+			for i := range 200 {
+				if i%9 == 0 { // just within the half that the configuration demands
+					f.hosts[0].HeardAt = time.Now()
+					f.heard("a", f.hosts[0].Status)
+				}
+				if h := f.shown(); host.HealthOf(h, time.Now(), staleAfter) != host.Healthy {
+					t.Fatalf("silent after %s: not heard of for %s", staleAfter, time.Since(h.HeardAt))
+				}
+				<-time.After(staleAfter / 20)
+			}
 		})
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 func (r *rig) snapshot(id string) *cubeapi.Snapshot {
@@ -204,7 +203,7 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 
 // Snapshots whose time is up go by themselves, and with a host that is removed.
 func TestSnapshotsEnd(t *testing.T) {
-	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.HostStaleAfter = 300 * time.Millisecond })
+	r, h := lively(t, sqlite(t))
 	id := r.live()
 	r.m.stop()
 	r.start(func(p *running) { p.CloneKept(time.Millisecond) })
