@@ -27,7 +27,7 @@ func (m *Master) serveCancel(w http.ResponseWriter, r *http.Request) {
 // changes nothing.
 func (m *Master) cancel(ctx context.Context, id template.JobID, request string) (j template.Job, err error) {
 	err = m.update(ctx, func(tx *store.Tx) (err error) {
-		if j, err = templatedb.GetJob(ctx, tx, id); err != nil {
+		if j, err = templatedb.LockJob(ctx, tx, id); err != nil {
 			return err
 		}
 		switch {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 // taken waits until the centre has the build of a job and returns it.
@@ -337,4 +340,48 @@ func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
 			refused(t, err, fault.InvalidInput)
 		}
 	})
+}
+
+// Whoever ends a job is not starved by those who write that it goes on, also when
+// their commits are so slow that one is always under way.
+func TestTheEndOfAJobIsNotStarved(t *testing.T) {
+	for name, end := range map[string]func(*rig, *cubeapi.Job) error{
+		"cancel": func(r *rig, j *cubeapi.Job) error {
+			_, err := r.api.CancelJob(r.t.Context(), j.JobID)
+			return err
+		},
+		"delete by force": func(r *rig, j *cubeapi.Job) error {
+			_, err := r.api.Delete(r.t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, service.MariaDB(t)) // SQLite has one writer
+			r.center.set(func(c *fakeCenter) { c.idle = true })
+			r.start()
+			j, err := r.api.FromImage(t.Context(), image())
+			must(t, err)
+			ctx, stop := context.WithCancel(t.Context())
+			var writers sync.WaitGroup
+			defer writers.Wait()
+			defer stop()
+			var writes atomic.Int64
+			for range 2 {
+				writers.Go(func() {
+					for ctx.Err() == nil {
+						_ = r.db.Update(ctx, func(tx *store.Tx) error { // the count tells whether it works
+							_, err := tx.Exec(ctx, `UPDATE job SET version = version + 1 WHERE id = ?`, j.JobID)
+							if err == nil {
+								writes.Add(1)
+							}
+							<-time.After(20 * time.Millisecond) // a slow commit
+							return err
+						})
+					}
+				})
+			}
+			eventually(t, "the job is written", func() bool { return writes.Load() > 2 })
+			must(t, end(r, j))
+		})
+	}
 }

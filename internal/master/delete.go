@@ -186,6 +186,12 @@ func (d *deletion) look(ctx context.Context, tx *store.Tx) error {
 		return err
 	}
 	j, active, err := templatedb.ActiveJob(ctx, tx, d.id())
+	if err == nil && active {
+		j, err = templatedb.LockJob(ctx, tx, j.ID)
+		if errors.Is(err, fault.JobNotFound) || err == nil && !j.State.Active() {
+			err = store.ErrLostRace // what else was read may be over too
+		}
+	}
 	if err != nil {
 		return err
 	}

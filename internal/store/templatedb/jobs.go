@@ -98,7 +98,17 @@ func scanJob(r store.Scanner) (j template.Job, err error) {
 
 // GetJob returns a job, or fault.JobNotFound.
 func GetJob(ctx context.Context, tx *store.Tx, id template.JobID) (template.Job, error) {
-	j, ok, err := store.First(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE id = ?`, string(id))
+	return jobByID(ctx, tx, id, "")
+}
+
+// LockJob is GetJob for a writer that must not lose to the job's signs of life: the
+// row stays as it was read until the commit.
+func LockJob(ctx context.Context, tx *store.Tx, id template.JobID) (template.Job, error) {
+	return jobByID(ctx, tx, id, tx.ForUpdate())
+}
+
+func jobByID(ctx context.Context, tx *store.Tx, id template.JobID, lock string) (template.Job, error) {
+	j, ok, err := store.First(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE id = ?`+lock, string(id))
 	if err == nil && (!ok || j.ID != id) { // MySQL takes "x " for "x"
 		err = fault.New(fault.JobNotFound, "job %.128q", id)
 	}
