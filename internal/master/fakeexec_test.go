@@ -1,0 +1,161 @@
+package master_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+// What a fakeHost does inside its sandboxes: programs, files and ports.
+
+// Exec knows four programs: echo, cat, fail and sleep, which a signal ends.
+func (h *fakeHost) Exec(stream hostpb.HostService_ExecServer) error {
+	return serve.GRPCError(h.exec(stream))
+}
+
+func (h *fakeHost) exec(stream hostpb.HostService_ExecServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	start := first.GetStart()
+	program, args := start.GetCommand()[0], start.GetCommand()[1:]
+	if !slices.Contains([]string{"echo", "cat", "fail", "sleep", "break"}, program) {
+		return fault.New(fault.CommandNotFound, "%s", program)
+	}
+	say := func(m *hostpb.ExecResponse) { err = errors.Join(err, stream.Send(m)) }
+	out := func(b []byte) { say(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Stdout{Stdout: b}}) }
+	exit := func(code int32) {
+		say(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Exited{Exited: &hostpb.ExecExited{ExitCode: code}}})
+	}
+	h.count("exec_" + program)
+	signals := make(chan int32, 1)
+	if program == "sleep" {
+		h.locked(func(h *fakeHost) { h.signals = signals })
+	}
+	say(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Started{Started: &hostpb.ExecStarted{Pid: 7}}})
+	switch program {
+	case "echo":
+		out([]byte(strings.Join(args, " ") + "\n"))
+		exit(0)
+	case "cat":
+		for {
+			m, err := stream.Recv()
+			if err != nil || m.GetCloseStdin() {
+				break
+			}
+			out(m.GetStdin())
+		}
+		exit(0)
+	case "fail":
+		say(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Stderr{Stderr: []byte("it failed\n")}})
+		exit(3)
+	case "sleep":
+		select {
+		case n := <-signals:
+			say(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Exited{Exited: &hostpb.ExecExited{ExitCode: -1, Signal: syscall.Signal(n).String(), SignalNumber: n}}})
+		case <-stream.Context().Done():
+			h.count("exec_ended")
+		}
+	}
+	return err // "break" ends without an exit
+}
+
+// Signal ends the program that sleeps.
+func (h *fakeHost) Signal(_ context.Context, q *hostpb.SignalRequest) (*hostpb.SignalResponse, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case q.GetPid() == 0 || q.GetSignal() == 0:
+		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "signal %d to process %d", q.GetSignal(), q.GetPid()))
+	case h.signals == nil:
+		return nil, serve.GRPCError(fault.New(fault.NoSuchThing, "process %d", q.GetPid()))
+	}
+	h.signals <- q.GetSignal()
+	h.signals = nil
+	return &hostpb.SignalResponse{}, nil
+}
+
+// ReadFile hands out what WriteFile took.
+func (h *fakeHost) ReadFile(q *hostpb.ReadFileRequest, stream hostpb.HostService_ReadFileServer) error {
+	h.mu.Lock()
+	data, ok := h.files[q.GetPath()]
+	h.mu.Unlock()
+	if !ok {
+		return serve.GRPCError(fault.New(fault.FileNotFound, "%s", q.GetPath()))
+	}
+	for first := true; first || len(data) > 0; first = false {
+		n := min(len(data), 64<<10)
+		m := &hostpb.ReadFileResponse{Data: data[:n]}
+		if first {
+			m.SizeBytes = int64(len(data))
+		}
+		if err := stream.Send(m); err != nil {
+			return err
+		}
+		data = data[n:]
+	}
+	return nil
+}
+
+// WriteFile keeps a file once it is whole.
+func (h *fakeHost) WriteFile(stream hostpb.HostService_WriteFileServer) error {
+	var path string
+	var data []byte
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			h.count("write_broken")
+			return err
+		}
+		if t := m.GetTarget(); t != nil {
+			path = t.GetPath()
+		}
+		data = append(data, m.GetData()...)
+	}
+	if path == "/full" {
+		return serve.GRPCError(fault.New(fault.SandboxDiskFull, "%s", path))
+	}
+	h.locked(func(h *fakeHost) { h.files[path] = data })
+	return stream.SendAndClose(&hostpb.WriteFileResponse{WrittenBytes: int64(len(data))})
+}
+
+// Forward mirrors what comes to port 8080, and refuses the others.
+func (h *fakeHost) Forward(stream hostpb.HostService_ForwardServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	if port := first.GetTarget().GetPort(); port != 8080 {
+		return serve.GRPCError(fault.New(fault.PortClosed, "port %d", port))
+	}
+	defer h.count("forward_ended")
+	if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Opened{Opened: &hostpb.ForwardOpened{}}}); err != nil {
+		return err
+	}
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Closed{Closed: true}})
+		}
+		if err != nil {
+			return err
+		}
+		if string(m.GetData()) == "break" {
+			return serve.GRPCError(fault.New(fault.PortClosed, "the connection broke off"))
+		}
+		if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Data{Data: m.GetData()}}); err != nil {
+			return err
+		}
+	}
+}
