@@ -411,10 +411,11 @@ func (s *instance) whileAlive(ctx context.Context, do func(context.Context) erro
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ended := make(chan struct{})
+	kernel, memBytes := s.entry.Kernel, s.entry.Resources.MemBytes // do may write the entry
 	go func() {
 		defer close(ended)
-		if s.entry.Kernel.Wait(ctx) == nil {
-			_, reason := deathOf(s)
+		if kernel.Wait(ctx) == nil {
+			_, reason := deathOf(s, memBytes)
 			cancel(errors.New(reason))
 		}
 	}()

@@ -155,7 +155,8 @@ func (c *Cubelet) dropNetwork(s *instance) error {
 	return err
 }
 
-// watch follows the kernel of s until it ends or the cubelet stops.
+// watch follows the kernel of s until it ends or the cubelet stops. Whoever calls it
+// holds c.mu, unless the cubelet does not serve yet.
 func (c *Cubelet) watch(s *instance) {
 	kernel := s.entry.Kernel
 	c.work.Go(func() {
@@ -170,7 +171,10 @@ func (c *Cubelet) watch(s *instance) {
 // died notes that a sandbox ended by itself and gives back what it had. It is
 // told of until somebody deletes it.
 func (c *Cubelet) died(s *instance) {
-	cause, reason := deathOf(s)
+	c.mu.Lock()
+	memBytes := s.entry.Resources.MemBytes // a pause that ends the kernel writes the entry meanwhile
+	c.mu.Unlock()
+	cause, reason := deathOf(s, memBytes)
 	if !c.markExited(s, reason) {
 		return // somebody ended it
 	}
@@ -207,10 +211,10 @@ func (c *Cubelet) markExited(s *instance, reason string) bool {
 }
 
 // deathOf says why a sandbox ended by itself, in a word and in a sentence.
-func deathOf(s *instance) (cause, reason string) {
+func deathOf(s *instance, memBytes int64) (cause, reason string) {
 	switch {
 	case s.group.OOMKills() > 0:
-		return "oom", fmt.Sprintf("oom: it needed more than its %d MiB of memory", s.entry.Resources.MemBytes>>20)
+		return "oom", fmt.Sprintf("oom: it needed more than its %d MiB of memory", memBytes>>20)
 	case s.group.PIDRefusals() > 0:
 		return "pids", fmt.Sprintf("pids: its processes needed more than %d processes of the host", maxPIDs)
 	}

@@ -172,7 +172,7 @@ func (c *Cubelet) explain(s *instance, err error) error {
 	case s.state == running && s.entry.Kernel.Alive():
 		return err
 	case s.state == running:
-		_, reason := deathOf(s)
+		_, reason := deathOf(s, s.entry.Resources.MemBytes)
 		return fault.Wrap(fault.SandboxNotReady, err, "sandbox %s ended: %s", s.id, reason)
 	}
 	return fault.Wrap(fault.SandboxNotReady, err, "sandbox %s is %s: %s", s.id, s.state, s.reason)

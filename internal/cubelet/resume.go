@@ -120,8 +120,8 @@ func (c *Cubelet) resume(ctx context.Context, s, n *instance, code *fault.Code) 
 	if err == nil && !n.ending {
 		n.state = running
 		close(n.made)
-		c.mu.Unlock()
 		c.watch(n)
+		c.mu.Unlock()
 		c.log.InfoContext(ctx, "sandbox resumed", slog.String("sandbox_id", n.id), slog.Int64("generation", n.entry.Generation))
 		n.life.Lock()
 		err := c.dropKept(n, "")
