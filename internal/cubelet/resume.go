@@ -121,8 +121,9 @@ func (c *Cubelet) resume(ctx context.Context, s, n *instance, code *fault.Code) 
 		n.state = running
 		close(n.made)
 		c.watch(n)
+		generation := n.entry.Generation // from here on a pause may write the entry
 		c.mu.Unlock()
-		c.log.InfoContext(ctx, "sandbox resumed", slog.String("sandbox_id", n.id), slog.Int64("generation", n.entry.Generation))
+		c.log.InfoContext(ctx, "sandbox resumed", slog.String("sandbox_id", n.id), slog.Int64("generation", generation))
 		n.life.Lock()
 		err := c.dropKept(n, "")
 		n.life.Unlock()
