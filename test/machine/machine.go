@@ -1,0 +1,127 @@
+// Package machine runs a test inside an emulated machine: Debian's kernel under
+// QEMU, with a chosen number of CPUs, cgroup v2 and no network device. It is for
+// tests that depend on the kernel or the hardware, or that change global state.
+package machine
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	insideEnv = "PADDOCK_TEST_MACHINE"
+
+	// BinDir holds Options.Programs and Options.Build inside the machine. It is
+	// first in PATH and is the value of PADDOCK_BIN.
+	BinDir = "/usr/local/bin"
+
+	// A panic or reboot ends QEMU. The timer check fails on a busy host.
+	kernelArgs = "console=ttyS0 quiet panic=-1 reboot=t no_timer_check nowatchdog cryptomgr.notests mitigations=off init_on_alloc=0"
+
+	testTimeout = 10 * time.Minute
+)
+
+// Options describes a machine. Every machine has sh, the BusyBox programs, and
+// kernel modules that load on demand. It has no Go toolchain.
+type Options struct {
+	CPUs      int // default 1
+	MemoryMiB int // default 1024
+
+	// Programs are copied to BinDir with their shared libraries. Each is a path,
+	// or a name in bin/ of the repository ("runsc") or in PATH ("nft").
+	Programs []string
+	// Build names main packages ("cmd/paddock-guest") to compile into BinDir.
+	Build []string
+	// Prepare runs on the host before the boot, and can add files below root,
+	// which becomes the machine's ext4 root file system.
+	Prepare func(root string)
+	// Env is added to the test's environment, as NAME=VALUE.
+	Env []string
+}
+
+// Inside reports whether this process runs in an emulated machine.
+func Inside() bool { return os.Getenv(insideEnv) != "" }
+
+// Emulated runs the calling top-level test again in a new machine, where it
+// reports true. On the host it reports false after the machine has stopped, and
+// fails the test if the run inside failed; the caller then returns.
+func Emulated(t *testing.T, o Options) bool {
+	t.Helper()
+	if Inside() {
+		return true
+	}
+	console, passed := boot(t, o)
+	if !passed {
+		t.Errorf("the test failed in the emulated machine:\n%s", console)
+	} else if testing.Verbose() {
+		t.Logf("console:\n%s", console)
+	}
+	return false
+}
+
+// boot runs the calling test in a machine and returns the console output.
+func boot(t *testing.T, o Options) (console string, passed bool) {
+	t.Helper()
+	dir, kernel := t.TempDir(), filepath.Join(repository(t), "bin", "microvm")
+	if _, err := os.Stat(filepath.Join(kernel, "lib", "modules")); err != nil {
+		t.Fatalf("this test needs a kernel with its modules: run `scripts/setup.sh test`: %v", err)
+	}
+	disk, initrd := rootDisk(t, dir, kernel, o), initramfs(t, dir, kernel)
+
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout+time.Minute)
+	defer cancel()
+	qemu := exec.CommandContext(ctx, "qemu-system-x86_64",
+		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none", "-serial", "stdio",
+		"-machine", "q35,sata=off,smbus=off,smm=off,vmport=off,i8042=off", "-accel", "tcg", "-cpu", "max,la57=off",
+		"-smp", strconv.Itoa(cmp.Or(o.CPUs, 1)), "-m", strconv.Itoa(cmp.Or(o.MemoryMiB, 1024)),
+		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", kernelArgs,
+		"-drive", "if=virtio,format=raw,cache=unsafe,file="+strings.ReplaceAll(disk, ",", ",,"))
+	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	out, err := combinedOutput(qemu)
+	console = strings.ReplaceAll(string(out), "\r\n", "\n")
+	if err != nil {
+		t.Fatalf("QEMU: %v\n%s", err, console)
+	}
+	return console, strings.Contains(console, exitMarker+"0\n") && strings.Contains(console, "--- PASS: "+t.Name()+" ")
+}
+
+// combinedOutput keeps the thread that starts c alive until c ends, because
+// Pdeathsig fires when that thread exits.
+func combinedOutput(c *exec.Cmd) ([]byte, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	return c.CombinedOutput()
+}
+
+// repository returns the directory of go.mod.
+func repository(t *testing.T) string {
+	t.Helper()
+	return filepath.Dir(strings.TrimSpace(run(t, "go", "env", "GOMOD")))
+}
+
+func run(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	c := exec.CommandContext(t.Context(), name, args...)
+	c.Env = append(os.Environ(), "CGO_ENABLED=0")
+	out, err := c.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", c, err, out)
+	}
+	return string(out)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
