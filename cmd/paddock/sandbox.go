@@ -113,10 +113,14 @@ func (a *app) createCommand() *cobra.Command {
 	var privileges privilegeFlags
 	var several batchFlags
 	var timeout time.Duration
+	var secure bool
 	c := &cobra.Command{Use: "create TEMPLATE|SNAPSHOT", Short: "Make a sandbox of a template, by id or alias, or of a snapshot", Args: args(1, 1), RunE: func(c *cobra.Command, given []string) error {
 		r.TemplateID, r.Envs, r.Labels, r.Network = given[0], envs, labels, network.config(c)
 		if strings.HasPrefix(given[0], sandbox.SnapshotPrefix) {
 			r.TemplateID, r.SnapshotID = "", given[0]
+		}
+		if c.Flags().Changed("secure") {
+			r.Secure = &secure
 		}
 		if timeout > 0 {
 			n := cubeapi.Seconds(timeout)
@@ -154,7 +158,7 @@ func (a *app) createCommand() *cobra.Command {
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "what becomes of it then: kill (the default) or pause")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "traffic wakes it when it is paused")
 	f.StringVar(&r.Driver, "driver", "", "the runtime: runsc, oci or microvm (default: the template's, else the host's)")
-	f.BoolVar(&r.Secure, "secure", false, "its guest asks for a token, which -o json shows")
+	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
 	f.StringVar(&r.RequestID, "request-id", "", "with the same id again, the same sandboxes are answered")
 	network.add(c)
 	privileges.flags(c)

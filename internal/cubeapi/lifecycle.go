@@ -59,6 +59,8 @@ type ResumeRequest struct {
 	SandboxID2 string `json:"sandboxID,omitempty"` // as sandbox_id, for older tools
 	Timeout    *int64 `json:"timeout,omitempty"`   // takes the place of the sandbox's; seconds, -1: none
 	Reason     string `json:"reason,omitempty"`    // traffic: only one with auto_resume is woken
+	// FilesOnly starts the sandbox from its saved files and discards its saved memory.
+	FilesOnly bool `json:"files_only,omitempty"`
 }
 
 // ReasonTraffic is why the proxy wakes a sandbox.

@@ -30,8 +30,11 @@ type Route struct {
 	// TokenSHA256, in hex, is of the token that requests must have, but those to
 	// the guest's port, which has one of its own; empty: none.
 	TokenSHA256 string `json:"traffic_token_sha256,omitempty"`
-	// AccessSHA256, in hex, is of the guest's token; set only with TokenSHA256.
+	// AccessSHA256, in hex, is of the guest's token; empty: it has none.
 	AccessSHA256 string `json:"access_token_sha256,omitempty"`
+	// GuestNeedsKey is set for a guest that has no token although its create did not
+	// opt out of one. The proxy then requires the API key for the guest's port.
+	GuestNeedsKey bool `json:"guest_needs_key,omitempty"`
 	// MaskHost is what a sandbox gets for the host that a request names; empty:
 	// that. It may have the port in it, as ${PORT}.
 	MaskHost string `json:"mask_request_host,omitempty"`
@@ -84,4 +87,16 @@ func (c *HostClient) Wake(ctx context.Context, id string) (Route, error) {
 		return Route{}, err
 	}
 	return *a.Route, nil
+}
+
+// GuestToken returns a sandbox's guest token, empty if it has none, on behalf of
+// the caller who presented apiKey. A wrong key is fault.Unauthenticated.
+func (c *HostClient) GuestToken(ctx context.Context, id, apiKey string) (string, error) {
+	user := c.caller
+	user.header, user.secret = HeaderAPIKey, apiKey
+	var a SandboxAnswer
+	if err := user.call(ctx, http.MethodGet, PathSandboxInfo+"?tokens=true&sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Sandbox == nil {
+		return "", err
+	}
+	return a.Sandbox.AccessToken, nil
 }

@@ -18,8 +18,11 @@ type SandboxCreateRequest struct {
 	// SnapshotID is what it begins with; then no template is named.
 	SnapshotID string `json:"snapshot_id,omitempty"`
 	Driver     string `json:"driver,omitempty"` // the runtime; default: the template's, or the host's own
-	// Secure has its guest ask for a token, which the answer carries.
-	Secure      bool              `json:"secure,omitempty"`
+	// Secure makes the guest API require the sandbox's token, which the response
+	// carries. Absent means true, unless the master's auth.open_guests is on.
+	Secure *bool `json:"secure,omitempty"`
+	// Ports are exposed in addition to the template's.
+	Ports       []int32           `json:"exposed_ports,omitempty"`
 	Annotations map[string]string `json:"annotations,omitempty"`
 	Labels      map[string]string `json:"labels,omitempty"`
 	Envs        map[string]string `json:"create_time_env_vars,omitempty"`
@@ -148,6 +151,17 @@ type Sandbox struct {
 	// The tokens come with the create, and when they are asked for.
 	AccessToken  string `json:"envd_access_token,omitempty"`
 	TrafficToken string `json:"traffic_access_token,omitempty"`
+	// ShmBytes is the size of /dev/shm. It is set only in the info of one sandbox.
+	ShmBytes int64 `json:"shm_bytes,omitempty"`
+	// StartExit is set, in the info of one sandbox, once its start command has ended.
+	StartExit *StartExit `json:"start_exit,omitempty"`
+}
+
+// StartExit is the result of a sandbox's start command.
+type StartExit struct {
+	Code    int    `json:"exit_code"`
+	Signal  string `json:"signal,omitempty"` // the signal's name, if a signal ended the command
+	EndedAt string `json:"ended_at,omitempty"`
 }
 
 // SandboxListAnswer carries sandboxes, newest first. Partial names the hosts
@@ -281,4 +295,7 @@ type BatchResult struct {
 	HostID    string        `json:"host_id,omitempty"`
 	HostIP    string        `json:"host_ip,omitempty"`
 	Error     *fault.Detail `json:"error,omitempty"`
+
+	AccessToken  string `json:"envd_access_token,omitempty"`
+	TrafficToken string `json:"traffic_access_token,omitempty"`
 }

@@ -57,6 +57,8 @@ type KeyValue struct {
 type Quantity struct {
 	CPU string `json:"cpu,omitempty"`
 	Mem string `json:"mem,omitempty"`
+	// Shm is the size of /dev/shm, 64Mi by default. Files there count as memory.
+	Shm string `json:"shm,omitempty"`
 	// Limit must say the same: a sandbox gets what it asks for and no more.
 	Limit *Limit `json:"limit,omitempty"`
 }

@@ -12,7 +12,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -72,6 +71,7 @@ type Cubelet struct {
 	news chan struct{}  // wakes the report
 
 	reported chan struct{} // see Reported
+	stopped  StopReport    // see Stopped
 
 	mu     sync.Mutex
 	live   map[string]*instance
@@ -204,56 +204,6 @@ func (c *Cubelet) Run(ctx context.Context) error {
 		c.log.ErrorContext(ctx, "the host is not clean; the next start tries again", slog.String("error", err.Error()))
 	}
 	return err
-}
-
-// close stops all of the cubelet's work. Creates on their way are undone.
-func (c *Cubelet) close() error {
-	c.mu.Lock()
-	c.closing = true
-	c.mu.Unlock()
-	late, cancel := context.WithTimeout(context.Background(), endTime)
-	defer cancel()
-	c.dropWarm(late.Done(), "the host stops", func(entry) bool { return true })
-	var err error
-	if c.cfg.Cubelet.OnStop == "kill" {
-		err = c.endAll()
-	}
-	c.stop()
-	c.work.Wait()
-	c.images.Wait()
-	c.nets.Stop()
-	if c.holding() {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), undoTime)
-	defer cancel()
-	err = errors.Join(err, c.mounts.Sweep(), c.nets.Close(ctx), c.cgroups.Remove(), c.eachDriver(driver.Close))
-	if late := c.sweepBinds(func(string) bool { return false }); late != nil {
-		return errors.Join(err, late) // what is mounted would be removed with the rest
-	}
-	return errors.Join(err, os.RemoveAll(c.run))
-}
-
-// endAll ends every sandbox but the paused ones, which have nothing to end, and
-// waits until nothing is left of them.
-func (c *Cubelet) endAll() error {
-	ctx, cancel := context.WithTimeout(context.Background(), endTime)
-	defer cancel()
-	var all []*instance
-	for _, s := range c.all() {
-		if !c.resting(s) {
-			all = append(all, c.end(s, "the host stops", errDeleted))
-		}
-	}
-	var errs []error
-	for _, s := range all {
-		select {
-		case <-s.gone:
-		case <-ctx.Done():
-			errs = append(errs, fmt.Errorf("sandbox %s: %w", s.id, ctx.Err()))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // resting reports whether s is paused, and has nothing but its state on disk.

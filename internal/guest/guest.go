@@ -195,6 +195,7 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("PUT /archive", g.unpack)
 	mux.HandleFunc("GET /envs", g.envs)
 	mux.HandleFunc("GET /metrics", g.metrics)
+	mux.HandleFunc("GET /loopback", g.loopback)
 	return crossOrigin(g.life.within(g.admit(mux)))
 }
 

@@ -46,8 +46,9 @@ func (l *life) next() {
 	l.ctx, l.end = context.WithCancelCause(context.Background())
 }
 
-// lasting are the calls that are of no life: they begin one, or tell nothing.
-var lasting = map[string]bool{"/init": true, "/health": true}
+// lasting are the calls that are of no life: they begin one, tell nothing, or
+// take over the connection and close it themselves.
+var lasting = map[string]bool{"/init": true, "/health": true, "/loopback": true}
 
 // within ends a call with the life that it was made in, also one that waits
 // for its caller to read or to send.

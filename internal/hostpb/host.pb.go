@@ -667,8 +667,10 @@ type CreateSandboxRequest struct {
 	Generation int64 `protobuf:"varint,26,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Which revision of what it may reach and of its ports this is.
 	NetworkRevision int64 `protobuf:"varint,27,opt,name=network_revision,json=networkRevision,proto3" json:"network_revision,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The size of /dev/shm in bytes; 0: 64 MiB.
+	ShmBytes      int64 `protobuf:"varint,28,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateSandboxRequest) Reset() {
@@ -858,6 +860,13 @@ func (x *CreateSandboxRequest) GetGeneration() int64 {
 func (x *CreateSandboxRequest) GetNetworkRevision() int64 {
 	if x != nil {
 		return x.NetworkRevision
+	}
+	return 0
+}
+
+func (x *CreateSandboxRequest) GetShmBytes() int64 {
+	if x != nil {
+		return x.ShmBytes
 	}
 	return 0
 }
@@ -1931,7 +1940,10 @@ type Sandbox struct {
 	// Which revision of its network policy and ports holds.
 	NetworkRevision int64 `protobuf:"varint,15,opt,name=network_revision,json=networkRevision,proto3" json:"network_revision,omitempty"`
 	// It was taken from the warm pool.
-	Warm          bool `protobuf:"varint,16,opt,name=warm,proto3" json:"warm,omitempty"`
+	Warm bool `protobuf:"varint,16,opt,name=warm,proto3" json:"warm,omitempty"`
+	// How the start command ended. Absent while it runs, when there is none, and
+	// in ListSandboxes.
+	StartExit     *StartExit `protobuf:"bytes,17,opt,name=start_exit,json=startExit,proto3" json:"start_exit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2078,6 +2090,75 @@ func (x *Sandbox) GetWarm() bool {
 	return false
 }
 
+func (x *Sandbox) GetStartExit() *StartExit {
+	if x != nil {
+		return x.StartExit
+	}
+	return nil
+}
+
+// StartExit is the result of a sandbox's start command.
+type StartExit struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	ExitCode int32                  `protobuf:"varint,1,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	// The signal's name, if a signal ended the command.
+	Signal        string                 `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
+	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartExit) Reset() {
+	*x = StartExit{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartExit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartExit) ProtoMessage() {}
+
+func (x *StartExit) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartExit.ProtoReflect.Descriptor instead.
+func (*StartExit) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *StartExit) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *StartExit) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *StartExit) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
 type StatSandboxesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: all.
@@ -2088,7 +2169,7 @@ type StatSandboxesRequest struct {
 
 func (x *StatSandboxesRequest) Reset() {
 	*x = StatSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2181,7 @@ func (x *StatSandboxesRequest) String() string {
 func (*StatSandboxesRequest) ProtoMessage() {}
 
 func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2194,7 @@ func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*StatSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{27}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StatSandboxesRequest) GetSandboxIds() []string {
@@ -2132,7 +2213,7 @@ type StatSandboxesResponse struct {
 
 func (x *StatSandboxesResponse) Reset() {
 	*x = StatSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2225,7 @@ func (x *StatSandboxesResponse) String() string {
 func (*StatSandboxesResponse) ProtoMessage() {}
 
 func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2238,7 @@ func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*StatSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{28}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StatSandboxesResponse) GetSandboxes() []*SandboxStats {
@@ -2188,7 +2269,7 @@ type SandboxStats struct {
 
 func (x *SandboxStats) Reset() {
 	*x = SandboxStats{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2281,7 @@ func (x *SandboxStats) String() string {
 func (*SandboxStats) ProtoMessage() {}
 
 func (x *SandboxStats) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2294,7 @@ func (x *SandboxStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxStats.ProtoReflect.Descriptor instead.
 func (*SandboxStats) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{29}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SandboxStats) GetSandboxId() string {
@@ -2314,7 +2395,7 @@ type PauseSandboxRequest struct {
 
 func (x *PauseSandboxRequest) Reset() {
 	*x = PauseSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2326,7 +2407,7 @@ func (x *PauseSandboxRequest) String() string {
 func (*PauseSandboxRequest) ProtoMessage() {}
 
 func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2339,7 +2420,7 @@ func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxRequest.ProtoReflect.Descriptor instead.
 func (*PauseSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{30}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PauseSandboxRequest) GetSandboxId() string {
@@ -2380,7 +2461,7 @@ type PauseSandboxResponse struct {
 
 func (x *PauseSandboxResponse) Reset() {
 	*x = PauseSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2473,7 @@ func (x *PauseSandboxResponse) String() string {
 func (*PauseSandboxResponse) ProtoMessage() {}
 
 func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2486,7 @@ func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxResponse.ProtoReflect.Descriptor instead.
 func (*PauseSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{31}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PauseSandboxResponse) GetSandbox() *Sandbox {
@@ -2423,16 +2504,18 @@ func (x *PauseSandboxResponse) GetTruth() *HostTruth {
 }
 
 type ResumeSandboxRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
-	Generation    int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId  string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	Generation int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// Start from the saved files and discard the saved memory.
+	FilesOnly     bool `protobuf:"varint,3,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResumeSandboxRequest) Reset() {
 	*x = ResumeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2527,7 @@ func (x *ResumeSandboxRequest) String() string {
 func (*ResumeSandboxRequest) ProtoMessage() {}
 
 func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2540,7 @@ func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResumeSandboxRequest) GetSandboxId() string {
@@ -2474,6 +2557,13 @@ func (x *ResumeSandboxRequest) GetGeneration() int64 {
 	return 0
 }
 
+func (x *ResumeSandboxRequest) GetFilesOnly() bool {
+	if x != nil {
+		return x.FilesOnly
+	}
+	return false
+}
+
 type ResumeSandboxResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sandbox       *Sandbox               `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
@@ -2484,7 +2574,7 @@ type ResumeSandboxResponse struct {
 
 func (x *ResumeSandboxResponse) Reset() {
 	*x = ResumeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2586,7 @@ func (x *ResumeSandboxResponse) String() string {
 func (*ResumeSandboxResponse) ProtoMessage() {}
 
 func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2599,7 @@ func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResumeSandboxResponse) GetSandbox() *Sandbox {
@@ -2539,7 +2629,7 @@ type UpdateSandboxRequest struct {
 
 func (x *UpdateSandboxRequest) Reset() {
 	*x = UpdateSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2641,7 @@ func (x *UpdateSandboxRequest) String() string {
 func (*UpdateSandboxRequest) ProtoMessage() {}
 
 func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2654,7 @@ func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UpdateSandboxRequest) GetSandboxId() string {
@@ -2604,7 +2694,7 @@ type UpdateSandboxResponse struct {
 
 func (x *UpdateSandboxResponse) Reset() {
 	*x = UpdateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2706,7 @@ func (x *UpdateSandboxResponse) String() string {
 func (*UpdateSandboxResponse) ProtoMessage() {}
 
 func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2719,7 @@ func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UpdateSandboxResponse) GetSandbox() *Sandbox {
@@ -2650,7 +2740,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2752,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2765,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotId() string {
@@ -2709,7 +2799,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2811,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2824,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -2771,7 +2861,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2873,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2886,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Snapshot) GetSnapshotId() string {
@@ -2878,7 +2968,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +2980,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +2993,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotId() string {
@@ -2923,7 +3013,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3025,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3038,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteSnapshotResponse) GetExisted() bool {
@@ -2973,7 +3063,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3075,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3088,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
 }
 
 type ListSnapshotsResponse struct {
@@ -3010,7 +3100,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3112,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3125,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -3056,7 +3146,7 @@ type RollbackSandboxRequest struct {
 
 func (x *RollbackSandboxRequest) Reset() {
 	*x = RollbackSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3158,7 @@ func (x *RollbackSandboxRequest) String() string {
 func (*RollbackSandboxRequest) ProtoMessage() {}
 
 func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3171,7 @@ func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxRequest.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RollbackSandboxRequest) GetSandboxId() string {
@@ -3115,7 +3205,7 @@ type RollbackSandboxResponse struct {
 
 func (x *RollbackSandboxResponse) Reset() {
 	*x = RollbackSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3217,7 @@ func (x *RollbackSandboxResponse) String() string {
 func (*RollbackSandboxResponse) ProtoMessage() {}
 
 func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3230,7 @@ func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxResponse.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RollbackSandboxResponse) GetSandbox() *Sandbox {
@@ -3168,7 +3258,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3270,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3283,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -3219,7 +3309,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3231,7 +3321,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3334,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -3267,7 +3357,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3369,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3382,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -3325,7 +3415,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3427,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3440,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -3375,7 +3465,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3477,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3490,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -3485,7 +3575,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3587,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3600,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -3547,7 +3637,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3559,7 +3649,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3572,7 +3662,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -3646,7 +3736,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3748,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3761,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -3754,7 +3844,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3766,7 +3856,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3779,7 +3869,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -3803,7 +3893,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +3905,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +3918,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -3872,7 +3962,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +3974,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +3987,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -3929,7 +4019,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4031,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4044,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
 }
 
 type ResizeTerminalRequest struct {
@@ -3969,7 +4059,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4071,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4084,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -4026,7 +4116,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4128,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4141,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
 }
 
 type ReadFileRequest struct {
@@ -4067,7 +4157,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4079,7 +4169,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4092,7 +4182,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -4134,7 +4224,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4236,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4249,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -4189,7 +4279,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4291,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4304,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -4271,7 +4361,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4373,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4386,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -4336,7 +4426,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4438,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4451,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -4384,7 +4474,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +4486,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +4499,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -4458,14 +4548,17 @@ type ForwardTarget struct {
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	Port      int32                  `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
 	// The life that is meant; 0: whichever there is.
-	Generation    int64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation int64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	// Also reach a server on the sandbox's loopback interface when the sandbox has
+	// no list of exposed ports. One on a listed port is always reached.
+	Loopback      bool `protobuf:"varint,4,opt,name=loopback,proto3" json:"loopback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4477,7 +4570,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4490,7 +4583,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -4514,6 +4607,13 @@ func (x *ForwardTarget) GetGeneration() int64 {
 	return 0
 }
 
+func (x *ForwardTarget) GetLoopback() bool {
+	if x != nil {
+		return x.Loopback
+	}
+	return false
+}
+
 type ForwardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -4528,7 +4628,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4640,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4653,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -4621,7 +4721,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4733,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4746,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -4700,7 +4800,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\xc1\b\n" +
+	"\x16RemoveArtifactResponse\"\xde\b\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -4735,7 +4835,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x1a \x01(\x03R\n" +
 	"generation\x12)\n" +
-	"\x10network_revision\x18\x1b \x01(\x03R\x0fnetworkRevision\x1a7\n" +
+	"\x10network_revision\x18\x1b \x01(\x03R\x0fnetworkRevision\x12\x1b\n" +
+	"\tshm_bytes\x18\x1c \x01(\x03R\bshmBytes\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
@@ -4814,7 +4915,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\"\x16\n" +
 	"\x14ListSandboxesRequest\"O\n" +
 	"\x15ListSandboxesResponse\x126\n" +
-	"\tsandboxes\x18\x01 \x03(\v2\x18.paddock.host.v1.SandboxR\tsandboxes\"\x90\x05\n" +
+	"\tsandboxes\x18\x01 \x03(\v2\x18.paddock.host.v1.SandboxR\tsandboxes\"\xcb\x05\n" +
 	"\aSandbox\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -4840,10 +4941,16 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"withMemory\x12!\n" +
 	"\fforward_port\x18\x0e \x01(\x05R\vforwardPort\x12)\n" +
 	"\x10network_revision\x18\x0f \x01(\x03R\x0fnetworkRevision\x12\x12\n" +
-	"\x04warm\x18\x10 \x01(\bR\x04warm\x1a9\n" +
+	"\x04warm\x18\x10 \x01(\bR\x04warm\x129\n" +
+	"\n" +
+	"start_exit\x18\x11 \x01(\v2\x1a.paddock.host.v1.StartExitR\tstartExit\x1a9\n" +
 	"\vStepUsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"7\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"w\n" +
+	"\tStartExit\x12\x1b\n" +
+	"\texit_code\x18\x01 \x01(\x05R\bexitCode\x12\x16\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\x125\n" +
+	"\bended_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"7\n" +
 	"\x14StatSandboxesRequest\x12\x1f\n" +
 	"\vsandbox_ids\x18\x01 \x03(\tR\n" +
 	"sandboxIds\"T\n" +
@@ -4876,13 +4983,15 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"|\n" +
 	"\x14PauseSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"U\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"t\n" +
 	"\x14ResumeSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x03R\n" +
-	"generation\"}\n" +
+	"generation\x12\x1d\n" +
+	"\n" +
+	"files_only\x18\x03 \x01(\bR\tfilesOnly\"}\n" +
 	"\x15ResumeSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
 	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xa7\x01\n" +
@@ -5031,14 +5140,15 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x0eForwardRequest\x128\n" +
 	"\x06target\x18\x01 \x01(\v2\x1e.paddock.host.v1.ForwardTargetH\x00R\x06target\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\t\n" +
-	"\amessage\"b\n" +
+	"\amessage\"~\n" +
 	"\rForwardTarget\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\x05R\x04port\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\x03R\n" +
-	"generation\"\x86\x01\n" +
+	"generation\x12\x1a\n" +
+	"\bloopback\x18\x04 \x01(\bR\bloopback\"\x86\x01\n" +
 	"\x0fForwardResponse\x128\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1e.paddock.host.v1.ForwardOpenedH\x00R\x06opened\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x12\x18\n" +
@@ -5095,7 +5205,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(*ErrorDetail)(nil),             // 1: paddock.host.v1.ErrorDetail
@@ -5125,57 +5235,58 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*ListSandboxesRequest)(nil),    // 25: paddock.host.v1.ListSandboxesRequest
 	(*ListSandboxesResponse)(nil),   // 26: paddock.host.v1.ListSandboxesResponse
 	(*Sandbox)(nil),                 // 27: paddock.host.v1.Sandbox
-	(*StatSandboxesRequest)(nil),    // 28: paddock.host.v1.StatSandboxesRequest
-	(*StatSandboxesResponse)(nil),   // 29: paddock.host.v1.StatSandboxesResponse
-	(*SandboxStats)(nil),            // 30: paddock.host.v1.SandboxStats
-	(*PauseSandboxRequest)(nil),     // 31: paddock.host.v1.PauseSandboxRequest
-	(*PauseSandboxResponse)(nil),    // 32: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 33: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 34: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 35: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 36: paddock.host.v1.UpdateSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 37: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 38: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 39: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 40: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 41: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 42: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 43: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 44: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 45: paddock.host.v1.RollbackSandboxResponse
-	(*ExportRootRequest)(nil),       // 46: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 47: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 48: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 49: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 50: paddock.host.v1.ExecRequest
-	(*TerminalSize)(nil),            // 51: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 52: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 53: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 54: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 55: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 56: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 57: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 58: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 59: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 60: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 61: paddock.host.v1.ReadFileResponse
-	(*WriteFileRequest)(nil),        // 62: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 63: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 64: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 65: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 66: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 67: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 68: paddock.host.v1.ForwardOpened
-	nil,                             // 69: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 70: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 71: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 72: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 73: google.protobuf.Timestamp
+	(*StartExit)(nil),               // 28: paddock.host.v1.StartExit
+	(*StatSandboxesRequest)(nil),    // 29: paddock.host.v1.StatSandboxesRequest
+	(*StatSandboxesResponse)(nil),   // 30: paddock.host.v1.StatSandboxesResponse
+	(*SandboxStats)(nil),            // 31: paddock.host.v1.SandboxStats
+	(*PauseSandboxRequest)(nil),     // 32: paddock.host.v1.PauseSandboxRequest
+	(*PauseSandboxResponse)(nil),    // 33: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 34: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 35: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 36: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 37: paddock.host.v1.UpdateSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 38: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 39: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 40: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 41: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 42: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 43: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 44: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 45: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 46: paddock.host.v1.RollbackSandboxResponse
+	(*ExportRootRequest)(nil),       // 47: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 48: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 49: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 50: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 51: paddock.host.v1.ExecRequest
+	(*TerminalSize)(nil),            // 52: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 53: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 54: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 55: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 56: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 57: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 58: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 59: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 60: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 61: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 62: paddock.host.v1.ReadFileResponse
+	(*WriteFileRequest)(nil),        // 63: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 64: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 65: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 66: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 67: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 68: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 69: paddock.host.v1.ForwardOpened
+	nil,                             // 70: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 71: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 72: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 73: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 74: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	2,  // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	69, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	70, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	70, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	71, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	12, // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
 	13, // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
 	14, // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
@@ -5194,84 +5305,86 @@ var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	27, // 18: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
 	0,  // 19: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
 	2,  // 20: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	73, // 21: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	71, // 22: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	30, // 23: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	73, // 24: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	27, // 25: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	20, // 26: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	27, // 27: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	20, // 28: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	12, // 29: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	27, // 30: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	39, // 31: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	20, // 32: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	73, // 33: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	2,  // 34: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	20, // 35: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	39, // 36: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	27, // 37: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	20, // 38: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	52, // 39: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	72, // 40: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	51, // 41: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	54, // 42: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	55, // 43: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	51, // 44: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	63, // 45: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	66, // 46: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	68, // 47: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	3,  // 48: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	5,  // 49: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	7,  // 50: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	9,  // 51: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	21, // 52: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	23, // 53: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	25, // 54: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	28, // 55: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	31, // 56: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	33, // 57: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	35, // 58: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	37, // 59: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	40, // 60: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	42, // 61: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	44, // 62: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	46, // 63: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	48, // 64: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	50, // 65: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	56, // 66: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	58, // 67: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	60, // 68: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	62, // 69: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	65, // 70: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	4,  // 71: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	6,  // 72: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	8,  // 73: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	19, // 74: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	22, // 75: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	24, // 76: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	26, // 77: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	29, // 78: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	32, // 79: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	34, // 80: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	36, // 81: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	38, // 82: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	41, // 83: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	43, // 84: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	45, // 85: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	47, // 86: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	49, // 87: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	53, // 88: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	57, // 89: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	59, // 90: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	61, // 91: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	64, // 92: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	67, // 93: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	71, // [71:94] is the sub-list for method output_type
-	48, // [48:71] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	74, // 21: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	72, // 22: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	28, // 23: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	74, // 24: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	31, // 25: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	74, // 26: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	27, // 27: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	20, // 28: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	27, // 29: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	20, // 30: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	12, // 31: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	27, // 32: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	40, // 33: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	20, // 34: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	74, // 35: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	2,  // 36: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	20, // 37: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	40, // 38: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	27, // 39: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	20, // 40: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	53, // 41: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	73, // 42: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	52, // 43: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	55, // 44: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	56, // 45: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	52, // 46: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	64, // 47: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	67, // 48: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	69, // 49: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	3,  // 50: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	5,  // 51: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	7,  // 52: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	9,  // 53: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	21, // 54: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	23, // 55: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	25, // 56: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	29, // 57: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	32, // 58: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	34, // 59: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	36, // 60: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	38, // 61: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	41, // 62: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	43, // 63: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	45, // 64: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	47, // 65: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	49, // 66: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	51, // 67: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	57, // 68: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	59, // 69: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	61, // 70: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	63, // 71: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	66, // 72: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	4,  // 73: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	6,  // 74: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	8,  // 75: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	19, // 76: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	22, // 77: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	24, // 78: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	26, // 79: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	30, // 80: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	33, // 81: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	35, // 82: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	37, // 83: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	39, // 84: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	42, // 85: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	44, // 86: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	46, // 87: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	48, // 88: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	50, // 89: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	54, // 90: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	58, // 91: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	60, // 92: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	62, // 93: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	65, // 94: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	68, // 95: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	73, // [73:96] is the sub-list for method output_type
+	50, // [50:73] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -5284,27 +5397,27 @@ func file_paddock_host_v1_host_proto_init() {
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[49].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[50].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[52].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[53].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_Exited)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[61].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[62].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[64].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[65].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[66].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[67].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -5315,7 +5428,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   72,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4,13 +4,17 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -35,6 +39,11 @@ const (
 	actHostLabel      = "host.label"
 	actHostQuota      = "host.quota"
 
+	actSandboxCreate   = "sandbox.create"
+	actSandboxDelete   = "sandbox.delete"
+	actSandboxExec     = "sandbox.exec"
+	actFileRead        = "sandbox.file_read"
+	actFileWrite       = "sandbox.file_write"
 	actSandboxPause    = "sandbox.pause"
 	actSandboxResume   = "sandbox.resume"
 	actSandboxRollback = "sandbox.rollback"
@@ -94,6 +103,26 @@ func audit(ctx context.Context, tx *store.Tx, action, subject string, detail ...
 		e.Detail[detail[i]] = clip(detail[i+1])
 	}
 	return templatedb.AddAudit(ctx, tx, e)
+}
+
+func auditCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
+	return audit(ctx, tx, actSandboxCreate, string(s.ID), "template", string(s.TemplateID), "snapshot", string(s.Life.Snapshot), "secure", strconv.FormatBool(s.Life.AccessToken != ""))
+}
+
+// auditAccess records an exec or a file copy, which has no transaction of its own.
+// The entry is written while the host works, to keep the commit off the call's path;
+// call wait before completing the response. A failed write is logged and does not fail
+// the call, so that users can still save their files when the database is full.
+func (m *Master) auditAccess(ctx context.Context, action, sandboxID string, detail ...string) (wait func()) {
+	var written sync.WaitGroup
+	written.Go(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostCall)
+		defer cancel()
+		if err := m.update(ctx, func(tx *store.Tx) error { return audit(ctx, tx, action, sandboxID, detail...) }); err != nil {
+			m.log.ErrorContext(ctx, "failed to write an audit entry", slog.String("action", action), slog.String("sandbox_id", sandboxID), slog.String("error", err.Error()))
+		}
+	})
+	return written.Wait
 }
 
 func (m *Master) serveAudit(w http.ResponseWriter, r *http.Request) {

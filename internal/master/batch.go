@@ -92,6 +92,7 @@ func showBatch(mode string, parts []*part) cubeapi.SandboxBatchAnswer {
 			a.Failed++
 		} else {
 			one.SandboxID, one.SandboxIP, one.HostID, one.HostIP = string(p.row.ID), p.row.IP, string(p.host.ID), p.host.IP
+			one.AccessToken, one.TrafficToken = p.row.Life.AccessToken, p.row.Life.TrafficToken
 			a.Created++
 		}
 		a.Data = append(a.Data, one)
@@ -147,7 +148,7 @@ func (m *Master) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 		if err := b.checkStored(one, n); err != nil {
 			return nil, err
 		}
-		b.parts = append(b.parts, &part{plan: &plan{req: one, rules: b.rules}})
+		b.parts = append(b.parts, &part{plan: &plan{req: one, rules: b.rules, openGuest: m.cfg.Auth.GuestsOpen()}})
 	}
 	return b, nil
 }
@@ -342,6 +343,9 @@ func (m *Master) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (shut m
 			row.ExpiresAt = tx.Now.Add(time.Duration(*t) * time.Second)
 		}
 		if row, err = sandboxdb.AddSandbox(ctx, tx, row); err != nil {
+			return nil, err
+		}
+		if err := auditCreate(ctx, tx, row); err != nil {
 			return nil, err
 		}
 		if p.row, err = m.chargedIn(ctx, tx, row, p.c); err != nil {

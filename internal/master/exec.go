@@ -3,13 +3,13 @@ package master
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
-	"strconv"
-	"strings"
+	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -41,11 +41,7 @@ func (m *Master) serveExec(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
-	timeout := defaultExec
-	if c.TimeoutMS > 0 {
-		timeout = time.Duration(c.TimeoutMS) * time.Millisecond
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	ctx, cancel := context.WithTimeout(r.Context(), c.timeout())
 	defer cancel()
 	if err := m.exec(ctx, w, r, c); err != nil {
 		serve.WriteError(w, r, err)
@@ -57,6 +53,27 @@ type command struct {
 	cubeapi.ExecRequest
 	input io.Reader // nil: nothing
 	live  bool      // the input comes while the command runs
+}
+
+func (c command) timeout() time.Duration {
+	if c.TimeoutMS > 0 {
+		return time.Duration(c.TimeoutMS) * time.Millisecond
+	}
+	return defaultExec
+}
+
+// deadlineSkew is how much earlier than the master the host or the guest may see a
+// call's deadline pass: it travels as a duration, rounded down to milliseconds.
+const deadlineSkew = 5 * time.Millisecond
+
+// timedOut returns fault.ExecTimeout if the deadline of the command's context has
+// come. The master, the host and the guest all enforce that deadline, and each
+// ends the stream in a different way, so the clock decides and not the error.
+func (c command) timedOut(ctx context.Context) error {
+	if deadline, ok := ctx.Deadline(); c.Detach || !ok || time.Until(deadline) > deadlineSkew {
+		return nil
+	}
+	return fault.New(fault.ExecTimeout, "the command timed out after %s", c.timeout())
 }
 
 // duplex lets a handler answer while it still reads: also a refusal must not
@@ -152,6 +169,9 @@ func (m *Master) exec(ctx context.Context, w http.ResponseWriter, r *http.Reques
 		return err
 	}
 	defer done()
+	// Arguments and variables often hold secrets, so only the program is recorded.
+	audited := m.auditAccess(ctx, actSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
+	defer audited()
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := client.Exec(ctx)
 	if err != nil {
@@ -171,21 +191,27 @@ func (m *Master) exec(ctx context.Context, w http.ResponseWriter, r *http.Reques
 	defer cancel()
 	e, err := stream.Recv()
 	if err != nil {
-		return execFault(ctx, err, id)
+		return cmp.Or(c.timedOut(ctx), execFault(ctx, err, id))
 	}
 	began = true
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines, flush := json.NewEncoder(w), http.NewResponseController(w)
 	for {
 		event := execEvent(e)
+		if event.Exit != nil {
+			audited()
+		}
 		if lines.Encode(event) != nil || flush.Flush() != nil || event.Exit != nil {
 			return nil // the caller went away, or it is over
 		}
-		if e, err = stream.Recv(); err != nil {
+		if e, err = stream.Recv(); e.GetExited().GetSignalNumber() == int32(syscall.SIGKILL) {
+			err = c.timedOut(ctx) // the guest kills the command at the deadline
+		}
+		if err != nil {
 			if c.Detach && errors.Is(err, io.EOF) {
 				return nil // it runs, and no more is to be said
 			}
-			d := fault.DetailOf(execFault(ctx, err, id))
+			d := fault.DetailOf(cmp.Or(c.timedOut(ctx), execFault(ctx, err, id)))
 			_ = lines.Encode(cubeapi.ExecEvent{Error: &d}) // a caller that went away reads no more
 			_ = flush.Flush()                              // nor does it then
 			return nil
@@ -310,96 +336,4 @@ func execEvent(m *hostpb.ExecResponse) cubeapi.ExecEvent {
 		}}
 	}
 	return cubeapi.ExecEvent{}
-}
-
-func (m *Master) serveRead(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	var client hostpb.HostServiceClient
-	var id host.ID
-	err := checkPath(q.Get("path"))
-	if err == nil {
-		var done func()
-		if client, id, done, err = m.use(r.Context(), q.Get("sandbox_id")); err == nil {
-			defer done()
-		}
-	}
-	var stream hostpb.HostService_ReadFileClient
-	if err == nil {
-		stream, err = client.ReadFile(r.Context(), &hostpb.ReadFileRequest{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"})
-		err = hostFault(r.Context(), err, id)
-	}
-	var first *hostpb.ReadFileResponse
-	if err == nil {
-		first, err = stream.Recv()
-		err = hostFault(r.Context(), err, id)
-	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	w.Header().Set("Content-Type", "application/octet-stream")
-	if n := first.GetSizeBytes(); n >= 0 {
-		w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
-	}
-	for e := first; ; {
-		if _, err := w.Write(e.GetData()); err != nil {
-			return // the caller went away
-		}
-		if e, err = stream.Recv(); errors.Is(err, io.EOF) {
-			return
-		} else if err != nil {
-			panic(http.ErrAbortHandler) // a file cut short must not look whole
-		}
-	}
-}
-
-func checkPath(path string) error {
-	if path == "" || strings.Contains(path, "\x00") {
-		return fault.New(fault.InvalidInput, "path %.100q", path)
-	}
-	return nil
-}
-
-func (m *Master) serveWrite(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	n, err := m.write(r.Context(), &hostpb.WriteFileTarget{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"}, r.Body)
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.FileAnswer{Envelope: cubeapi.OK(requestID(r)), Path: q.Get("path"), WrittenBytes: n})
-}
-
-func (m *Master) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (int64, error) {
-	if err := checkPath(target.GetPath()); err != nil {
-		return 0, err
-	}
-	client, id, done, err := m.use(ctx, target.GetSandboxId())
-	if err != nil {
-		return 0, err
-	}
-	defer done()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // an upload that breaks off must not look whole
-	stream, err := client.WriteFile(ctx)
-	if err != nil {
-		return 0, hostFault(ctx, err, id)
-	}
-	err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}})
-	buffer := make([]byte, chunk)
-	for err == nil {
-		n, end := data.Read(buffer)
-		if n > 0 {
-			err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Data{Data: buffer[:n]}})
-		}
-		if end == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
-			break
-		}
-		if end != nil {
-			return 0, fault.Wrap(fault.CallCancelled, end, "upload of %s", target.GetPath())
-		}
-	}
-	// The reason for a failed send is in the answer.
-	answer, err := stream.CloseAndRecv()
-	return answer.GetWrittenBytes(), hostFault(ctx, err, id)
 }

@@ -45,7 +45,7 @@ func (m *Master) forward(w http.ResponseWriter, r *http.Request, sandboxID strin
 	if err != nil {
 		return hostFault(ctx, err, id)
 	}
-	target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port}
+	target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port, Loopback: true}
 	if err := stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Target{Target: target}}); err != nil && !errors.Is(err, io.EOF) {
 		return hostFault(ctx, err, id) // else the answer says why
 	}

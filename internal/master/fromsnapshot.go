@@ -70,8 +70,8 @@ func (p *plan) inherit() error {
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
 	}
-	if _, own := r.Annotations[cubeapi.AnnotationPorts]; !own {
-		p.portsFrom = was.Current
+	if _, own := r.Annotations[cubeapi.AnnotationPorts]; !own && len(r.Ports) == 0 {
+		r.Ports, p.portsFrom = was.Ports, was.Current
 	}
 	if r.Network == nil {
 		r.Network, p.policyFrom = was.Network, was.Current
@@ -83,7 +83,7 @@ func (p *plan) inherit() error {
 		r.Timeout = was.Timeout
 	}
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
-	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, r.Secure || was.Secure
+	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
 	r.Envs, r.Annotations = laidOver(was.Envs, r.Envs), laidOver(was.Annotations, r.Annotations)
 	delete(r.Annotations, cubeapi.AnnotationTemplate)
 	return nil

@@ -196,7 +196,7 @@ func (m *Master) callLife(ctx context.Context, client hostpb.HostServiceClient, 
 		m.fleet.ledger.Charge(scheduler.Charge{Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now})
 	})
 	for pause := busyPause; ; pause = min(2*pause, maxDelay) {
-		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation})
+		a, err := client.ResumeSandbox(ctx, &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: generation, FilesOnly: s.Life.Wish.FilesOnly})
 		if err = hostFault(ctx, err, s.HostID); !errors.Is(err, fault.HostBusy) {
 			return a.GetSandbox(), a.GetTruth(), err
 		}

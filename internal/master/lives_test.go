@@ -296,7 +296,7 @@ func TestWhatASandboxIsOutlivesItsPause(t *testing.T) {
 	r, _ := lively(t, sqlite(t))
 	yes := true
 	id := r.live(func(q *cubeapi.SandboxCreateRequest) {
-		q.Secure, q.Network = true, &cubeapi.NetworkConfig{AllowInternetAccess: &yes}
+		q.Secure, q.Network = new(true), &cubeapi.NetworkConfig{AllowInternetAccess: &yes}
 	})
 	other := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Labels = map[string]string{"of": "others"} })
 	before := r.info(id)

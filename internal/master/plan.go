@@ -74,6 +74,9 @@ type plan struct {
 	egress    *hostpb.Egress
 	resolver  *hostpb.Resolver
 	openFiles uint64
+	shmBytes  int64 // 0: the host's default
+
+	openGuest bool // no guest token unless the request asks for one
 
 	privileges *hostpb.Privileges // nil: the usual
 	mounts     []*hostpb.HostMount
@@ -85,7 +88,7 @@ func (p *plan) order() *hostpb.CreateSandboxRequest {
 	return &hostpb.CreateSandboxRequest{
 		SandboxId: string(p.row.ID), TemplateId: string(p.template.ID), ArtifactId: string(p.artifact.ID), WritableBytes: p.writable, Envs: p.envs, Command: p.command, Metadata: p.row.Metadata,
 		WorkingDir: p.workingDir, User: p.user, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: probeMessage(p.probe),
-		Privileges: p.privileges, Mounts: p.mounts,
+		Privileges: p.privileges, Mounts: p.mounts, ShmBytes: p.shmBytes,
 		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Life.AccessToken, Generation: int64(p.row.Life.Generation), NetworkRevision: p.row.Life.Revision,
 		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
 	}
@@ -97,7 +100,7 @@ func (m *Master) begin(ctx context.Context, req cubeapi.SandboxCreateRequest) (*
 	if err := checkCreate(&req); err != nil {
 		return &plan{rules: m.rules.Load()}, err
 	}
-	p := &plan{req: req, rules: m.rules.Load()}
+	p := &plan{req: req, rules: m.rules.Load(), openGuest: m.cfg.Auth.GuestsOpen()}
 	if req.RequestID == "" {
 		return p, m.update(ctx, func(tx *store.Tx) error { return p.store(ctx, tx) })
 	}
@@ -165,8 +168,10 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 		return err
 	}
 	p.row.ExpiresAt = expiry(tx.Now, p.row.Life.Timeout)
-	p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row)
-	return err
+	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
+		return err
+	}
+	return auditCreate(ctx, tx, p.row)
 }
 
 // bytes is the artifact that the sandbox is over: that of its snapshot, which
@@ -350,12 +355,15 @@ func (p *plan) merge() error {
 	if t.Overrides != nil {
 		p.annotations = annotations(p.req.Annotations, t.Overrides.Annotations)
 	}
-	if p.ports, err = portsFor(t, p.annotations); err != nil {
+	if p.ports, err = portsFor(t, p.annotations, p.req.Ports); err != nil {
 		return err
 	}
 	p.egress, p.resolver, p.openFiles = egress(t.Network, p.req.Network), resolver(t.Overrides, p.req.Containers), openFiles(t.Overrides, p.req.Containers)
 	res, err := resources(t.Overrides, asked, p.writable)
 	if err != nil {
+		return err
+	}
+	if p.shmBytes, err = shmSize(t.Overrides, p.req.Containers); err != nil {
 		return err
 	}
 	stored, err := json.Marshal(p.req)
@@ -387,7 +395,11 @@ func (p *plan) live(t kept) (err error) {
 		p.ports = p.portsFrom.Ports
 	}
 	closed := reach != nil && reach.AllowPublicTraffic != nil && !*reach.AllowPublicTraffic
-	if p.req.Secure || closed { // the guest's port needs no traffic token
+	secure := !p.openGuest
+	if p.req.Secure != nil {
+		secure = *p.req.Secure
+	}
+	if secure || closed { // the guest's port needs no traffic token
 		l.AccessToken = token()
 	}
 	if closed {

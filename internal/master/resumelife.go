@@ -36,7 +36,7 @@ func (m *Master) answerResume(w http.ResponseWriter, r *http.Request, req cubeap
 	var s sandbox.Sandbox
 	var already bool
 	if err == nil {
-		s, already, err = m.wake(r.Context(), sandbox.ID(req.SandboxID), req.Timeout, req.Reason == cubeapi.ReasonTraffic)
+		s, already, err = m.wake(r.Context(), req)
 	}
 	said := warnings(unknown)
 	if already {
@@ -48,7 +48,8 @@ func (m *Master) answerResume(w http.ResponseWriter, r *http.Request, req cubeap
 // wake brings a sandbox back on the host that keeps it, and returns when it is
 // usable. One that is being paused is waited for; one that runs does so already.
 // Traffic wakes only those that are to be woken by it.
-func (m *Master) wake(whole context.Context, id sandbox.ID, timeout *int64, traffic bool) (s sandbox.Sandbox, already bool, err error) {
+func (m *Master) wake(whole context.Context, req cubeapi.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
+	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == cubeapi.ReasonTraffic
 	ctx, cancel := context.WithTimeout(whole, m.cfg.Master.LifeTimeout)
 	defer cancel()
 	for {
@@ -79,7 +80,11 @@ func (m *Master) wake(whole context.Context, id sandbox.ID, timeout *int64, traf
 					return err
 				}
 			}
-			return audit(ctx, tx, actSandboxResume, string(id), "by", by)
+			detail := []string{"by", by}
+			if s.Life.Wish.FilesOnly = req.FilesOnly; req.FilesOnly {
+				detail = append(detail, "files_only", "true")
+			}
+			return audit(ctx, tx, actSandboxResume, string(id), detail...)
 		})
 		if err == nil && !moved {
 			s, err = m.fulfil(ctx, s, sandbox.Running)

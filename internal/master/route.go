@@ -149,7 +149,7 @@ func exposedPorts(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) ([]int32
 	if k.Overrides != nil {
 		all = annotations(all, k.Overrides.Annotations)
 	}
-	return portsFor(k, all)
+	return portsFor(k, all, asked.Ports)
 }
 
 // put writes a route, or removes it when there are no fields.

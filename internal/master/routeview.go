@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strconv"
@@ -57,12 +58,8 @@ func (m *Master) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Ro
 				route.Ports = append(route.Ports, p)
 			}
 		}
-		if s.Life.TrafficToken != "" {
-			sum := sha256.Sum256([]byte(s.Life.TrafficToken))
-			route.TokenSHA256 = hex.EncodeToString(sum[:])
-			sum = sha256.Sum256([]byte(s.Life.AccessToken))
-			route.AccessSHA256 = hex.EncodeToString(sum[:])
-		}
+		route.TokenSHA256, route.AccessSHA256 = tokenHash(s.Life.TrafficToken), tokenHash(s.Life.AccessToken)
+		route.GuestNeedsKey = s.Life.AccessToken == "" && !m.cfg.Auth.GuestsOpen() && !optedOutOfToken(s)
 		if n.Config != nil {
 			route.MaskHost = n.Config.MaskRequestHost
 		}
@@ -76,6 +73,21 @@ func (m *Master) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Ro
 	return route, err
 }
 
+// tokenHash returns a token's SHA-256 in hex, or "" for no token.
+func tokenHash(token string) string {
+	if token == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(token))
+	return hex.EncodeToString(sum[:])
+}
+
+// optedOutOfToken reports whether the sandbox was created with secure: false.
+func optedOutOfToken(s sandbox.Sandbox) bool {
+	var r cubeapi.SandboxCreateRequest
+	return json.Unmarshal(s.Request, &r) == nil && r.Secure != nil && !*r.Secure
+}
+
 // serveWake wakes a sandbox because somebody wants to reach it.
 func (m *Master) serveWake(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.WakeRequest
@@ -84,7 +96,7 @@ func (m *Master) serveWake(w http.ResponseWriter, r *http.Request) {
 		err = checkID(req.SandboxID)
 	}
 	if err == nil {
-		_, _, err = m.wake(r.Context(), sandbox.ID(req.SandboxID), nil, true)
+		_, _, err = m.wake(r.Context(), cubeapi.ResumeRequest{SandboxID: req.SandboxID, Reason: cubeapi.ReasonTraffic})
 	}
 	var route cubeapi.Route
 	if err == nil {

@@ -179,8 +179,18 @@ func (m *Master) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 	if s.State == sandbox.Terminated {
 		return fault.New(fault.SandboxNotFound, "sandbox %s ended: %s", id, s.Reason)
 	}
-	if s, err = m.end(ctx, id, reasonRequest, followUp); err != nil || s.State == sandbox.Terminated {
+	err = m.update(ctx, func(tx *store.Tx) (err error) {
+		if s, err = m.endIn(ctx, tx, id, reasonRequest, followUp); err != nil {
+			return err
+		}
+		return audit(ctx, tx, actSandboxDelete, string(id))
+	})
+	if err != nil {
 		return err
+	}
+	m.deliverSoon(topicRoute)
+	if s.State == sandbox.Terminated {
+		return nil
 	}
 	if err := m.step("master.sandbox_delete.after_commit"); err != nil {
 		return err
@@ -213,37 +223,6 @@ func (m *Master) silent(hosts []host.Facts, list []sandbox.Sandbox, now time.Tim
 		}
 	}
 	return names
-}
-
-func (m *Master) serveInfo(w http.ResponseWriter, r *http.Request) {
-	id := sandbox.ID(r.URL.Query().Get("sandbox_id"))
-	if err := checkID(string(id)); err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer := cubeapi.SandboxAnswer{Envelope: cubeapi.OK(requestID(r)), SandboxID: string(id)}
-	err := m.db.View(r.Context(), func(tx *store.Tx) error {
-		s, err := sandboxdb.GetSandbox(r.Context(), tx, id)
-		if err != nil {
-			return err
-		}
-		shown := showSandbox(s)
-		if r.URL.Query().Get("tokens") == "true" {
-			shown = showSecrets(s)
-		}
-		answer.SandboxIP, answer.HostID, answer.Sandbox = s.IP, string(s.HostID), &shown
-		f, err := sandboxdb.GetHost(r.Context(), tx, s.HostID)
-		if errors.Is(err, fault.HostUnknown) {
-			return nil
-		}
-		answer.HostIP = f.IP
-		return err
-	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
 // reach returns the host client of a sandbox that runs.

@@ -37,7 +37,8 @@ func (m *Master) planned(ctx context.Context, req cubeapi.SandboxCreateRequest) 
 		if err := p.merge(); err != nil {
 			return err
 		}
-		p.asks, err = p.request() // what a create would refuse
+		p.row.Life.AccessToken, p.row.Life.TrafficToken = "", "" // of no sandbox
+		p.asks, err = p.request()                                // what a create would refuse
 		return err
 	})
 }

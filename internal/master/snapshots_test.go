@@ -28,7 +28,7 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 		r.start()
 		h := r.host(0, plenty)
 		job := r.template(alias("box"))
-		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Envs, q.Secure = map[string]string{"A": "first"}, true })
+		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Envs, q.Secure = map[string]string{"A": "first"}, new(true) })
 		h.note(id, "then")
 		k := r.snapshot(id)
 		if k.Status != "READY" || k.SizeBytes == 0 || !k.Memory || k.HostID != string(h.id) || k.SandboxID != id {

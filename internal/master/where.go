@@ -199,8 +199,8 @@ func hostAt(ctx context.Context, tx *store.Tx, req cubeapi.SandboxCreateRequest,
 	return fault.New(fault.NoHost, "ins_ip %.64q: no host has that address", req.InsIP)
 }
 
-// portsFor are the ports of a template, and those of an annotation besides.
-func portsFor(kept kept, all map[string]string) (ports []int32, err error) {
+// portsFor joins the ports of a template, an annotation and a request.
+func portsFor(kept kept, all map[string]string, asked []int32) (ports []int32, err error) {
 	more, err := portsOf(all[cubeapi.AnnotationPorts])
 	if err != nil {
 		return nil, err
@@ -212,6 +212,15 @@ func portsFor(kept kept, all map[string]string) (ports []int32, err error) {
 		if n := int32(port); !slices.Contains(ports, n) { //nolint:gosec // checked: 1 to 65535
 			ports = append(ports, n)
 		}
+	}
+	for _, port := range asked {
+		if slices.Contains(ports, port) {
+			continue
+		}
+		if port < 1 || port > 65535 || len(ports) == maxPorts {
+			return nil, fault.New(fault.InvalidInput, "exposed_ports %d: at most %d ports of 1 to 65535, including the template's", port, maxPorts)
+		}
+		ports = append(ports, port)
 	}
 	return ports, nil
 }

@@ -50,12 +50,13 @@ type Life struct {
 
 // Wish is what a sandbox in a passing state is to become, beside the state.
 type Wish struct {
-	Memory   bool       `json:"memory,omitempty"`   // kept with its memory, or not at all
-	Snapshot SnapshotID `json:"snapshot,omitempty"` // whose state it is given
-	Timeout  bool       `json:"timeout,omitempty"`  // nobody asked: its time is up
-	Tries    int        `json:"tries,omitempty"`    // pauses in a row that were due and failed
-	Strikes  int        `json:"strikes,omitempty"`  // those of them that count towards its deletion
-	RetryUS  int64      `json:"retry_us,omitempty"` // the expiry that the last of them set, in Unix microseconds
+	Memory    bool       `json:"memory,omitempty"`     // kept with its memory, or not at all
+	Snapshot  SnapshotID `json:"snapshot,omitempty"`   // whose state it is given
+	FilesOnly bool       `json:"files_only,omitempty"` // resumed from its files, without its saved memory
+	Timeout   bool       `json:"timeout,omitempty"`    // nobody asked: its time is up
+	Tries     int        `json:"tries,omitempty"`      // pauses in a row that were due and failed
+	Strikes   int        `json:"strikes,omitempty"`    // those of them that count towards its deletion
+	RetryUS   int64      `json:"retry_us,omitempty"`   // the expiry that the last of them set, in Unix microseconds
 }
 
 // TimedOut returns the wish of the pause that became due at expiry. Earlier failures

@@ -57,6 +57,7 @@ type Auth struct {
 	CallbackToken Secret `yaml:"callback_token" env:"CUBE_TEMPLATE_CALLBACK_TOKEN" doc:"shared by master and template centre"`
 	HostToken     Secret `yaml:"host_token" env:"PADDOCK_HOST_TOKEN" doc:"shared by master and cubelets"`
 	InsecureOpen  bool   `yaml:"insecure_open" env:"PADDOCK_INSECURE_OPEN" doc:"development only: accept calls without any token"`
+	OpenGuests    string `yaml:"open_guests" env:"PADDOCK_OPEN_GUESTS" doc:"true: a sandbox's guest API needs no token unless its create says secure: true, so the sandbox id alone gives root access; false: it needs one unless the create says secure: false; auto: true only on a database upgraded from format 1"`
 }
 
 // ArtifactStore says where artifact bytes live.
@@ -209,5 +210,5 @@ type Cubelet struct {
 	// What sandboxes may ask this host for beyond what each has.
 	CapabilitiesAllowed []string `yaml:"capabilities_allowed" env:"PADDOCK_CAPABILITIES_ALLOWED" doc:"capabilities, as CAP_NET_ADMIN, that sandboxes may ask for beyond the usual ones of containers"`
 	HostMounts          []string `yaml:"host_mounts" env:"PADDOCK_HOST_MOUNTS" doc:"directories of this host that sandboxes may ask for, and all below them, as /srv/data:ro or /srv/scratch:rw"`
-	OnStop              string   `yaml:"on_stop" env:"PADDOCK_ON_STOP" doc:"keep: sandboxes go on when the cubelet stops; kill: they end with it"`
+	OnStop              string   `yaml:"on_stop" env:"PADDOCK_ON_STOP" doc:"keep: sandboxes keep running when the cubelet or paddock up stops; kill: running sandboxes and their files are deleted"`
 }

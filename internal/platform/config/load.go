@@ -18,6 +18,7 @@ func Default() Config {
 		Log:       Log{Level: "info", Format: "text"},
 		Telemetry: Telemetry{SampleRatio: 1},
 		Database:  Database{AutoMigrate: true},
+		Auth:      Auth{OpenGuests: OpenGuestsAuto},
 		ArtifactStore: ArtifactStore{
 			Backend: "dir",
 			S3:      S3{Region: "us-east-1", PathStyle: true, Presign: true, PresignFor: 15 * time.Minute},
