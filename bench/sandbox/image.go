@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"os"
 
@@ -13,6 +12,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 // push makes an image of busybox and puts it where the rig's Paddock finds it.
@@ -42,9 +43,13 @@ func push(ctx context.Context, image string) error {
 }
 
 func busybox() (io.ReadCloser, error) {
-	program, err := os.ReadFile("/bin/busybox")
+	path, err := service.Program("busybox")
 	if err != nil {
-		return nil, fmt.Errorf("the package busybox-static is needed: %w", err)
+		return nil, err
+	}
+	program, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
 	}
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)

@@ -28,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 const (
@@ -48,7 +49,7 @@ func check(tb testing.TB, err error) {
 func image(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	files := map[string]string{"/.paddock/guest": runtimetest.Build(t, dir, "cmd/paddock-guest"), "/bin/bash": "/bin/bash", "/bin/busybox": "/usr/bin/busybox"}
+	files := map[string]string{"/.paddock/guest": runtimetest.Build(t, dir, "cmd/paddock-guest"), "/bin/bash": "/bin/bash", "/bin/busybox": service.Busybox(t)}
 	out, err := exec.Command("ldd", "/bin/bash").Output()
 	check(t, err)
 	for _, word := range strings.Fields(string(out)) {

@@ -216,9 +216,9 @@ func (c *cluster) eventually(what string, within time.Duration, ok func() bool) 
 // busybox pushes a small image that has a shell.
 func busybox(t *testing.T, registry, name string) string {
 	t.Helper()
-	b, err := os.ReadFile("/bin/busybox")
+	b, err := os.ReadFile(service.Busybox(t))
 	if err != nil {
-		t.Fatalf("%v: run `make test`, which installs busybox-static", err)
+		t.Fatal(err)
 	}
 	files := []service.File{{Name: "bin/busybox", Body: string(b), Mode: 0o755}, {Name: "etc/passwd", Body: "root:x:0:0:root:/root:/bin/sh\nuser:x:1000:1000::/home/user:/bin/sh\n"}}
 	for _, tool := range []string{"sh", "cat", "echo", "sleep", "dd", "id", "ls", "wget"} {

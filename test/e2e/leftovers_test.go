@@ -20,7 +20,7 @@ import (
 // they can be removed. The first word of a line of list is $1 of remove.
 var resources = []struct{ kind, list, remove string }{
 	{"process", "ps -ww -eo pid,args", "kill -KILL $1"},
-	{"link", "ls /sys/class/net", "ip link delete $1"},
+	{"link", `ip -brief link | sed "s/[@ ].*//"`, "ip link delete $1"},
 	{"namespace", "ip netns", "ip netns delete $1"},
 	{"mount", "cut -d' ' -f5- /proc/self/mountinfo", "umount --lazy $1"},
 	{"loop device", "losetup --list -O NAME,BACK-FILE", "losetup -d $1"},

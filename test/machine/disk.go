@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/cavaliergopher/cpio"
+
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 const (
@@ -170,14 +172,12 @@ func install(t *testing.T, root, inside, program string) {
 // find returns the path of a program of the repository or of the host.
 func find(t *testing.T, name string) string {
 	t.Helper()
-	repo := repository(t)
-	for _, candidate := range []string{filepath.Join(repo, "bin", name), filepath.Join(repo, ".tools", "bin", name), name, "/usr/sbin/" + name, "/sbin/" + name} {
-		if path, err := exec.LookPath(candidate); err == nil {
-			return path
-		}
+	if path, err := exec.LookPath(filepath.Join(repository(t), "bin", name)); err == nil {
+		return path
 	}
-	t.Fatalf("this test needs %s: run `make build` and `scripts/setup.sh test`", name)
-	return ""
+	path, err := service.Program(name)
+	must(t, err)
+	return path
 }
 
 func read(t *testing.T, path string) []byte {

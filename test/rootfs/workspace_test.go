@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 const (
@@ -44,7 +45,7 @@ func unmount(at string) error { return unix.Unmount(at, unix.MNT_DETACH) }
 func run(ctx context.Context, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, toolTime)
 	defer cancel()
-	path, err := program(name)
+	path, err := service.Program(name)
 	if err != nil {
 		return "", err
 	}
@@ -55,18 +56,6 @@ func run(ctx context.Context, name string, args ...string) (string, error) {
 		return "", fmt.Errorf("%s: %w: %.2000s", name, err, out)
 	}
 	return string(out), nil
-}
-
-func program(name string) (string, error) {
-	if path, err := exec.LookPath(name); err == nil {
-		return path, nil
-	}
-	for _, dir := range []string{"/usr/sbin", "/sbin"} {
-		if path := filepath.Join(dir, name); unix.Access(path, unix.X_OK) == nil {
-			return path, nil
-		}
-	}
-	return "", fmt.Errorf("this test needs %s, which is not installed: run `make setup`", name)
 }
 
 // mounted calls read with the place where an image is mounted read-only.

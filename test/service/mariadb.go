@@ -46,7 +46,7 @@ func command(which int) ([]string, error) {
 		client:    {"mariadb", "--no-defaults"},
 	}[which]
 	var err error
-	c[0], err = program(c[0])
+	c[0], err = Program(c[0])
 	return c, err
 }
 

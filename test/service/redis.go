@@ -26,7 +26,7 @@ func Redis(tb testing.TB) (addr string) {
 
 // LaunchRedis is Redis for a program that is no test.
 func LaunchRedis() (addr string, stop func() error, err error) {
-	server, err := program("redis-server")
+	server, err := Program("redis-server")
 	if err != nil {
 		return "", nil, err
 	}

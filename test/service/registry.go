@@ -29,7 +29,7 @@ http:
 // plain HTTP and lets everybody in.
 func Registry(tb testing.TB) (hostport string) {
 	tb.Helper()
-	server, err := program("docker-registry")
+	server, err := Program("docker-registry")
 	if err != nil {
 		tb.Fatal(err)
 	}

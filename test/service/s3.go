@@ -25,7 +25,7 @@ type S3Config struct {
 // signatures.
 func S3(tb testing.TB) S3Config {
 	tb.Helper()
-	server, err := program("versitygw")
+	server, err := Program("versitygw")
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"testing"
 	"time"
 )
 
@@ -20,31 +21,39 @@ const (
 	startTries  = 3                // a free port may be taken by another before the server binds it
 )
 
-// program returns the path of an installed program. Those that `make setup`
-// builds itself lie in .tools/bin of the repository.
-func program(name string) (string, error) {
-	if path, err := exec.LookPath(name); err == nil {
-		return path, nil
-	}
-	for _, dir := range append(toolDirs(), "/usr/sbin") {
-		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err == nil && !info.IsDir() && info.Mode()&0o111 != 0 {
+// Program returns the path of a program that set-up provides. It prefers .tools/bin
+// of the repository, where set-up puts those that the machine lacks or has in an
+// unsuitable build.
+func Program(name string) (string, error) {
+	for _, candidate := range []string{Tool("bin", name), name, "/usr/sbin/" + name, "/sbin/" + name} {
+		if path, err := exec.LookPath(candidate); err == nil {
 			return path, nil
 		}
 	}
 	return "", fmt.Errorf("this test needs %s, which is not installed: run `make setup`", name)
 }
 
-// toolDirs returns .tools/bin of the repository that the test runs in.
-func toolDirs() []string {
+// Busybox returns the path of a statically linked BusyBox, for use in images.
+func Busybox(tb testing.TB) string {
+	tb.Helper()
+	path, err := Program("busybox")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return path
+}
+
+// Tool returns a path below .tools of the repository that holds the working
+// directory, or "" outside of one.
+func Tool(elem ...string) string {
 	dir, err := os.Getwd()
 	if err != nil {
-		return nil
+		return ""
 	}
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return []string{filepath.Join(dir, ".tools", "bin")}
+			return filepath.Join(dir, ".tools", filepath.Join(elem...))
 		}
 	}
-	return nil
+	return ""
 }

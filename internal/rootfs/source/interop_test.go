@@ -59,8 +59,12 @@ func pushed(t *testing.T, host string, plain ...[]byte) string {
 func copyImage(t *testing.T, args ...string) {
 	t.Helper()
 	args = append([]string{"--insecure-policy", "copy", "--quiet", "--src-tls-verify=false", "--dest-tls-verify=false"}, args...)
-	if out, err := exec.Command("skopeo", args...).CombinedOutput(); err != nil {
-		t.Fatalf("this test needs skopeo: %v: %s", err, out)
+	skopeo, err := service.Program("skopeo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command(skopeo, args...).CombinedOutput(); err != nil {
+		t.Fatalf("skopeo: %v: %s", err, out)
 	}
 }
 
