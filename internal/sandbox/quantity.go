@@ -1,45 +1,77 @@
 package sandbox
 
 import (
+	"cmp"
+	"math"
 	"math/big"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-var quantityForm = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)(m|[KMGTPE]i?|k)?B?$`)
+// quantityForm is a number and its unit, with an optional space between them.
+var quantityForm = regexp.MustCompile(`^([0-9]+\.?[0-9]*|\.[0-9]+)[ \x{a0}]?([A-Za-z]*)$`)
+
+// dockerUnit is a unit as Docker reads it, in lower case.
+var dockerUnit = regexp.MustCompile(`^(?:([kmgtp])i?b?|b)$`)
 
 var factors = map[string]int64{
 	"": 1, "k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "P": 1e15, "E": 1e18,
 	"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40, "Pi": 1 << 50, "Ei": 1 << 60,
 }
 
-// Bytes reads a size such as 512Mi, 2Gi or 1.5G (Kubernetes quantities). unit
-// is what a bare number counts in, for example "Gi". What does not parse, or
-// does not fit 63 bits, is refused: it never counts as nothing.
+// Bytes reads a size. Kubernetes quantities come first: 512Mi and 2GiB are
+// binary, 1.5G, 512MB and 1k are decimal. Every other spelling that Docker
+// accepts (512m, 1g, 2gb) is binary, as it is there. unit is what a bare number
+// counts in, for example "Gi". What does not parse, or does not fit 63 bits, is
+// an error: it never counts as zero.
 func Bytes(s, unit string) (int64, error) {
-	m := quantityForm.FindStringSubmatch(strings.TrimSpace(s))
-	if m == nil || m[2] == "m" {
-		return 0, fault.New(fault.InvalidInput, "size %q: write a number with Ki, Mi, Gi or Ti, such as 512Mi", s)
+	if m := quantityForm.FindStringSubmatch(strings.TrimSpace(s)); m != nil {
+		if factor, ok := factors[strings.TrimSuffix(cmp.Or(m[2], unit), "B")]; ok {
+			return exact(s, m[1], factor)
+		}
+		if d := dockerUnit.FindStringSubmatch(strings.ToLower(m[2])); d != nil {
+			return exact(s, m[1], max(1, factors[strings.ToUpper(d[1])+"i"]))
+		}
 	}
-	if m[2] == "" && !strings.HasSuffix(s, "B") {
-		m[2] = unit
-	}
-	return exact(s, m[1], factors[m[2]])
+	return 0, fault.New(fault.InvalidInput, "size %.64q: write a number with Ki, Mi, Gi or Ti, such as 512Mi, or as for Docker, such as 512m or 2g", s)
 }
 
-// MilliCPU reads an amount of CPU such as 2, 0.5 or 500m, in thousandths of a
+// HasUnit reports whether a size is more than a bare number.
+func HasUnit(s string) bool {
+	m := quantityForm.FindStringSubmatch(strings.TrimSpace(s))
+	return m == nil || m[2] != ""
+}
+
+// MilliCPU reads an amount of CPU such as 2, .5 or 500m, in thousandths of a
 // core.
 func MilliCPU(s string) (int64, error) {
-	m := quantityForm.FindStringSubmatch(strings.TrimSpace(s))
-	if m == nil || (m[2] != "" && m[2] != "m") {
-		return 0, fault.New(fault.InvalidInput, "cpu %q: write cores or thousandths, such as 2 or 500m", s)
+	if m := quantityForm.FindStringSubmatch(strings.TrimSpace(s)); m != nil {
+		switch strings.TrimSuffix(m[2], "B") {
+		case "":
+			return exact(s, m[1], 1000)
+		case "m":
+			return exact(s, m[1], 1)
+		}
 	}
-	if m[2] == "m" {
-		return exact(s, m[1], 1)
+	return 0, fault.New(fault.InvalidInput, "cpu %.64q: write cores or thousandths, such as 2, 0.5 or 500m", s)
+}
+
+// FormatBytes writes a size for people, in a binary unit and with at most two
+// decimals.
+func FormatBytes(n int64) string {
+	units, i := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}, 0
+	for n>>(10*(i+1)) > 0 {
+		i++
 	}
-	return exact(s, m[1], 1000)
+	return strconv.FormatFloat(math.Round(float64(n)/float64(int64(1)<<(10*i))*100)/100, 'f', -1, 64) + " " + units[i]
+}
+
+// FormatCPU writes thousandths of a core as cores.
+func FormatCPU(milli int64) string {
+	return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) + " CPU"
 }
 
 func exact(s, digits string, factor int64) (int64, error) {

@@ -38,7 +38,7 @@ func TestQuantities(t *testing.T) {
 			t.Errorf("Bytes(%q) = %d, %v; want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "Gi", "-1", "1 Gi", "1m", "1e3", "99999999999Ei", "1Gi;rm"} {
+	for _, text := range []string{"", "Gi", "-1", "1e3", "99999999999Ei", "1Gi;rm"} {
 		if got, err := sandbox.Bytes(text, "Gi"); err == nil {
 			t.Errorf("Bytes(%q) = %d: it must be refused, not counted as something", text, got)
 		}

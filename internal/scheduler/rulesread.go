@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"reflect"
@@ -9,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // Bounds of a document of rules: what is larger is no configuration.
@@ -54,7 +55,8 @@ func tree(text []byte) (ast.Node, *placed) {
 		return nil, &placed{0, fmt.Sprintf("the file has %d bytes: at most %d", len(text), maxRules)}
 	}
 	depth, dashes, line := 0, 0, 0
-	for _, t := range lexer.Tokenize(string(text)) {
+	doc := input.YAML(text)
+	for _, t := range doc.Tokens {
 		at := t.Position.Line
 		if at != line {
 			line, dashes = at, 0
@@ -76,29 +78,15 @@ func tree(text []byte) (ast.Node, *placed) {
 			return nil, &placed{at, "lists and maps lie too deep in each other"}
 		}
 	}
-	file, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
-	if err != nil {
-		return nil, &placed{0, strings.TrimSpace(yaml.FormatError(err, false, false))}
-	}
-	var body ast.Node
-	for i, d := range file.Docs {
-		if i > 0 {
-			return nil, &placed{lineOf(d), "the file holds a second document: keep one"}
-		}
-		body = d.Body
+	body, wrong := doc.Parse(parser.AllowDuplicateMapKey())
+	if wrong != nil {
+		return nil, &placed{wrong.Line, wrong.Message}
 	}
 	return body, nil
 }
 
-func lineOf(n ast.Node) int {
-	if t := n.GetToken(); t != nil && t.Position != nil {
-		return t.Position.Line
-	}
-	return 0
-}
-
 func (r *reader) bad(n ast.Node, format string, args ...any) {
-	r.faults = append(r.faults, placed{lineOf(n), fmt.Sprintf(format, args...)})
+	r.faults = append(r.faults, placed{input.Line(n), fmt.Sprintf(format, args...)})
 }
 
 var (
@@ -141,7 +129,7 @@ func (r *reader) pairs(at string, n ast.Node) []*ast.MappingValueNode {
 	case *ast.CommentGroupNode:
 		return nil
 	default:
-		r.bad(n, "%s: must be lines of key: value", at)
+		r.bad(n, "%s: must be lines of key: value", cmp.Or(at, "the file"))
 		return nil
 	}
 	if len(all) > maxItems {
@@ -160,7 +148,7 @@ func (r *reader) pairs(at string, n ast.Node) []*ast.MappingValueNode {
 			continue
 		}
 		seen[key] = true
-		r.lines[join(at, key)] = lineOf(p.Key)
+		r.lines[join(at, key)] = input.Line(p.Key)
 		once = append(once, p)
 	}
 	return once
@@ -188,7 +176,7 @@ func (r *reader) record(at string, n ast.Node, v reflect.Value) {
 		}
 		switch why := elsewhere(full); {
 		case why != "":
-			r.warnings = append(r.warnings, placed{lineOf(p.Key), full + " has no effect: " + why}.String())
+			r.warnings = append(r.warnings, placed{input.Line(p.Key), full + " has no effect: " + why}.String())
 		default:
 			r.bad(p.Key, "%s: no such key; here are %s", full, known(fields))
 		}
@@ -238,7 +226,7 @@ func (r *reader) list(at string, n ast.Node, v reflect.Value) {
 	all := reflect.MakeSlice(v.Type(), len(items), len(items))
 	for i, item := range items {
 		key := fmt.Sprintf("%s[%d]", at, i)
-		r.lines[key] = lineOf(item)
+		r.lines[key] = input.Line(item)
 		r.read(key, item, all.Index(i))
 		if len(names) > 0 {
 			if own := all.Index(i).Field(0); own.String() == "" {
@@ -270,16 +258,16 @@ func (r *reader) leaf(at string, n ast.Node, v reflect.Value) {
 	wants := func(what string) { r.bad(n, "%s %.40q: must be %s", at, text, what) }
 	switch {
 	case v.Type() == durationType:
-		d, err := time.ParseDuration(text)
+		d, err := input.Duration(text)
 		if err != nil {
-			wants("a duration with its unit, such as 30s or 5ms")
+			r.bad(n, "%s %.40q: %v", at, text, err)
 			return
 		}
 		v.SetInt(int64(d))
 	case v.Kind() == reflect.String:
 		v.SetString(text)
 	case v.Kind() == reflect.Bool:
-		b, err := strconv.ParseBool(text)
+		b, err := input.Bool(text)
 		if err != nil {
 			wants("true or false")
 			return
@@ -304,15 +292,10 @@ func (r *reader) leaf(at string, n ast.Node, v reflect.Value) {
 
 // word returns the text of a plain value as it stands in the file.
 func word(n ast.Node) (string, bool) {
-	switch n := n.(type) {
-	case *ast.StringNode:
-		return n.Value, true
-	case *ast.LiteralNode:
-		return strings.TrimSpace(n.Value.Value), true
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		return n.GetToken().Value, true
+	if block, ok := n.(*ast.LiteralNode); ok {
+		return strings.TrimSpace(block.Value.Value), true
 	}
-	return "", false
+	return input.Scalar(n)
 }
 
 // unused are keys of other systems' files that mean nothing here, and why. A *

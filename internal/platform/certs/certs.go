@@ -24,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 const (
@@ -181,7 +182,7 @@ func (d Dir) authority(now time.Time) (tls.Certificate, error) {
 			return tls.Certificate{}, err
 		}
 	}
-	ca, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	ca, err := input.KeyPair(files.Cert, files.Key)
 	if err == nil && now.After(ca.Leaf.NotAfter) {
 		err = errors.New("the certificate authority has expired")
 	}
@@ -207,7 +208,7 @@ func (d Dir) serverTemplate(hosts []string) *x509.Certificate {
 
 // current reports whether files hold a certificate like want that needs no renewal.
 func current(files Files, want, ca *x509.Certificate, now time.Time) bool {
-	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	pair, err := input.KeyPair(files.Cert, files.Key)
 	if err != nil {
 		return false
 	}
@@ -257,7 +258,7 @@ func writePEM(path, kind string, der []byte) error {
 
 // Read returns the first certificate of a PEM file, or fault.InvalidInput.
 func Read(path string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(path)
+	text, err := input.ReadFile(path)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "certificate %s", path)
 	}

@@ -3,10 +3,10 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"os"
 	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // Files names the PEM files of one side of a connection: its certificate, its
@@ -51,12 +51,12 @@ func (f Files) load() (tls.Certificate, *x509.CertPool, error) {
 	unusable := func(what string, cause error) error {
 		return &fault.Error{Code: fault.BadConfig, Message: what, Cause: cause, Remedy: "name readable PEM files; `paddock certs issue` makes a set"}
 	}
-	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+	pair, err := input.KeyPair(f.Cert, f.Key)
 	if err != nil {
 		return pair, nil, unusable("certificate "+f.Cert+" with key "+f.Key, err)
 	}
 	pool := x509.NewCertPool()
-	if text, err := os.ReadFile(f.CA); err != nil || !pool.AppendCertsFromPEM(text) {
+	if text, err := input.ReadFile(f.CA); err != nil || !pool.AppendCertsFromPEM(text) {
 		return pair, nil, unusable("no certificate authority in "+f.CA, err)
 	}
 	return pair, pool, nil

@@ -309,11 +309,9 @@ func (k *checker) address(key, v string) {
 func (k *checker) url(key, v string) {
 	u, err := url.Parse(v)
 	ok := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
-	switch { // a password in a URL is a secret too
-	case err != nil:
-		v = "unreadable"
-	case u.User != nil:
-		v, ok = u.Redacted(), false
+	rule := "must be an http:// or https:// URL without user and password"
+	if v != "" && !strings.Contains(v, "://") && !strings.Contains(v, "@") {
+		rule += ", such as http://" + v
 	}
-	k.require(ok, key, v, "must be an http:// or https:// URL without user and password")
+	k.require(ok && u.User == nil, key, redacted(v), rule)
 }

@@ -1,11 +1,15 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // field is one setting: a leaf of Config, as its tags tell.
@@ -45,10 +49,18 @@ func (f field) text() string {
 		return short(v)
 	case []string:
 		return strings.Join(v, ",")
+	case string:
+		return redacted(v)
 	default:
 		return fmt.Sprint(v)
 	}
 }
+
+// userinfo matches the user and password of a URL, with or without its scheme.
+var userinfo = regexp.MustCompile(`^(\w+://[^:/@]*:|[^:/@]+:).*@`)
+
+// redacted hides the password in a URL, even in one that does not parse.
+func redacted(s string) string { return userinfo.ReplaceAllString(s, "${1}xxxxx@") }
 
 // raw returns the value to compare with an earlier one.
 func (f field) raw() any {
@@ -74,9 +86,9 @@ func short(d time.Duration) string {
 func (f field) set(text string) error {
 	switch f.value.Interface().(type) {
 	case time.Duration:
-		d, err := time.ParseDuration(text)
+		d, err := input.Duration(text)
 		if err != nil {
-			return f.wants(text, "a duration with its unit, such as 30s or 10m")
+			return fmt.Errorf("%q: %w", text, err)
 		}
 		f.value.SetInt(int64(d))
 		return nil
@@ -85,21 +97,25 @@ func (f field) set(text string) error {
 	}
 	switch f.value.Kind() {
 	case reflect.String:
+		if strings.HasPrefix(f.key, "auth.") {
+			// Keys and tokens hold no white space, but the files they are copied from end in some.
+			text = cmp.Or(strings.TrimSpace(text), text)
+		}
 		f.value.SetString(text)
 	case reflect.Bool:
-		b, err := strconv.ParseBool(text)
+		b, err := input.Bool(text)
 		if err != nil {
 			return f.wants(text, "true or false")
 		}
 		f.value.SetBool(b)
 	case reflect.Int:
-		n, err := strconv.Atoi(text)
+		n, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil {
 			return f.wants(text, "a whole number")
 		}
 		f.value.SetInt(int64(n))
 	case reflect.Float64:
-		x, err := strconv.ParseFloat(text, 64)
+		x, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
 		if err != nil {
 			return f.wants(text, "a number")
 		}

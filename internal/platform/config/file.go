@@ -2,13 +2,12 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
+
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // fileReader puts one YAML file into settings. It goes through the syntax tree
@@ -26,26 +25,20 @@ func readFile(path string, fields []field, from sources) []error {
 	if path == "" {
 		return nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := input.ReadFile(path)
 	if err != nil {
 		return []error{fmt.Errorf("configuration file: %w", err)}
 	}
-	tree, err := parser.ParseBytes(text, 0)
-	if err != nil {
-		// Only message and place: an excerpt of the source may show a secret.
-		return []error{fmt.Errorf("%s: %s", path, strings.TrimSpace(yaml.FormatError(err, false, false)))}
+	body, wrong := input.YAML(text).Parse()
+	if wrong != nil {
+		return []error{fmt.Errorf("%s:%d: %s", path, wrong.Line, wrong.Message)}
 	}
 	r := &fileReader{path: path, fields: map[string]field{}, from: from}
 	for _, f := range fields {
 		r.fields[f.key] = f
 	}
-	for i, doc := range tree.Docs {
-		switch {
-		case i > 0:
-			r.fault(doc, "the file holds a second document: keep one")
-		case doc.Body != nil:
-			r.section("", doc.Body)
-		}
+	if body != nil {
+		r.section("", body)
 	}
 	return r.faults
 }
@@ -140,16 +133,12 @@ func (r *fileReader) leaf(f field, n ast.Node) {
 // for anything else.
 func scalar(n ast.Node) (string, bool) {
 	switch n := n.(type) {
-	case *ast.StringNode:
-		return n.Value, true
 	case *ast.LiteralNode:
 		return strings.TrimSpace(n.Value.Value), true
 	case *ast.NullNode:
 		return "", true
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
-		return n.GetToken().Value, true
 	}
-	return "", false
+	return input.Scalar(n)
 }
 
 // nearest returns the known key that looks most like key.
@@ -171,7 +160,7 @@ func nearest(key string, known []string) string {
 	slices.Sort(known)
 	best, least := "", 0
 	for _, k := range known {
-		d := distance(key, k)
+		d := input.Distance(key, k)
 		if last(k) == last(key) {
 			d = min(d, 2)
 		}
@@ -180,25 +169,4 @@ func nearest(key string, known []string) string {
 		}
 	}
 	return best
-}
-
-// distance is the number of letters to change, add or take away to make b of a.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j+1]+1, row[j]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -3,10 +3,11 @@ package config
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"syscall"
+
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // maxRulesFile is more than a file of rules may have.
@@ -33,12 +34,10 @@ func ReadRulesFile(path string) ([]byte, error) {
 // ReadRules returns the rules that in holds. Nothing at all is refused: a file
 // that was emptied, or cut by a full disk, is no wish for the defaults.
 func ReadRules(in io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(in, maxRulesFile+1))
+	text, err := input.ReadAll(in, maxRulesFile)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(text) > maxRulesFile:
-		return nil, fmt.Errorf("it has more than %d bytes: too large for a file of rules", maxRulesFile)
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, errors.New("it is empty: for the defaults write \"scheduler: {}\", or name no file")
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -66,20 +67,26 @@ const (
 	maxLife   = 10 * 365 * 24 * time.Hour
 )
 
-// each gives the lines of a file to do, numbered from 1. What is wrong is told
-// with fault.InvalidInput and the line.
+// each gives the lines of a file to do, except blank ones. What is wrong is
+// told with fault.InvalidInput and the line.
 func each(r io.Reader, what string, most int, do func(line []byte) error) error {
-	lines := bufio.NewScanner(r)
+	lines := bufio.NewScanner(input.NewReader(r))
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
 	n := 1
 	for ; lines.Scan(); n++ {
-		err := do(lines.Bytes())
+		var err error
+		if len(bytes.TrimSpace(lines.Bytes())) > 0 {
+			err = do(lines.Bytes())
+		}
 		if n > most {
 			err = fmt.Errorf("more than %d lines", most)
 		}
 		if err != nil {
 			return fault.Wrap(fault.InvalidInput, err, "%s, line %d", what, n)
 		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return fault.New(fault.InvalidInput, "%s, line %d: longer than %d bytes", what, n, maxLine)
 	}
 	if err := lines.Err(); err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "%s, line %d", what, n)
@@ -89,10 +96,13 @@ func each(r io.Reader, what string, most int, do func(line []byte) error) error 
 
 // strict reads one JSON object that has no field that v lacks.
 func strict(line []byte, v any) error {
+	if wrong := input.CheckUTF8(line); wrong != nil {
+		return errors.New(wrong.Message)
+	}
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return err
+		return input.JSONError(err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("something follows the object")

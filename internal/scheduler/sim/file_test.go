@@ -35,14 +35,13 @@ func TestBadFilesAreRefused(t *testing.T) {
 	for name, text := range map[string]string{
 		"unknown field":        `{"sandbox":"a","colour":"red"}`,
 		"something follows":    `{"sandbox":"a"}{}`,
-		"unexpected EOF":       `{"sandbox":`,
-		"line 1: EOF":          "\n",
+		"the JSON ends too early":       `{"sandbox":`,
 		"asked for twice":      `{"sandbox":"a"}` + "\n" + `{"sandbox":"a"}`,
 		"at most 744h":         `{"sandbox":"a","at":2700000000000000}`,
 		"beyond all bounds":    `{"sandbox":"a","resources":{"mem_bytes":9000000000000000000}}`,
 		"longer than 256":      `{"sandbox":"a","tenant":"` + long + `"}`,
 		"operator":             `{"sandbox":"a","affinity":[[{"key":"zone","operator":"Near","values":["x"]}]]}`,
-		"token too long":       strings.Repeat(" ", 2<<20),
+		"longer than":       strings.Repeat(" ", 2<<20),
 		"line 2: the mistakes": `{"sandbox":"a"}` + "\n" + `{"sandbox":"b","life":-1}`,
 	} {
 		want, _, _ := strings.Cut(name, ":") // the rest tells two of them apart

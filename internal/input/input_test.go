@@ -1,0 +1,83 @@
+package input
+
+import (
+	"encoding/binary"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf16"
+)
+
+func wide(order binary.AppendByteOrder, s string) string {
+	var b []byte
+	for _, u := range utf16.Encode([]rune(s)) {
+		b = order.AppendUint16(b, u)
+	}
+	return string(b)
+}
+
+func TestReadAllDecodesEveryUnicodeEncoding(t *testing.T) {
+	const text = "name: Café 🐎\n"
+	var utf32 []byte
+	for _, r := range bom + text {
+		utf32 = binary.LittleEndian.AppendUint32(utf32, uint32(r))
+	}
+	for name, file := range map[string]string{
+		"UTF-8": text, "UTF-8 with BOM": bom + text, "UTF-32": string(utf32),
+		"UTF-16LE": wide(binary.LittleEndian, bom+text), "UTF-16LE without BOM": wide(binary.LittleEndian, text),
+		"UTF-16BE": wide(binary.BigEndian, bom+text), "UTF-16BE without BOM": wide(binary.BigEndian, text),
+	} {
+		if got, err := ReadAll(strings.NewReader(file), len(text)); err != nil || string(got) != text {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+		if _, err := ReadAll(strings.NewReader(file), len(text)-1); err == nil {
+			t.Errorf("%s: a text over the limit was read", name)
+		}
+	}
+}
+
+func TestDuration(t *testing.T) {
+	const day = 24 * time.Hour
+	for text, want := range map[string]time.Duration{
+		"0": 0, "90s": 90 * time.Second, "1h30m": 90 * time.Minute, "1d": day, "1.5d": 36 * time.Hour, "1d12h": 36 * time.Hour, "2w": 14 * day,
+		"5min": 5 * time.Minute, " 2 hours ": 2 * time.Hour, "1D": day, "1h 30m": 90 * time.Minute, "-1d": -day, ".5d": 12 * time.Hour, "010d": 10 * day,
+	} {
+		if got, err := Duration(text); err != nil || got != want {
+			t.Errorf("%q: %s, %v; want %s", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"", "-", "300", "d", "1M", "1y", "1d5", "1,5h", "1d-1h", "99999999w"} {
+		if got, err := Duration(text); err == nil {
+			t.Errorf("%q was read as %s", text, got)
+		}
+	}
+}
+
+func TestYAMLNamesTheMistakeAndItsLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"a: 1\n---\nb: 2\n":             "line 2: the file holds a second document",
+		"a: 1\n---\n---\nb: 2\n":        "line 2: the file holds a second document",
+		"a: 1\n...\nb: 2\n":             "line 2: the file holds a second document",
+		"a:\n\tb: 1\n":                  "line 2: the line is indented with a tab",
+		"a:\u00a01\nb: 2\n":             "line 1: the line has a no-break space",
+		"a: 1\nb:\u00a02\n":             "line 2: the line has a no-break space",
+		"a:\n  b:\u00a02\n":             "line 2: the line has a no-break space",
+		"a:\n\u00a0\u00a0b: 2\n":        "line 2: the line has a no-break space",
+		"a\u00a0: 1\n":                  "line 1: the line has a no-break space",
+		"a: 1\n\u200bb: 2\n":            "line 2: the line has an invisible character (U+200B)",
+		"a: 1\r\n# c\r\nb: Caf\xe9\r\n": "line 3: the text is not UTF-8",
+		"a: 1\nb: [\n":                  "line 2: not valid YAML",
+	} {
+		if _, err := YAML([]byte(text)).Parse(); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: %v; want %s", text, err, want)
+		}
+	}
+	for _, text := range []string{
+		"---\na: 1\n", "a: 1\n---\n", "a: 1\n...\n", "# c\n---\na: 1\n---\n# d\n", "%YAML 1.2\n---\na: 1\n", "# Caf\xe9\na: 1\n",
+		"a: 1\rb: 2\r", "a: prix:\u00a010\n", "a: |\n  b:\u00a0c\n  ---\n",
+	} {
+		if body, err := YAML([]byte(text)).Parse(); err != nil || body == nil || !strings.HasPrefix(body.String(), "a: ") {
+			t.Errorf("%q: %v, %v", text, body, err)
+		}
+	}
+}

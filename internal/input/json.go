@@ -1,0 +1,57 @@
+package input
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"unicode/utf8"
+)
+
+// CheckUTF8 returns an error at the first line of text that is not UTF-8. JSON
+// decoders would replace such bytes without a word.
+func CheckUTF8(text []byte) *LineError {
+	n := 0
+	for line := range bytes.Lines(text) {
+		if n++; !utf8.Valid(line) {
+			return &LineError{n, notUTF8}
+		}
+	}
+	return nil
+}
+
+// JSONError rewords an error of encoding/json so that it names no Go type.
+func JSONError(err error) error {
+	var wrong *json.UnmarshalTypeError
+	switch {
+	case errors.As(err, &wrong) && wrong.Field == "":
+		return fmt.Errorf("must be %s", Kind(wrong.Type))
+	case errors.As(err, &wrong):
+		return fmt.Errorf("%s: must be %s", wrong.Field, Kind(wrong.Type))
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the JSON ends too early")
+	}
+	return errors.New(strings.TrimPrefix(err.Error(), "json: "))
+}
+
+// Kind describes the values of t in a user's words.
+func Kind(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return Kind(t.Elem())
+	case reflect.String:
+		return "text"
+	case reflect.Bool:
+		return "true or false"
+	case reflect.Slice, reflect.Array:
+		return "a list"
+	case reflect.Struct, reflect.Map:
+		return "an object of keys and values"
+	case reflect.Float32, reflect.Float64:
+		return "a number"
+	}
+	return "a whole number"
+}
