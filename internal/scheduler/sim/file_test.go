@@ -33,16 +33,16 @@ func TestFleetsComeBackWhole(t *testing.T) {
 func TestBadFilesAreRefused(t *testing.T) {
 	long := strings.Repeat("x", 300)
 	for name, text := range map[string]string{
-		"unknown field":        `{"sandbox":"a","colour":"red"}`,
-		"something follows":    `{"sandbox":"a"}{}`,
-		"the JSON ends too early":       `{"sandbox":`,
-		"asked for twice":      `{"sandbox":"a"}` + "\n" + `{"sandbox":"a"}`,
-		"at most 744h":         `{"sandbox":"a","at":2700000000000000}`,
-		"beyond all bounds":    `{"sandbox":"a","resources":{"mem_bytes":9000000000000000000}}`,
-		"longer than 256":      `{"sandbox":"a","tenant":"` + long + `"}`,
-		"operator":             `{"sandbox":"a","affinity":[[{"key":"zone","operator":"Near","values":["x"]}]]}`,
-		"longer than":       strings.Repeat(" ", 2<<20),
-		"line 2: the mistakes": `{"sandbox":"a"}` + "\n" + `{"sandbox":"b","life":-1}`,
+		"unknown field":           `{"sandbox":"a","colour":"red"}`,
+		"something follows":       `{"sandbox":"a"}{}`,
+		"the JSON ends too early": `{"sandbox":`,
+		"asked for twice":         `{"sandbox":"a"}` + "\n" + `{"sandbox":"a"}`,
+		"at most 744h":            `{"sandbox":"a","at":2700000000000000}`,
+		"beyond all bounds":       `{"sandbox":"a","resources":{"mem_bytes":9000000000000000000}}`,
+		"longer than 256":         `{"sandbox":"a","tenant":"` + long + `"}`,
+		"operator":                `{"sandbox":"a","affinity":[[{"key":"zone","operator":"Near","values":["x"]}]]}`,
+		"longer than":             strings.Repeat(" ", 2<<20),
+		"line 2: the mistakes":    `{"sandbox":"a"}` + "\n" + `{"sandbox":"b","life":-1}`,
 	} {
 		want, _, _ := strings.Cut(name, ":") // the rest tells two of them apart
 		if got, err := sim.Read(strings.NewReader(text)); !errors.Is(err, fault.InvalidInput) || !strings.Contains(err.Error(), want) {
