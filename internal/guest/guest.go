@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -74,6 +75,9 @@ type Guest struct {
 	init     bool
 	setClock func(time.Time) error
 	work     sync.WaitGroup // what pumps output and waits for processes
+
+	name         atomic.Pointer[string] // see hostname
+	startCommand startCommand
 }
 
 // New returns a guest that has not begun anything.
@@ -193,6 +197,7 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("POST /files/compose", g.compose)
 	mux.HandleFunc("GET /archive", g.pack)
 	mux.HandleFunc("PUT /archive", g.unpack)
+	mux.HandleFunc("GET /start", g.serveStart)
 	mux.HandleFunc("GET /envs", g.envs)
 	mux.HandleFunc("GET /metrics", g.metrics)
 	mux.HandleFunc("GET /loopback", g.loopback)

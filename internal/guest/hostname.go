@@ -29,10 +29,21 @@ func checkHostname(name string) error {
 	return nil
 }
 
+// hostname returns the name that /init gave last, or else the kernel's.
+func (g *Guest) hostname() string {
+	if name := g.name.Load(); name != nil {
+		return *name
+	}
+	name, _ := os.Hostname() // empty if the kernel has none
+	g.name.CompareAndSwap(nil, &name)
+	return name
+}
+
 // rename gives the sandbox its name: to the kernel, where it lets us, and in
 // /etc/hostname and /etc/hosts, where most programs look. After the final
 // name the kernel takes no other.
 func (g *Guest) rename(name string, final bool) error {
+	g.name.Store(&name)
 	if g.init { // else the name is another's
 		if err := unix.Sethostname([]byte(name)); err != nil && !errors.Is(err, unix.EPERM) && !errors.Is(err, unix.ENOSYS) {
 			return ofFile("hostname", err)

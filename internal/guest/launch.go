@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"connectrpc.com/connect"
@@ -30,20 +31,26 @@ type launch struct {
 	ring   bool // keep the last output for whoever connects later
 }
 
+// isStart reports whether l is tagged as the sandbox's start command.
+func (l launch) isStart() bool { return l.tag != nil && *l.tag == StartTag }
+
 // program is a launch that was looked up.
 type program struct {
-	path string
-	argv []string
-	env  []string
-	cwd  string
+	path       string   // absolute, or relative to cwd
+	rest       []string // directories of PATH that were not searched yet
+	argv       []string
+	env        []string
+	cwd        string
+	defaultDir bool // the caller did not choose cwd
 }
 
-func prepare(v values, l launch) (program, error) {
-	env, err := environment(v, l)
+func (g *Guest) prepare(l launch) (program, error) {
+	v := g.settings.current()
+	env, err := environment(v, l, g.hostname())
 	if err != nil {
 		return program{}, err
 	}
-	cwd, err := workdir(v, l)
+	cwd, err := g.workdir(v, l)
 	if err != nil {
 		return program{}, err
 	}
@@ -51,20 +58,22 @@ func prepare(v values, l launch) (program, error) {
 	if strings.ContainsRune(name+strings.Join(l.config.GetArgs(), ""), 0) {
 		return program{}, badInput("an argument holds a zero byte")
 	}
-	path, err := lookUp(name, env["PATH"], cwd)
-	if err != nil {
+	p := program{argv: append([]string{name}, l.config.GetArgs()...), cwd: cwd, defaultDir: l.config.GetCwd() == "", rest: []string{""}}
+	if !strings.Contains(name, "/") {
+		p.rest = filepath.SplitList(env["PATH"])
+	}
+	if err := p.lookUp(); err != nil {
 		return program{}, err
 	}
-	p := program{path: path, argv: append([]string{name}, l.config.GetArgs()...), cwd: cwd}
 	for _, key := range slices.Sorted(maps.Keys(env)) {
 		p.env = append(p.env, key+"="+env[key])
 	}
 	return p, nil
 }
 
-// environment is, each over the one before: the guest's own, the user's, the
-// sandbox's, the request's.
-func environment(v values, l launch) (map[string]string, error) {
+// environment merges, each over the one before: the guest's own variables, the
+// defaults of a container, the image's and the sandbox's, and the request's.
+func environment(v values, l launch, hostname string) (map[string]string, error) {
 	env := map[string]string{}
 	for _, kv := range v.base {
 		if key, value, ok := strings.Cut(kv, "="); ok && key != "" {
@@ -74,7 +83,10 @@ func environment(v values, l launch) (map[string]string, error) {
 	if env["PATH"] == "" {
 		env["PATH"] = defaultPath
 	}
-	env["HOME"], env["USER"], env["LOGNAME"] = l.user.home, l.user.name, l.user.name
+	env["HOME"], env["USER"], env["LOGNAME"], env["HOSTNAME"] = l.user.home, l.user.name, l.user.name, hostname
+	if l.pty != nil {
+		env["TERM"] = "xterm"
+	}
 	maps.Copy(env, v.envs)
 	for key, value := range l.config.GetEnvs() {
 		if err := checkEnv(key, value); err != nil {
@@ -85,10 +97,14 @@ func environment(v values, l launch) (map[string]string, error) {
 	return env, nil
 }
 
-// workdir is where a process starts. A directory that was asked for must be
-// there; the default ones need not, as images leave homes out.
-func workdir(v values, l launch) (string, error) {
+// workdir returns the directory that a process starts in. One that the caller
+// chose must exist. The sandbox's working directory is created if it is missing.
+// Without either, the start command runs in / and other commands in the home.
+func (g *Guest) workdir(v values, l launch) (string, error) {
 	asked := l.config.GetCwd()
+	if asked == "" && v.workdir == "" && l.isStart() {
+		return "/", nil
+	}
 	path, err := resolve(asked, v.workdir, l.user)
 	if err != nil {
 		return "", err
@@ -96,8 +112,10 @@ func workdir(v values, l launch) (string, error) {
 	switch info, err := os.Stat(path); {
 	case err == nil && info.IsDir():
 		return path, nil
+	case asked == "" && v.workdir == "":
+		return "/", nil // images may leave homes out
 	case asked == "":
-		return "/", nil
+		return g.createWorkdir(path, v, l)
 	case err == nil:
 		return "", badInput("cwd '%s' is not a directory", path)
 	case errors.Is(err, fs.ErrNotExist):
@@ -107,43 +125,98 @@ func workdir(v values, l launch) (string, error) {
 	}
 }
 
-// lookUp finds the program called name as a shell in cwd would.
-func lookUp(name, path, cwd string) (string, error) {
+// createWorkdir creates the sandbox's working directory for the default user,
+// whoever runs the first command. A failure is fatal for the start command only:
+// other commands run in /, so that the sandbox can still be repaired.
+func (g *Guest) createWorkdir(path string, v values, l launch) (string, error) {
+	owner, err := g.users.find(v.user)
+	if err == nil {
+		err = makeDirs(path, owner)
+	}
+	switch {
+	case err == nil:
+		return path, nil
+	case l.isStart():
+		return "", badInput("cannot create the working directory '%s': %s", path, err.Error())
+	}
+	return "/", nil
+}
+
+// lookUp sets p.path to the next executable file in p.rest, as a shell in p.cwd
+// would find it.
+func (p *program) lookUp() error {
+	name := p.argv[0]
 	if name == "" {
-		return "", badInput("the command is empty")
+		return badInput("the command is empty")
 	}
-	dirs := []string{""}
-	if !strings.Contains(name, "/") {
-		dirs = filepath.SplitList(path)
-	}
-	denied := ""
-	for _, dir := range dirs {
-		file := filepath.Join(dir, name)
-		if !filepath.IsAbs(file) {
-			file = filepath.Join(cwd, file)
+	searching, denied := !strings.Contains(name, "/"), ""
+	for i, dir := range p.rest {
+		file := name
+		if searching {
+			file = filepath.Join(dir, name)
 		}
-		switch info, err := os.Stat(file); {
-		case err != nil || info.IsDir() && len(dirs) > 1:
+		full := file
+		if !filepath.IsAbs(file) {
+			full = strings.TrimSuffix(p.cwd, "/") + "/" + file
+		}
+		switch info, err := os.Stat(full); {
+		case err != nil || info.IsDir() && searching:
 		case info.Mode().IsRegular() && info.Mode()&0o111 != 0:
-			return file, nil
+			p.path, p.rest = file, p.rest[i+1:]
+			return nil
 		default:
-			denied = file
+			denied = filepath.Clean(full)
 		}
 	}
 	if denied != "" {
-		return "", refuse(connect.CodePermissionDenied, fault.InvalidInput, "'%s' is not an executable file", denied)
+		return refuse(connect.CodePermissionDenied, fault.InvalidInput, "'%s' is not an executable file", denied)
 	}
-	return "", refuse(connect.CodeNotFound, fault.CommandNotFound, "command not found: '%s'", name)
+	return refuse(connect.CodeNotFound, fault.CommandNotFound, "command not found: '%s'", name)
+}
+
+// forkExec starts p. If the user is denied access, it does what container
+// runtimes do: it enters the default directory before it drops privileges, and
+// it tries the rest of PATH.
+func (p *program) forkExec(attr syscall.ProcAttr) (int, error) {
+	for {
+		pid, err := syscall.ForkExec(p.path, p.argv, &attr)
+		if errors.Is(err, syscall.EACCES) && p.defaultDir {
+			pid, err = p.forkInside(attr)
+		}
+		if !errors.Is(err, syscall.EACCES) || p.lookUp() != nil {
+			return pid, err
+		}
+	}
+}
+
+// chdirMu guards the guest's own working directory. Nothing else depends on it:
+// the guest uses absolute paths.
+var chdirMu sync.Mutex
+
+// forkInside lets the child inherit its directory from the guest.
+func (p *program) forkInside(attr syscall.ProcAttr) (int, error) {
+	chdirMu.Lock()
+	defer chdirMu.Unlock()
+	before, err := syscall.Getwd()
+	if err != nil {
+		return 0, err
+	}
+	if err := syscall.Chdir(attr.Dir); err != nil {
+		return 0, err
+	}
+	defer func() { _ = syscall.Chdir(before) }() // staying is harmless
+	attr.Dir = ""
+	return syscall.ForkExec(p.path, p.argv, &attr)
 }
 
 // fork starts p as u on files, the child's first descriptors, in a session of
 // its own, so that it can be signalled with all that it starts.
-func (p program) fork(u account, files []uintptr, terminal bool) (int, error) {
-	attr := &syscall.ProcAttr{Dir: p.cwd, Env: p.env, Files: files, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: terminal, Ctty: 0}}
-	if int(u.uid) != os.Getuid() || int(u.gid) != os.Getgid() {
+func (p *program) fork(u account, files []uintptr, terminal bool) (int, error) {
+	attr := syscall.ProcAttr{Dir: p.cwd, Env: p.env, Files: files, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: terminal, Ctty: 0}}
+	if !u.isGuest() || guestUID == 0 && len(u.groups) > 1 {
 		attr.Sys.Credential = &syscall.Credential{Uid: u.uid, Gid: u.gid, Groups: u.groups}
 	}
-	pid, err := syscall.ForkExec(p.path, p.argv, attr)
+	pid, err := p.forkExec(attr)
 	if err == nil {
 		return pid, nil
 	}

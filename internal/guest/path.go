@@ -61,7 +61,7 @@ func makeDirs(dir string, u account) error {
 
 // own gives path to u. A guest that is u already needs no right to do so.
 func own(path string, u account) error {
-	if int(u.uid) == os.Getuid() && int(u.gid) == os.Getgid() {
+	if u.isGuest() {
 		return nil
 	}
 	return os.Lchown(path, int(u.uid), int(u.gid))

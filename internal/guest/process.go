@@ -66,7 +66,7 @@ func (p *process) pid() uint32 {
 
 // start starts a process; first, if any, follows it from its first byte.
 func (g *Guest) start(l launch, first *follower) (*process, error) {
-	prog, err := prepare(g.settings.current(), l)
+	prog, err := g.prepare(l)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (g *Guest) start(l launch, first *follower) (*process, error) {
 	if l.ring {
 		p.ring = &ring{}
 	}
-	if l.tag != nil && *l.tag == StartTag {
+	if l.isStart() {
 		p.record = g.record
 	}
 	if first != nil {
@@ -82,12 +82,18 @@ func (g *Guest) start(l launch, first *follower) (*process, error) {
 	}
 	far, err := p.open(l)
 	if err == nil {
+		err = ownStreams(far, l.user)
+	}
+	if err == nil {
 		p.child, err = g.reaper.spawn(func() (int, error) { return prog.fork(l.user, far, l.pty != nil) })
 	}
 	closeFDs(far)
 	if err != nil {
 		p.close()
 		return nil, ofDescriptors(err)
+	}
+	if l.isStart() {
+		g.startCommand.adopt(p)
 	}
 	if !g.table.add(p) {
 		_ = g.reaper.signal(p.child, syscall.SIGKILL) // the guest ends, so this one does too
@@ -156,6 +162,20 @@ func (p *process) open(l launch) (far []uintptr, err error) {
 	return far, nil
 }
 
+// ownStreams gives a child's pipes or terminal to its user, who could not reopen
+// them as /dev/stdout or /dev/stderr otherwise. A terminal keeps its group.
+func ownStreams(far []uintptr, u account) error {
+	if int(u.uid) == guestUID {
+		return nil
+	}
+	for _, fd := range far {
+		if err := syscall.Fchown(int(fd), int(u.uid), -1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // nearFile makes our end of a pipe one that can be given deadlines. The far
 // end stays as programs expect it.
 func nearFile(fd int) (*os.File, error) {
@@ -202,11 +222,13 @@ func (g *Guest) follow(p *process) {
 		defer close(ready)
 	}
 	<-p.child.done
+	endedAt := time.Now()
 	for _, o := range p.outputs {
 		_ = o.file.SetReadDeadline(time.Now().Add(lastOutput)) // a closed file needs none
 	}
 	pumps.Wait()
 	p.finish(p.child.status)
+	g.startCommand.ended(p, p.child.status, endedAt)
 	g.table.retire(p)
 	if p.in != nil {
 		p.in.close()

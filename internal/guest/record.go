@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"sync"
@@ -23,6 +24,7 @@ type recorder struct {
 	left float64
 	at   time.Time
 	lost int64
+	open bool // the last line has no newline yet
 }
 
 func newRecorder(to io.Writer) *recorder {
@@ -39,10 +41,27 @@ func (r *recorder) add(b []byte) {
 		r.lost += int64(len(b))
 		return
 	}
+	r.reportLoss()
+	r.left -= float64(len(b))
+	r.open = !bytes.HasSuffix(b, []byte("\n"))
+	_, _ = r.to.Write(b) // a log that cannot be written is nothing to end a program for
+}
+
+// note writes a line of the guest's own, whatever the rate limit allows.
+func (r *recorder) note(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reportLoss()
+	if r.open {
+		line = "\n" + line
+	}
+	r.open = false
+	_, _ = io.WriteString(r.to, line+"\n") // as in add
+}
+
+func (r *recorder) reportLoss() {
 	if r.lost > 0 {
 		_, _ = fmt.Fprintf(r.to, "\n[%d bytes of output left out]\n", r.lost)
-		r.lost = 0
+		r.lost, r.open = 0, false
 	}
-	r.left -= float64(len(b))
-	_, _ = r.to.Write(b) // a log that cannot be written is nothing to end a program for
 }

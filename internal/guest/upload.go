@@ -212,7 +212,7 @@ func writeFile(path string, u account, data io.Reader, metadata map[string]strin
 	if err != nil {
 		return err
 	}
-	if int(u.uid) != os.Getuid() || int(u.gid) != os.Getgid() || !isNew {
+	if !u.isGuest() || !isNew {
 		err = f.Chown(int(u.uid), int(u.gid))
 	}
 	body := &brokenBody{Reader: data}

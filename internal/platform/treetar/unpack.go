@@ -28,6 +28,8 @@ type UnpackOptions struct {
 	// Top: the entry of the tree itself gives mode, owner and time to the
 	// directory that is unpacked to.
 	Top bool
+	// KeepDirs: directories that exist already keep their mode and owner.
+	KeepDirs bool
 	// Plain: setuid, setgid and sticky bits are dropped.
 	Plain bool
 	// Attributes: files and directories get their extended attributes, and devices
@@ -41,6 +43,7 @@ type unpacker struct {
 	spent spent
 	dirs  map[string]*tar.Header // that are there; nil: only implied by what is below
 	order []string               // those with a header, in the archive's order
+	found map[string]bool        // those that existed before the unpack
 }
 
 // Unpack reads a tar archive and makes its tree below root. What is there stays,
@@ -49,7 +52,7 @@ type unpacker struct {
 // can be filled. A bad archive is fault.ArchiveRefused, and names the entry; what
 // came before it has been unpacked.
 func Unpack(ctx context.Context, root *os.Root, r io.Reader, o UnpackOptions) error {
-	u := &unpacker{root: root, o: o, spent: spent{limits: o.Limits}, dirs: map[string]*tar.Header{".": nil}}
+	u := &unpacker{root: root, o: o, spent: spent{limits: o.Limits}, dirs: map[string]*tar.Header{".": nil}, found: map[string]bool{}}
 	source := &reader{Reader: r}
 	archive := tar.NewReader(source)
 	for {
@@ -217,7 +220,7 @@ func (u *unpacker) parents(name string) error {
 func (u *unpacker) mkdir(dir string) (made bool, err error) {
 	u.dirs[dir] = nil
 	err = u.root.Mkdir(dir, 0o700)
-	if !errors.Is(err, fs.ErrExist) {
+	if u.found[dir] = errors.Is(err, fs.ErrExist); !u.found[dir] {
 		return err == nil, err
 	}
 	info, err := u.root.Stat(dir)
@@ -326,6 +329,9 @@ func (u *unpacker) finish() error {
 		info, err := u.root.Stat(name)
 		if h == nil || err != nil || !info.IsDir() {
 			continue // something else took its place
+		}
+		if u.o.KeepDirs && u.found[name] {
+			continue
 		}
 		err = u.own(name, h.Uid, h.Gid)
 		if u.o.Attributes && len(h.PAXRecords) > 0 {
