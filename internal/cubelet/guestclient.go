@@ -13,12 +13,14 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
 const (
@@ -41,6 +43,8 @@ type guestClient struct {
 	token string // what the guest asks of callers; empty: nothing
 	http  *http.Client
 	rpc   envdpb.ProcessClient
+
+	startExit atomic.Pointer[hostpb.StartExit] // once the guest has reported it
 }
 
 func newGuestClient(ip, token string) *guestClient {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
 const (
@@ -53,6 +54,7 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 	if tail < 0 {
 		return fault.New(fault.InvalidInput, "logs of sandbox %s: %d lines", id, tail)
 	}
+	exit := c.startExit(ctx, s) // first, so that the guest's own line is in the file
 	c.mu.Lock()
 	path := s.box.Log
 	c.mu.Unlock()
@@ -64,7 +66,7 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 		return fault.Wrap(fault.DataDir, err, "log of sandbox %s", id)
 	}
 	defer f.Close()
-	at, err := logStart(f, tail)
+	at, closing, err := logView(f, tail, exit)
 	if err != nil {
 		return fault.Wrap(fault.DataDir, err, "log of sandbox %s", id)
 	}
@@ -83,6 +85,12 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fault.Wrap(fault.DataDir, err, "log of sandbox %s", id)
 		}
+		if closing != nil {
+			if err := send(closing); err != nil {
+				return fault.Wrap(fault.CallCancelled, err, "logs of sandbox %s", id)
+			}
+			closing = nil
+		}
 		if last {
 			return nil
 		}
@@ -97,6 +105,36 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 			}
 		}
 	}
+}
+
+// logView returns where to read from. If the start command has ended and the log
+// has no line for it, closing is that line, and counts toward tail. The line is
+// missing in a clone's log, after trimming, and with an older guest.
+func logView(f *os.File, tail int, exit *hostpb.StartExit) (at int64, closing []byte, err error) {
+	if exit == nil {
+		at, err = logStart(f, tail)
+		return at, nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return 0, nil, err
+	}
+	kept := make([]byte, min(info.Size(), 2*logMax))
+	if _, err := f.ReadAt(kept, info.Size()-int64(len(kept))); err != nil && !errors.Is(err, io.EOF) {
+		return 0, nil, err
+	}
+	if !bytes.Contains(kept, []byte(startExitPrefix)) {
+		closing = []byte(startExitLine(exit))
+		if tail == 1 {
+			return info.Size(), closing, nil
+		}
+		tail = max(0, tail-1)
+		if len(kept) > 0 && !bytes.HasSuffix(kept, []byte("\n")) {
+			closing = append([]byte("\n"), closing...)
+		}
+	}
+	at, err = logStart(f, tail)
+	return at, closing, err
 }
 
 // logStart is where the last lines begin, or the first whole line that is kept.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -144,12 +145,12 @@ func (s *Server) DeleteSandbox(ctx context.Context, r *hostpb.DeleteSandboxReque
 }
 
 // GetSandbox tells what the host knows of one sandbox.
-func (s *Server) GetSandbox(_ context.Context, r *hostpb.GetSandboxRequest) (*hostpb.GetSandboxResponse, error) {
+func (s *Server) GetSandbox(ctx context.Context, r *hostpb.GetSandboxRequest) (*hostpb.GetSandboxResponse, error) {
 	i, err := s.c.find(r.GetSandboxId())
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	return &hostpb.GetSandboxResponse{Sandbox: s.c.show(i)}, nil
+	return &hostpb.GetSandboxResponse{Sandbox: s.c.inspect(ctx, i)}, nil
 }
 
 // ListSandboxes tells all sandboxes of the host.
@@ -271,10 +272,24 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 	data := &received{stream: stream}
 	ctx, cancel := i.during(stream.Context())
 	defer cancel()
-	if err := i.guest.write(ctx, placeOf(target), target.GetPath(), target.GetUser(), data); err != nil {
+	if err := i.guest.write(ctx, placeOf(target), target.GetPath(), s.c.uploadUser(i, target), data); err != nil {
 		return s.c.explain(i, err)
 	}
 	return stream.SendAndClose(&hostpb.WriteFileResponse{WrittenBytes: data.total})
+}
+
+// uploadUser returns the user that an upload is for. A sandbox's user other than
+// root is named for an archive: an older guest would keep the archive's owners.
+func (c *Cubelet) uploadUser(s *instance, target *hostpb.WriteFileTarget) string {
+	if target.GetUser() != "" || !target.GetArchive() {
+		return target.GetUser()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if user, _, _ := strings.Cut(s.entry.User, ":"); user == "" || user == "root" || user == "0" {
+		return ""
+	}
+	return s.entry.User
 }
 
 // received reads the data of a client's messages.
