@@ -122,6 +122,8 @@ type Job struct {
 	PhaseStartedMS     map[string]int64 `json:"phase_started_ms,omitempty"` // phase -> unix milliseconds
 	CreatedAt          string           `json:"created_at,omitempty"`       // RFC 3339, UTC
 	UpdatedAt          string           `json:"updated_at,omitempty"`
+	// Warnings describe the parts of the image's configuration that the template does not apply.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Artifact is an artifact as shown, without anything secret.
@@ -283,6 +285,7 @@ type JobReport struct {
 	ObjectKey      string       `json:"object_key,omitempty"`
 	ImageConfig    *ImageConfig `json:"image_config,omitempty"`
 	Reused         bool         `json:"reused,omitempty"`
+	Warnings       []string     `json:"warnings,omitempty"` // see Job.Warnings
 }
 
 // LogEntry is a line that a builder says of its job.

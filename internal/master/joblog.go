@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -80,6 +81,17 @@ func logPhase(tx *store.Tx, before, now template.Job) []string {
 	default:
 		return []string{fmt.Sprintf("phase %s, after %s of %s", now.Phase, short(tx.Now.Sub(began)), before.Phase)}
 	}
+}
+
+// jobWarnings returns the warnings about a job's image, from its stored report.
+func jobWarnings(j template.Job) []string {
+	var report struct {
+		Warnings []string `json:"warnings"`
+	}
+	if json.Unmarshal(j.Result, &report) != nil {
+		return nil // the job has built nothing
+	}
+	return report.Warnings
 }
 
 // logDone words the outcome of a job that came to something.

@@ -31,9 +31,13 @@ type injection struct {
 	guestSum  string // sha256, in hex
 	guestSize int64
 	ca        []byte // certificates in PEM; empty: none
+
+	dirs []string // that the image's configuration names
+	user string   // owner of those that are created
 }
 
-// inject puts in the guest, what the runtime mounts on, and the certificates.
+// inject puts in the guest, what the runtime mounts on, the directories that the
+// configuration names, and the certificates.
 // The image's own limits do not count for it.
 func (p *placer) inject(ctx context.Context, what injection) (*injector, error) {
 	if err := fail.Point("rootfs.inject"); err != nil {
@@ -49,6 +53,9 @@ func (p *placer) inject(ctx context.Context, what injection) (*injector, error) 
 		return nil, err
 	}
 	if err := i.guest(what); err != nil {
+		return nil, err
+	}
+	if err := i.directories(what.dirs, what.user); err != nil {
 		return nil, err
 	}
 	if len(what.ca) > 0 {

@@ -17,6 +17,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -112,8 +113,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 		return nil, err
 	}
 	im.Digest, im.CompressedBytes, im.Layers = im.src.Digest, im.src.CompressedBytes, len(im.src.Layers)
-	c := im.src.Config
-	im.Config = template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User}
+	im.Config = runConfig(im.src.Config)
 	im.told.total(im.CompressedBytes, im.Layers)
 	return im, nil
 }
@@ -123,7 +123,8 @@ func (im *Image) Close() error { return im.src.Close() }
 
 // ContentKey names the bytes that WriteTo will make.
 func (im *Image) ContentKey() string {
-	holds := sha256.Sum256([]byte(strings.Join(append([]string{im.src.ConfigDigest}, im.src.DiffIDs()...), "\n")))
+	parts := slices.Concat([]string{im.src.ConfigDigest}, im.src.DiffIDs(), im.directories())
+	holds := sha256.Sum256([]byte(strings.Join(parts, "\n")))
 	return template.ContentKey(template.ContentInputs{
 		Format: Format, ImageDigest: hex.EncodeToString(holds[:]), GuestSHA256: im.guestSum, CASHA256: im.CASHA256(), Policy: im.req.Policy.String(),
 	})

@@ -91,7 +91,7 @@ func (im *Image) build() *build {
 	b := &build{
 		reference: im.Reference, digest: im.Digest, key: im.ContentKey(),
 		limits: im.req.Limits.filled(), policy: im.req.Policy.filled(),
-		put:  injection{guestPath: im.req.GuestPath, guestSum: im.guestSum, guestSize: im.guestSize, ca: im.ca},
+		put:  injection{guestPath: im.req.GuestPath, guestSum: im.guestSum, guestSize: im.guestSize, ca: im.ca, dirs: im.directories(), user: im.Config.User},
 		tell: im.told.enter, room: im.room,
 	}
 	for i, l := range im.src.Layers {

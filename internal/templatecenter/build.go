@@ -252,9 +252,13 @@ func (c *Center) run(ctx context.Context, j claim, req cubeapi.FromImageRequest,
 		return err
 	}
 	t.identify(im.Digest, spec)
+	warnings := im.Warnings(req.ExposedPorts)
+	for _, w := range warnings {
+		t.say("warning: %s", w)
+	}
 	id := template.ArtifactIDOf(im.ContentKey())
 	for {
-		locked, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error { return c.settle(ctx, j, im, spec, t) })
+		locked, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error { return c.settle(ctx, j, im, spec, warnings, t) })
 		if err != nil || locked {
 			return err
 		}
@@ -271,13 +275,13 @@ func lockOf(id template.ArtifactID) string { return id.BuildLock() }
 
 // settle makes the artifact and tells of it. It runs under the lock until the
 // master has the row: the next in line must find it.
-func (c *Center) settle(ctx context.Context, j claim, im *rootfs.Image, spec string, t *teller) error {
+func (c *Center) settle(ctx context.Context, j claim, im *rootfs.Image, spec string, warnings []string, t *teller) error {
 	for try := 1; ; try++ {
 		done, err := c.make(ctx, j, im, t)
 		if err != nil {
 			return err
 		}
-		done.TemplateID, done.SpecFingerprint = string(j.job.TemplateID), spec
+		done.TemplateID, done.SpecFingerprint, done.Warnings = string(j.job.TemplateID), spec, warnings
 		t.close()
 		if err := fail.Point("templatecenter.before_built"); err != nil {
 			return err

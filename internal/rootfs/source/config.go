@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func readConfig(raw []byte, l Limits) (imageConfig, error) {
 	if c.diffIDs, err = readDiffIDs(m, l); err != nil {
 		return c, err
 	}
-	run, err := nested("config.config", m, "config", "Entrypoint", "Cmd", "Env", "WorkingDir", "User", "ExposedPorts", "Labels")
+	run, err := nested("config.config", m, "config", "Entrypoint", "Cmd", "Env", "WorkingDir", "User", "ExposedPorts", "Volumes", "Labels")
 	if err != nil {
 		return c, err
 	}
@@ -96,10 +97,37 @@ func readRun(m map[string]json.RawMessage, l Limits) (Config, error) {
 		*f.to = s
 	}
 	var err error
-	if c.ExposedPorts, err = readPorts(m, l); err != nil {
+	if c.ExposedPorts, err = readSet(m, "ExposedPorts", "port", maxName, l); err != nil {
 		return c, err
 	}
+	if c.Volumes, err = readSet(m, "Volumes", "volume", maxPath, l); err != nil {
+		return c, err
+	}
+	c.Other = otherFields(m)
 	return c, checkLabels(m, l)
+}
+
+// otherFields lists the fields that are set and have no member in Config.
+func otherFields(m map[string]json.RawMessage) (names []string) {
+	read := []string{"Entrypoint", "Cmd", "Env", "WorkingDir", "User", "ExposedPorts", "Volumes"}
+	for name, raw := range m {
+		if !slices.Contains(read, name) && !isDefault(name, raw) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// isDefault reports whether a field is empty, or is a health check that is
+// turned off.
+func isDefault(name string, raw json.RawMessage) bool {
+	var check struct{ Test []string }
+	if name == "Healthcheck" && json.Unmarshal(raw, &check) == nil {
+		return len(check.Test) == 0 || check.Test[0] == "NONE"
+	}
+	var compact bytes.Buffer
+	return json.Compact(&compact, raw) == nil && slices.Contains([]string{"null", "false", "0", `""`, "[]", "{}"}, compact.String())
 }
 
 // allow bounds a list of strings that will be given to a program.
@@ -120,21 +148,21 @@ func (l Limits) allow(what string, list []string) error {
 	return nil
 }
 
-// readPorts: the names of the members are the ports.
-func readPorts(m map[string]json.RawMessage, l Limits) ([]string, error) {
-	ports, err := nested("config.ExposedPorts", m, "ExposedPorts")
+// readSet reads a field whose values are the member names of an object.
+func readSet(m map[string]json.RawMessage, field, item string, most int, l Limits) ([]string, error) {
+	members, err := nested("config."+field, m, field)
 	if err != nil {
 		return nil, err
 	}
 	var list []string
-	for p := range ports {
-		if len(p) > maxName {
-			return nil, fault.New(fault.ImageConfigBad, "its port %.200q has %d bytes, at most %d are taken", p, len(p), maxName)
+	for name := range members {
+		if len(name) > most {
+			return nil, fault.New(fault.ImageConfigBad, "its %s %.200q has %d bytes, at most %d are taken", item, name, len(name), most)
 		}
-		list = append(list, p)
+		list = append(list, name)
 	}
 	slices.Sort(list)
-	return list, l.allow("ExposedPorts", list)
+	return list, l.allow(field, list)
 }
 
 // checkLabels bounds what is otherwise not looked at.

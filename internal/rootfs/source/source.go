@@ -93,6 +93,10 @@ type Config struct {
 	Entrypoint, Cmd, Env []string
 	WorkingDir, User     string
 	ExposedPorts         []string // 80/tcp, sorted
+	Volumes              []string // sorted
+	// Other names the remaining fields that the image sets to a value other than
+	// the default, sorted.
+	Other []string
 }
 
 // Layer is one layer as manifest and config name it, base first.
