@@ -1,16 +1,13 @@
 package main
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
+	"sync"
 
-	"github.com/goccy/go-yaml"
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -29,6 +26,8 @@ type app struct {
 	address, apiKey     string
 	output              string
 	wide                bool // a table of all columns
+
+	warned sync.Map // the warnings that were printed
 }
 
 // wide marks a command that has a wider table, which -o wide asks for.
@@ -64,6 +63,7 @@ func (a *app) root() *cobra.Command {
 	c.AddCommand(a.ctlCommand(), a.certsCommand())
 	c.InitDefaultCompletionCmd()
 	codeRefusals(c)
+	readAsTyped(c)
 	return c
 }
 
@@ -115,7 +115,15 @@ func (a *app) load() (*config.Loaded, error) {
 // client returns a client of the master: from flags, environment, or what
 // `paddock up` left.
 func (a *app) client() (*cubeapi.Client, error) {
-	address, key := first(a.address, os.Getenv("PADDOCK_ADDRESS")), first(a.apiKey, os.Getenv("PADDOCK_API_KEY"))
+	// Both are often read from a file, with its byte order mark and line end.
+	trim := func(s string) string { return strings.TrimSpace(strings.TrimPrefix(s, "\ufeff")) }
+	address, key := trim(first(a.address, os.Getenv("PADDOCK_ADDRESS"))), trim(first(a.apiKey, os.Getenv("PADDOCK_API_KEY")))
+	if strings.ContainsFunc(key, unsafeRune) {
+		return nil, &fault.Error{Code: fault.InvalidInput, Message: "the API key contains a line break or another control character", Remedy: "give --api-key or PADDOCK_API_KEY the key alone, on one line"}
+	}
+	if address != "" && !strings.Contains(address, "://") {
+		return nil, fault.New(fault.InvalidInput, "address of the master: must begin with http:// or https://, such as http://127.0.0.1:8089")
+	}
 	if address == "" || key == "" {
 		dir := first(a.dataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
 		left, err := datadir.ReadClient(dir)
@@ -124,7 +132,7 @@ func (a *app) client() (*cubeapi.Client, error) {
 		}
 		address, key = first(address, left.Address), first(key, left.APIKey)
 	}
-	return cubeapi.NewClient(address, key), nil
+	return cubeapi.NewClient(address, key).OnWarnings(a.warn), nil
 }
 
 func first(words ...string) string {
@@ -134,50 +142,4 @@ func first(words ...string) string {
 		}
 	}
 	return ""
-}
-
-// show prints v as asked; table prints it for people.
-func (a *app) show(v any, table func(w io.Writer)) error {
-	switch a.output {
-	case "json":
-		e := json.NewEncoder(a.stdout)
-		e.SetIndent("", "  ")
-		return e.Encode(v)
-	case "yaml":
-		// By way of JSON, so that both have the same names.
-		b, err := json.Marshal(v)
-		if err == nil {
-			b, err = yaml.JSONToYAML(b)
-		}
-		if err != nil {
-			return err
-		}
-		_, err = a.stdout.Write(b)
-		return err
-	}
-	w := tabwriter.NewWriter(a.stdout, 0, 4, 2, ' ', 0)
-	table(w)
-	return w.Flush()
-}
-
-// showError tells what failed, why, and what to do.
-func (a *app) showError(err error) {
-	d := fault.DetailOf(err)
-	if fault.Of(err) == fault.Bug && !errors.Is(err, fault.Bug) {
-		d = fault.Detail{Code: "failed", Message: err.Error()}
-	}
-	if a.output == "json" {
-		e := json.NewEncoder(a.stderr)
-		e.SetIndent("", "  ")
-		_ = e.Encode(map[string]fault.Detail{"error": d}) // stderr is all there is
-		return
-	}
-	// The message has its cause at its end already.
-	fmt.Fprintf(a.stderr, "Error: %s\n", strings.TrimSuffix(d.Message, ": "+d.Cause))
-	if d.Cause != "" {
-		fmt.Fprintf(a.stderr, "Cause: %s\n", strings.ReplaceAll(d.Cause, "\n", "\n       "))
-	}
-	if d.Remedy != "" {
-		fmt.Fprintf(a.stderr, "Remedy: %s\n", d.Remedy)
-	}
 }

@@ -33,7 +33,7 @@ func (a *app) auditCommand() *cobra.Command {
 			return a.show(all, func(w io.Writer) {
 				fmt.Fprintln(w, "AT\tACTOR\tACTION\tSUBJECT\tDETAIL")
 				for _, e := range all {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.At, e.Actor, e.Action, e.Subject, words(pairs(e.Detail)))
+					printf(w, "%s\t%s\t%s\t%s\t%s\n", e.At, e.Actor, e.Action, e.Subject, words(pairs(e.Detail)))
 				}
 			})
 		})

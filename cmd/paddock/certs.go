@@ -82,7 +82,7 @@ func (a *app) showCerts(dir string) error {
 	return a.show(rows, func(w io.Writer) {
 		fmt.Fprintln(w, "FILE\tEXPIRES\tCONTROLLER\tNAMES")
 		for _, r := range rows {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.File, r.Expires.Format(time.RFC3339), first(r.Controller, "-"), first(strings.Join(r.Names, ","), "-"))
+			printf(w, "%s\t%s\t%s\t%s\n", r.File, r.Expires.Format(time.RFC3339), first(r.Controller, "-"), first(strings.Join(r.Names, ","), "-"))
 		}
 	})
 }

@@ -21,7 +21,7 @@ func (a *app) configCommand() *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			l, err := a.load()
 			for _, n := range l.Notices {
-				fmt.Fprintln(a.stderr, "Notice:", n)
+				printf(a.stderr, "Notice: %s\n", n)
 			}
 			return errors.Join(err, a.showConfig(l))
 		},
@@ -49,7 +49,7 @@ func (a *app) showConfig(l *config.Loaded) error {
 			if value == "" {
 				value = "-"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\n", s.Key, value, s.Source)
+			printf(w, "%s\t%s\t%s\n", s.Key, value, s.Source)
 		}
 	})
 }

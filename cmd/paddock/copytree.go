@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 
@@ -40,7 +39,7 @@ func (a *app) uploadTree(ctx context.Context, api *cubeapi.Client, source, box, 
 // tellLeft tells of files that an archive cannot have.
 func (a *app) tellLeft(n int) {
 	if n > 0 {
-		fmt.Fprintf(a.stderr, "%d sockets, pipes or devices were left out\n", n)
+		printf(a.stderr, "%d sockets, pipes or devices were left out\n", n)
 	}
 }
 

@@ -187,7 +187,7 @@ func (t *ctl) watchSignals(ctx context.Context, client *controlclient.Client, re
 		return controlclient.Fault(err)
 	}
 	if header, _ := stream.Header(); header != nil && t.output == "table" { // Recv reports a refusal
-		fmt.Fprintf(t.stderr, "Watching at epoch %d. This does not renew the lease.\n", r.GetEpoch())
+		printf(t.stderr, "Watching at epoch %d. This does not renew the lease.\n", r.GetEpoch())
 	}
 	for {
 		signal, err := stream.Recv()

@@ -228,7 +228,7 @@ func printPaths(w io.Writer, path string, v any) {
 			text = strconv.Quote(text)
 		}
 		if text != "" {
-			fmt.Fprintf(w, "%s\t%s\n", path[1:], text)
+			printf(w, "%s\t%s\n", path[1:], text)
 		}
 	}
 }

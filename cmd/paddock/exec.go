@@ -48,8 +48,17 @@ func (a *app) execCommand() *cobra.Command {
 					timeout = inputTimeout
 				}
 			}
-			r.TimeoutMS = timeout.Milliseconds()
+			if err := requireUTF8("the command, an argument or --cwd", append([]string{r.Cwd}, r.Command...)...); err != nil {
+				return err
+			}
+			if r.TimeoutMS = timeout.Milliseconds(); timeout > 0 {
+				r.TimeoutMS = max(1, r.TimeoutMS)
+			} else if timeout == 0 && !detach {
+				a.warnf("--timeout 0 means the default of %s; for a command without a limit use --detach", execTimeout)
+			}
 			switch {
+			case timeout < 0:
+				return fault.New(fault.InvalidInput, "--timeout %s: must not be negative", timeout)
 			case onTerminal && !interactive:
 				return fault.New(fault.InvalidInput, "-t goes with -i: a terminal without input is none")
 			case detach && interactive:
@@ -61,9 +70,9 @@ func (a *app) execCommand() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringToStringVar(&r.Envs, "env", nil, "environment variable NAME=VALUE")
+	a.pairFlags(f, &r.Envs, "env", "e", "environment variable")
 	f.StringVar(&r.Cwd, "cwd", "", "working directory")
-	f.StringVar(&r.User, "user", "", "user of the image (default root)")
+	f.StringVar(&r.User, "user", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
 	f.DurationVar(&timeout, "timeout", execTimeout, "end the command after this long; with -i the default is 24h")
 	f.BoolVarP(&interactive, "stdin", "i", false, "pass standard input to the command while it runs")
 	f.BoolVarP(&onTerminal, "tty", "t", false, "with -i: the command runs on a terminal")
@@ -74,7 +83,7 @@ func (a *app) execCommand() *cobra.Command {
 // detached starts a command and prints its process.
 func (a *app) detached(ctx context.Context, api *cubeapi.Client, r cubeapi.ExecRequest) error {
 	r.Detach, r.TimeoutMS = true, 0
-	_, err := api.ExecWith(ctx, r, cubeapi.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { fmt.Fprintln(a.stdout, pid) }})
+	_, err := api.ExecWith(ctx, r, cubeapi.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { printf(a.stdout, "%v\n", pid) }})
 	return err
 }
 
@@ -186,7 +195,7 @@ func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 	if err == nil || errors.Is(err, fault.NoSuchThing) || ctx.Err() != nil {
 		return nil
 	}
-	fmt.Fprintf(s.talk, "The signal could not be passed on, and the command may still run: %v\n", err)
+	printf(s.talk, "The signal could not be passed on, and the command may still run: %v\n", err)
 	return err
 }
 
@@ -207,10 +216,13 @@ func (s *session) outcome(cause error, exit cubeapi.ExecExit, err error) error {
 	case err != nil:
 		return err
 	case exit.Signal != "":
-		fmt.Fprintln(s.talk, "ended by signal:", exit.Signal)
-		if exit.Reason != "" {
-			fmt.Fprintln(s.talk, exit.Reason)
-		}
+		printf(s.talk, "ended by signal: %s\n", exit.Signal)
+	}
+	if exit.Reason != "" { // a command can succeed although some of its processes were killed
+		printf(s.talk, "%v\n", exit.Reason)
+	}
+	switch {
+	case exit.Signal != "":
 		return bySignal(exit.SignalNumber)
 	case exit.Code != 0:
 		return exitStatus(exit.Code)

@@ -42,14 +42,14 @@ func (a *app) printHosts(w io.Writer, all []cubeapi.Host) {
 	if a.wide {
 		head += "\tZONE\tLOAD\tDISK\tQUOTA\tLABELS"
 	}
-	fmt.Fprintln(w, head+"\tREASON")
+	_, _ = io.WriteString(w, head+"\tREASON\n") // a table is written to memory
 	for _, h := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d/%dm\t%d/%d\t%d/%d\t%s\t%d", h.NodeID, h.HostIP, h.InstanceType, h.Health, h.Allocated.MilliCPU, h.Allocatable.MilliCPU,
+		printf(w, "%s\t%s\t%s\t%s\t%d/%dm\t%d/%d\t%d/%d\t%s\t%d", h.NodeID, h.HostIP, h.InstanceType, h.Health, h.Allocated.MilliCPU, h.Allocatable.MilliCPU,
 			h.Allocated.MemBytes>>20, h.Allocatable.MemBytes>>20, h.Sandboxes, h.Allocatable.Slots, creating(h.Usage), len(h.Artifacts))
 		if a.wide {
-			fmt.Fprintf(w, "\t%s\t%.1f\t%.0f%%\t%s\t%s", h.Zone, h.Usage.CPULoad, h.Usage.StorageDisk, quotaWord(h.Quota), labelWords(h.Labels))
+			printf(w, "\t%s\t%.1f\t%.0f%%\t%s\t%s", h.Zone, h.Usage.CPULoad, h.Usage.StorageDisk, quotaWord(h.Quota), labelWords(h.Labels))
 		}
-		fmt.Fprintf(w, "\t%s\n", oneLine(h.Reason))
+		printf(w, "\t%s\n", oneLine(h.Reason))
 	}
 }
 
@@ -81,7 +81,7 @@ func labelWords(labels map[string]string) string {
 
 func printHost(w io.Writer, h *cubeapi.Host) {
 	line := func(name, format string, values ...any) {
-		fmt.Fprintf(w, "%s:\t"+format+"\n", append([]any{name}, values...)...)
+		printf(w, "%s:\t"+format+"\n", append([]any{name}, values...)...)
 	}
 	some := func(name, value string) {
 		if value != "" {

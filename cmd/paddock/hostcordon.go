@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -23,7 +21,7 @@ func (a *app) cordonCommand(cordoned bool) *cobra.Command {
 			return each(given, func(id string) error {
 				_, err := api.CordonHost(c.Context(), id, cordoned)
 				if err == nil {
-					fmt.Fprintf(a.stderr, "host %sed: %s\n", c.Name(), id)
+					printf(a.stderr, "host %sed: %s\n", c.Name(), id)
 				}
 				return err
 			})

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -20,7 +18,7 @@ func (a *app) hostRemoveCommand() *cobra.Command {
 				return each(given, func(id string) error {
 					err := api.RemoveHost(c.Context(), id, force)
 					if err == nil {
-						fmt.Fprintln(a.stderr, "host removed:", id)
+						printf(a.stderr, "host removed: %s\n", id)
 					}
 					return err
 				})

@@ -31,7 +31,7 @@ func (a *app) hostDrainCommand() *cobra.Command {
 				err := each(given, func(id string) error {
 					d, err := api.DrainHost(c.Context(), id, cubeapi.HostDrainRequest{DeadlineSeconds: int64(timeout / time.Second), Force: force})
 					if err == nil {
-						fmt.Fprintf(a.stderr, "host %s: %s\n", id, drainWords(d))
+						printf(a.stderr, "host %s: %s\n", id, drainWords(d))
 					}
 					return err
 				})
@@ -58,7 +58,7 @@ func (a *app) awaitDrain(ctx context.Context, api *cubeapi.Client, id string) er
 		case err != nil:
 			return err
 		case d.State == string(host.Drained):
-			fmt.Fprintln(a.stderr, "host drained:", id)
+			printf(a.stderr, "host drained: %s\n", id)
 			return nil
 		case d.State == string(host.Overdue):
 			return fault.New(fault.StateConflict, "host %s has %d sandboxes left, and nobody may end them: give them more time, or use --force", id, d.Left)
@@ -95,7 +95,7 @@ func (a *app) hostLabelCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.show(h, func(w io.Writer) { fmt.Fprintf(w, "labels:\t%s\n", labelWords(h.Labels)) })
+				return a.show(h, func(w io.Writer) { printf(w, "labels:\t%s\n", labelWords(h.Labels)) })
 			})
 		},
 	}
@@ -140,7 +140,7 @@ func (a *app) hostQuotaCommand() *cobra.Command {
 					state = &cubeapi.HostQuotaState{}
 				}
 				return a.show(state, func(w io.Writer) {
-					fmt.Fprintf(w, "quota:\t%s\nallocatable:\t%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes\n", quotaWords(state), h.Allocatable.MilliCPU, h.Allocatable.MemBytes>>20, h.Allocatable.DiskBytes>>20, h.Allocatable.Slots)
+					printf(w, "quota:\t%s\nallocatable:\t%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes\n", quotaWords(state), h.Allocatable.MilliCPU, h.Allocatable.MemBytes>>20, h.Allocatable.DiskBytes>>20, h.Allocatable.Slots)
 				})
 			})
 		},

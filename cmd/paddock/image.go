@@ -221,9 +221,9 @@ func (a *app) describeImage(ctx context.Context, im *ext4.Image, file string) er
 
 func printImage(w io.Writer, i imageInfo) {
 	n := i.Entries
-	fmt.Fprintf(w, "file:\t%s\nsize:\t%d bytes (%d MiB)\nuuid:\t%s\nlabel:\t%s\nmade_at:\t%s\n", shown(i.File), i.SizeBytes, i.SizeBytes>>20, i.UUID, shown(i.Label), i.MadeAt.Format(time.RFC3339))
-	fmt.Fprintf(w, "blocks:\t%d of %d bytes, %d free\ninodes:\t%d, %d free\ngroups:\t%d of %d blocks\nfeatures:\t%s\n",
+	printf(w, "file:\t%s\nsize:\t%d bytes (%d MiB)\nuuid:\t%s\nlabel:\t%s\nmade_at:\t%s\n", shown(i.File), i.SizeBytes, i.SizeBytes>>20, i.UUID, shown(i.Label), i.MadeAt.Format(time.RFC3339))
+	printf(w, "blocks:\t%d of %d bytes, %d free\ninodes:\t%d, %d free\ngroups:\t%d of %d blocks\nfeatures:\t%s\n",
 		i.Blocks, i.BlockBytes, i.FreeBlocks, i.Inodes, i.FreeInodes, i.Groups, i.GroupBlocks, strings.Join(i.Features, " "))
-	fmt.Fprintf(w, "entries:\t%d: %d files, %d directories, %d symlinks, %d devices, %d others; %d are further hard links\n", n.Total, n.Files, n.Directories, n.Symlinks, n.Devices, n.Others, n.HardLinks)
-	fmt.Fprintf(w, "file_bytes:\t%d, stored in %d\n", n.FileBytes, n.StoredBytes)
+	printf(w, "entries:\t%d: %d files, %d directories, %d symlinks, %d devices, %d others; %d are further hard links\n", n.Total, n.Files, n.Directories, n.Symlinks, n.Devices, n.Others, n.HardLinks)
+	printf(w, "file_bytes:\t%d, stored in %d\n", n.FileBytes, n.StoredBytes)
 }

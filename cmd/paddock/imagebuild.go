@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -51,11 +50,10 @@ FILE appears whole or not at all, and nothing else is left behind.`,
 				return err
 			}
 			if b.passwordIn {
-				text, err := io.ReadAll(io.LimitReader(a.stdin, 1<<16))
-				if err != nil {
-					return fault.Wrap(fault.InvalidInput, err, "--registry-password-stdin")
+				var err error
+				if b.request.Auth.Password, err = a.readPassword(); err != nil {
+					return err
 				}
-				b.request.Auth.Password = strings.TrimSpace(string(text))
 			}
 			return a.buildImage(c.Context(), b)
 		},
@@ -229,26 +227,26 @@ type builtImage struct {
 }
 
 func printBuilt(w io.Writer, file string, r *rootfs.Receipt) {
-	fmt.Fprintf(w, "file:\t%s\n", shown(file))
+	printf(w, "file:\t%s\n", shown(file))
 	printReceipt(w, r)
 }
 
 func printReceipt(w io.Writer, r *rootfs.Receipt) {
 	n := r.Counts
-	fmt.Fprintf(w, "sha256:\t%s\nsize:\t%d bytes (%d MiB)\nimage:\t%s\ndigest:\t%s\ncontent_key:\t%s\nuuid:\t%s\n", r.SHA256, r.SizeBytes, r.SizeBytes>>20, shown(r.Reference), r.Digest, r.ContentKey, r.UUID)
-	fmt.Fprintf(w, "layers:\t%d\nentries:\t%d: %d files, %d directories, %d symlinks, %d devices, %d FIFOs; %d are further hard links\n", len(r.Layers), n.Names, n.Files, n.Directories, n.Symlinks, n.Devices, n.FIFOs, n.HardLinks)
-	fmt.Fprintf(w, "kept:\t%d setuid or setgid, %d with capabilities\n", n.Setuid, n.Capabilities)
+	printf(w, "sha256:\t%s\nsize:\t%d bytes (%d MiB)\nimage:\t%s\ndigest:\t%s\ncontent_key:\t%s\nuuid:\t%s\n", r.SHA256, r.SizeBytes, r.SizeBytes>>20, shown(r.Reference), r.Digest, r.ContentKey, r.UUID)
+	printf(w, "layers:\t%d\nentries:\t%d: %d files, %d directories, %d symlinks, %d devices, %d FIFOs; %d are further hard links\n", len(r.Layers), n.Names, n.Files, n.Directories, n.Symlinks, n.Devices, n.FIFOs, n.HardLinks)
+	printf(w, "kept:\t%d setuid or setgid, %d with capabilities\n", n.Setuid, n.Capabilities)
 	s := n.Stripped
 	attributes := int64(0)
 	for _, x := range s.Xattrs {
 		attributes += x
 	}
-	fmt.Fprintf(w, "stripped:\t%d devices, %d FIFOs, %d whiteouts of an overlay, %d setuid or setgid, %d capabilities, %d attributes\n", s.Devices, s.FIFOs, s.OverlayWhiteouts, s.Setuid, s.Capabilities, attributes)
+	printf(w, "stripped:\t%d devices, %d FIFOs, %d whiteouts of an overlay, %d setuid or setgid, %d capabilities, %d attributes\n", s.Devices, s.FIFOs, s.OverlayWhiteouts, s.Setuid, s.Capabilities, attributes)
 	for _, i := range r.Injected {
-		fmt.Fprintf(w, "put in:\t%s: %s, %s\n", shown(i.Path), i.What, i.How)
+		printf(w, "put in:\t%s: %s, %s\n", shown(i.Path), i.What, i.How)
 	}
 	for _, text := range r.NotWritten {
-		fmt.Fprintf(w, "left out:\t%s\n", shown(text))
+		printf(w, "left out:\t%s\n", shown(text))
 	}
 }
 

@@ -145,7 +145,7 @@ func (a *app) listTree(ctx context.Context, im *ext4.Image, path string) error {
 		}
 		e, err := entryOf(im, at, s)
 		if err == nil && a.output == "table" { // not kept: there may be millions
-			_, err = fmt.Fprintln(a.stdout, e.line())
+			_, err = io.WriteString(a.stdout, e.line()+"\n")
 			return err
 		}
 		all = append(all, e)

@@ -179,11 +179,11 @@ func advance(list []chunkRun, n int64) []chunkRun {
 
 func (a *app) showChecked(c checked) error {
 	return a.show(c, func(w io.Writer) {
-		fmt.Fprintf(w, "file:\t%s\n", shown(c.File))
+		printf(w, "file:\t%s\n", shown(c.File))
 		f := c.Format
-		fmt.Fprintf(w, "format:\tok: %d inodes, %d directories, %d names, %d extents, %d blocks in use\n", f.Inodes, f.Directories, f.Names, f.Extents, f.UsedBlocks)
+		printf(w, "format:\tok: %d inodes, %d directories, %d names, %d extents, %d blocks in use\n", f.Inodes, f.Directories, f.Names, f.Extents, f.UsedBlocks)
 		if c.SHA256 != "" {
-			fmt.Fprintf(w, "sha256:\tok: %s\nchunks:\tok: %d\n", c.SHA256, c.Chunks)
+			printf(w, "sha256:\tok: %s\nchunks:\tok: %d\n", c.SHA256, c.Chunks)
 		}
 	})
 }

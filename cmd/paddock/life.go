@@ -5,7 +5,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +41,7 @@ func (a *app) pauseCommand() *cobra.Command {
 			return each(given, func(id string) error {
 				s, err := api.Pause(c.Context(), cubeapi.PauseRequest{SandboxID: id, Memory: memory()})
 				if err == nil {
-					fmt.Fprintf(a.stderr, "sandbox paused: %s, %d MiB kept\n", id, s.KeptBytes>>20)
+					printf(a.stderr, "sandbox paused: %s, %d MiB kept\n", id, s.KeptBytes>>20)
 				}
 				return err
 			})
@@ -53,24 +52,26 @@ func (a *app) pauseCommand() *cobra.Command {
 }
 
 func (a *app) resumeCommand() *cobra.Command {
-	var timeout time.Duration
+	var timeout timeoutFlag
+	var filesOnly bool
 	c := &cobra.Command{Use: "resume SANDBOX...", Short: "Bring paused sandboxes back", Args: args(1, -1), RunE: func(c *cobra.Command, given []string) error {
 		return a.with(func(api *cubeapi.Client) error {
 			return each(given, func(id string) error {
-				r := cubeapi.ResumeRequest{SandboxID: id}
+				r := cubeapi.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
 				if c.Flags().Changed("timeout") {
-					n := cubeapi.Seconds(timeout)
+					n := a.seconds(timeout.d)
 					r.Timeout = &n
 				}
 				s, err := api.Resume(c.Context(), r)
 				if err == nil {
-					fmt.Fprintf(a.stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
+					printf(a.stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
 				}
 				return err
 			})
 		})
 	}}
-	c.Flags().DurationVar(&timeout, "timeout", 0, "how long nobody may use it from now on, such as 15m; -1s: for ever; unset: as before")
+	c.Flags().Var(&timeout, "timeout", "how long it may be idle from now on, such as 15m or 1d; never: no timeout; unset: as before")
+	c.Flags().BoolVar(&filesOnly, "files-only", false, "start from the saved files and discard the saved memory, so that programs start again; for a memory image that cannot be restored")
 	return c
 }
 
@@ -81,14 +82,11 @@ func (a *app) timeoutCommand() *cobra.Command {
 		Use: "timeout SANDBOX DURATION", Short: "Say how long nobody may use a sandbox", Args: args(2, 2),
 		Long: "Say how long nobody may use a sandbox, such as 15m: each use begins it anew. never ends it, 0 is over at once.",
 		RunE: func(c *cobra.Command, given []string) error {
-			r := cubeapi.TimeoutRequest{SandboxID: given[0], OnTimeout: onTimeout, Timeout: -1}
-			if given[1] != "never" {
-				d, err := time.ParseDuration(given[1])
-				if err != nil && given[1] != "0" || d < 0 {
-					return fault.New(fault.InvalidInput, "duration %q: write it as 90s, 15m or 2h, or never", given[1])
-				}
-				r.Timeout = cubeapi.Seconds(d)
+			var timeout timeoutFlag
+			if err := timeout.Set(given[1]); err != nil {
+				return fault.New(fault.InvalidInput, "duration %q: %v", given[1], err)
 			}
+			r := cubeapi.TimeoutRequest{SandboxID: given[0], OnTimeout: onTimeout, Timeout: a.seconds(timeout.d)}
 			if c.Flags().Changed("auto-resume") {
 				r.AutoResume = &autoResume
 			}
@@ -97,7 +95,7 @@ func (a *app) timeoutCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.show(s, func(w io.Writer) { fmt.Fprintln(w, endOf(*s)) })
+				return a.show(s, func(w io.Writer) { printf(w, "%v\n", endOf(*s)) })
 			})
 		},
 	}
@@ -115,17 +113,17 @@ func endOf(s cubeapi.Sandbox) string {
 }
 
 func (a *app) refreshCommand() *cobra.Command {
-	var d time.Duration
+	var d timeoutFlag
 	c := &cobra.Command{Use: "refresh SANDBOX", Short: "Count as a use of a sandbox", Args: args(1, 1), RunE: func(c *cobra.Command, given []string) error {
 		return a.with(func(api *cubeapi.Client) error {
-			s, err := api.Refresh(c.Context(), cubeapi.RefreshRequest{SandboxID: given[0], Duration: cubeapi.Seconds(d)})
+			s, err := api.Refresh(c.Context(), cubeapi.RefreshRequest{SandboxID: given[0], Duration: a.seconds(d.d)})
 			if err != nil {
 				return err
 			}
-			return a.show(s, func(w io.Writer) { fmt.Fprintln(w, endOf(*s)) })
+			return a.show(s, func(w io.Writer) { printf(w, "%v\n", endOf(*s)) })
 		})
 	}}
-	c.Flags().DurationVar(&d, "for", 0, "it does not end before so long from now, 1h at most; unset: its timeout")
+	c.Flags().Var(&d, "for", "it does not end before so long from now, 1h at most; unset: its timeout")
 	return c
 }
 
@@ -141,7 +139,7 @@ func (a *app) updateCommand() *cobra.Command {
 			if c.Flags().Changed("port") {
 				r.Ports = &ports
 			}
-			if c.Flags().Changed("label") {
+			if labels != nil {
 				r.Labels = &labels
 			}
 			if r.Network == nil && r.Ports == nil && r.Labels == nil {
@@ -157,7 +155,7 @@ func (a *app) updateCommand() *cobra.Command {
 		},
 	}
 	c.Flags().Int32SliceVar(&ports, "port", nil, "port that others may reach")
-	c.Flags().StringToStringVar(&labels, "label", nil, "label NAME=VALUE")
+	a.pairFlags(c.Flags(), &labels, "label", "l", "label")
 	network.add(c)
 	return c
 }
@@ -173,8 +171,8 @@ func (a *app) snapshotCommand() *cobra.Command {
 				return err
 			}
 			return a.show(s, func(w io.Writer) {
-				fmt.Fprintln(w, s.SnapshotID)
-				fmt.Fprintf(a.stderr, "kept on %s, %d MiB\n", s.HostID, s.SizeBytes>>20)
+				printf(w, "%v\n", s.SnapshotID)
+				printf(a.stderr, "kept on %s, %d MiB\n", s.HostID, s.SizeBytes>>20)
 			})
 		})
 	}}
@@ -189,7 +187,7 @@ func (a *app) rollbackCommand() *cobra.Command {
 			if _, err := api.Rollback(c.Context(), cubeapi.RollbackRequest{SandboxID: given[0], SnapshotID: given[1]}); err != nil {
 				return err
 			}
-			fmt.Fprintln(a.stderr, "sandbox rolled back:", given[0])
+			printf(a.stderr, "sandbox rolled back: %s\n", given[0])
 			return nil
 		})
 	}}
@@ -258,7 +256,7 @@ func (a *app) metricsCommand() *cobra.Command {
 			return a.show(list, func(w io.Writer) {
 				fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
 				for _, u := range list {
-					fmt.Fprintf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUUS)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
+					printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUUS)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
 				}
 			})
 		})

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"strconv"
@@ -85,7 +84,7 @@ func (a *app) portForward(ctx context.Context, api *cubeapi.Client, id, address 
 	ends := make(chan error, len(pairs))
 	slots := make(chan struct{}, maxForwarded)
 	for i, p := range pairs {
-		fmt.Fprintf(a.stdout, "%s -> %s:%d\n", listeners[i].Addr(), id, p.remote)
+		printf(a.stdout, "%s -> %s:%d\n", listeners[i].Addr(), id, p.remote)
 		work.Go(func() { ends <- a.carryAll(ctx, api, id, p.remote, listeners[i], slots, &work) })
 	}
 	select {
@@ -123,7 +122,7 @@ func (a *app) carryAll(ctx context.Context, api *cubeapi.Client, id string, port
 }
 
 // complain tells of one connection that failed; the others go on.
-func (a *app) complain(err error) { fmt.Fprintf(a.stderr, "connection: %v\n", err) }
+func (a *app) complain(err error) { printf(a.stderr, "connection: %v\n", err) }
 
 func carryOne(ctx context.Context, api *cubeapi.Client, id string, port int, conn net.Conn) error {
 	defer conn.Close()

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -28,7 +27,7 @@ func (a *app) sandboxCommand() *cobra.Command {
 			return a.show(list, func(w io.Writer) {
 				fmt.Fprintln(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
 				for _, s := range list {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, oneLine(s.Reason))
+					printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, oneLine(s.Reason))
 				}
 			})
 		})
@@ -37,7 +36,7 @@ func (a *app) sandboxCommand() *cobra.Command {
 	list.Flags().StringSliceVar(&q.States, "state", nil, "in one of these states, such as RUNNING or PAUSED")
 	list.Flags().StringVar(&q.HostID, "node", "", "on this host")
 	list.Flags().StringVar(&q.TemplateID, "template", "", "of this template, by id")
-	list.Flags().StringToStringVar(&q.Labels, "label", nil, "with label NAME=VALUE")
+	a.pairFlags(list.Flags(), &q.Labels, "label", "l", "with label")
 	info := &cobra.Command{Use: "info SANDBOX", Short: "Show one sandbox", Args: args(1, 1), RunE: func(c *cobra.Command, given []string) error {
 		return a.with(func(api *cubeapi.Client) error {
 			s, err := api.Sandbox(c.Context(), given[0])
@@ -52,7 +51,7 @@ func (a *app) sandboxCommand() *cobra.Command {
 			return each(given, func(id string) error {
 				err := api.DeleteSandbox(c.Context(), id)
 				if err == nil {
-					fmt.Fprintln(a.stderr, "sandbox deleted:", id)
+					printf(a.stderr, "sandbox deleted: %s\n", id)
 				}
 				return err
 			})
@@ -74,7 +73,7 @@ func (a *app) listSandboxes(ctx context.Context, api *cubeapi.Client, q cubeapi.
 		}
 		if all = append(all, page.Data...); page.Next == "" {
 			if len(page.Partial) > 0 {
-				fmt.Fprintln(a.stderr, "hosts that do not answer:", strings.Join(page.Partial, ", "))
+				printf(a.stderr, "hosts that do not answer: %s\n", strings.Join(page.Partial, ", "))
 			}
 			return all, nil
 		}
@@ -91,20 +90,6 @@ func each(list []string, do func(string) error) error {
 	return errors.Join(errs...)
 }
 
-func printSandbox(w io.Writer, s cubeapi.Sandbox) {
-	fmt.Fprintf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\ncreated_at:\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20, s.CreatedAt)
-	fmt.Fprintf(w, "driver:\t%s\nends_at:\t%s\n", s.Driver, endOf(s))
-	if s.Timeout > 0 {
-		fmt.Fprintf(w, "timeout:\t%s, then %s\n", time.Duration(s.Timeout)*time.Second, s.OnTimeout)
-	}
-	if s.KeptBytes > 0 {
-		fmt.Fprintf(w, "kept:\t%d MiB, memory: %t\n", s.KeptBytes>>20, s.Memory)
-	}
-	if s.Reason != "" {
-		fmt.Fprintf(w, "reason:\t%s\n", oneLine(s.Reason))
-	}
-}
-
 func (a *app) createCommand() *cobra.Command {
 	var r cubeapi.SandboxCreateRequest
 	var res cubeapi.Quantity
@@ -112,7 +97,7 @@ func (a *app) createCommand() *cobra.Command {
 	var network networkFlags
 	var privileges privilegeFlags
 	var several batchFlags
-	var timeout time.Duration
+	var timeout timeoutFlag
 	var secure bool
 	c := &cobra.Command{Use: "create TEMPLATE|SNAPSHOT", Short: "Make a sandbox of a template, by id or alias, or of a snapshot", Args: args(1, 1), RunE: func(c *cobra.Command, given []string) error {
 		r.TemplateID, r.Envs, r.Labels, r.Network = given[0], envs, labels, network.config(c)
@@ -122,9 +107,11 @@ func (a *app) createCommand() *cobra.Command {
 		if c.Flags().Changed("secure") {
 			r.Secure = &secure
 		}
-		if timeout > 0 {
-			n := cubeapi.Seconds(timeout)
+		if timeout.d > 0 {
+			n := a.seconds(timeout.d)
 			r.Timeout = &n
+		} else if timeout.given && timeout.d == 0 {
+			a.warnf("--timeout 0 means that the sandbox never times out")
 		}
 		if res != (cubeapi.Quantity{}) {
 			r.Containers = []cubeapi.Container{{Resources: &res}}
@@ -133,28 +120,36 @@ func (a *app) createCommand() *cobra.Command {
 			return err
 		}
 		if c.Flags().Changed("count") {
-			return a.createSeveral(c, r, several)
+			return a.createSeveral(c, r, res, several)
 		}
 		return a.with(func(api *cubeapi.Client) error {
 			answer, err := api.CreateSandbox(c.Context(), r)
 			if err != nil {
 				return err
 			}
+			if answer.Sandbox != nil {
+				a.warnOverridden(res, answer.Sandbox)
+			}
 			return a.show(answer, func(w io.Writer) {
-				fmt.Fprintln(w, answer.SandboxID)
-				fmt.Fprintf(a.stderr, "created on %s in %s ms\n", answer.HostID, answer.ExtInfo["cube-e2e"])
+				printf(w, "%v\n", answer.SandboxID)
+				printf(a.stderr, "created on %s in %s ms\n", answer.HostID, answer.ExtInfo["cube-e2e"])
+				if answer.Sandbox != nil && res != (cubeapi.Quantity{}) {
+					printf(a.stderr, "it has %s\n", sizesOf(answer.Sandbox))
+				}
 			})
 		})
 	}}
 	f := c.Flags()
-	f.StringToStringVar(&envs, "env", nil, "environment variable NAME=VALUE")
-	f.StringToStringVar(&labels, "label", nil, "label NAME=VALUE")
+	a.pairFlags(f, &envs, "env", "e", "environment variable")
+	a.pairFlags(f, &labels, "label", "l", "label")
+	f.Int32SliceVar(&r.Ports, "port", nil, "port to expose, in addition to the template's; the proxy then also reaches a server on 127.0.0.1")
+	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm, such as 256Mi or 1g; files there count as memory (default: the template's, else 64Mi)")
 	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template says")
-	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi, unless the template says")
+	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it; a bare number counts in Mi")
 	f.StringSliceVar(&r.Scope, "node", nil, "host that may be chosen")
 	f.IntVar(&several.count, "count", 1, "how many, in one step")
 	f.BoolVar(&several.all, "all-or-nothing", false, "with --count: none, unless all of them come to be")
-	f.DurationVar(&timeout, "timeout", 0, "how long nobody may use it, such as 15m; unset: for ever")
+	f.Var(&timeout, "timeout", "how long it may be idle, such as 15m or 1d; never, 0 or unset: no timeout")
 	f.StringVar(&r.OnTimeout, "on-timeout", "", "what becomes of it then: kill (the default) or pause")
 	f.BoolVar(&r.AutoResume, "auto-resume", false, "traffic wakes it when it is paused")
 	f.StringVar(&r.Driver, "driver", "", "the runtime: runsc, oci or microvm (default: the template's, else the host's)")
@@ -172,7 +167,7 @@ type batchFlags struct {
 }
 
 // createSeveral makes a batch.
-func (a *app) createSeveral(c *cobra.Command, r cubeapi.SandboxCreateRequest, several batchFlags) error {
+func (a *app) createSeveral(c *cobra.Command, r cubeapi.SandboxCreateRequest, asked cubeapi.Quantity, several batchFlags) error {
 	q := cubeapi.SandboxBatchRequest{SandboxCreateRequest: r, Count: several.count, Mode: cubeapi.BatchBestEffort}
 	if several.all {
 		q.Mode = cubeapi.BatchAll
@@ -181,6 +176,11 @@ func (a *app) createSeveral(c *cobra.Command, r cubeapi.SandboxCreateRequest, se
 		answer, err := api.CreateSandboxes(c.Context(), q)
 		if err != nil {
 			return err
+		}
+		if (asked.CPU != "" || asked.Mem != "") && len(answer.Data) > 0 && answer.Data[0].Error == nil {
+			if s, err := api.Sandbox(c.Context(), answer.Data[0].SandboxID); err == nil && s != nil { // the ids matter more than the warning
+				a.warnOverridden(asked, s)
+			}
 		}
 		return a.showBatch(answer)
 	})
@@ -191,7 +191,7 @@ func (a *app) showBatch(answer cubeapi.SandboxBatchAnswer) error {
 	err := a.show(answer, func(w io.Writer) {
 		for _, s := range answer.Data {
 			if s.Error == nil {
-				fmt.Fprintln(w, s.SandboxID)
+				printf(w, "%v\n", s.SandboxID)
 			}
 		}
 	})
@@ -210,7 +210,8 @@ func (a *app) showBatch(answer cubeapi.SandboxBatchAnswer) error {
 // copyCommand moves a file or a directory in or out, by which side names a
 // sandbox.
 func (a *app) copyCommand() *cobra.Command {
-	return &cobra.Command{
+	var user string
+	c := &cobra.Command{
 		Use: "cp SOURCE TARGET", Short: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams", Args: args(2, 2),
 		Long: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams.\n" +
 			"A directory's contents are put into the target, which is made if it is not there; what else is in it stays.",
@@ -221,6 +222,7 @@ func (a *app) copyCommand() *cobra.Command {
 				return fault.New(fault.InvalidInput, "of %q and %q exactly one must be SANDBOX:/path", given[0], given[1])
 			}
 			return a.with(func(api *cubeapi.Client) error {
+				api = api.FilesAs(user)
 				if in {
 					if info, err := os.Stat(given[0]); given[0] != "-" && err == nil && info.IsDir() {
 						return a.uploadTree(c.Context(), api, given[0], into, target)
@@ -245,6 +247,8 @@ func (a *app) copyCommand() *cobra.Command {
 			})
 		},
 	}
+	c.Flags().StringVarP(&user, "user", "u", "", "user in the sandbox, as NAME, UID or UID:GID, who owns what is uploaded (default: the user that commands run as)")
+	return c
 }
 
 func remotePath(s string) (id, path string, ok bool) {

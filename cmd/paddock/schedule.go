@@ -35,11 +35,10 @@ func (a *app) scheduleCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.warn(answer.Warnings)
 				if err := a.show(answer, func(w io.Writer) { printSchedule(w, answer) }); err != nil {
 					return err
 				}
-				fmt.Fprintf(a.stderr, "decided in %d us, %d us in all; nothing was made\n", answer.Select, answer.All)
+				printf(a.stderr, "decided in %d us, %d us in all; nothing was made\n", answer.Select, answer.All)
 				if !answer.Fits {
 					return exitStatus(fault.Of(fault.Parse(fault.Detail{Code: answer.Decision.Code}, 0)).Class.Exit)
 				}
@@ -49,7 +48,7 @@ func (a *app) scheduleCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&dryRun, "dry-run", false, "only say it")
-	w.add(c)
+	w.add(a, c)
 	f.IntVar(&q.Limit, "limit", 10, "hosts that are shown of those that fit, and of those that do not")
 	f.StringSliceVar(&q.Hosts, "host", nil, "show this host, wherever it stands")
 	f.StringVar(&q.Seed, "seed", "", "breaks ties; the same seed breaks them alike (default: by chance)")
@@ -65,13 +64,13 @@ type wishFlags struct {
 	scope               []string
 }
 
-func (w *wishFlags) add(c *cobra.Command) {
+func (w *wishFlags) add(a *app, c *cobra.Command) {
 	f := c.Flags()
 	f.StringVarP(&w.file, "file", "f", "", "create request in YAML or JSON, - for standard input; the other flags are laid over it")
 	f.StringVar(&w.res.CPU, "cpu", "", "CPU, such as 500m, unless the template says")
 	f.StringVar(&w.res.Mem, "memory", "", "memory, such as 1Gi, unless the template says")
-	f.StringToStringVar(&w.labels, "label", nil, "label NAME=VALUE")
-	f.StringToStringVar(&w.annotations, "annotation", nil, "annotation NAME=VALUE")
+	a.pairFlags(f, &w.labels, "label", "l", "label")
+	a.pairFlags(f, &w.annotations, "annotation", "", "annotation")
 	f.StringVar(&w.kind, "instance-type", "", "of the host, unless it is the template's")
 	f.StringSliceVar(&w.scope, "node", nil, "host or zone that may be chosen")
 }
@@ -122,47 +121,47 @@ func (a *app) wish(given []string, w wishFlags) (map[string]any, error) {
 func printSchedule(w io.Writer, a cubeapi.ScheduleAnswer) {
 	d := a.Decision
 	if a.Fits {
-		fmt.Fprintf(w, "fits:\tyes, on %s (%s)\n", d.HostID, a.HostIP)
+		printf(w, "fits:\tyes, on %s (%s)\n", d.HostID, a.HostIP)
 	} else {
-		fmt.Fprintf(w, "fits:\tno: %s\n", d.Code)
+		printf(w, "fits:\tno: %s\n", d.Code)
 	}
 	printDecision(w, d)
 	if len(a.BreakersOpen) > 0 {
-		fmt.Fprintf(w, "kept away:\t%s, by their breakers\n", strings.Join(a.BreakersOpen, ", "))
+		printf(w, "kept away:\t%s, by their breakers\n", strings.Join(a.BreakersOpen, ", "))
 	}
 	if len(a.Hosts) > 0 {
 		fmt.Fprint(w, "\nSCORE\t\tHOST\n")
 		for _, h := range a.Hosts {
 			note := map[string]string{d.HostID: "chosen", d.RunnerUp: "runner-up"}[h.HostID]
-			fmt.Fprintf(w, "%.2f\t%s\t%s\t%s\n", h.Score, bar(h.Score), h.HostID, note)
+			printf(w, "%.2f\t%s\t%s\t%s\n", h.Score, bar(h.Score), h.HostID, note)
 		}
 		more(w, d.Fit-len(a.Hosts))
 	}
 	if len(a.Parts) > 0 {
-		fmt.Fprintf(w, "\nSCORE OF\tWEIGHT\t%s\t%s\n", d.HostID, d.RunnerUp)
+		printf(w, "\nSCORE OF\tWEIGHT\t%s\t%s\n", d.HostID, d.RunnerUp)
 		for i, p := range a.Parts {
 			second := ""
 			if i < len(a.RunnerUpParts) {
 				second = fmt.Sprintf("%.2f", a.RunnerUpParts[i].Score)
 			}
-			fmt.Fprintf(w, "%s\t%.0f%%\t%.2f\t%s\n", p.Plugin, 100*p.Weight, p.Score, second)
+			printf(w, "%s\t%.0f%%\t%.2f\t%s\n", p.Plugin, 100*p.Weight, p.Score, second)
 		}
 	}
 	if len(a.Out) > 0 {
 		fmt.Fprint(w, "\nOUT\tBY\tBECAUSE\n")
 		for _, o := range a.Out {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", o.HostID, o.Plugin, o.Reason)
+			printf(w, "%s\t%s\t%s\n", o.HostID, o.Plugin, o.Reason)
 		}
 		more(w, d.Considered-d.Fit-len(a.Out))
 	}
 	if d.Nearest != nil {
-		fmt.Fprintf(w, "\nnearest:\tit %s\n", d.Nearest.Text)
+		printf(w, "\nnearest:\tit %s\n", d.Nearest.Text)
 	}
 }
 
 func more(w io.Writer, n int) {
 	if n > 0 {
-		fmt.Fprintf(w, "and %d more\n", n)
+		printf(w, "and %d more\n", n)
 	}
 }
 
@@ -170,7 +169,7 @@ func more(w io.Writer, n int) {
 // that would be: what was asked for, and how few hosts were left by each plugin.
 func printDecision(w io.Writer, d cubeapi.Decision) {
 	r := d.Request
-	fmt.Fprintf(w, "asked for:\t%s, of template %s\n", amounts(r.Resources), dash(r.TemplateID))
+	printf(w, "asked for:\t%s, of template %s\n", amounts(r.Resources), dash(r.TemplateID))
 	where := []string{}
 	if r.InstanceType != "" {
 		where = append(where, "hosts that serve "+r.InstanceType)
@@ -185,7 +184,7 @@ func printDecision(w io.Writer, d cubeapi.Decision) {
 		where = append(where, "not "+strings.Join(r.Excluded, ", ")+" again")
 	}
 	if len(where) > 0 {
-		fmt.Fprintf(w, "where:\t%s\n", strings.Join(where, "; "))
+		printf(w, "where:\t%s\n", strings.Join(where, "; "))
 	}
 	printAffinity(w, r.Affinity)
 	how := "profile " + d.Profile + ", seed " + r.Seed
@@ -195,17 +194,17 @@ func printDecision(w io.Writer, d cubeapi.Decision) {
 	if d.Blind {
 		how += ", on last known values: too many hosts fell silent at once"
 	}
-	fmt.Fprintf(w, "how:\t%s\n", how)
+	printf(w, "how:\t%s\n", how)
 	if len(d.Clipped) > 0 {
-		fmt.Fprintf(w, "not kept:\t%s, which was too long\n", strings.Join(d.Clipped, ", "))
+		printf(w, "not kept:\t%s, which was too long\n", strings.Join(d.Clipped, ", "))
 	}
-	fmt.Fprintf(w, "\n\tHOSTS\tLEFT\nconsidered\t\t%d\n", d.Considered)
+	printf(w, "\n\tHOSTS\tLEFT\nconsidered\t\t%d\n", d.Considered)
 	left := d.Considered
 	for _, o := range d.Dropped {
 		left -= o.Hosts
-		fmt.Fprintf(w, "%s\t-%d\t%d\n", o.Plugin, o.Hosts, left)
+		printf(w, "%s\t-%d\t%d\n", o.Plugin, o.Hosts, left)
 	}
-	fmt.Fprintf(w, "fit\t\t%d\n", d.Fit)
+	printf(w, "fit\t\t%d\n", d.Fit)
 }
 
 func printAffinity(w io.Writer, a *cubeapi.AffinityTerms) {
@@ -220,13 +219,13 @@ func printAffinity(w io.Writer, a *cubeapi.AffinityTerms) {
 		return strings.Join(all, " and ")
 	}
 	for i, t := range a.Terms {
-		fmt.Fprintf(w, "%s\t%s\n", map[bool]string{true: "needs:", false: "or:"}[i == 0], term(t))
+		printf(w, "%s\t%s\n", map[bool]string{true: "needs:", false: "or:"}[i == 0], term(t))
 	}
 	for _, p := range a.Preferred {
-		fmt.Fprintf(w, "prefers:\t%s (weight %d)\n", term(p.Term), p.Weight)
+		printf(w, "prefers:\t%s (weight %d)\n", term(p.Term), p.Weight)
 	}
 	for _, s := range a.Spread {
-		fmt.Fprintf(w, "spreads:\tover %s, skew at most %d\n", s.Key, s.MaxSkew)
+		printf(w, "spreads:\tover %s, skew at most %d\n", s.Key, s.MaxSkew)
 	}
 }
 
@@ -264,17 +263,17 @@ func (a *app) scheduleShowCommand() *cobra.Command {
 }
 
 func printKept(w io.Writer, d cubeapi.Decision) {
-	fmt.Fprintf(w, "attempt:\t%d, at %s\n", d.Attempt, d.At)
+	printf(w, "attempt:\t%d, at %s\n", d.Attempt, d.At)
 	if d.After != "" {
-		fmt.Fprintf(w, "after:\t%s\n", d.After)
+		printf(w, "after:\t%s\n", d.After)
 	}
 	if d.Kind == cubeapi.DecisionPlaced {
-		fmt.Fprintf(w, "placed on:\t%s, score %.2f\n", d.HostID, d.Score)
+		printf(w, "placed on:\t%s, score %.2f\n", d.HostID, d.Score)
 		if d.RunnerUp != "" {
-			fmt.Fprintf(w, "runner-up:\t%s, score %.2f\n", d.RunnerUp, d.RunnerUpScore)
+			printf(w, "runner-up:\t%s, score %.2f\n", d.RunnerUp, d.RunnerUpScore)
 		}
 	} else {
-		fmt.Fprintf(w, "refused:\t%s\n", d.Reason)
+		printf(w, "refused:\t%s\n", d.Reason)
 	}
 	printDecision(w, d)
 }

@@ -45,12 +45,12 @@ func (a *app) showRules(s *cubeapi.SchedulerConfig) error {
 	if s.Path != "" {
 		from = fmt.Sprintf("%s, hash %s", s.Path, s.Hash)
 	}
-	fmt.Fprintf(a.stderr, "Rules: %s, since %s\n", from, s.Since)
+	printf(a.stderr, "Rules: %s, since %s\n", from, s.Since)
 	if !s.Good {
-		fmt.Fprintf(a.stderr, "The file as it stands is not taken since %s: %s\n", s.ErrorAt, s.Error)
+		printf(a.stderr, "The file as it stands is not taken since %s: %s\n", s.ErrorAt, oneLine(s.Error))
 	}
 	a.warn(s.Warnings)
-	_, err := io.WriteString(a.stdout, s.Rules)
+	_, err := io.WriteString(a.stdout, escape(s.Rules, "\n"))
 	return err
 }
 

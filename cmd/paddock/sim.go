@@ -224,8 +224,8 @@ func weightOf(what, text string) (float64, error) {
 }
 
 func printSimulated(w io.Writer, s simulated) {
-	fmt.Fprintf(w, "hosts:\t%d\nmasters:\t%d\nseed:\t%d\n", s.Hosts, s.Masters, s.Seed)
-	fmt.Fprintf(w, "creates:\t%d\nplaced:\t%d\n", s.Creates, s.Placed)
+	printf(w, "hosts:\t%d\nmasters:\t%d\nseed:\t%d\n", s.Hosts, s.Masters, s.Seed)
+	printf(w, "creates:\t%d\nplaced:\t%d\n", s.Creates, s.Placed)
 	for _, one := range []struct {
 		n          int
 		name, note string
@@ -236,19 +236,19 @@ func printSimulated(w io.Writer, s simulated) {
 		{s.GivenUp, "given up", "after attempts"},
 	} {
 		if one.n > 0 {
-			fmt.Fprintf(w, "%s:\t%d, %s\n", one.name, one.n, one.note)
+			printf(w, "%s:\t%d, %s\n", one.name, one.n, one.note)
 		}
 	}
-	fmt.Fprintf(w, "decisions:\t%d\n", s.Decisions)
+	printf(w, "decisions:\t%d\n", s.Decisions)
 	if s.PerSecond > 0 {
-		fmt.Fprintf(w, "decisions/s:\t%.0f, p50 %s, p99 %s\n", s.PerSecond, s.Result.P50.Round(time.Microsecond/10), s.Result.P99.Round(time.Microsecond/10))
+		printf(w, "decisions/s:\t%.0f, p50 %s, p99 %s\n", s.PerSecond, s.Result.P50.Round(time.Microsecond/10), s.Result.P99.Round(time.Microsecond/10))
 	}
-	fmt.Fprintf(w, "retries:\t%d, a host had no room after all %d times, %d answers lost\n", s.Retries, s.HostSaidFull, s.RepliesLost)
+	printf(w, "retries:\t%d, a host had no room after all %d times, %d answers lost\n", s.Retries, s.HostSaidFull, s.RepliesLost)
 	for _, tenant := range slices.Sorted(maps.Keys(s.Latency)) {
 		l := s.Latency[tenant]
-		fmt.Fprintf(w, "latency%s:\tp50 %s, p99 %s of %d\n", map[bool]string{true: "", false: " of " + tenant}[tenant == ""], l.P50.Round(time.Microsecond), l.P99.Round(time.Microsecond), l.N)
+		printf(w, "latency%s:\tp50 %s, p99 %s of %d\n", map[bool]string{true: "", false: " of " + tenant}[tenant == ""], l.P50.Round(time.Microsecond), l.P99.Round(time.Microsecond), l.N)
 	}
-	fmt.Fprintf(w, "fairness:\t%.4f between tenants, %.4f between hosts (Jain)\n", s.Fairness, s.Jain)
-	fmt.Fprintf(w, "template hits:\t%.1f%%\nactive hosts:\t%.1f\ncpu used:\t%.1f%%\nstranded:\t%.1f%% of the CPU\n", 100*s.Hits, s.Active, 100*s.Used, 100*s.Stranded)
-	fmt.Fprintf(w, "oversold:\t%d\ndoubled:\t%d\nleaked:\t%d\ndigest:\t%s\n", s.Oversold, s.Doubled, s.Leaked, s.Digest)
+	printf(w, "fairness:\t%.4f between tenants, %.4f between hosts (Jain)\n", s.Fairness, s.Jain)
+	printf(w, "template hits:\t%.1f%%\nactive hosts:\t%.1f\ncpu used:\t%.1f%%\nstranded:\t%.1f%% of the CPU\n", 100*s.Hits, s.Active, 100*s.Used, 100*s.Stranded)
+	printf(w, "oversold:\t%d\ndoubled:\t%d\nleaked:\t%d\ndigest:\t%s\n", s.Oversold, s.Doubled, s.Leaked, s.Digest)
 }

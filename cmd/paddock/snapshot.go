@@ -22,7 +22,7 @@ func (a *app) snapshotNoun() *cobra.Command {
 			return a.show(list, func(w io.Writer) {
 				fmt.Fprintln(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tMEMORY\tMIB\tCREATED_AT\tERROR")
 				for _, s := range list {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\n", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, oneLine(s.Error))
+					printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\n", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, oneLine(s.Error))
 				}
 			})
 		})
@@ -35,9 +35,9 @@ func (a *app) snapshotNoun() *cobra.Command {
 				return err
 			}
 			return a.show(s, func(w io.Writer) {
-				fmt.Fprintf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
+				printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
 				if s.Error != "" {
-					fmt.Fprintf(w, "error:\t%s\n", oneLine(s.Error))
+					printf(w, "error:\t%s\n", oneLine(s.Error))
 				}
 			})
 		})
@@ -47,7 +47,7 @@ func (a *app) snapshotNoun() *cobra.Command {
 			return each(given, func(id string) error {
 				err := api.DeleteSnapshot(c.Context(), id)
 				if err == nil {
-					fmt.Fprintln(a.stderr, "snapshot deleted:", id)
+					printf(a.stderr, "snapshot deleted: %s\n", id)
 				}
 				return err
 			})

@@ -46,20 +46,20 @@ func (a *app) with(do func(*cubeapi.Client) error) error {
 }
 
 func printTemplate(w io.Writer, t cubeapi.Template) {
-	fmt.Fprintf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
+	printf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
 	if t.Driver != "" {
-		fmt.Fprintf(w, "driver:\t%s\n", t.Driver)
+		printf(w, "driver:\t%s\n", t.Driver)
 	}
 	if t.LastError != "" {
-		fmt.Fprintf(w, "error:\t%s\n", t.LastError)
+		printf(w, "error:\t%s\n", t.LastError)
 	}
 	for _, h := range t.PendingHosts {
-		fmt.Fprintf(w, "waits for:\t%s\n", h.NodeID)
+		printf(w, "waits for:\t%s\n", h.NodeID)
 	}
 	if len(t.Replicas) > 0 {
 		fmt.Fprintln(w, "\nNODE_ID\tNODE_IP\tSTATUS\tPHASE\tERROR")
 		for _, r := range t.Replicas {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.NodeID, r.NodeIP, r.Status, r.Phase, oneLine(r.ErrorMessage))
+			printf(w, "%s\t%s\t%s\t%s\t%s\n", r.NodeID, r.NodeIP, r.Status, r.Phase, oneLine(r.ErrorMessage))
 		}
 	}
 }
@@ -77,25 +77,26 @@ func (a *app) fromImageCommand() *cobra.Command {
 		if r.SourceImageRef == "" {
 			return fault.New(fault.InvalidInput, "--image is missing")
 		}
+		var err error
 		if passwordIn {
-			b, err := io.ReadAll(io.LimitReader(a.stdin, 1<<16))
-			if err != nil {
+			if r.RegistryPassword, err = a.readPassword(); err != nil {
 				return err
 			}
-			r.RegistryPassword = strings.TrimSpace(string(b))
+		}
+		if err := errors.Join(requireUTF8("the registry password", r.RegistryPassword), requireUTF8("--cmd or --arg", slices.Concat(command, commandArgs)...)); err != nil {
+			return err
 		}
 		o := cubeapi.ContainerOverride{Command: command, Args: commandArgs}
 		for _, kv := range envs {
-			k, v, ok := strings.Cut(kv, "=")
-			if !ok || k == "" {
-				return fault.New(fault.InvalidInput, "--env %q: must be NAME=VALUE", kv)
+			k, v, err := cutPair(kv)
+			if err != nil {
+				return fault.New(fault.InvalidInput, "--env %q: %v", kv, err)
 			}
 			o.Envs = append(o.Envs, cubeapi.KeyValue{Key: k, Value: v})
 		}
 		if res != (cubeapi.Quantity{}) {
 			o.Resources = &res
 		}
-		var err error
 		if o.Probe, err = probe(); err != nil {
 			return err
 		}
@@ -132,7 +133,7 @@ func (a *app) fromImageCommand() *cobra.Command {
 	f.StringVar(&r.SourceImageRef, "image", "", "image reference (required)")
 	f.StringVar(&r.Alias, "alias", "", "stable name of the template")
 	f.StringVar(&r.DisplayName, "name", "", "as --alias")
-	f.StringVar(&r.WritableLayerSize, "writable-layer-size", "1Gi", "size of each sandbox's private layer")
+	f.StringVar(&r.WritableLayerSize, "writable-layer-size", "1Gi", "disk that each sandbox can write, such as 512Mi or 2g; a bare number counts in Gi")
 	f.StringVar(&r.Driver, "driver", "", "runtime of its sandboxes: runsc, oci or microvm (default: the host's)")
 	f.StringVar(&r.InstanceType, "instance-type", "", "kind of host (default cubebox)")
 	f.StringVar(&r.NetworkType, "network-type", "", "kind of network: tap, the default, is the only one")
@@ -141,11 +142,12 @@ func (a *app) fromImageCommand() *cobra.Command {
 	network.add(c)
 	f.IntSliceVar(&r.ExposedPorts, "expose-port", nil, "port that sandboxes expose")
 	f.StringSliceVar(&r.DistributionScope, "node", nil, "host to distribute to (default: all healthy ones)")
-	f.StringArrayVar(&envs, "env", nil, "environment variable NAME=VALUE")
+	f.StringArrayVarP(&envs, "env", "e", nil, "environment variable NAME=VALUE, with the value exactly as written")
 	f.StringArrayVar(&command, "cmd", nil, "program that every sandbox starts by itself")
 	f.StringArrayVar(&commandArgs, "arg", nil, "argument of that program")
 	f.StringVar(&res.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
 	f.StringVar(&res.Mem, "memory", "", "memory of each sandbox, such as 1Gi; a bare number counts in Mi (default 512Mi)")
+	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm in each sandbox, such as 256Mi or 1g; files there count as memory (default 64Mi)")
 	f.StringVar(&r.RegistryUsername, "registry-username", "", "user of the registry")
 	f.StringVar(&r.RegistryPassword, "registry-password", "", "password of the registry; other users of this machine can see it: prefer --registry-password-stdin")
 	f.BoolVar(&passwordIn, "registry-password-stdin", false, "read the password from standard input")
@@ -200,7 +202,7 @@ func (a *app) watch(ctx context.Context, api *cubeapi.Client, jobID string) erro
 		}
 		if ctx.Err() != nil {
 			line.end()
-			fmt.Fprintf(a.stderr, "The job goes on; follow it with: paddock tpl watch --job-id %s\n", jobID)
+			printf(a.stderr, "The job goes on; follow it with: paddock tpl watch --job-id %s\n", jobID)
 			return exitStatus(130)
 		}
 		if err != nil {
@@ -212,7 +214,7 @@ func (a *app) watch(ctx context.Context, api *cubeapi.Client, jobID string) erro
 		case cubeapi.StatusReady:
 			line.end()
 			if j.ErrorMessage != "" {
-				fmt.Fprintln(a.stderr, "Warning:", j.ErrorMessage)
+				a.warnf("%s", j.ErrorMessage)
 			}
 			return a.show(j, func(w io.Writer) { printJob(w, j) })
 		case cubeapi.StatusFailed:
@@ -267,12 +269,12 @@ const barWidth = 24
 func (p *progressLine) draw(percent int, key, text string) {
 	if p.terminal {
 		done := percent * barWidth / 100
-		fmt.Fprintf(p.w, "\r\x1b[K[%s%s] %s", strings.Repeat("=", done), strings.Repeat(" ", barWidth-done), text)
+		printf(p.w, "\r\x1b[K[%s%s] %s", strings.Repeat("=", done), strings.Repeat(" ", barWidth-done), text)
 		p.last = key
 		return
 	}
 	if key != p.last {
-		fmt.Fprintln(p.w, text)
+		printf(p.w, "%v\n", text)
 		p.last = key
 	}
 }
@@ -284,24 +286,24 @@ func (p *progressLine) end() {
 }
 
 func printJob(w io.Writer, j *cubeapi.Job) {
-	fmt.Fprintf(w, "job_id:\t%s\ntemplate_id:\t%s\nalias:\t%s\nstatus:\t%s\nphase:\t%s\nprogress:\t%d%%\n", j.JobID, j.TemplateID, j.Alias, j.Status, j.Phase, j.Progress)
+	printf(w, "job_id:\t%s\ntemplate_id:\t%s\nalias:\t%s\nstatus:\t%s\nphase:\t%s\nprogress:\t%d%%\n", j.JobID, j.TemplateID, j.Alias, j.Status, j.Phase, j.Progress)
 	if j.QueuePosition > 0 {
-		fmt.Fprintf(w, "queue:\t%d of %d\n", j.QueuePosition, j.QueueLength)
+		printf(w, "queue:\t%d of %d\n", j.QueuePosition, j.QueueLength)
 	}
 	if j.RedoMode != "" {
-		fmt.Fprintf(w, "redo_mode:\t%s\nretry_of_job_id:\t%s\n", j.RedoMode, j.RetryOfJobID)
+		printf(w, "redo_mode:\t%s\nretry_of_job_id:\t%s\n", j.RedoMode, j.RetryOfJobID)
 	}
 	if j.ExpectedNodeCount > 0 {
-		fmt.Fprintf(w, "distribution:\t%d/%d ready, %d failed\n", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
+		printf(w, "distribution:\t%d/%d ready, %d failed\n", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
 	}
 	if j.ArtifactID != "" {
-		fmt.Fprintf(w, "artifact_id:\t%s\n", j.ArtifactID)
+		printf(w, "artifact_id:\t%s\n", j.ArtifactID)
 	}
 	if j.ErrorMessage != "" {
-		fmt.Fprintf(w, "error:\t%s\n", j.ErrorMessage)
+		printf(w, "error:\t%s\n", j.ErrorMessage)
 	}
 	for _, p := range phaseSeconds(j) {
-		fmt.Fprintf(w, "%s:\t%.2f s\n", strings.ToLower(p.name), p.seconds)
+		printf(w, "%s:\t%.2f s\n", strings.ToLower(p.name), p.seconds)
 	}
 }
 

@@ -34,7 +34,7 @@ func (a *app) buildStateCommand(use, short string, follow bool) *cobra.Command {
 }
 
 func printBuild(w io.Writer, s cubeapi.BuildStatusAnswer) {
-	fmt.Fprintf(w, "build_id:\t%s\ntemplate_id:\t%s\nattempt_no:\t%d\nstatus:\t%s\nprogress:\t%d%%\nmessage:\t%s\n", s.BuildID, s.TemplateID, s.AttemptNo, s.Status, s.Progress, s.Message)
+	printf(w, "build_id:\t%s\ntemplate_id:\t%s\nattempt_no:\t%d\nstatus:\t%s\nprogress:\t%d%%\nmessage:\t%s\n", s.BuildID, s.TemplateID, s.AttemptNo, s.Status, s.Progress, s.Message)
 }
 
 // buildState shows a build, once or each time that it changed until it ends.
@@ -46,7 +46,7 @@ func (a *app) buildState(ctx context.Context, api *cubeapi.Client, name string, 
 			continue
 		}
 		if ctx.Err() != nil {
-			fmt.Fprintf(a.stderr, "The build goes on; follow it with: paddock tpl build-watch --build-id %s\n", name)
+			printf(a.stderr, "The build goes on; follow it with: paddock tpl build-watch --build-id %s\n", name)
 			return exitStatus(130)
 		}
 		if err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -16,7 +15,7 @@ func (a *app) jobCancelCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(a.stderr, "job cancelled:", j.JobID)
+			printf(a.stderr, "job cancelled: %s\n", j.JobID)
 			if a.output == "table" {
 				return nil
 			}

@@ -20,7 +20,7 @@ func (a *app) compatCommand() *cobra.Command {
 				if adopt != "" {
 					n, err := api.CompatDo(c.Context(), cubeapi.CompatRequest{Action: cubeapi.CompatAdopt, TemplateID: adopt})
 					if err == nil {
-						fmt.Fprintf(a.stderr, "replicas changed: %d\n", n)
+						printf(a.stderr, "replicas changed: %d\n", n)
 					}
 					return err
 				}
@@ -41,9 +41,9 @@ func printCompat(w io.Writer, report cubeapi.CompatReport) {
 	short := func(s string) string { return dash(s[:min(len(s), 12)]) }
 	for _, t := range report.Templates {
 		for _, n := range t.Nodes {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Overall, n.NodeID, n.CompatStatus, short(n.BoundGuestVersion), short(n.CurrentGuestVersion), dash(n.CurrentAgentVersion))
+			printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Overall, n.NodeID, n.CompatStatus, short(n.BoundGuestVersion), short(n.CurrentGuestVersion), dash(n.CurrentAgentVersion))
 		}
 	}
 	s := report.Summary
-	fmt.Fprintf(w, "\nstale:\t%d templates, %d replicas on %d hosts; missing: %d; unknown: %d\n", s.StaleTemplates, s.StaleReplicas, s.AffectedNodes, s.MissingReplicas, s.UnknownReplicas)
+	printf(w, "\nstale:\t%d templates, %d replicas on %d hosts; missing: %d; unknown: %d\n", s.StaleTemplates, s.StaleReplicas, s.AffectedNodes, s.MissingReplicas, s.UnknownReplicas)
 }

@@ -113,12 +113,6 @@ func plainYAML(b []byte) error {
 	return nil
 }
 
-func (a *app) warn(list []string) {
-	for _, w := range list {
-		fmt.Fprintln(a.stderr, "Warning:", w)
-	}
-}
-
 func (a *app) templateCreateCommand() *cobra.Command {
 	var file, alias, instanceType string
 	var nodes []string
@@ -151,7 +145,6 @@ func (a *app) templateCreateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a.warn(t.Warnings)
 			return a.show(t.Template, func(w io.Writer) { printTemplate(w, t.Template) })
 		})
 	}}
@@ -188,16 +181,14 @@ func (a *app) renderCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a.warn(p.Warnings)
 			var failed error
 			err = a.show(p, func(w io.Writer) {
 				for _, part := range []struct {
 					name string
 					v    any
 				}{{"api_request", p.APIRequest}, {"merged_request", p.MergedRequest}, {"cubelet_request", p.CubeletRequest}} {
-					b, err := json.MarshalIndent(part.v, "", "  ")
-					failed = errors.Join(failed, err)
-					fmt.Fprintf(w, "%s:\n%s\n", part.name, b)
+					printf(w, "%s:\n", part.name)
+					failed = errors.Join(failed, writeJSON(w, part.v, "  "))
 				}
 			})
 			return errors.Join(err, failed)

@@ -25,9 +25,9 @@ func (a *app) gcCommand() *cobra.Command {
 				return a.show(answer, func(w io.Writer) {
 					fmt.Fprintln(w, "ARTIFACT_ID\tSTATUS\tBYTES\tUNUSED_SINCE\tHOSTS")
 					for _, one := range answer.Artifacts {
-						fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", one.ArtifactID, one.Status, one.SizeBytes, one.UnusedSince, words(one.Hosts))
+						printf(w, "%s\t%s\t%d\t%s\t%s\n", one.ArtifactID, one.Status, one.SizeBytes, one.UnusedSince, words(one.Hosts))
 					}
-					fmt.Fprintf(w, "\ntotal:\t%d artifacts, %d bytes, %d rows\n", len(answer.Artifacts), answer.TotalBytes, answer.OrphanRows)
+					printf(w, "\ntotal:\t%d artifacts, %d bytes, %d rows\n", len(answer.Artifacts), answer.TotalBytes, answer.OrphanRows)
 				})
 			})
 		},

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -37,7 +36,7 @@ func (a *app) logs(ctx context.Context, api *cubeapi.Client, jobID string, follo
 			continue
 		}
 		if ctx.Err() != nil {
-			fmt.Fprintf(a.stderr, "The job goes on; follow it with: paddock tpl logs -f %s\n", jobID)
+			printf(a.stderr, "The job goes on; follow it with: paddock tpl logs -f %s\n", jobID)
 			return exitStatus(130)
 		}
 		if err != nil {
@@ -63,10 +62,10 @@ func (a *app) logs(ctx context.Context, api *cubeapi.Client, jobID string, follo
 
 func (a *app) printLine(l cubeapi.JobLogLine) error {
 	if a.output == "table" {
-		_, err := fmt.Fprintf(a.stdout, "%s %-14s %s\n", l.At, l.Source, l.Line)
+		_, err := io.WriteString(a.stdout, escape(fmt.Sprintf("%s %-14s %s", l.At, l.Source, l.Line), "\t")+"\n")
 		return err
 	}
-	return json.NewEncoder(a.stdout).Encode(l)
+	return writeJSON(a.stdout, l, "")
 }
 
 // failedJob is why a job failed.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 
@@ -41,13 +40,13 @@ func (a *app) printTemplates(w io.Writer, all []cubeapi.Template) {
 	if !a.wide {
 		fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tSTATUS\tCREATED_AT\tIMAGE_INFO")
 		for _, t := range all {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.Status, t.CreatedAt, t.ImageInfo)
+			printf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.Status, t.CreatedAt, t.ImageInfo)
 		}
 		return
 	}
 	fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tINSTANCE_TYPE\tVERSION\tSTATUS\tCREATED_AT\tARTIFACT_ID\tBACKEND\tJOB_ID\tIMAGE_INFO\tLAST_ERROR")
 	for _, t := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.InstanceType, t.Version, t.Status, t.CreatedAt, t.ArtifactID, t.Backend, t.JobID, t.ImageInfo, oneLine(t.LastError))
+		printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.InstanceType, t.Version, t.Status, t.CreatedAt, t.ArtifactID, t.Backend, t.JobID, t.ImageInfo, oneLine(t.LastError))
 	}
 }
 
@@ -94,9 +93,7 @@ func (a *app) templateInfoCommand() *cobra.Command {
 
 func printJSON(w io.Writer, v any) {
 	fmt.Fprintln(w, "\nrequest:")
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	_ = e.Encode(v) // it came as JSON
+	_ = writeJSON(w, v, "  ") // it came as JSON
 }
 
 func (a *app) templateDeleteCommand() *cobra.Command {
@@ -139,18 +136,18 @@ func (a *app) tellDeleted(name string, answer cubeapi.TemplateDeleteAnswer) {
 	switch answer.Outcome {
 	case cubeapi.DeletePlanned:
 	case cubeapi.DeletePending:
-		fmt.Fprintf(a.stderr, "template %s is out of use; what is left to be cleaned:\n", name)
+		printf(a.stderr, "template %s is out of use; what is left to be cleaned:\n", name)
 		for _, h := range answer.PendingHosts {
-			fmt.Fprintf(a.stderr, "  %s %s\n", h.NodeID, h.Reason)
+			printf(a.stderr, "  %s %s\n", h.NodeID, h.Reason)
 		}
 	default:
-		fmt.Fprintln(a.stderr, "template deleted:", name)
+		printf(a.stderr, "template deleted: %s\n", name)
 	}
 }
 
 func printPlans(w io.Writer, plans []cubeapi.TemplateDeleteAnswer) {
 	fmt.Fprintln(w, "TEMPLATE_ID\tARTIFACT_ID\tFREED_BYTES\tHOSTS\tJOBS\tUSERS\tBLOCKED_BY")
 	for _, p := range plans {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", p.TemplateID, dash(p.ArtifactID), p.FreedBytes, words(p.Hosts), words(p.Jobs), words(p.Users), dash(p.BlockedBy))
+		printf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", p.TemplateID, dash(p.ArtifactID), p.FreedBytes, words(p.Hosts), words(p.Jobs), words(p.Users), dash(p.BlockedBy))
 	}
 }

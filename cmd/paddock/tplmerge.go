@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"strings"
 
@@ -39,8 +38,8 @@ func (a *app) mergeCommand() *cobra.Command {
 }
 
 func printMigratePlan(w io.Writer, p *cubeapi.MigratePlan) {
-	fmt.Fprintf(w, "template_id:\t%s\nartifact_id:\t%s\nfrom:\t%s\nto:\t%s\nbytes_to_move:\t%d\n", p.TemplateID, p.ArtifactID, p.From, p.To, p.BytesToMove)
+	printf(w, "template_id:\t%s\nartifact_id:\t%s\nfrom:\t%s\nto:\t%s\nbytes_to_move:\t%d\n", p.TemplateID, p.ArtifactID, p.From, p.To, p.BytesToMove)
 	if len(p.Templates) > 0 {
-		fmt.Fprintf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
+		printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -19,11 +20,11 @@ func (a *app) redoCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, given []string) error {
 			r.RequestID, r.TemplateID = id.New("cli-"), given[0]
 			if passwordIn {
-				b, err := io.ReadAll(io.LimitReader(a.stdin, 1<<16))
-				if err != nil {
+				password, err := a.readPassword()
+				if err = cmp.Or(err, requireUTF8("the registry password", password)); err != nil {
 					return err
 				}
-				r.RegistryPassword = strings.TrimSpace(string(b))
+				r.RegistryPassword = password
 			}
 			return a.with(func(api *cubeapi.Client) error {
 				answer, err := api.Redo(c.Context(), r)
@@ -54,9 +55,9 @@ func printRedoPlan(w io.Writer, p *cubeapi.RedoPlan) {
 	if p.Rebuild {
 		does = "build again: "
 	}
-	fmt.Fprintf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d go on\n", p.TemplateID, p.TemplateState, p.RedoMode, does, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
+	printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d go on\n", p.TemplateID, p.TemplateState, p.RedoMode, does, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
 	if len(p.Templates) > 0 {
-		fmt.Fprintf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
+		printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
 	}
 	fmt.Fprintln(w, "\nNODE_ID\tNODE_IP\tREPLICA\tHOLDS_BYTES")
 	for _, t := range p.Targets {
@@ -64,6 +65,6 @@ func printRedoPlan(w io.Writer, p *cubeapi.RedoPlan) {
 		if replica == "" {
 			replica = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%t\n", t.NodeID, t.NodeIP, replica, t.Holds)
+		printf(w, "%s\t%s\t%s\t%t\n", t.NodeID, t.NodeIP, replica, t.Holds)
 	}
 }

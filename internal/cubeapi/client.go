@@ -27,6 +27,7 @@ type caller struct {
 	secret string
 	peer   string // for messages
 	http   *http.Client
+	warn   func([]string) // gets the warnings of each response; may be nil
 }
 
 func newCaller(base, header, secret, peer string) caller {
@@ -95,10 +96,26 @@ func (c caller) call(ctx context.Context, method, path string, in, out any) erro
 		return err
 	}
 	defer answer.Body.Close()
-	if out == nil {
-		return nil
+	return c.decode(answer.Body, out)
+}
+
+// decode reads a response into out, which may be nil, and reports its warnings.
+func (c caller) decode(body io.Reader, out any) error {
+	var err error
+	switch {
+	case c.warn != nil:
+		var raw json.RawMessage
+		err = json.NewDecoder(body).Decode(&raw)
+		if e := (Envelope{}); json.Unmarshal(raw, &e) == nil {
+			c.warn(e.Warnings)
+		}
+		if err == nil && out != nil {
+			err = json.Unmarshal(raw, out)
+		}
+	case out != nil:
+		err = json.NewDecoder(body).Decode(out)
 	}
-	if err := json.NewDecoder(answer.Body).Decode(out); err != nil {
+	if err != nil && out != nil {
 		return fault.Wrap(fault.PeerUnavailable, err, "answer of the %s at %s", c.peer, c.base)
 	}
 	return nil

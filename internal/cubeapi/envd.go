@@ -31,5 +31,5 @@ func (c *Client) fromImageForm(ctx context.Context, r FromImageRequest, out any)
 	if err != nil {
 		return err
 	}
-	return errors.Join(json.NewDecoder(answer.Body).Decode(out), answer.Body.Close())
+	return errors.Join(c.decode(answer.Body, out), answer.Body.Close())
 }

@@ -17,11 +17,29 @@ import (
 
 // Client is how a user's program speaks to the master. Every refusal comes
 // back as its fault, so that errors.Is finds the code.
-type Client struct{ caller }
+type Client struct {
+	caller
+	fileUser string
+}
 
 // NewClient returns a client of the master at base.
 func NewClient(base, apiKey string) *Client {
-	return &Client{newCaller(base, HeaderAPIKey, apiKey, "master")}
+	return &Client{caller: newCaller(base, HeaderAPIKey, apiKey, "master")}
+}
+
+// OnWarnings returns a client that calls warn with the warnings of each response.
+func (c *Client) OnWarnings(warn func([]string)) *Client {
+	d := *c
+	d.warn = warn
+	return &d
+}
+
+// FilesAs returns a client that reads and writes files and archives for a user
+// of the sandbox. An empty user is the sandbox's default.
+func (c *Client) FilesAs(user string) *Client {
+	d := *c
+	d.fileUser = user
+	return &d
 }
 
 // FromImage submits a build and returns its job.
@@ -257,13 +275,17 @@ func (c *Client) Signal(ctx context.Context, sandboxID string, pid uint32, signa
 	return c.call(ctx, http.MethodPost, PathSandboxSignal, ExecSignalRequest{SandboxID: sandboxID, PID: pid, Signal: signal}, nil)
 }
 
-func filesPath(id, path string) string {
-	return PathSandboxFiles + "?" + url.Values{"sandbox_id": {id}, "path": {path}}.Encode()
+func (c *Client) filesPath(id, path string) string {
+	query := url.Values{"sandbox_id": {id}, "path": {path}}
+	if c.fileUser != "" {
+		query.Set("user", c.fileUser)
+	}
+	return PathSandboxFiles + "?" + query.Encode()
 }
 
 // ReadFile copies a file of a sandbox to w.
 func (c *Client) ReadFile(ctx context.Context, id, path string, w io.Writer) error {
-	answer, err := c.request(ctx, http.MethodGet, filesPath(id, path), nil, "")
+	answer, err := c.request(ctx, http.MethodGet, c.filesPath(id, path), nil, "")
 	if err != nil {
 		return err
 	}
@@ -276,21 +298,19 @@ func (c *Client) ReadFile(ctx context.Context, id, path string, w io.Writer) err
 
 // WriteFile stores what r yields as a file of a sandbox.
 func (c *Client) WriteFile(ctx context.Context, id, path string, r io.Reader) (int64, error) {
-	answer, err := c.request(ctx, http.MethodPut, filesPath(id, path), r, "application/octet-stream")
+	answer, err := c.request(ctx, http.MethodPut, c.filesPath(id, path), r, "application/octet-stream")
 	if err != nil {
 		return 0, err
 	}
 	defer answer.Body.Close()
 	var a FileAnswer
-	if err := json.NewDecoder(answer.Body).Decode(&a); err != nil {
-		return 0, fault.Wrap(fault.PeerUnavailable, err, "answer to writing %s", path)
-	}
-	return a.WrittenBytes, nil
+	err = c.decode(answer.Body, &a)
+	return a.WrittenBytes, err
 }
 
 // ReadArchive copies the directory at path to w, as a tar archive.
 func (c *Client) ReadArchive(ctx context.Context, id, path string, w io.Writer) error {
-	answer, err := c.request(ctx, http.MethodGet, filesPath(id, path)+"&archive=true", nil, "")
+	answer, err := c.request(ctx, http.MethodGet, c.filesPath(id, path)+"&archive=true", nil, "")
 	if err != nil {
 		return err
 	}
@@ -304,11 +324,11 @@ func (c *Client) ReadArchive(ctx context.Context, id, path string, w io.Writer) 
 // WriteArchive puts the tree of a tar archive into the directory at path, which
 // is made if it is not there.
 func (c *Client) WriteArchive(ctx context.Context, id, path string, r io.Reader) error {
-	answer, err := c.request(ctx, http.MethodPut, filesPath(id, path)+"&archive=true", r, "application/x-tar")
+	answer, err := c.request(ctx, http.MethodPut, c.filesPath(id, path)+"&archive=true", r, "application/x-tar")
 	if err != nil {
 		return err
 	}
-	return answer.Body.Close()
+	return errors.Join(c.decode(answer.Body, nil), answer.Body.Close())
 }
 
 // Resize changes the size of the terminal of a process that Exec started. One
