@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -43,7 +44,7 @@ var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud"}
 func (a *app) roleCommands() []*cobra.Command {
 	up := &cobra.Command{
 		Use: "up", Short: "Run everything in one process", Args: args(0, 0),
-		Long: "Run master, template centre, cubelet, proxy and cloud in one process. They still talk over HTTP and gRPC.\nSandboxes end with it, unless cubelet.on_stop says keep.",
+		Long: "Run master, template centre, cubelet, proxy and cloud in one process. They still talk over HTTP and gRPC.\nSandboxes keep running when it stops, and the next start adopts them; with cubelet.on_stop=kill they are deleted.",
 		RunE: func(c *cobra.Command, _ []string) error { return a.runRoles(c.Context(), "up", allRoles) },
 	}
 	list := []*cobra.Command{up}
@@ -65,13 +66,15 @@ func (a *app) roleCommands() []*cobra.Command {
 type process struct {
 	cfg     config.Config
 	log     *slog.Logger
+	stderr  io.Writer
 	metrics *prometheus.Registry
 	db      *store.Store
 	board   *progress.Memory // nil: Redis is the board, or each role has its own
 	parts   []serve.Named
 	faces   []string
 
-	reported <-chan struct{} // closed when the master has heard this process's cubelet
+	keyConfigured bool             // the API key comes from the configuration, not from the data directory
+	cubelet       *cubelet.Cubelet // nil if the process does not run that role
 }
 
 func (a *app) runRoles(ctx context.Context, name string, roles []string) (err error) {
@@ -82,7 +85,7 @@ func (a *app) runRoles(ctx context.Context, name string, roles []string) (err er
 	if err != nil {
 		return err
 	}
-	cfg := configOf(loaded, name)
+	cfg := loaded.Config
 	dir, err := datadir.Open(cfg.DataDir)
 	if err != nil {
 		return err
@@ -97,7 +100,7 @@ func (a *app) runRoles(ctx context.Context, name string, roles []string) (err er
 	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
 		return err
 	}
-	p := &process{cfg: cfg, log: logs.New(a.stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
+	p := &process{cfg: cfg, stderr: a.stderr, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
 	for _, n := range loaded.Notices {
 		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))
 	}
@@ -122,16 +125,6 @@ func (a *app) runRoles(ctx context.Context, name string, roles []string) (err er
 		return err
 	}
 	return serve.Group(ctx, p.log, p.parts...)
-}
-
-// configOf is what a process called name goes by: sandboxes of `up` end with
-// it unless somebody said otherwise.
-func configOf(l *config.Loaded, name string) config.Config {
-	cfg := l.Config
-	if name == "up" && l.Source("cubelet.on_stop") == "default" {
-		cfg.Cubelet.OnStop = "kill"
-	}
-	return cfg
 }
 
 func bounded(stop func(context.Context) error) error {
@@ -210,6 +203,9 @@ func (p *process) openMaster(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
+	if err := p.resolveOpenGuests(ctx, db); err != nil {
+		return err
+	}
 	d := master.Deps{Config: p.cfg, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
 	if p.board != nil {
 		d.Board = p.board
@@ -225,6 +221,24 @@ func (p *process) openMaster(ctx context.Context, l net.Listener) error {
 		})})
 	}
 	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(l, p.log, m.Handler())})
+	return nil
+}
+
+// resolveOpenGuests replaces auth.open_guests: auto with the value that this database
+// calls for, and warns if guests are open.
+func (p *process) resolveOpenGuests(ctx context.Context, db *store.Store) error {
+	why := "it is set in the configuration"
+	if p.cfg.Auth.OpenGuests == config.OpenGuestsAuto {
+		upgraded, err := db.UpgradedFrom(ctx, 1)
+		if err != nil {
+			return err
+		}
+		p.cfg.Auth.OpenGuests, why = strconv.FormatBool(upgraded), "this installation was upgraded from a release whose guests needed no token"
+	}
+	if p.cfg.Auth.GuestsOpen() {
+		p.log.WarnContext(ctx, "auth.open_guests is on: anyone who reaches the proxy and knows a sandbox's id is root in it. "+
+			"To turn it off, set auth.open_guests: false or PADDOCK_OPEN_GUESTS=false", slog.String("reason", why))
+	}
 	return nil
 }
 
@@ -273,14 +287,14 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
-	p.reported = c.Reported()
+	p.cubelet = c
 	a := p.cfg.Auth
 	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics,
 		grpc.ChainUnaryInterceptor(auth.UnaryServer(a.HostToken, a.InsecureOpen)),
 		grpc.ChainStreamInterceptor(auth.StreamServer(a.HostToken, a.InsecureOpen)),
 	)
 	hostpb.RegisterHostServiceServer(s, cubelet.NewServer(c))
-	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: c, StopTime: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
+	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: p.runCubelet(), StopTime: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
 	return nil
 }
 
@@ -312,47 +326,5 @@ func (p *process) openWatch(ctx context.Context) error {
 	h := serve.NewMiddleware("cubelet", p.log, p.metrics).Wrap(mux)
 	p.parts = append(p.parts, serve.Named{Name: "cubelet.http", Service: serve.HTTPOn(l, p.log, h)})
 	p.faces = append(p.faces, fmt.Sprintf("%-15s %s", "cubelet metrics", l.Addr()))
-	return nil
-}
-
-// firstReportTime bounds how long the banner of `up` waits for its host.
-const firstReportTime = 30 * time.Second
-
-// announceWhenReady holds the banner of `up` back until the master has heard
-// the host: before that, the command that it suggests would be refused.
-func (a *app) announceWhenReady(dir *datadir.Dir, p *process) serve.Func {
-	return func(ctx context.Context) error {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-p.reported:
-		case <-time.After(firstReportTime):
-			p.log.WarnContext(ctx, "the master has not heard this host yet; see `paddock host list` and master.addr")
-		}
-		if err := a.announce(dir, p, "up"); err != nil {
-			return err
-		}
-		<-ctx.Done() // a part that returns ends the process
-		return nil
-	}
-}
-
-// announce says where the roles listen and what to type next.
-func (a *app) announce(dir *datadir.Dir, p *process, name string) error {
-	if name == "up" || name == "master" {
-		if err := dir.WriteClient(datadir.Client{Address: p.cfg.Master.Addr, APIKey: p.cfg.Auth.APIKey.Reveal()}); err != nil {
-			return err
-		}
-	}
-	fmt.Fprintf(a.stderr, "paddock %s %s, data in %s\n", name, version, dir.Path)
-	for _, f := range p.faces {
-		fmt.Fprintf(a.stderr, "  %s\n", f)
-	}
-	if name == "up" {
-		fmt.Fprintf(a.stderr, "  API key         %s (kept in %s/secrets/api-key)\n\nNext, in another terminal:\n  paddock tpl create-from-image --data-dir %s --image IMAGE --alias first\n", p.cfg.Auth.APIKey.Reveal(), dir.Path, dir.Path)
-	}
-	if p.cfg.Auth.InsecureOpen {
-		p.log.Warn("auth.insecure_open is on: every call is accepted without a token; never use it outside development")
-	}
 	return nil
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/test/service"
@@ -108,7 +107,7 @@ func startUp(t *testing.T) *up {
 log: {level: debug, format: json}
 master: {listen: %s, sweep_interval: 500ms, host_stale_after: 5s}
 templatecenter: {listen: %s, guest_binary: %s}
-cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16, drivers: [runsc, oci]}
+cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16, on_stop: kill, drivers: [runsc, oci]}
 proxy: {listen: %s}
 control: {grpc_addr: %s, http_addr: "127.0.0.1:0"}
 `, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, service.FreeAddr(t)), 0o600))
@@ -181,24 +180,6 @@ func (u *up) silentHost(t *testing.T, name string) {
 	check(t, cubeapi.NewHostClient("http://"+u.master, strings.TrimSpace(string(token))).Register(t.Context(), cubeapi.HostRegisterRequest{
 		NodeID: name, HostIP: "127.0.0.1", GRPCPort: 1, InstanceType: "elsewhere",
 	}))
-}
-
-func TestSandboxesEndWithUpUnlessSaidOtherwise(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "keep.yaml")
-	check(t, os.WriteFile(file, []byte("cubelet: {on_stop: keep}"), 0o600))
-	for _, c := range []struct{ name, file, env, want string }{
-		{"up", "", "", "kill"},
-		{"up", file, "", "keep"},
-		{"up", "", "PADDOCK_ON_STOP=keep", "keep"},
-		{"cubelet", "", "", "keep"},
-		{"cubelet", file, "PADDOCK_ON_STOP=kill", "kill"},
-	} {
-		l, err := config.Read(config.LoadOptions{File: c.file, Environ: []string{c.env}})
-		check(t, err)
-		if got := configOf(l, c.name).Cubelet.OnStop; got != c.want {
-			t.Errorf("%s, file %q, %q: %s, want %s", c.name, c.file, c.env, got, c.want)
-		}
-	}
 }
 
 // Every call of a host is in the log, the metrics and the trace, a refused one

@@ -3,11 +3,9 @@ package cubelet
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -35,7 +33,7 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	if to == nil || to.GetPort() < 1 || to.GetPort() > 65535 {
 		return fault.New(fault.InvalidInput, "forward: the first message must name a sandbox and a port of 1 to 65535")
 	}
-	i, address, err := s.c.portOf(to.GetSandboxId(), to.GetGeneration(), to.GetPort())
+	i, port, err := s.c.portOf(to.GetSandboxId(), to.GetGeneration(), to.GetPort())
 	if err != nil {
 		return err
 	}
@@ -46,9 +44,9 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	defer i.carried.Add(-1)
 	ctx, cancel := i.during(stream.Context())
 	defer cancel()
-	conn, err := dialPort(ctx, address)
+	conn, err := port.dial(ctx, port.exposed || to.GetLoopback())
 	if err != nil {
-		return s.c.explain(i, fault.Wrap(fault.PortClosed, err, "port %d of sandbox %s", to.GetPort(), i.id))
+		return s.c.explain(i, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // wakes the reads and writes below
@@ -69,35 +67,21 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 }
 
 // portOf returns where a port of a sandbox is that others may reach.
-func (c *Cubelet) portOf(id string, generation int64, port int32) (*instance, string, error) {
+func (c *Cubelet) portOf(id string, generation int64, port int32) (*instance, sandboxPort, error) {
 	i, err := c.usable(id)
 	if err != nil {
-		return nil, "", err
+		return nil, sandboxPort{}, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch e := i.entry; {
 	case generation != 0 && max(e.Generation, 1) != generation: // 0 is the first
-		return nil, "", fault.New(fault.StaleGeneration, "sandbox %s: life %d is meant, and it is in life %d", id, generation, e.Generation)
+		return nil, sandboxPort{}, fault.New(fault.StaleGeneration, "sandbox %s: life %d is meant, and it is in life %d", id, generation, e.Generation)
 	case len(e.Ports) > 0 && port != guestPort && !slices.Contains(e.Ports, port):
-		return nil, "", fault.New(fault.PortClosed, "port %d of sandbox %s is not exposed", port, id)
+		return nil, sandboxPort{}, fault.New(fault.PortClosed, "port %d of sandbox %s is not exposed", port, id)
 	default:
-		return i, net.JoinHostPort(e.Network.IP, strconv.Itoa(int(port))), nil
+		return i, sandboxPort{id: id, ip: e.Network.IP, number: int(port), exposed: slices.Contains(e.Ports, port), guest: i.guest}, nil
 	}
-}
-
-func dialPort(ctx context.Context, address string) (*net.TCPConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, forwardTime)
-	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp4", address)
-	if err != nil {
-		return nil, err
-	}
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		return nil, errors.Join(fmt.Errorf("%s: a connection of type %T", address, conn), conn.Close())
-	}
-	return tcp, nil
 }
 
 // takeIn carries what the client sends into the sandbox until it sends no more.

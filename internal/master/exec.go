@@ -44,7 +44,7 @@ func (m *Master) serveExec(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), c.timeout())
 	defer cancel()
 	if err := m.exec(ctx, w, r, c); err != nil {
-		serve.WriteError(w, r, err)
+		serve.WriteError(w, r, cmp.Or(c.timedOut(ctx), err))
 	}
 }
 
@@ -191,7 +191,7 @@ func (m *Master) exec(ctx context.Context, w http.ResponseWriter, r *http.Reques
 	defer cancel()
 	e, err := stream.Recv()
 	if err != nil {
-		return cmp.Or(c.timedOut(ctx), execFault(ctx, err, id))
+		return execFault(ctx, err, id)
 	}
 	began = true
 	w.Header().Set("Content-Type", "application/x-ndjson")

@@ -133,7 +133,7 @@ func (m *Master) compareRow(ctx context.Context, row sandbox.Sandbox, shown *hos
 	case !slices.Contains(holdsStill, row.State):
 		return nil // somebody is at work on it
 	case shown == nil:
-		reason = reasonVanished
+		reason = reasonMissing
 	case shown.GetState() == hostpb.SandboxState_SANDBOX_STATE_EXITED:
 		reason = shown.GetReason()
 	case shown.GetGeneration() > int64(row.Life.Generation):

@@ -24,6 +24,8 @@ const (
 	reasonRequest  = "request"
 	reasonTimeout  = "timeout"
 	reasonVanished = "lost: its host has it no more"
+	// reasonMissing is for a sandbox at rest. A host keeps a record of every other end.
+	reasonMissing = reasonVanished + "; the host was stopped with cubelet.on_stop=kill, or lost its data directory"
 
 	// followUp is when the outbox takes over a delete that somebody waits for.
 	followUp = 2 * time.Second

@@ -20,6 +20,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -49,6 +50,7 @@ type Deps struct {
 // Proxy is safe for concurrent use. Make one with New; Run must follow.
 type Proxy struct {
 	cfg     config.Proxy
+	apiKey  config.Secret // only to keep it out of sandboxes; the master checks keys
 	log     *slog.Logger
 	source  Source
 	routes  *routes
@@ -69,6 +71,7 @@ type Proxy struct {
 func New(d Deps) *Proxy {
 	p := &Proxy{
 		cfg: d.Config.Proxy, log: d.Log, source: d.Source, routes: newRoutes(d.Source, d.Log), streams: newStreams(d.Config.Proxy.MaxRequests, d.Config.Proxy.MaxPerSandbox),
+		apiKey:   d.Config.Auth.APIKey,
 		hosts:    newHosts(d.Config.Auth.HostToken),
 		changes:  make(chan string, 1024),
 		overflow: make(chan struct{}, 1),
@@ -123,7 +126,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	asked := p.routes.version(t.id)
 	route, no := p.find(r, t)
 	switch {
-	case no != nil && no.code == fault.TrafficToken && isPreflight(r):
+	case no != nil && (no.code == fault.TrafficToken || no.code == fault.Unauthenticated) && isPreflight(r):
 		p.count.WithLabelValues("preflight").Inc()
 		preflight(w, r)
 		return
@@ -158,6 +161,9 @@ func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, t target, no refu
 func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 	ctx := r.Context()
 	route, err := p.routes.of(ctx, t.id)
+	if err == nil && t.port == guestPort {
+		err = p.exchangeAPIKey(r, route)
+	}
 	if err == nil && !admits(route, r, t.port) {
 		return route, &refusal{http.StatusForbidden, "The sandbox asks for its traffic token in header " + headersToken[0], 0, fault.TrafficToken}
 	}
@@ -165,6 +171,8 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 		route, err = p.wake(ctx, t.id)
 	}
 	switch {
+	case errors.Is(err, fault.Unauthenticated):
+		return route, &refusal{http.StatusUnauthorized, "The guest API needs the sandbox's token in header " + headerGuestToken + ", or a valid API key in header " + cubeapi.HeaderAPIKey, 0, fault.Unauthenticated}
 	case errors.Is(err, fault.SandboxNotFound):
 		return route, &refusal{http.StatusNotFound, "The sandbox was not found", 0, fault.SandboxNotFound}
 	case errors.Is(err, fault.SandboxGone):
@@ -240,6 +248,7 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	for _, name := range headersToken {
 		r.Out.Header.Del(name) // it is between the caller and us
 	}
+	p.dropAPIKey(r.Out.Header)
 	if r.Out.Header.Get("User-Agent") == "" {
 		r.Out.Header.Set("User-Agent", "") // else one would be made up
 	}
@@ -259,7 +268,8 @@ func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // dial connects to the sandbox of a request: on this machine directly, else by
-// way of its host.
+// way of its host. Only the host can reach a server on the sandbox's loopback
+// interface, and it decides whether the proxy may.
 func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	h := hopOf(ctx)
 	if h == nil || h.route.SandboxIP == "" {
@@ -270,7 +280,15 @@ func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	if !here(h.route.HostIP) {
 		return p.hosts.tunnel(ctx, h.route, h.port)
 	}
-	return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(h.route.SandboxIP, strconv.Itoa(h.port)))
+	conn, err := (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(h.route.SandboxIP, strconv.Itoa(h.port)))
+	if !errors.Is(err, syscall.ECONNREFUSED) || h.port == guestPort || h.route.HostPort == 0 {
+		return conn, err
+	}
+	conn, viaHost := p.hosts.tunnel(ctx, h.route, h.port)
+	if code := fault.Of(viaHost); viaHost == nil || code == fault.LoopbackOnly || code == fault.ProxyBusy {
+		return conn, viaHost
+	}
+	return nil, err
 }
 
 // errOver cuts what is open to a life that is over.
@@ -293,7 +311,11 @@ func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 			return
 		}
 		p.log.DebugContext(r.Context(), "no answer", slog.String("sandbox_id", h.id), slog.Int("port", h.port), slog.String("error", err.Error()))
-		p.refuse(w, r, h.target, refusal{http.StatusBadGateway, "The sandbox is running but port is not open", 0, fault.PortClosed})
+		message := "The sandbox is running but port is not open"
+		if fault.Of(err) == fault.LoopbackOnly {
+			message += fmt.Sprintf(": a server listens on loopback only. Bind it to 0.0.0.0, or expose it with `paddock sandbox update %s --port %d` (list every port that must stay reachable)", h.id, h.port)
+		}
+		p.refuse(w, r, h.target, refusal{http.StatusBadGateway, message, 0, fault.PortClosed})
 	}
 }
 

@@ -103,6 +103,8 @@ func (b *books) Activity(_ context.Context, r cubeapi.ActivityRequest) error {
 	return nil
 }
 
+func (b *books) GuestToken(context.Context, string, string) (string, error) { return "", errSilent }
+
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

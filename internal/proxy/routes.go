@@ -19,6 +19,7 @@ type Source interface {
 	RouteEvents(ctx context.Context, feed string, after int64, patience time.Duration) (cubeapi.RouteEvents, error)
 	Wake(ctx context.Context, id string) (cubeapi.Route, error)
 	Activity(ctx context.Context, r cubeapi.ActivityRequest) error
+	GuestToken(ctx context.Context, id, apiKey string) (string, error)
 }
 
 const (

@@ -22,7 +22,7 @@ func admits(route cubeapi.Route, r *http.Request, port int) bool {
 // that port. Only such a request wakes a sandbox or counts as its use.
 func authorized(route cubeapi.Route, r *http.Request, port int) bool {
 	return route.TokenSHA256 == "" || hasToken(r, route.TokenSHA256, headersToken...) ||
-		port == guestPort && hasToken(r, route.AccessSHA256, "X-Access-Token")
+		port == guestPort && hasToken(r, route.AccessSHA256, headerGuestToken)
 }
 
 func hasToken(r *http.Request, sha256Hex string, headers ...string) bool {

@@ -1,0 +1,139 @@
+package master_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+)
+
+func TestGuestTokenByRequestAndSetting(t *testing.T) {
+	r, _ := ready(t, sqlite(t), 1, plenty, func(c *config.Config) { c.Auth.OpenGuests = "true" })
+	proxy := cubeapi.NewHostClient(r.front.URL, hostToken)
+	needsKey := func(id string) bool {
+		route, err := proxy.Route(t.Context(), id)
+		must(t, err)
+		return route.GuestNeedsKey
+	}
+	create := func(secure *bool, wantToken bool) string {
+		t.Helper()
+		q := cubeapi.SandboxCreateRequest{TemplateID: "base", Secure: secure}
+		a, err := r.api.CreateSandbox(t.Context(), q)
+		must(t, err)
+		batch, err := r.api.CreateSandboxes(t.Context(), cubeapi.SandboxBatchRequest{SandboxCreateRequest: q, Count: 1})
+		must(t, err)
+		if (a.Sandbox.AccessToken != "") != wantToken || (batch.Data[0].AccessToken != "") != wantToken || needsKey(a.SandboxID) {
+			t.Errorf("open_guests %s: tokens %q and %q, want one: %t", r.cfg.Auth.OpenGuests, a.Sandbox.AccessToken, batch.Data[0].AccessToken, wantToken)
+		}
+		must(t, r.api.DeleteSandbox(t.Context(), batch.Data[0].SandboxID))
+		return a.SandboxID
+	}
+	legacy, optedOut := create(nil, false), create(new(false), false)
+	create(new(true), true)
+
+	r.m.stop()
+	r.cfg.Auth.OpenGuests = "false"
+	r.start()
+	create(nil, true)
+	create(new(false), false)
+	if !needsKey(legacy) || needsKey(optedOut) {
+		t.Errorf("after the setting is turned off, the API key is needed by the earlier default sandbox: %t, by the one that opted out: %t", needsKey(legacy), needsKey(optedOut))
+	}
+	preview, err := r.api.Preview(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base"})
+	if err != nil || strings.Contains(string(preview.CubeletRequest), "access_token") {
+		t.Errorf("preview: %s, %v", preview.CubeletRequest, err)
+	}
+}
+
+func TestSandboxAccessIsAudited(t *testing.T) {
+	onBoth(t, func(t *testing.T, dsn string) {
+		r, _, id := one(t, dsn)
+		_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo", "secret"}, Envs: map[string]string{"A": "secret"}, User: "app"}, io.Discard, io.Discard)
+		must(t, err)
+		_, err = r.api.WriteFile(t.Context(), id, "/f", strings.NewReader("secret"))
+		must(t, err)
+		must(t, r.api.ReadFile(t.Context(), id, "/f", io.Discard))
+		must(t, r.api.DeleteSandbox(t.Context(), id))
+		list := r.audited(id)
+		if got := actions(list); got != "sandbox.create sandbox.exec sandbox.file_write sandbox.file_read sandbox.delete" {
+			t.Fatalf("audited: %s", got)
+		}
+		if list[1].Detail["program"] != "echo" || list[1].Detail["user"] != "app" || list[2].Detail["path"] != "/f" || strings.Contains(fmt.Sprint(list), "secret") {
+			t.Errorf("entries: %+v", list)
+		}
+		batch, err := r.api.CreateSandboxes(t.Context(), cubeapi.SandboxBatchRequest{SandboxCreateRequest: cubeapi.SandboxCreateRequest{TemplateID: "base"}, Count: 2})
+		must(t, err)
+		for _, s := range batch.Data {
+			if got := actions(r.audited(s.SandboxID)); got != "sandbox.create" {
+				t.Errorf("a sandbox of a batch: %q", got)
+			}
+		}
+	})
+}
+
+// The sweep never runs here, so only the info request can notice what the host reports.
+func TestInfoShowsWhatTheHostReportsNow(t *testing.T) {
+	r, h, id := one(t, sqlite(t))
+	r.m.stop()
+	idle, err := master.New(master.Deps{Config: r.cfg, Store: r.db, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	must(t, err)
+	r.front.show(idle.Handler())
+	t.Cleanup(func() {
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		must(t, idle.Run(ctx)) // closes its connections
+	})
+	h.set(func(h *fakeHost) { h.boxes[id].StartExit = &hostpb.StartExit{ExitCode: 7} })
+	if s := r.info(id); s.Status != "RUNNING" || s.StartExit == nil || s.StartExit.Code != 7 {
+		t.Errorf("after the start command ended: %+v", s)
+	}
+	h.set(func(h *fakeHost) {
+		h.life.before = func(string, string) error { return fault.New(fault.HostUnreachable, "down") }
+	})
+	if s := r.info(id); s.Status != "RUNNING" {
+		t.Errorf("while the host does not respond: %+v", s)
+	}
+	h.set(func(h *fakeHost) {
+		h.life.before = nil
+		h.boxes[id].State, h.boxes[id].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom"
+	})
+	if s := r.info(id); s.Status == "RUNNING" || s.Reason != "oom" {
+		t.Errorf("after the sandbox died: %+v", s)
+	}
+}
+
+func TestCreateSetsPortsAndShm(t *testing.T) {
+	r, _ := ready(t, sqlite(t), 1, plenty)
+	request := func(shm string, ports ...int32) cubeapi.SandboxCreateRequest {
+		return cubeapi.SandboxCreateRequest{TemplateID: "base", Ports: ports, Containers: []cubeapi.Container{{Resources: &cubeapi.Quantity{Shm: shm}}}}
+	}
+	a, err := r.api.CreateSandbox(t.Context(), request("128Mi", 8001, 8002, 8001))
+	must(t, err)
+	if s := r.info(a.SandboxID); s.ShmBytes != 128<<20 || !slices.Equal(s.Ports, []int32{8080, 8001, 8002}) {
+		t.Errorf("info: %+v", s)
+	}
+	preview, err := r.api.Preview(t.Context(), request("1Mi"))
+	must(t, err)
+	var order struct {
+		Shm string `json:"shm_bytes"`
+	}
+	if must(t, json.Unmarshal(preview.CubeletRequest, &order)); order.Shm != "1048576" {
+		t.Errorf("the host is sent %s", preview.CubeletRequest)
+	}
+	for _, bad := range []cubeapi.SandboxCreateRequest{request("0"), request("much"), request("", 0), request("", 65536)} {
+		_, err := r.api.CreateSandbox(t.Context(), bad)
+		refused(t, err, fault.InvalidInput)
+	}
+}

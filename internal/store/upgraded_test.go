@@ -1,0 +1,34 @@
+package store_test
+
+import (
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+func TestOnlyAnOlderDatabaseCountsAsUpgraded(t *testing.T) {
+	for name, dsn := range map[string]string{"sqlite": "sqlite:" + service.SQLiteFile(t), "mariadb": service.MariaDB(t)} {
+		expect := func(want bool) {
+			t.Helper()
+			for range 2 { // a second start changes nothing
+				if got, err := open(t, dsn).UpgradedFrom(t.Context(), 1); got != want || err != nil {
+					t.Errorf("%s: upgraded: %t, %v; want %t", name, got, err, want)
+				}
+			}
+		}
+		expect(false)
+		err := open(t, dsn).Update(t.Context(), func(tx *store.Tx) error {
+			for _, backToStep10 := range []string{`DELETE FROM goose_db_version WHERE version_id > 10`, `DELETE FROM schema_step WHERE name > '0011'`} {
+				if _, err := tx.Exec(t.Context(), backToStep10); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(true)
+	}
+}
