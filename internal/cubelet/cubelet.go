@@ -138,6 +138,7 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 		c.nets.Stop()
 		return nil, err
 	}
+	c.registerNetworkMetrics(d.Metrics)
 	return c, nil
 }
 
@@ -197,7 +198,7 @@ func (c *Cubelet) Run(ctx context.Context) error {
 	c.work.Go(func() { c.tend(ctx) })
 	c.work.Go(func() { c.keepWarm(ctx) })
 	c.work.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool) })
-	c.work.Go(func() { c.nets.GuardConntrack(ctx) })
+	c.guardNetworks(ctx)
 	c.report(ctx)
 	err := c.close()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 )
@@ -147,7 +148,10 @@ func voided(ctx context.Context, code *fault.Code, s *instance, err error) error
 	case errors.Is(cause, errStopping):
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
-	for _, clear := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.HostFull, fault.HostBusy, fault.SandboxGone} {
+	if errors.Is(err, network.ErrRulesLost) {
+		return fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
+	}
+	for _, clear := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.HostFull, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
 		if errors.Is(err, clear) {
 			return err
 		}
@@ -171,6 +175,9 @@ func (s *instance) holds() host.Resources {
 func (c *Cubelet) roomLocked(e entry, has host.Resources) error {
 	if c.closing {
 		return fault.New(fault.HostUnreachable, "host %s stops", c.cfg.Cubelet.NodeID)
+	}
+	if err := c.rulesFault(); err != nil {
+		return err
 	}
 	if c.count.spent() {
 		return fault.New(fault.DataDir, "host %s cannot keep count of its sandboxes in %s", c.cfg.Cubelet.NodeID, c.count.path)

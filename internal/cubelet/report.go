@@ -137,6 +137,9 @@ func (c *Cubelet) status() (cubeapi.HostStatusRequest, error) {
 	if free := int64(s.Bavail) * s.Bsize; free < minFree {
 		answer.Ready, answer.Reason = false, fmt.Sprintf("the disk of %s is full: %d MiB left", c.dir, free>>20)
 	}
+	if err := c.nets.RulesError(); err != nil {
+		answer.Ready, answer.Reason = false, err.Error()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.countLocked() // of two reports, too, the later one counts higher

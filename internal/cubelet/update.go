@@ -35,7 +35,9 @@ func (c *Cubelet) Update(ctx context.Context, id string, revision int64, egress 
 	next := e
 	next.Egress, next.Ports, next.NetworkRevision = egress, ports, revision
 	if is == running {
-		if err := c.reroute(ctx, s, e, next); err != nil {
+		if err := c.reroute(ctx, s, e, next); errors.Is(err, network.ErrRulesLost) {
+			return fault.Wrap(fault.NetworkRulesLost, err, "network of sandbox %s", s.id)
+		} else if err != nil {
 			return fault.Wrap(fault.RuntimeFailed, err, "network of sandbox %s", s.id)
 		}
 	}

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ const (
 type flowBudget struct {
 	usage func() (count, size int64, err error)
 	size  atomic.Int64 // of the table, when the chain was last written
-	spent bool         // the chain drops all; only checkBudget uses it
+	spent bool         // the chain drops all; checkBudget writes it under recovery.lock
 }
 
 // conntrackUsage returns the entries of the table and its size.
@@ -58,6 +59,8 @@ func (p *Pool) flowFloor() int64 {
 
 // checkBudget adapts the chain to the table. Calls must not overlap.
 func (p *Pool) checkBudget(ctx context.Context) error {
+	p.recovery.lock.RLock()
+	defer p.recovery.lock.RUnlock()
 	b := &p.budget
 	count, size, err := b.usage()
 	if err != nil {
@@ -70,14 +73,9 @@ func (p *Pool) checkBudget(ctx context.Context) error {
 	if spent == b.spent && size == b.size.Load() {
 		return nil
 	}
-	rule := "drop"
-	if !spent {
-		rule = fmt.Sprintf("limit rate over %d/second burst %d packets drop", max(1, size/32), max(1, size/16))
-	}
 	ctx, cancel := context.WithTimeout(ctx, budgetTimeout)
 	defer cancel()
-	script := fmt.Sprintf("flush chain inet %[1]s budget\nadd rule inet %[1]s budget %s\n", p.table(), rule)
-	if err := p.nft(ctx, strings.NewReader(script), "-f", "-"); err != nil {
+	if err := p.nft(ctx, strings.NewReader(p.budgetScript(spent, size)), "-f", "-"); err != nil {
 		return err
 	}
 	if spent {
@@ -87,6 +85,16 @@ func (p *Pool) checkBudget(ctx context.Context) error {
 	b.spent = spent
 	b.size.Store(size)
 	return nil
+}
+
+// budgetScript writes the chain for a conntrack table of that size; 0 is unknown.
+func (p *Pool) budgetScript(spent bool, size int64) string {
+	size = cmp.Or(size, usualTableSize)
+	rule := "drop"
+	if !spent {
+		rule = fmt.Sprintf("limit rate over %d/second burst %d packets drop", max(1, size/32), max(1, size/16))
+	}
+	return fmt.Sprintf("flush chain inet %[1]s budget\nadd rule inet %[1]s budget %s\n", p.table(), rule)
 }
 
 // GuardConntrack keeps sandboxes from filling the host's conntrack table, until

@@ -26,3 +26,6 @@ func (p *Pool) SetTableSize(size int64) {
 
 // CheckBudget is one round of GuardConntrack.
 func (p *Pool) CheckBudget(ctx context.Context) error { return p.checkBudget(ctx) }
+
+// CheckMTU is one round of FollowMTU.
+func (p *Pool) CheckMTU(ctx context.Context) bool { return p.checkMTU(ctx) }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/nftables"
@@ -98,23 +99,48 @@ func (l learned) write(path string) error {
 
 // addressSets are the two nftables sets of one sandbox. They are written over
 // netlink, so that a sandbox's queries never make its host start a process.
-type addressSets struct{ allowed, denied *nftables.Set }
+//
+// Both always hold the sandbox's own address, which it can never send to. The
+// rules tell an emptied set by it, and it makes every write a change, as
+// tableWatch.transaction requires.
+type addressSets struct {
+	allowed, denied *nftables.Set
+	own             netip.Addr
+	watch           *tableWatch
+}
 
 func (p *Pool) addressSets(slot int) addressSets {
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: p.table()}
 	return addressSets{
+		own: p.address(slot), watch: p.watch,
 		// The kernel expires what is allowed and keeps what is denied: both are safe without a cubelet.
 		allowed: &nftables.Set{Table: table, ID: 1, Name: chainOf(slot) + "_allowed", KeyType: nftables.TypeIPAddr, HasTimeout: true},
 		denied:  &nftables.Set{Table: table, ID: 2, Name: chainOf(slot) + "_denied", KeyType: nftables.TypeIPAddr},
 	}
 }
 
-func (s addressSets) create() error {
-	return transact(func(c *nftables.Conn) error { return errors.Join(c.AddSet(s.allowed, nil), c.AddSet(s.denied, nil)) })
+func (s addressSets) create(l learned) error {
+	return s.transact(func(c *nftables.Conn) error {
+		return errors.Join(c.AddSet(s.allowed, nil), c.AddSet(s.denied, nil), s.fill(c, s.allowed, l.Allowed), s.fill(c, s.denied, l.Denied))
+	})
+}
+
+// script is create as a part of an nft script.
+func (s addressSets) script(l learned) string {
+	allowed, denied := []string{s.own.String()}, []string{s.own.String()}
+	for ip, left := range s.lifetimes(l.Allowed) {
+		allowed = append(allowed, fmt.Sprintf("%s timeout %ds", ip, left/time.Second))
+	}
+	for ip := range s.lifetimes(l.Denied) {
+		denied = append(denied, ip.String())
+	}
+	const set = "add set inet %s %s { type ipv4_addr; %s elements = { %s }; }\n"
+	return fmt.Sprintf(set, s.allowed.Table.Name, s.allowed.Name, "flags timeout;", strings.Join(allowed, ", ")) +
+		fmt.Sprintf(set, s.denied.Table.Name, s.denied.Name, "", strings.Join(denied, ", "))
 }
 
 func (s addressSets) remove() error {
-	err := transact(func(c *nftables.Conn) error {
+	err := s.transact(func(c *nftables.Conn) error {
 		c.DelSet(s.allowed)
 		c.DelSet(s.denied)
 		return nil
@@ -125,24 +151,33 @@ func (s addressSets) remove() error {
 	return err
 }
 
-// change takes the sets from before to next in one transaction.
+// change takes the sets from before to next, which must differ, in one transaction.
 func (s addressSets) change(before, next learned) error {
-	return transact(func(c *nftables.Conn) error {
-		return errors.Join(fill(c, s.allowed, before.Allowed, next.Allowed), fill(c, s.denied, before.Denied, next.Denied))
+	return s.transact(func(c *nftables.Conn) (err error) {
+		if !slices.Equal(before.Allowed, next.Allowed) {
+			err = s.fill(c, s.allowed, next.Allowed)
+		}
+		if err == nil && !slices.Equal(before.Denied, next.Denied) {
+			err = s.fill(c, s.denied, next.Denied)
+		}
+		return err
 	})
 }
 
-// fill writes a set anew: older kernels cannot extend an element's timeout.
-func fill(c *nftables.Conn, set *nftables.Set, before, next []record) error {
-	if slices.Equal(before, next) {
-		return nil
-	}
+// lifetimes returns how long each address in records stays valid.
+func (s addressSets) lifetimes(records []record) map[netip.Addr]time.Duration {
 	left := map[netip.Addr]time.Duration{}
-	for _, r := range next {
+	for _, r := range records {
 		left[r.IP] = max(left[r.IP], time.Until(r.Until), time.Second) // 0 would mean forever
 	}
-	elements := make([]nftables.SetElement, 0, len(left))
-	for ip, d := range left {
+	delete(left, s.own)
+	return left
+}
+
+// fill writes a set anew: older kernels cannot extend an element's timeout.
+func (s addressSets) fill(c *nftables.Conn, set *nftables.Set, records []record) error {
+	elements := []nftables.SetElement{{Key: s.own.AsSlice()}}
+	for ip, d := range s.lifetimes(records) {
 		elements = append(elements, nftables.SetElement{Key: ip.AsSlice(), Timeout: d})
 	}
 	c.FlushSet(set)
@@ -154,13 +189,13 @@ func fill(c *nftables.Conn, set *nftables.Set, before, next []record) error {
 	return nil
 }
 
-func transact(do func(*nftables.Conn) error) error {
+func (s addressSets) transact(do func(*nftables.Conn) error) error {
 	c, err := nftables.New(nftables.WithSockOptions(func(c *netlink.Conn) error { return c.SetDeadline(time.Now().Add(shutTime)) }))
 	if err == nil {
 		err = do(c)
 	}
 	if err == nil {
-		err = c.Flush()
+		err = s.watch.transaction(c.Flush)
 	}
 	if err != nil {
 		return fmt.Errorf("nftables sets of resolved addresses: %w", err)

@@ -2,6 +2,7 @@
 // the host by one veth pair. A sandbox can answer its host, and reach what its
 // policy permits: by default nothing, and never the host, a neighbour or the
 // control plane; only its DNS queries may be answered by the host.
+// That holds without the nftables rules too: see barrier.go.
 // It must never touch an interface, namespace or table that does
 // not carry this cubelet's tag; it turns the machine's forwarding on when the
 // first policy needs it.
@@ -19,6 +20,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -57,6 +59,11 @@ type Pool struct {
 	batch    batcher
 	tracked  *tracked
 	refill   chan struct{} // wakes KeepSpares
+	mtu      atomic.Int32  // of new networks
+
+	base     string      // the script of the table without policies; set by Open
+	watch    *tableWatch // set by Open
+	recovery recovery
 
 	mu     sync.Mutex
 	used   map[int]bool
@@ -65,6 +72,7 @@ type Pool struct {
 	spares []*spare     // oldest first
 
 	resolvers map[int]*resolver // by slot; guarded by mu
+	grants    map[int]sheet     // the policies in force, by slot; guarded by mu
 }
 
 // Network is one sandbox's.
@@ -82,12 +90,14 @@ func (n Network) Path() string { return filepath.Join(namespaces, n.Name) }
 // The control ports are those of the control plane on machines like this one:
 // no policy opens them in a private network.
 func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
-	return &Pool{
+	p := &Pool{
 		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: make(chan struct{}, 1),
 		used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot,
 		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, flows: defaultFlows, resolvers: map[int]*resolver{},
-		budget: flowBudget{usage: conntrackUsage},
+		budget: flowBudget{usage: conntrackUsage}, grants: map[int]sheet{},
 	}
+	p.mtu.Store(maxMTU)
+	return p
 }
 
 func (p *Pool) slots() int           { return 1<<(32-p.subnet.Bits()) - 1 } // the last is the broadcast address
@@ -228,7 +238,7 @@ func covers(list []netip.Prefix, ip netip.Addr) bool {
 // Create makes what Reserve chose, or answers ErrTaken.
 func (p *Pool) Create(n Network) error {
 	if s := p.takeSpare(n); s != nil {
-		if s.err == nil && p.label(s) == nil {
+		if s.err == nil && s.mtu == p.mtu.Load() && p.label(s) == nil {
 			return nil
 		}
 		if err := p.remove(n.Name, p.link(n.Slot)); err != nil {
@@ -254,7 +264,7 @@ func (p *Pool) build(n Network) error {
 	ip, gateway := p.address(n.Slot), p.Gateway()
 	hostMAC, mac := hardware(0x02, ip), hardware(0x06, ip)
 	veth := &netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: p.link(n.Slot), HardwareAddr: hostMAC},
+		LinkAttrs: netlink.LinkAttrs{Name: p.link(n.Slot), HardwareAddr: hostMAC, MTU: int(p.mtu.Load())},
 		PeerName:  inside, PeerHardwareAddr: mac, PeerNamespace: netlink.NsFd(handle),
 	}
 	if err := netlink.LinkAdd(veth); err != nil {
@@ -283,6 +293,9 @@ func (p *Pool) hostEnd(name string, ip netip.Addr, mac net.HardwareAddr) error {
 	}
 	link, err := netlink.LinkByName(name)
 	if err != nil {
+		return err
+	}
+	if err := InstallBarrier(link); err != nil {
 		return err
 	}
 	if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: single(p.Gateway())}); err != nil {

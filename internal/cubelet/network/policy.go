@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
 	"net/netip"
 	"os"
 	"slices"
@@ -146,28 +149,30 @@ type flowLimits struct{ Open, PerSecond, Burst int }
 var defaultFlows = flowLimits{Open: 4096, PerSecond: 200, Burst: 4096}
 
 // permit is the chain of one sandbox: what it accepts goes out, what it returns
-// from is refused. Replies never come here.
+// from is refused. Replies never come here, nor do destinations that no policy
+// opens. The set of denied addresses always holds the sandbox's own, so that an
+// emptied set refuses everything.
 var permit = template.Must(template.New("nft").Parse(`
 add chain inet {{.Table}} {{.Chain}}
 flush chain inet {{.Table}} {{.Chain}}
+add rule inet {{.Table}} {{.Chain}} iifgroup != {{.Version}} return
 add rule inet {{.Table}} {{.Chain}} meta nfproto != ipv4 return
 add rule inet {{.Table}} {{.Chain}} ip saddr != {{.IP}} return
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 limit rate over {{.Flows.PerSecond}}/second burst {{.Flows.Burst}} packets drop
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.Flows.Open}} return
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 limit rate over {{.Floor}}/minute burst {{.Floor}} packets jump budget
 add rule inet {{.Table}} {{.Chain}} ct status & confirmed == 0 ct count over {{.Floor}} jump budget
-{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} accept{{end}}
+{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ct status dnat ip daddr {{.Gateway}} meta l4proto { tcp, udp } th dport {{.Port}} ` + admit + `{{end}}
+{{if .Names}}add rule inet {{.Table}} {{.Chain}} meta l4proto { tcp, udp } th dport 53 return{{end}}
 add rule inet {{.Table}} {{.Chain}} fib daddr type != unicast return
-add rule inet {{.Table}} {{.Chain}} ip daddr @never return
-add rule inet {{.Table}} {{.Chain}} meta l4proto { tcp, udp } ip daddr . th dport @plane return
-add rule inet {{.Table}} {{.Chain}} ip daddr @private meta l4proto { tcp, udp } th dport @control return
-{{with .Private}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } accept{{end}}
-add rule inet {{.Table}} {{.Chain}} ip daddr @private return
-{{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } accept{{end}}
-{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed accept
+{{with .Private}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
+add rule inet {{.Table}} {{.Chain}} ip daddr { ` + set(private) + ` } return
+{{with .Public}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } ` + admit + `{{end}}
+{{if .Resolver}}add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_allowed ` + admit + `
+add rule inet {{.Table}} {{.Chain}} ip saddr != @{{.Chain}}_denied return
 add rule inet {{.Table}} {{.Chain}} ip daddr @{{.Chain}}_denied return{{end}}
 {{with .Deny}}add rule inet {{$.Table}} {{$.Chain}} ip daddr { {{.}} } return{{end}}
-{{if .Internet}}add rule inet {{.Table}} {{.Chain}} accept{{end}}
+{{if .Internet}}add rule inet {{.Table}} {{.Chain}} ` + admit + `{{end}}
 add element inet {{.Table}} policies { "{{.Link}}" : jump {{.Chain}} }
 add element inet {{.Table}} open { "{{.Link}}" }
 add element inet {{.Table}} away { {{.IP}} }
@@ -191,6 +196,7 @@ type sheet struct {
 	Port                                          int // of the resolver
 	Flows                                         flowLimits
 	Floor                                         int64 // see flowFloor
+	Version                                       int32 // of the policy; see stamp
 }
 
 func chainOf(slot int) string { return fmt.Sprintf("s%d", slot) }
@@ -199,6 +205,7 @@ func (p *Pool) sheet(n Network, y Policy) sheet {
 	s := sheet{Table: p.table(), Chain: chainOf(n.Slot), Link: p.link(n.Slot), IP: n.IP, Internet: y.Internet}
 	s.Names, s.Resolver, s.HadResolver = y.hasNames(), y.UsesResolver(), p.resolverOf(n) != nil
 	s.Gateway, s.Port, s.Flows, s.Floor = p.Gateway(), resolverPort, p.flows, p.flowFloor()
+	s.Version = 1 + rand.Int32N(math.MaxInt32) // random, to differ from those of earlier processes
 	var inside, outside []netip.Prefix
 	for _, a := range y.Allow {
 		switch {
@@ -222,18 +229,34 @@ func (p *Pool) sheet(n Network, y Policy) sheet {
 
 // Permit lets each sandbox reach what its policy says; the rules of all are
 // laid in one step. A policy that lets nothing out needs no rule. It takes
-// the place of an earlier one.
+// the place of an earlier one. Lost rules are restored first, whatever the
+// policies; if that fails, the error is ErrRulesLost.
 func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
+	var lookups []<-chan struct{}
+	err := p.withRules(ctx, func() (err error) {
+		if err = p.grant(ctx, policies); err == nil {
+			lookups, err = p.applyNames(policies)
+		}
+		return err
+	})
+	if err == nil {
+		p.awaitLookups(ctx, lookups)
+	}
+	return err
+}
+
+// grant writes the chains of policies and records them for a restore.
+func (p *Pool) grant(ctx context.Context, policies map[Network]Policy) error {
 	var script bytes.Buffer
-	var open []int
+	open := map[int]sheet{}
 	for n, y := range policies {
 		if y.Shut() {
 			continue
 		}
-		if err := permit.Execute(&script, p.sheet(n, y)); err != nil {
+		open[n.Slot] = p.sheet(n, y)
+		if err := permit.Execute(&script, open[n.Slot]); err != nil {
 			return err
 		}
-		open = append(open, n.Slot)
 	}
 	if len(open) == 0 {
 		return nil
@@ -243,7 +266,7 @@ func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
 	}
 	// Marked first: a script that was cut off may have done its work.
 	p.mu.Lock()
-	for _, slot := range open {
+	for slot := range open {
 		p.ruled[slot] = true
 	}
 	p.mu.Unlock()
@@ -257,7 +280,14 @@ func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
 	if err := p.apply(ctx, script.String()); err != nil {
 		return err
 	}
-	return p.applyNames(ctx, policies)
+	p.mu.Lock()
+	maps.Copy(p.grants, open)
+	p.mu.Unlock()
+	var errs []error
+	for slot, s := range open {
+		errs = append(errs, p.stamp(slot, s.Version))
+	}
+	return errors.Join(errs...)
 }
 
 // Change has a sandbox that runs reach what another policy says, and nothing
@@ -282,19 +312,7 @@ func (p *Pool) shut(ctx context.Context, n Network) error {
 	if !ruled {
 		return nil
 	}
-	var clean, script bytes.Buffer
-	sheet := p.sheet(n, Policy{})
-	// Laid once more before it is removed: then all of it is there.
-	if err := errors.Join(permit.Execute(&clean, sheet), forbid.Execute(&script, sheet)); err != nil {
-		return err
-	}
-	if _, err := script.WriteTo(&clean); err != nil {
-		return err
-	}
-	if err := p.apply(ctx, clean.String()); err != nil {
-		return err
-	}
-	if err := p.dropResolver(n); err != nil {
+	if err := p.revoke(ctx, n); err != nil {
 		return err
 	}
 	if err := p.tracked.forget(ctx, p.address(n.Slot)); err != nil {
@@ -304,6 +322,31 @@ func (p *Pool) shut(ctx context.Context, n Network) error {
 	delete(p.ruled, n.Slot)
 	p.mu.Unlock()
 	return nil
+}
+
+// revoke removes a sandbox's chain and resolver. It succeeds while the rules are
+// lost: the restore leaves them out.
+func (p *Pool) revoke(ctx context.Context, n Network) error {
+	p.recovery.lock.RLock()
+	defer p.recovery.lock.RUnlock()
+	if err := p.stamp(n.Slot, 0); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	delete(p.grants, n.Slot)
+	p.mu.Unlock()
+	if !p.watch.lost() {
+		var script bytes.Buffer
+		sheet := p.sheet(n, Policy{})
+		// Laid once more before it is removed: then all of it is there.
+		if err := errors.Join(permit.Execute(&script, sheet), forbid.Execute(&script, sheet)); err != nil {
+			return err
+		}
+		if err := p.apply(ctx, script.String()); err != nil && !p.watch.lost() {
+			return err
+		}
+	}
+	return p.dropResolver(n)
 }
 
 // forwarding is the machine's switch for packets that are not its own.

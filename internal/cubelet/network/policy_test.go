@@ -15,6 +15,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 )
@@ -52,10 +53,10 @@ func landOn(t *testing.T, enterHost func() (netns.NsHandle, error)) land {
 	check(t, err)
 	t.Cleanup(func() { check(t, l.world.Close()); check(t, l.host.Close()) })
 	check(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "up"}, PeerName: "down", PeerNamespace: netlink.NsFd(l.world)}))
-	here, err := netlink.NewHandleAt(l.host)
+	here, err := netlink.NewHandleAt(l.host, unix.NETLINK_ROUTE)
 	check(t, err)
 	defer here.Close()
-	there, err := netlink.NewHandleAt(l.world)
+	there, err := netlink.NewHandleAt(l.world, unix.NETLINK_ROUTE)
 	check(t, err)
 	defer there.Close()
 	dress(t, here, "up", uplink+"/24")

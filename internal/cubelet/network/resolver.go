@@ -86,14 +86,10 @@ func (p *Pool) startResolver(ctx context.Context, n Network, y Policy) error {
 		complaint: rate.Sometimes{Interval: time.Minute}, stopServing: func() {}, stopFollowing: func() {},
 		learned: readLearned(y.DNS.StateFile).under(y, time.Now()),
 	}
-	if err := r.sets.create(); err != nil {
+	if err := r.sets.create(r.learned); err != nil {
 		return err
 	}
-	err := r.sets.change(learned{}, r.learned)
-	if err == nil {
-		err = r.listen(ctx)
-	}
-	if err != nil && !errors.Is(err, unix.ENODEV) { // after a reboot the journal has sandboxes without a veth
+	if err := r.listen(ctx); err != nil && !errors.Is(err, unix.ENODEV) { // after a reboot the journal has sandboxes without a veth
 		return errors.Join(fmt.Errorf("resolver of %s: %w", n.IP, err), r.sets.remove())
 	}
 	p.mu.Lock()
@@ -135,7 +131,7 @@ func (p *Pool) dropResolver(n Network) error {
 		return nil
 	}
 	// The sets go first: should that fail, the resolver is still whole.
-	if err := r.sets.remove(); err != nil {
+	if err := r.sets.remove(); err != nil && !p.watch.lost() {
 		return err
 	}
 	r.stopServing()
@@ -150,6 +146,7 @@ func (p *Pool) dropResolver(n Network) error {
 // policies, and get no answers until the next process permits them again. Only
 // Close may follow.
 func (p *Pool) Stop() {
+	p.watch.close()
 	p.mu.Lock()
 	all := slices.Collect(maps.Values(p.resolvers))
 	p.mu.Unlock()
@@ -159,25 +156,29 @@ func (p *Pool) Stop() {
 	}
 }
 
-// applyNames has the resolvers follow policies whose rules are laid.
-func (p *Pool) applyNames(ctx context.Context, policies map[Network]Policy) error {
-	var rounds []<-chan struct{}
+// applyNames has the resolvers follow policies whose rules are laid. It returns
+// their first rounds of lookups.
+func (p *Pool) applyNames(policies map[Network]Policy) (rounds []<-chan struct{}, err error) {
 	for n, y := range policies {
 		r := p.resolverOf(n)
 		switch {
 		case r == nil || y.Shut():
 		case !y.UsesResolver():
 			if err := p.dropResolver(n); err != nil {
-				return err
+				return nil, err
 			}
 		default:
 			round, err := r.apply(y)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			rounds = append(rounds, round)
 		}
 	}
+	return rounds, nil
+}
+
+func (p *Pool) awaitLookups(ctx context.Context, rounds []<-chan struct{}) {
 	ctx, cancel := context.WithTimeout(ctx, p.timing.first)
 	defer cancel()
 	for _, round := range rounds {
@@ -186,7 +187,6 @@ func (p *Pool) applyNames(ctx context.Context, policies map[Network]Policy) erro
 		case <-ctx.Done(): // a slow name server must not hold up a create; the lookups go on
 		}
 	}
-	return nil
 }
 
 // apply changes the policy. The channel is closed when each of its denied names

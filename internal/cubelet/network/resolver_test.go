@@ -37,9 +37,12 @@ type rig struct {
 type names = []sandbox.Domain
 
 func withRig(t *testing.T, tag string, test func(*rig)) {
-	if !networktest.Isolated(t) {
-		return
+	if networktest.Isolated(t) {
+		test(newRig(t, tag))
 	}
+}
+
+func newRig(t *testing.T, tag string) *rig {
 	host, err := netns.Get()
 	check(t, err)
 	r := &rig{t: t, tag: tag, dir: t.TempDir(), NameServer: networktest.NewNameServer(t, stub)}
@@ -48,7 +51,7 @@ func withRig(t *testing.T, tag string, test func(*rig)) {
 	r.Set("b.test", "@ 600 A "+other)
 	r.start()
 	t.Cleanup(func() { r.p.Stop(); check(t, r.p.Sweep(nil)) })
-	test(r)
+	return r
 }
 
 func (r *rig) start() {

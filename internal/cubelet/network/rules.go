@@ -12,7 +12,11 @@ import (
 	"strconv"
 	"strings"
 	"text/template"
+	"time"
 )
+
+// admit ends a rule that lets a sandbox's packet through the barrier.
+const admit = "meta pkttype set host accept"
 
 // rules shut sandboxes in. The first chain sees a packet before it is known
 // whether it is for this machine or for another, so it holds also where the
@@ -20,26 +24,14 @@ import (
 // A source that has no route by the link it came from is not the sandbox's, and
 // is dropped before anything else: what it says may look like another's reply.
 // What a sandbox may do besides is a chain of its own: see Permit.
+//
+// Emptying any chain or set must not open anything. So a packet passes the
+// barrier only by the rule that accepts it, and what is forbidden is listed in
+// the rules themselves, not in named sets.
 var rules = template.Must(template.New("nft").Parse(`
 table inet {{.Table}}
 delete table inet {{.Table}}
 table inet {{.Table}} {
-	set never {
-		type ipv4_addr; flags interval;
-		elements = { {{.Never}} }
-	}
-	set private {
-		type ipv4_addr; flags interval;
-		elements = { {{.Private}} }
-	}
-	set control {
-		type inet_service;
-		{{with .Control}}elements = { {{.}} }{{end}}
-	}
-	set plane {
-		type ipv4_addr . inet_service;
-		{{with .Plane}}elements = { {{.}} }{{end}}
-	}
 	set open {
 		type ifname;
 	}
@@ -63,16 +55,25 @@ table inet {{.Table}} {
 	}
 	chain shut {
 		fib saddr . iif oif missing drop
-		ct state established,related accept
+		ct direction reply ip daddr != {{.Gateway}} fib daddr type != local drop
+		ct state established,related ` + admit + `
+		ip daddr != {{.Gateway}} ip daddr { {{.Never}} } goto refuse
+		{{with .Plane}}meta l4proto { tcp, udp } ip daddr . th dport { {{.}} } goto refuse{{end}}
+		{{with .Control}}ip daddr { {{$.Private}} } meta l4proto { tcp, udp } th dport { {{.}} } goto refuse{{end}}
 		iifname vmap @policies
-		meta l4proto tcp reject with tcp reset
-		reject with icmpx type admin-prohibited
+		goto refuse
+	}
+	chain refuse {
+		meta l4proto tcp meta pkttype set host reject with tcp reset
+		meta pkttype set host reject with icmpx type admin-prohibited
 	}
 	chain budget {
 	}
 	chain to {
 		type filter hook forward priority 0; policy accept;
-		oifname "{{.Links}}*" ct state established,related accept
+		iifname "{{.Links}}*" tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu
+		oifname "{{.Links}}*" tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu
+		oifname "{{.Links}}*" ct state established,related meta priority set {{.Admitted}} accept
 		oifname "{{.Links}}*" drop
 		iifname @open accept
 		iifname "{{.Links}}*" drop
@@ -101,10 +102,20 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	var script bytes.Buffer
 	fill := map[string]string{"Table": p.table(), "Links": p.prefix(), "Never": set(append(slices.Clone(never), p.subnet)), "Private": set(private), "Control": strings.Join(ports, ", "), "Plane": strings.Join(places, ", ")}
 	fill["Resolver"], fill["Port"] = ResolverIP, strconv.Itoa(resolverPort)
+	fill["Gateway"], fill["Admitted"] = p.Gateway().String(), fmt.Sprintf("%x:%x", admittedPriority>>16, admittedPriority&0xffff)
 	if err := rules.Execute(&script, fill); err != nil {
 		return err
 	}
-	if err := p.nft(ctx, &script, "-f", "-"); err != nil {
+	p.base = script.String()
+	p.mtu.Store(int32(UplinkMTU())) //nolint:gosec // at most maxMTU
+	p.watch.close()
+	var err error
+	if p.watch, err = watchTable(p.table()); err == nil {
+		err = p.nft(ctx, &script, "-f", "-")
+	}
+	// Running sandboxes need the barrier most when the rules cannot be loaded.
+	if err := errors.Join(err, p.secureLinks()); err != nil {
+		p.watch.close()
 		return err
 	}
 	p.budget.size.Store(0) // the chain is empty again
@@ -114,7 +125,9 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 
 // Close removes the rules, and spares that were released after KeepSpares ended.
 func (p *Pool) Close(ctx context.Context) error {
-	return errors.Join(p.dropSpares(), p.nft(ctx, strings.NewReader(""), "delete", "table", "inet", p.table()))
+	p.watch.close()
+	script := fmt.Sprintf("table inet %[1]s\ndelete table inet %[1]s\n", p.table()) // it may be gone already
+	return errors.Join(p.dropSpares(anySpare), p.nft(ctx, strings.NewReader(script), "-f", "-"))
 }
 
 // nft changes the rules, one change at a time.
@@ -122,9 +135,11 @@ func (p *Pool) nft(ctx context.Context, in io.Reader, args ...string) error {
 	p.changing.Lock()
 	defer p.changing.Unlock()
 	c := exec.CommandContext(ctx, "nft", args...)
-	c.Stdin = in
-	if out, err := c.CombinedOutput(); err != nil {
-		return fmt.Errorf("nft %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
-	}
-	return nil
+	c.Stdin, c.WaitDelay = in, time.Second
+	return p.watch.transaction(func() error {
+		if out, err := c.CombinedOutput(); err != nil {
+			return fmt.Errorf("nft %s: %w: %.2000s", strings.Join(args, " "), err, bytes.TrimSpace(out))
+		}
+		return nil
+	})
 }

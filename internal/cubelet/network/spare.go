@@ -25,6 +25,7 @@ const (
 type spare struct {
 	Network
 	owner string        // the sandbox that reserved it; guarded by Pool.mu
+	mtu   int32         // of the pool when it was begun
 	done  chan struct{} // closed when the attempt to make it has ended
 	err   error         // of that attempt; read after done
 }
@@ -51,7 +52,7 @@ func (p *Pool) KeepSpares(ctx context.Context, size int) {
 		case <-retry:
 		}
 	}
-	if err := p.dropSpares(); err != nil {
+	if err := p.dropSpares(anySpare); err != nil {
 		p.Log.ErrorContext(ctx, "spare networks are left until the next start", slog.String("error", err.Error()))
 	}
 }
@@ -76,7 +77,7 @@ func (p *Pool) addSpare(size int) (made bool, err error) {
 	}
 	// Listed before it is made: it may have the last free address, which a create must be able to get.
 	n.Name = p.name(sparePrefix + strconv.Itoa(n.Slot))
-	s := &spare{Network: n, done: make(chan struct{})}
+	s := &spare{Network: n, mtu: p.mtu.Load(), done: make(chan struct{})}
 	p.spares = append(p.spares, s)
 	p.mu.Unlock()
 
@@ -123,11 +124,15 @@ func (p *Pool) takeSpare(n Network) *spare {
 		return nil
 	}
 	<-s.done
+	p.wakeRefill()
+	return s
+}
+
+func (p *Pool) wakeRefill() {
 	select {
 	case p.refill <- struct{}{}:
 	default:
 	}
-	return s
 }
 
 // label writes the owner of a spare on its veth, for operators and for Unused.
@@ -140,8 +145,11 @@ func (p *Pool) label(s *spare) error {
 	return netlink.LinkSetAlias(link, s.owner)
 }
 
-func (p *Pool) dropSpares() (err error) {
-	free := func(s *spare) bool { return s.owner == "" }
+func anySpare(*spare) bool { return true }
+
+// dropSpares removes the unreserved spares that match.
+func (p *Pool) dropSpares(match func(*spare) bool) (err error) {
+	free := func(s *spare) bool { return s.owner == "" && match(s) }
 	for s := p.unlist(free); s != nil; s = p.unlist(free) {
 		<-s.done
 		err = errors.Join(err, p.Destroy(s.Network))

@@ -108,6 +108,7 @@ func TestSparesCostNoAddressAndAreNeverReused(t *testing.T) {
 func TestADamagedSpareIsMadeAgain(t *testing.T) {
 	l := newLand(t)
 	p := pool(t, "f0c3", "10.228.13.0/24")
+	check(t, p.Open(t.Context()))
 	keepSpares(t, l, p, 1)
 	eventually(t, "a spare", func() bool { return p.Spares() == 1 })
 	n, err := p.Reserve("it")
@@ -116,7 +117,8 @@ func TestADamagedSpareIsMadeAgain(t *testing.T) {
 	check(t, err)
 	check(t, netlink.LinkDel(link))
 	check(t, p.Create(n))
-	if got := ask(t, n, p.Gateway().String()+":7000"); got != n.IP { // no rules are laid
+	check(t, p.Permit(t.Context(), map[network.Network]network.Policy{n: {Internet: true}}))
+	if got := ask(t, n, public+":7000"); got != uplink {
 		t.Errorf("seen as %q", got)
 	}
 }

@@ -1,0 +1,68 @@
+package network
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/vishvananda/netlink"
+)
+
+const (
+	maxMTU      = 1500 // jumbo frames do not cross the internet
+	minMTU      = 576
+	mtuInterval = time.Second
+)
+
+// anyPublicAddress selects the route to the internet. Nothing is sent to it.
+var anyPublicAddress = net.IPv4(1, 2, 3, 4)
+
+// UplinkMTU returns the MTU for a sandbox's veth: that of the host's route to
+// the internet, or 1500 if that is larger or there is no such route. Policy
+// routing counts, so a VPN that takes over the default route is the uplink.
+func UplinkMTU() int {
+	routes, err := netlink.RouteGet(anyPublicAddress)
+	if err != nil || len(routes) == 0 {
+		return maxMTU
+	}
+	mtu := maxMTU
+	if routes[0].MTU > 0 {
+		mtu = min(mtu, routes[0].MTU)
+	}
+	if link, err := netlink.LinkByIndex(routes[0].LinkIndex); err == nil {
+		mtu = min(mtu, link.Attrs().MTU)
+	}
+	return max(mtu, minMTU)
+}
+
+// FollowMTU makes new networks follow the uplink's MTU until ctx ends. When it
+// changes, the spares are replaced and changed is called. Networks in use keep
+// theirs, because a runtime reads it only at its start; the MSS clamp covers them.
+func (p *Pool) FollowMTU(ctx context.Context, changed func()) {
+	tick := time.NewTicker(mtuInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if p.checkMTU(ctx) {
+			changed()
+		}
+	}
+}
+
+func (p *Pool) checkMTU(ctx context.Context) (changed bool) {
+	mtu := int32(UplinkMTU()) //nolint:gosec // at most maxMTU
+	if p.mtu.Swap(mtu) == mtu {
+		return false
+	}
+	p.Log.InfoContext(ctx, "the uplink's MTU changed; new sandboxes follow it", slog.Int("mtu", int(mtu)))
+	if err := p.dropSpares(func(s *spare) bool { return s.mtu != mtu }); err != nil {
+		p.Log.WarnContext(ctx, "failed to remove spare networks with the previous MTU", slog.String("error", err.Error()))
+	}
+	p.wakeRefill()
+	return true
+}
