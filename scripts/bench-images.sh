@@ -52,8 +52,8 @@ layer() { # what changed since, on top of TAG
 packages() { # TAG PACKAGE...
 	local tag=$1
 	shift
-	inside sh -ec 'apt-get update -q; apt-get install -y -q -o Dpkg::Options::=--force-unsafe-io --no-install-recommends "$@"; rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin' - "$@"
-	layer "$tag" "apt-get install $*"
+	inside sh -ec 'apt-get update -q; apt-get install -y -q -o Dpkg::Options::=--force-unsafe-io --no-remove --no-install-recommends "$@"; rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin' - "$@"
+	layer "$tag" "packages $*"
 }
 modules() { # TAG DIR LIST
 	mkdir -p "$bundle/rootfs/$2"

@@ -5,6 +5,7 @@
 
 work=$(mktemp -d /tmp/paddock-demo-XXXXXX)
 data=$work/data
+label=demo=${work##*-}
 pids=()
 stop() {
 	local pid end=$((SECONDS + 30))
@@ -18,25 +19,77 @@ stop() {
 	done
 	pids=()
 }
-failed() {
-	local status=$?
-	trap - EXIT
-	stop
-	if [ $status != 0 ]; then
-		say "the last words of the roles:"
-		tail -n 20 "$work"/*.log >&2 2>/dev/null || true
+
+# start NAME COMMAND...: in a session of its own, so that Ctrl-C reaches only this
+# script, which deletes the sandbox before it stops the roles.
+start() {
+	local name=$1
+	shift
+	setsid "$@" >>"$work/$name.log" 2>&1 &
+	pids+=($!)
+}
+start_roles() {
+	local role
+	if [ "${ROLES:-up}" = split ]; then
+		for role in master templatecenter cubelet proxy; do start $role paddock $role; done
+	else
+		start up paddock up
 	fi
+}
+
+# sandboxes_gone deletes the demo's sandbox, and succeeds once it is not listed.
+# It goes by label, because an interrupted create has returned no id.
+sandboxes_gone() {
+	local ids
+	ids=$(timeout 10 paddock sandbox list --label "$label" -o json | sed -n 's/^ *"sandbox_id": "\(.*\)",*$/\1/p' | sort -u) || return 1
+	[ -n "$ids" ] || return 0
+	# shellcheck disable=SC2086 # ids are words
+	timeout 30 paddock sandbox delete $ids
+	return 1
+}
+
+# leftovers prints what the roles have left on this machine.
+leftovers() {
+	local tag
+	tag=$(printf '%s' "$data/cubelet" | sha256sum | cut -c1-4)
+	grep " $work" /proc/self/mountinfo || true
+	losetup -a 2>/dev/null | grep "$work" || true
+	grep -laFf <(printf "%s" "$work") /proc/[0-9]*/cmdline 2>/dev/null || true
+	ls /run/netns 2>/dev/null | grep "paddock-$tag" || true
+	ip -o link 2>/dev/null | grep "pd$tag-" || true
+	find /sys/fs/cgroup -maxdepth 2 -name "paddock-$tag" 2>/dev/null || true
+	nft list tables 2>/dev/null | grep "paddock_$tag" || true
+}
+
+# interrupted cleans up after a failure or a signal. Sandboxes outlive the roles,
+# so they are deleted first; roles that have crashed are started again for that.
+interrupted() {
+	local status=$? pid left
+	trap - EXIT
+	trap '' INT TERM HUP PIPE
+	set +e
+	if [ $status -lt 128 ]; then
+		say "the end of the logs:"
+		tail -n 20 "$work"/*.log >&2 2>/dev/null
+	fi
+	if [ -n "${create_sent:-}" ]; then
+		say "deleting the demo's sandbox"
+		for pid in ${pids[@]+"${pids[@]}"}; do
+			kill -0 "$pid" 2>/dev/null || { stop; start_roles; break; }
+		done
+		(await "the deletion of the sandbox" 60 sandboxes_gone)
+	fi
+	stop
+	left=$(leftovers)
+	[ -z "$left" ] || die "left behind, with its data directory in $data: $left"
 	rm -rf "$work"
 	exit $status
 }
-trap failed EXIT
-
-start() { # NAME COMMAND...
-	local name=$1
-	shift
-	"$@" >"$work/$name.log" 2>&1 &
-	pids+=($!)
-}
+trap interrupted EXIT
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 141' PIPE
+trap 'exit 143' TERM
 
 image=${IMAGE:-}
 if [ -z "$image" ]; then
@@ -56,12 +109,8 @@ fi
 master=127.0.0.1:$(free_port) centre=127.0.0.1:$(free_port)
 export PADDOCK_MASTER_LISTEN=$master CUBE_TEMPLATE_CENTER_LISTEN=$centre PADDOCK_CUBELET_LISTEN=127.0.0.1:$(free_port) PADDOCK_CUBELET_METRICS_LISTEN=127.0.0.1:$(free_port) PADDOCK_PROXY_LISTEN=127.0.0.1:$(free_port)
 export CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:$(free_port) CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:$(free_port)
-export CUBE_TEMPLATE_CENTER_ADDR=http://$centre PADDOCK_ON_STOP=kill PADDOCK_DATA_DIR=$data
-if [ "${ROLES:-up}" = split ]; then
-	for role in master templatecenter cubelet proxy; do start $role paddock $role; done
-else
-	start up paddock up
-fi
+export CUBE_TEMPLATE_CENTER_ADDR=http://$centre PADDOCK_DATA_DIR=$data
+start_roles
 await "the master" 20 test -s "$data/cli.json"
 healthy() { paddock host list -o json 2>/dev/null | grep -q '"health": "healthy"'; }
 await "a healthy host" 20 healthy
@@ -69,7 +118,8 @@ await "a healthy host" 20 healthy
 say "image $image becomes a template"
 paddock tpl create-from-image --image "$image" --alias demo --writable-layer-size 1Gi >"$work/job.txt"
 say "a sandbox of it"
-paddock sandbox create demo -o json >"$work/sandbox.json"
+create_sent=1
+paddock sandbox create demo --label "$label" -o json >"$work/sandbox.json"
 id=$(sed -n 's/^  "sandbox_id": "\(.*\)",*$/\1/p' "$work/sandbox.json" | head -n 1)
 create=$(sed -n 's/.*"cube-e2e": "\(.*\)".*/\1/p' "$work/sandbox.json")
 
@@ -107,14 +157,7 @@ trap - EXIT
 
 # Nothing of it may remain.
 left=$(
-	grep " $work" /proc/self/mountinfo || true
-	losetup -a 2>/dev/null | grep "$work" || true
-	grep -laFf <(printf "%s" "$work") /proc/[0-9]*/cmdline 2>/dev/null || true
-	tag=$(printf '%s' "$data/cubelet" | sha256sum | cut -c1-4)
-	ls /run/netns 2>/dev/null | grep "paddock-$tag" || true
-	ip -o link 2>/dev/null | grep "pd$tag-" || true
-	find /sys/fs/cgroup -maxdepth 2 -name "paddock-$tag" 2>/dev/null || true
-	nft list tables 2>/dev/null | grep "paddock_$tag" || true
+	leftovers
 	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -path "$data/cubelet/revision" 2>/dev/null || true
 )
 rm -rf "$work"

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Unpacks Debian's current cloud kernel for the microvm driver: vmlinuz, and the
-# modules that its init loads. Nothing is installed on this machine. Run it again
-# to update the kernel; running sandboxes keep theirs.
+# Unpacks Debian's current cloud kernel: vmlinuz, modules/ for the init of the
+# microvm driver, and lib/modules for the emulated machine of the tests. Nothing
+# is installed on this machine. Run it again to update the kernel; running
+# sandboxes keep theirs.
 # usage: kernel.sh DIR
 . "$(dirname "$0")/lib.sh"
 out=${1:?usage: kernel.sh DIR}
@@ -20,19 +21,32 @@ dpkg-deb -x ./*.deb tree
 [ -d tree/lib ] || ln -s usr/lib tree/lib
 depmod -b tree "$version"
 
-# Numbered in load order, dependencies first.
+# with_dependencies MODULE...: their files in load order, dependencies first.
+with_dependencies() {
+	modprobe -C /dev/null -d "$work/tree" -S "$version" --show-depends -a "$@" | awk '$1 == "insmod" && !seen[$2]++ { print $2 }'
+}
+
 mkdir modules
 n=10
-modprobe -C /dev/null -d "$work/tree" -S "$version" --show-depends -a virtio_pci virtio_blk virtio_net virtio_console ext4 overlay |
-	awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
+with_dependencies virtio_pci virtio_blk virtio_net virtio_console ext4 overlay |
 	while read -r module; do
 		xz -dcf "$module" >"modules/$n-$(basename "$module" .xz)"
 		n=$((n + 1))
 	done
 
+# What a host of sandboxes may load: packet filtering, traffic control, virtual
+# links and loop devices.
+from=tree/lib/modules/$version to=host/lib/modules/$version
+mkdir -p "$to"
+cp "$from"/modules.{order,builtin*} "$to/"
+mapfile -t filters < <(find "$from"/kernel/net/{netfilter,ipv4/netfilter,ipv6/netfilter,sched} -name '*.ko*' -printf '%f\n' | sed 's/\.ko.*//')
+with_dependencies "${filters[@]}" veth dummy tun bridge loop overlay inet_diag tcp_diag |
+	while read -r module; do xz -dcf "$module" >"$to/$(basename "$module" .xz)"; done
+depmod -b host "$version"
+
 cd "$OLDPWD"
 mkdir -p "$out"
-rm -rf "$out/version" "$out/modules"
-mv "$work/modules" "$out/"
+rm -rf "$out/version" "$out/modules" "$out/lib"
+mv "$work/modules" "$work/host/lib" "$out/"
 install -m 644 "$work/tree/boot/vmlinuz-$version" "$out/vmlinuz"
 echo "$version" >"$out/version" # last: setup.sh takes it to mean complete

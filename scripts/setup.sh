@@ -1,11 +1,17 @@
 #!/usr/bin/env bash
 # Installs what building, testing and the demo need and this machine lacks.
+# It names each package first, removes none, and enables or starts no service.
+# Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
 # usage: setup.sh run|microvm|test|bench|check (microvm: run, with QEMU and a kernel)
 . "$(dirname "$0")/lib.sh"
-level=${1:-run} microvm=1
-[ "$level" != run ] || microvm=
-[ "$level" != microvm ] || level=run
+. "$ROOT/scripts/programs.sh"
+level=${1:-run}
+case $level in
+run | microvm) programs=$level level=run ;;
+test | bench | check) programs=test ;;
+*) die "usage: setup.sh run|microvm|test|bench|check" ;;
+esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/runsc/go.mod") # the highest of our modules
 
 [ "$(id -u)" = 0 ] || die "run as root: packages are installed, and sandboxes need mounts and namespaces"
@@ -13,26 +19,14 @@ command -v go >/dev/null || die "Go is missing: install $GO_NEEDED or newer from
 have=$(GOTOOLCHAIN=local go env GOVERSION)
 [ "$(printf '%s\n' "$GO_NEEDED" "$have" | sort -V | head -n 1)" = "$GO_NEEDED" ] || die "$have is too old: install $GO_NEEDED or newer from https://go.dev/dl"
 
-packages=(ca-certificates iproute2 nftables mmdebstrap docker-registry runc e2fsprogs)
-[ "$level" = run ] || packages+=(gcc libc6-dev mariadb-server redis-server busybox-static skopeo umoci zstd curl jq openssl)
-[ "$level" = run ] || command -v npm >/dev/null || packages+=(nodejs npm)
-[ -z "$microvm" ] || packages+=(qemu-system-x86 kmod xz-utils)
-missing=()
-for p in "${packages[@]}"; do
-	dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing+=("$p")
-done
-if [ ${#missing[@]} -gt 0 ]; then
-	# The tests start the servers that they need, on ports of their own: the
-	# packages must not start any.
-	policy=/usr/sbin/policy-rc.d made=
-	[ -e $policy ] || { printf '#!/bin/sh\nexit 101\n' >$policy && chmod +x $policy && made=1; }
-	trap '[ -z "${made:-}" ] || rm -f $policy' EXIT
-	export DEBIAN_FRONTEND=noninteractive
-	quiet "package lists" apt-get update -q
-	quiet "packages: ${missing[*]}" apt-get install -y -q --no-install-recommends "${missing[@]}"
-fi
+provide_programs $programs
+[ "$level" = run ] || provide_new_e2fsck
 
-[ -z "$microvm" ] || [ -s "$ROOT/bin/microvm/version" ] || quiet "kernel for microVMs" "$ROOT/scripts/kernel.sh" "$ROOT/bin/microvm"
+kernel=$ROOT/bin/microvm
+if [ $programs != run ] && ! { [ -s "$kernel/version" ] && [ -d "$kernel/lib/modules" ]; }; then
+	say "unpacking into bin/microvm, without installing: linux-image-cloud-amd64"
+	quiet "kernel for microVMs" "$ROOT/scripts/kernel.sh" "$kernel"
+fi
 
 # tool MODULE-DIR PACKAGE NAME: built once for each pin.
 tool() {
@@ -67,6 +61,8 @@ modules() {
 
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || modules test/control control
+[ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
+[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 if [ "$level" = check ]; then
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	tool tools honnef.co/go/tools/cmd/staticcheck "$TOOLS/bin/staticcheck"
@@ -76,7 +72,6 @@ if [ "$level" = check ]; then
 	tool tools google.golang.org/grpc/cmd/protoc-gen-go-grpc "$TOOLS/bin/protoc-gen-go-grpc"
 	tool tools connectrpc.com/connect/cmd/protoc-gen-connect-go "$TOOLS/bin/protoc-gen-connect-go"
 	if ! [ -x "$TOOLS/node_modules/.bin/buf" ]; then
-		command -v npm >/dev/null || quiet "npm" apt-get install -y -q --no-install-recommends npm
 		mkdir -p "$TOOLS"
 		cp "$ROOT/tools/package.json" "$ROOT/tools/package-lock.json" "$TOOLS/"
 		quiet "tool buf" npm ci --prefix "$TOOLS" --no-audit --no-fund

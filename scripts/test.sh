@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
-# Runs every test. The services that tests need are started by the tests.
+# Runs every test, in a network namespace that has only loopback: `setup.sh test`
+# has downloaded what they need. The tests start their own servers.
 . "$(dirname "$0")/lib.sh"
+if [ "${PADDOCK_TEST_SCRIPT_PID:-}" != $$ ]; then
+	PADDOCK_TEST_SCRIPT_PID=$$ exec unshare --net "$ROOT/scripts/test.sh" "$@"
+fi
+ip link set lo up
 cd "$ROOT"
-"$ROOT/scripts/image.sh" >/dev/null
-export PADDOCK_BIN=$ROOT/bin
+export PADDOCK_BIN=$ROOT/bin GOPROXY=off GOTOOLCHAIN=local
 # The longest packages start first, so that none of them runs alone at the end.
 packages=("$@")
 [ $# -gt 0 ] || packages=(./test/e2e ./internal/master ./internal/cubelet ./...)

@@ -1,0 +1,99 @@
+# Two ways to get a Debian package: install it, or unpack it below .tools.
+# Sourced after lib.sh.
+export DEBIAN_FRONTEND=noninteractive
+
+lists_updated=
+update_lists() {
+	command -v apt-get >/dev/null || die "apt-get is missing: install the equivalents of these Debian packages: $*"
+	[ -n "$lists_updated" ] || quiet "package lists" apt-get update -q
+	lists_updated=1
+}
+
+installed() { dpkg-query -W -f '${Status}\n' "$1" 2>/dev/null | grep 'ok installed' >/dev/null; }
+
+apt_install() {
+	LC_ALL=C NEEDRESTART_SUSPEND=1 apt-get install -y -q --no-remove --no-upgrade --no-install-recommends \
+		-o APT::Get::AutomaticRemove=false -o DPkg::Options::=--force-confold \
+		-o "DPkg::Path=$ROOT/scripts/no-services:/usr/sbin:/usr/bin:/sbin:/bin" "$@"
+}
+
+# install_packages PACKAGE...: lists what apt will add, then installs it. No
+# package is removed, and no service is enabled, started or restarted.
+install_packages() {
+	local plan added upgraded
+	update_lists "$@"
+	plan=$(apt_install --simulate "$@" 2>&1) ||
+		die "nothing was installed: apt cannot add $* to the packages that this machine has. Provide the programs in another way and run this again."$'\n'"$plan"
+	added=$(awk '$1 == "Inst" && $3 !~ /^\[/ { printf " %s", $2 }' <<<"$plan")
+	upgraded=$(awk '$1 == "Inst" && $3 ~ /^\[/ { printf " %s", $2 }' <<<"$plan")
+	[ -n "$added" ] || die "$* is installed, but its files are missing or not in PATH"
+	say "installing with apt:$added"
+	[ -z "$upgraded" ] || say "these need newer versions of:$upgraded"
+	quiet "packages" apt_install "$@"
+}
+
+# extract DIR PACKAGE...: downloads the packages and puts their files into DIR.
+# None of their scripts runs.
+extract() {
+	local dir=$1 deb
+	shift
+	say "unpacking into ${dir#"$ROOT"/}, without installing: $*"
+	rm -rf "$dir"
+	mkdir -p "$dir/debs"
+	quiet "download" env -C "$dir/debs" apt-get download -q -o APT::Sandbox::User=root "$@"
+	for deb in "$dir"/debs/*.deb; do dpkg-deb -x "$deb" "$dir"; done
+	rm -r "$dir/debs"
+}
+
+# unpack NAME PACKAGE...: extracts the packages, and the libraries that they need
+# and this machine lacks, into .tools/debian/NAME.
+unpack() {
+	local dir=$TOOLS/debian/$1 plan library libraries=()
+	shift
+	update_lists "$@"
+	# Resolved against an empty system, where nothing conflicts.
+	plan=$(LC_ALL=C apt-get install --simulate --no-remove --no-install-recommends -o Dir::State::Status=/dev/null -o Dir::Cache::pkgcache= "$@" 2>&1) ||
+		die "apt cannot provide $*"$'\n'"$plan"
+	for library in $(awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }' <<<"$plan"); do
+		installed "$library:$(dpkg --print-architecture)" || installed "$library:all" || libraries+=("$library")
+	done
+	extract "$dir" "$@" "${libraries[@]}"
+}
+
+# launcher COMMAND NAME PATH [ARGUMENTS]: writes the script .tools/COMMAND, which
+# runs PATH of .tools/debian/NAME with the libraries there. ARGUMENTS is shell
+# text that may use $root and "$@".
+launcher() {
+	local script=$TOOLS/$1 arguments=${4:-'"$@"'} libraries=lib/$(uname -m)-linux-gnu
+	[ -x "$TOOLS/debian/$2/$3" ] || die "the packages of $2 have no $3"
+	mkdir -p "$(dirname "$script")"
+	cat >"$script.new" <<-EOF
+		#!/bin/bash
+		root=\$(cd "\${0%/*}/../debian/$2" && pwd)
+		LD_LIBRARY_PATH=\$root/usr/$libraries:\$root/$libraries exec -a "\${0##*/}" "\$root/$3" $arguments
+	EOF
+	chmod +x "$script.new"
+	mv "$script.new" "$script"
+}
+
+# use_backports DIR: points apt, for the rest of this shell, at the backports of
+# the machine's Debian mirror, with its lists in DIR.
+use_backports() {
+	local dir=$1 source
+	source=$(apt-get indextargets --format '$(ORIGIN) $(COMPONENT) $(RELEASE) $(CODENAME) $(REPO_URI)' 'Created-By: Packages' |
+		awk '$1 == "Debian" && $2 == "main" && $3 !~ /-/ && !found++ { print $5, $4 "-backports" }')
+	[ -n "$source" ] || die "apt has no source for Debian's main component, so its backports cannot be found"
+	mkdir -p "$dir/lists/partial"
+	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $source main" >"$dir/sources.list"
+	cat >"$dir/apt.conf" <<-EOF
+		Dir::Etc::SourceList "$dir/sources.list";
+		Dir::Etc::SourceParts "/dev/null";
+		Dir::State::Lists "$dir/lists";
+		Dir::State::Status "/dev/null";
+		Dir::Cache "$dir";
+		APT::Sandbox::User "root";
+		APT::Update::Error-Mode "any";
+	EOF
+	export APT_CONFIG=$dir/apt.conf
+	quiet "package lists of the backports" apt-get update -q
+}

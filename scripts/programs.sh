@@ -1,0 +1,82 @@
+# The programs that each level of set-up needs, and where a missing one comes
+# from. Any program of the right name counts, whichever package provides it:
+# Docker's containerd.io has runc, for example. Sourced after lib.sh.
+. "$ROOT/scripts/apt.sh"
+
+# has PROGRAM-OR-PATH...
+has() {
+	local name
+	for name; do
+		if [[ $name = /* ]]; then [ -e "$name" ]; else command -v "$name" >/dev/null; fi || return 1
+	done
+}
+
+# install_missing PROGRAM=PACKAGE...
+install_missing() {
+	local pair missing=()
+	for pair; do has "${pair%=*}" || missing+=("${pair#*=}"); done
+	[ ${#missing[@]} = 0 ] || install_packages "${missing[@]}"
+}
+
+# provide_programs run|microvm|test: tools are installed. Servers, and packages
+# that conflict with common ones, are only unpacked.
+provide_programs() {
+	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap)
+	[ "$1" = run ] || tools+=(qemu-system-x86_64=qemu-system-x86 depmod=kmod xz=xz-utils)
+	[ "$1" != test ] || tools+=(gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl git=git ps=procps node=nodejs npm=npm)
+	install_missing "${tools[@]}"
+
+	if ! has docker-registry; then
+		unpack registry docker-registry
+		launcher bin/docker-registry registry usr/bin/docker-registry
+	fi
+	[ "$1" = test ] || return 0
+
+	if ! has mariadbd mariadb mariadb-install-db; then
+		unpack mariadb mariadb-server-core mariadb-client-core
+		launcher bin/mariadbd mariadb usr/sbin/mariadbd '"$@" --basedir="$root/usr"'
+		launcher bin/mariadb-install-db mariadb usr/bin/mariadb-install-db '"$@" --basedir="$root/usr"'
+		launcher bin/mariadb mariadb usr/bin/mariadb
+	fi
+	if ! has redis-server; then
+		unpack redis redis-tools
+		launcher bin/redis-server redis usr/bin/redis-check-rdb # one binary, which acts by its name
+	fi
+	if ! has skopeo; then # its package would bring iptables and a DHCP service
+		unpack skopeo skopeo
+		launcher bin/skopeo skopeo usr/bin/skopeo
+	fi
+	# Tests copy it into images, so it must be static. That package would replace
+	# the usual busybox.
+	if ! has busybox || ldd "$(command -v busybox)" &>/dev/null; then
+		unpack busybox busybox-static
+		mkdir -p "$TOOLS/bin"
+		mv "$(find "$TOOLS/debian/busybox" -type f -path '*/bin/busybox')" "$TOOLS/bin/"
+	fi
+}
+
+# provide_new_e2fsck puts e2fsck 1.47.2 or newer, which finds faults that older
+# versions miss, into .tools/e2fsprogs.
+provide_new_e2fsck() {
+	local e2fsck=$TOOLS/e2fsprogs/e2fsck
+	! is_new_e2fsck "$e2fsck" || return 0
+	if is_new_e2fsck e2fsck; then
+		mkdir -p "$TOOLS/e2fsprogs"
+		ln -sf "$(command -v e2fsck)" "$e2fsck"
+		return
+	fi
+	update_lists e2fsprogs
+	(
+		lists=$(mktemp -d)
+		trap 'rm -rf "$lists"' EXIT
+		use_backports "$lists"
+		extract "$TOOLS/debian/e2fsprogs" e2fsprogs libext2fs2 libcom-err2
+	)
+	launcher e2fsprogs/e2fsck e2fsprogs "$(find "$TOOLS/debian/e2fsprogs" -path '*/sbin/e2fsck' -printf %P)"
+	is_new_e2fsck "$e2fsck" || die "Debian's backports have no e2fsprogs 1.47.2 or newer"
+}
+
+is_new_e2fsck() {
+	local version
+	version=$("$1" -V 2>&1 | awk 'NR == 1 { print $2 }') && printf '%s\n' 1.47.2 "$version" | sort -CV
+}

@@ -1,0 +1,3 @@
+// Package setup tests the set-up scripts with the real apt and dpkg, on a
+// temporary root directory and a repository of small packages built by the test.
+package setup
