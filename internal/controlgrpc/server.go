@@ -85,7 +85,6 @@ func New(o Options) *grpc.Server {
 		grpc.Creds(newLoggedTLS(o.TLS, o.Log)),
 		grpc.InTapHandle(s.admit),
 		grpc.ConnectionTimeout(handshakeTime),
-		grpc.ForceServerCodecV2(newCodec()),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: math.MaxInt64}), // by contract the server does not ping
 		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(window),
@@ -125,7 +124,7 @@ func (s *server) certificate(ctx context.Context) (*x509.Certificate, error) {
 }
 
 // admit refuses other workloads of the same authority before their request is
-// read: decoded, one message can take gigabytes.
+// read.
 func (s *server) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
 	_, err := s.certificate(ctx)
 	if err != nil {
@@ -153,7 +152,7 @@ func (s *server) envelope(ctx context.Context, request proto.Message) (e core.En
 		e.Submission = r.GetSubmissionId()
 	}
 	e.Instance, err = single(ctx, controlclient.MetadataInstance, false)
-	return e, cmp.Or(err, checkDecoded(request))
+	return e, err
 }
 
 // single returns the only value of a metadata key.

@@ -1,6 +1,7 @@
 package controlgrpc
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -62,7 +63,8 @@ func (t table[W, E]) decode(value E) W {
 	return W(strconv.Itoa(int(value)))
 }
 
-func each[A, B any](list []A, convert func(A) B) (converted []B) {
+func each[A, B any](list []A, convert func(A) B) []B {
+	converted := slices.Grow([]B(nil), len(list))
 	for _, a := range list {
 		converted = append(converted, convert(a))
 	}

@@ -28,7 +28,7 @@ type HTTPGetProbe struct {
 	Port    int         `json:"port"`
 	Path    string      `json:"path,omitempty"` // default /
 	Host    string      `json:"host,omitempty"`
-	Headers []NameValue `json:"http_headers,omitempty"`
+	Headers []NameValue `json:"http_headers,omitempty" max:"16"`
 }
 
 // NameValue is one header.

@@ -26,7 +26,7 @@ type SandboxCreateRequest struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 	Labels      map[string]string `json:"labels,omitempty"`
 	Envs        map[string]string `json:"create_time_env_vars,omitempty"`
-	Containers  []Container       `json:"containers,omitempty"`         // at most one
+	Containers  []Container       `json:"containers,omitempty" max:"1"` // at most one
 	Scope       []string          `json:"distribution_scope,omitempty"` // hosts, or zones
 	Affinity    *Affinity         `json:"affinity,omitempty"`
 	// InsID and InsIP name the one host to take, by id or address, for debugging:
@@ -71,9 +71,9 @@ const (
 // Affinity is where a sandbox is to be, besides what annotations and the
 // cluster say. Operators are In, NotIn, Exists, DoesNotExist, Gt and Lt.
 type Affinity struct {
-	Required  [][]Requirement `json:"required,omitempty"` // all of one of the lists must hold
-	Preferred []Preferred     `json:"preferred,omitempty"`
-	Spread    []Spread        `json:"spread,omitempty"`
+	Required  [][]Requirement `json:"required,omitempty" max:"10,20"` // all of one of the lists must hold
+	Preferred []Preferred     `json:"preferred,omitempty" max:"10"`
+	Spread    []Spread        `json:"spread,omitempty" max:"4"`
 }
 
 // Requirement is one condition on a label of the host.
@@ -86,7 +86,7 @@ type Requirement struct {
 // Preferred is what is wished for: weight is 1 to 100.
 type Preferred struct {
 	Weight int           `json:"weight"`
-	Term   []Requirement `json:"term"`
+	Term   []Requirement `json:"term" max:"20"`
 }
 
 // Spread keeps the sandboxes with the given labels apart by a label of their
@@ -274,7 +274,7 @@ const MaxBatch = 1000
 type SandboxBatchRequest struct {
 	SandboxCreateRequest
 	Count    int                    `json:"count,omitempty"`
-	Requests []SandboxCreateRequest `json:"requests,omitempty"`
+	Requests []SandboxCreateRequest `json:"requests,omitempty" max:"1000"`
 	Mode     string                 `json:"mode,omitempty"` // all, the default: either each comes to be or none; best_effort: as many as can
 }
 

@@ -1,6 +1,21 @@
 package fault
 
-import "unicode/utf8"
+import (
+	"reflect"
+	"unicode/utf8"
+)
+
+// maxArgument is the length in bytes at which a string in a message is cut.
+const maxArgument = 8 << 10
+
+// clipArguments cuts long strings, so that an error that quotes its input stays small.
+func clipArguments(args []any) {
+	for i, arg := range args {
+		if v := reflect.ValueOf(arg); v.Kind() == reflect.String && v.Len() > maxArgument {
+			args[i] = reflect.ValueOf(Clip(v.String(), maxArgument) + "...").Convert(v.Type()).Interface() // the type may redact itself
+		}
+	}
+}
 
 // Clip returns the first words of text for people, at most that many bytes. It
 // never cuts within a letter: half of one would make the whole text unfit for

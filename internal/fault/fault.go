@@ -98,12 +98,14 @@ func (e *Error) Unwrap() []error {
 
 // New returns an error of code c about the thing that format names.
 func New(c *Code, format string, args ...any) error {
+	clipArguments(args)
 	return &Error{Code: c, Message: fmt.Sprintf(format, args...)}
 }
 
 // Wrap gives cause, an error of another layer, the code c. It is the outermost
 // code, so Of returns c; errors.Is finds a code of the cause as well.
 func Wrap(c *Code, cause error, format string, args ...any) error {
+	clipArguments(args)
 	return &Error{Code: c, Message: fmt.Sprintf(format, args...), Cause: cause}
 }
 

@@ -9,7 +9,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -93,7 +93,7 @@ func readPublicKeys(path string) (set jwt.VerificationKeySet, err error) {
 	if path == "" {
 		return set, nil
 	}
-	rest, err := os.ReadFile(path)
+	rest, err := input.ReadFile(path)
 	if err != nil {
 		return set, err
 	}

@@ -1,21 +1,17 @@
 package workspacehttp
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -76,7 +72,7 @@ func (r *request) idPage() core.Page {
 }
 
 func (r *request) oneOf(field, value string, allowed ...string) string {
-	if !slices.Contains(allowed, value) {
+	if r.err == nil && !slices.Contains(allowed, value) {
 		r.reject(badField(fault.InvalidInput, field, "must be "+strings.Join(allowed, " or ")))
 	}
 	return value
@@ -85,63 +81,28 @@ func (r *request) oneOf(field, value string, allowed ...string) string {
 // decode reads the body strictly. None counts as {}, so that a bare DELETE is
 // told that it lacks a version.
 func (r *request) decode(into any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, r.maxBody))
-	switch {
-	case err != nil:
-		return fault.Wrap(fault.InvalidInput, err, "read a body of at most %d bytes", r.maxBody)
-	case len(body) == 0:
-		return nil
+	body, err := decode.ReadBody(r.Body, r.maxBody)
+	if err != nil || len(body) == 0 {
+		return err
 	}
-	if err := checkObject(body, strings.ToLower); err != nil { // encoding/json ignores case
+	if err := checkObject(body, foldCase); err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "request body")
 	}
-	if unknown := serve.Unknown(body, into); len(unknown) > 0 {
+	unknown, err := decode.JSON(body, into)
+	if len(unknown) > 0 {
 		return badField(fault.UnknownField, unknown[0], "is no field of this request")
 	}
-	err = json.Unmarshal(body, into)
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return badField(fault.InvalidInput, wrong.Field, fmt.Sprintf("cannot take this %.64s", wrong.Value))
+	if wrong, ok := errors.AsType[*decode.FieldError](err); ok && wrong.Field != "" {
+		return fieldError{err, wrong.Field}
 	}
 	return err
 }
 
 func keepCase(name string) string { return name }
 
-// checkObject refuses all but one JSON object that parsers agree on: UTF-8, not
-// too deep, no number beyond a float64, and no name twice after normalize.
-func checkObject(text []byte, normalize func(string) string) error {
-	if !utf8.Valid(text) || !json.Valid(text) || bytes.TrimSpace(text)[0] != '{' {
-		return errors.New("it is not one JSON object in UTF-8")
-	}
-	return checkValue(json.NewDecoder(bytes.NewReader(text)), normalize, maxDepth)
-}
+// foldCase makes the names equal that encoding/json treats as one.
+func foldCase(name string) string { return strings.ToLower(strings.ToUpper(name)) }
 
-func checkValue(d *json.Decoder, normalize func(string) string, depth int) error {
-	token, err := d.Token()
-	open, nested := token.(json.Delim)
-	switch {
-	case err != nil:
-		return errors.New("a number is out of range") // the syntax is checked already
-	case !nested:
-		return nil
-	case depth == 0:
-		return errors.New("it is nested too deeply")
-	}
-	for seen := map[string]bool{}; d.More(); {
-		if open == '{' {
-			if token, err = d.Token(); err != nil {
-				return err
-			}
-			name := normalize(fmt.Sprint(token))
-			if seen[name] {
-				return fmt.Errorf("it has %.64q twice", token)
-			}
-			seen[name] = true
-		}
-		if err := checkValue(d, normalize, depth-1); err != nil {
-			return err
-		}
-	}
-	_, err = d.Token()
-	return err
+func checkObject(text []byte, normalize func(string) string) error {
+	return decode.StrictObject(text, maxDepth, normalize)
 }

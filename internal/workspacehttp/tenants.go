@@ -92,7 +92,7 @@ type Plugin struct {
 	Identifier    string              `json:"identifier"`
 	PluginVersion string              `json:"pluginVersion"`
 	Universal     *Download           `json:"universal,omitempty"`
-	Targets       []Download          `json:"targets,omitempty"`
+	Targets       []Download          `json:"targets,omitempty" max:"16"`
 	Agent         *AgentConfiguration `json:"agent,omitempty"`
 }
 

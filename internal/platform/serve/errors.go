@@ -1,11 +1,9 @@
 package serve
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"math"
 	"net/http"
 	"strconv"
@@ -97,40 +95,6 @@ func WriteJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v) // the status is sent: nobody is left to tell
-}
-
-// ReadJSON reads one JSON value of at most limit bytes into v. What is not
-// JSON, or goes on after it, is fault.InvalidInput.
-func ReadJSON(r *http.Request, limit int64, v any) error {
-	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
-	if err := d.Decode(v); err != nil {
-		var tooLarge *http.MaxBytesError
-		switch {
-		case errors.As(err, &tooLarge):
-			return fault.New(fault.InvalidInput, "request body is over %d bytes", limit)
-		case errors.Is(err, io.EOF):
-			return fault.New(fault.InvalidInput, "request body is empty: send a JSON object")
-		}
-		return fault.Wrap(fault.InvalidInput, err, "request body is not the JSON that this path takes")
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return fault.New(fault.InvalidInput, "request body goes on after its JSON object")
-	}
-	return nil
-}
-
-// ReadOptionalJSON is ReadJSON for a body that may be absent, or null: then v
-// stays as it is.
-func ReadOptionalJSON(r *http.Request, limit int64, v any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
-	if err != nil {
-		return fault.Wrap(fault.InvalidInput, err, "request body")
-	}
-	if len(bytes.TrimSpace(body)) == 0 {
-		return nil
-	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	return ReadJSON(r, limit, v)
 }
 
 // GRPCError returns err as a gRPC status that carries its detail. nil stays

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,8 +32,8 @@ type calls struct {
 }
 
 // NewGRPC returns a server for the face called name, with request ids, an
-// access log, spans, a histogram, an end to panics, and failures that carry
-// their detail. more follows inside of that: authentication, limits.
+// access log, spans, a histogram, an end to panics, a memory budget for decoding,
+// and failures that carry their detail. more follows inside of that: authentication, limits.
 func NewGRPC(name string, log *slog.Logger, reg prometheus.Registerer, more ...grpc.ServerOption) *grpc.Server {
 	return NewGRPCWith(name, log, reg, GRPCError, more...)
 }
@@ -47,12 +48,12 @@ func NewGRPCWith(name string, log *slog.Logger, reg prometheus.Registerer, toSta
 		Buckets:     telemetry.Seconds,
 	}, []string{"method", "code"})}
 	reg.MustRegister(c.duration)
-	return grpc.NewServer(append([]grpc.ServerOption{
+	return grpc.NewServer(slices.Concat([]grpc.ServerOption{
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: aliveEvery / 2, PermitWithoutStream: true}),
 		grpc.StatsHandler(otelgrpc.NewServerHandler()),
 		grpc.ChainUnaryInterceptor(c.unary),
 		grpc.ChainStreamInterceptor(c.stream),
-	}, more...)...)
+	}, more, boundedDecoding())...)
 }
 
 func (c *calls) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (answer any, err error) {

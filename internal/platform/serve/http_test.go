@@ -309,10 +309,10 @@ func TestReadJSON(t *testing.T) {
 		"blank tail": {"{\"a\":1}\n ", ""},
 		"empty":      {"", "is empty"},
 		"no JSON":    {"a=1", "is not the JSON"},
-		"wrong kind": {`{"a":"x"}`, "is not the JSON"},
+		"wrong kind": {`{"a":"x"}`, "a must be an integer"},
 		"goes on":    {`{"a":1}{}`, "goes on"},
 		"too large":  {`{"a":1,"b":"` + strings.Repeat("x", 100) + `"}`, "is over 64 bytes"},
-		"large tail": {`{"a":1}` + strings.Repeat(" ", 100), "goes on"},
+		"large tail": {`{"a":1}` + strings.Repeat(" ", 100), "is over 64 bytes"},
 	} {
 		var v struct{ A int }
 		err := ReadJSON(httptest.NewRequest("POST", "/", strings.NewReader(c.body)), 64, &v)

@@ -6,6 +6,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // keyLook is the least time between two looks at whether files changed.
@@ -47,7 +49,7 @@ func (p *keyPair) loadLocked() error {
 	if p.pair != nil && stamp == p.stamp {
 		return nil
 	}
-	pair, err := tls.LoadX509KeyPair(p.cert, p.key)
+	pair, err := input.KeyPair(p.cert, p.key)
 	if err != nil {
 		return err
 	}

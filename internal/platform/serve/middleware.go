@@ -69,6 +69,10 @@ func (m *Middleware) Wrap(mux *http.ServeMux) http.Handler {
 			refuse(rec, r, h)
 			return
 		}
+		if err := checkQuery(r); err != nil {
+			WriteError(rec, r, err)
+			return
+		}
 		mux.ServeHTTP(rec, r)
 	})
 	return otelhttp.NewHandler(inner, "http", otelhttp.WithSpanNameFormatter(func(_ string, r *http.Request) string {

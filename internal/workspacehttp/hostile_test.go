@@ -1,0 +1,38 @@
+package workspacehttp
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+)
+
+func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
+	r := newRig(t, sqlite(t))
+	r.admin.post("/projects", `{"name":8080}`).is(400, "params.field=name")
+	ids, seen := regexp.MustCompile(`\{\w+\}`), map[reflect.Type]bool{}
+	for _, rt := range routes() {
+		of := reflect.TypeOf(rt.In.Value)
+		if of == nil || seen[of] {
+			continue
+		}
+		seen[of] = true
+		path := ids.ReplaceAllString(strings.NewReplacer("{tenant}", "default", "{space}", "default").Replace(rt.Path), uuid.NewString())
+		for name, body := range decodetest.JSON(of, int(rt.maxBody)-20_000, nil) {
+			req, w := httptest.NewRequestWithContext(t.Context(), rt.Method, path, bytes.NewReader(body)), httptest.NewRecorder()
+			req.Header = r.admin.header.Clone()
+			req.Header.Set(headerKey, uuid.NewString())
+			err := decodetest.Within(len(body), func() { r.handler.ServeHTTP(w, req) })
+			if err != nil || w.Code == http.StatusUnauthorized || w.Code >= 500 || strings.Contains(w.Body.String(), "request body is over") {
+				t.Errorf("%s %s, %s: %v: %d %.200s", rt.Method, rt.Path, name, err, w.Code, w.Body)
+			}
+		}
+	}
+}
