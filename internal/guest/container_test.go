@@ -156,3 +156,12 @@ func TestTheEndOfTheStartCommandIsKeptAndLogged(t *testing.T) {
 		}
 	}
 }
+
+func TestACommandIsKilledForMemoryBeforeTheGuest(t *testing.T) {
+	b := newBox(t)
+	_, pid := b.start(t.Context(), shell("read line"))
+	score, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid))
+	if err != nil || strings.TrimSpace(string(score)) != commandOOMScore {
+		t.Errorf("oom_score_adj is %q, %v", score, err)
+	}
+}

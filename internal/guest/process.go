@@ -92,6 +92,7 @@ func (g *Guest) start(l launch, first *follower) (*process, error) {
 		p.close()
 		return nil, ofDescriptors(err)
 	}
+	preferForOOMKill(p.child.pid)
 	if l.isStart() {
 		g.startCommand.adopt(p)
 	}
