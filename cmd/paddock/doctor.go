@@ -16,9 +16,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -42,12 +44,18 @@ type finding struct {
 	Needed bool   `json:"needed"` // false: Paddock runs without it
 	Detail string `json:"detail"`
 	Remedy string `json:"remedy,omitempty"`
+	// TimedOut means that the check did not finish, so the feature may well be there.
+	TimedOut bool `json:"timed_out,omitempty"`
+	// Commands are the shell commands in Remedy, one by one.
+	Commands []string `json:"commands,omitempty"`
 }
 
 func (f finding) word() string {
 	switch {
 	case f.OK:
 		return "ok"
+	case f.TimedOut:
+		return "TIMEOUT"
 	case f.Needed:
 		return "FAILED"
 	}
@@ -114,6 +122,11 @@ func look(check string, ok bool, detail, remedy string) finding {
 
 // tried is what trying it came to.
 func tried(check string, err error, good, remedy string) finding {
+	if errors.Is(err, probe.ErrTimeout) {
+		f := look(check, false, err.Error(), "the machine may be overloaded, or the program hangs; run `paddock doctor` again")
+		f.TimedOut = true
+		return f
+	}
 	if err != nil {
 		return look(check, false, err.Error(), remedy)
 	}
@@ -132,6 +145,7 @@ func kernel(ctx context.Context, c config.Config) []finding {
 		tried("loop devices, ext4", probe.Image(os.TempDir()), "an image can be mounted read-only", "modprobe loop ext4; the kernel needs CONFIG_BLK_DEV_LOOP and CONFIG_EXT4_FS"+inContainer),
 		tried("network pairs", probe.Veth(), "a veth pair can be made", "modprobe veth; the kernel needs CONFIG_VETH"),
 		tried("packet filter", probe.Rules(ctx), "the rules that shut sandboxes in can be laid", "apt-get install nftables; the kernel needs CONFIG_NF_TABLES_INET, CONFIG_NFT_REJECT_INET and CONFIG_NFT_CT"),
+		tried("network barrier", probe.Barrier(), "sandboxes stay isolated when the nftables rules are flushed", "modprobe -a sch_ingress cls_bpf; the kernel needs CONFIG_BPF_SYSCALL, CONFIG_NET_SCH_INGRESS and CONFIG_NET_CLS_BPF"+inContainer),
 		overlay,
 	}
 }
@@ -166,9 +180,28 @@ func addresses(ctx context.Context, c config.Config) []finding {
 	}
 	subnet, err := netip.ParsePrefix(c.Cubelet.Subnet)
 	if err == nil && subnet.Addr().Is4() {
-		_, err = network.New("0000", subnet).Reserve("doctor")
+		pool := network.New(cubelet.Tag(c.DataDir), subnet)
+		list = append(list, hostFirewall(ctx, pool))
+		_, err = pool.Reserve("doctor")
 	}
 	return append(list, tried("cubelet.subnet", err, c.Cubelet.Subnet+" has addresses that this machine does not use", "choose another network by cubelet.subnet"))
+}
+
+// hostFirewall looks for chains of other programs that drop sandbox traffic.
+// Sandboxes without egress run in spite of most of them.
+func hostFirewall(ctx context.Context, pool *network.Pool) finding {
+	const check = "host firewall"
+	blocks, err := probe.Firewall(ctx, pool)
+	if len(blocks) == 0 {
+		f := tried(check, err, "no chain of another program drops sandbox traffic", "run it as root, with nft installed")
+		f.Needed = f.OK
+		return f
+	}
+	commands := firewall.Commands(blocks)
+	f := look(check, false, firewall.Describe(blocks), strings.Join(commands, " && "))
+	f.Commands = commands
+	f.Needed = slices.ContainsFunc(blocks, func(b firewall.Block) bool { return b.Traffic == firewall.Replies })
+	return f
 }
 
 // port looks whether a role can listen, or does already.

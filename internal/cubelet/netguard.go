@@ -2,11 +2,18 @@ package cubelet
 
 import (
 	"context"
+	"log/slog"
+	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
+
+// firewallTimeout bounds the reading of the host's firewall.
+const firewallTimeout = time.Minute
 
 // guardNetworks starts the background work that keeps the sandboxes' networks
 // correct while the host's own configuration changes.
@@ -14,12 +21,27 @@ func (c *Cubelet) guardNetworks(ctx context.Context) {
 	// A stop still needs the rules to reach the guests, so this outlasts ctx.
 	c.work.Go(func() { c.nets.GuardRules(c.base, c.tellSoon) })
 	c.work.Go(func() { c.nets.GuardConntrack(ctx) })
+	c.work.Go(func() { c.warnOfFirewalls(ctx) })
 	c.work.Go(func() {
 		c.nets.FollowMTU(ctx, func() {
 			c.dropWarm(ctx.Done(), "the uplink's MTU changed", func(entry) bool { return true })
 			c.tendSoon()
 		})
 	})
+}
+
+// warnOfFirewalls logs the chains of other programs that drop sandbox traffic.
+func (c *Cubelet) warnOfFirewalls(ctx context.Context) {
+	bounded, cancel := context.WithTimeout(ctx, firewallTimeout)
+	defer cancel()
+	blocks, err := c.nets.Blocks(bounded)
+	if err != nil && ctx.Err() == nil {
+		c.log.WarnContext(ctx, "failed to check whether the host's firewall drops sandbox traffic", slog.String("error", err.Error()))
+	}
+	if len(blocks) > 0 {
+		c.log.WarnContext(ctx, "the host's firewall drops sandbox traffic; run the commands as root to let it pass",
+			slog.String("found", firewall.Describe(blocks)), slog.String("commands", strings.Join(firewall.Commands(blocks), " && ")))
+	}
 }
 
 // rulesFault rejects new sandboxes while the nftables rules cannot be restored.

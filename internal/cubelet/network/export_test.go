@@ -29,3 +29,9 @@ func (p *Pool) CheckBudget(ctx context.Context) error { return p.checkBudget(ctx
 
 // CheckMTU is one round of FollowMTU.
 func (p *Pool) CheckMTU(ctx context.Context) bool { return p.checkMTU(ctx) }
+
+// UplinkMTU is the MTU that a new network would get.
+func UplinkMTU() int32 {
+	_, mtu := uplink()
+	return mtu
+}

@@ -3,7 +3,7 @@ package network
 import (
 	"context"
 	"log/slog"
-	"net"
+	"net/netip"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -16,24 +16,24 @@ const (
 )
 
 // anyPublicAddress selects the route to the internet. Nothing is sent to it.
-var anyPublicAddress = net.IPv4(1, 2, 3, 4)
+var anyPublicAddress = netip.AddrFrom4([4]byte{1, 2, 3, 4})
 
-// UplinkMTU returns the MTU for a sandbox's veth: that of the host's route to
-// the internet, or 1500 if that is larger or there is no such route. Policy
-// routing counts, so a VPN that takes over the default route is the uplink.
-func UplinkMTU() int {
-	routes, err := netlink.RouteGet(anyPublicAddress)
+// uplink returns the link of the host's route to the internet, and the MTU for a
+// sandbox's veth: that of the route, or 1500 if that is larger or there is no
+// route. Policy routing counts, so a VPN that takes over the default route is the uplink.
+func uplink() (name string, mtu int32) {
+	routes, err := netlink.RouteGet(anyPublicAddress.AsSlice())
 	if err != nil || len(routes) == 0 {
-		return maxMTU
+		return "", maxMTU
 	}
-	mtu := maxMTU
+	size := maxMTU
 	if routes[0].MTU > 0 {
-		mtu = min(mtu, routes[0].MTU)
+		size = min(size, routes[0].MTU)
 	}
 	if link, err := netlink.LinkByIndex(routes[0].LinkIndex); err == nil {
-		mtu = min(mtu, link.Attrs().MTU)
+		name, size = link.Attrs().Name, min(size, link.Attrs().MTU)
 	}
-	return max(mtu, minMTU)
+	return name, int32(max(size, minMTU)) //nolint:gosec // at most maxMTU
 }
 
 // FollowMTU makes new networks follow the uplink's MTU until ctx ends. When it
@@ -55,7 +55,7 @@ func (p *Pool) FollowMTU(ctx context.Context, changed func()) {
 }
 
 func (p *Pool) checkMTU(ctx context.Context) (changed bool) {
-	mtu := int32(UplinkMTU()) //nolint:gosec // at most maxMTU
+	_, mtu := uplink()
 	if p.mtu.Swap(mtu) == mtu {
 		return false
 	}

@@ -107,7 +107,8 @@ func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 		return err
 	}
 	p.base = script.String()
-	p.mtu.Store(int32(UplinkMTU())) //nolint:gosec // at most maxMTU
+	_, mtu := uplink()
+	p.mtu.Store(mtu)
 	p.watch.close()
 	var err error
 	if p.watch, err = watchTable(p.table()); err == nil {

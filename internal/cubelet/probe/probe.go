@@ -22,11 +22,28 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
 
 // commandTime bounds each program that a probe runs.
 const commandTime = 10 * time.Second
+
+// ErrTimeout means that a probe did not finish, which says nothing about the
+// feature that it looks for.
+var ErrTimeout = errors.New("timed out")
+
+// bounded runs do with a deadline, and reports a missed one as ErrTimeout.
+func bounded(ctx context.Context, what string, do func(context.Context) error) error {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, commandTime)
+	defer cancel()
+	err := do(ctx)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("%s %w after %s", what, ErrTimeout, time.Since(began).Round(time.Second))
+	}
+	return err
+}
 
 // apart runs do on a thread of its own in new namespaces. What do makes there
 // ends with the thread.
@@ -68,14 +85,37 @@ func Veth() error {
 	})
 }
 
+// Barrier installs on a veth what isolates a sandbox without nftables.
+func Barrier() error {
+	return apart(unix.CLONE_NEWNET, func() error {
+		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "probe0"}, PeerName: "probe1"}
+		if err := netlink.LinkAdd(veth); err != nil {
+			return fmt.Errorf("veth: %w", err)
+		}
+		return network.InstallBarrier(veth)
+	})
+}
+
 // Rules lays the rules that shut sandboxes in, which needs nft and the kernel's
 // side of it.
 func Rules(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, commandTime)
-	defer cancel()
-	return apart(unix.CLONE_NEWNET, func() error {
-		return network.New("0000", netip.MustParsePrefix("10.0.0.0/24")).Open(ctx)
+	return bounded(ctx, "nft", func(ctx context.Context) error {
+		return apart(unix.CLONE_NEWNET, func() error {
+			pool := network.New("0000", netip.MustParsePrefix("10.0.0.0/24"))
+			defer pool.Stop()
+			return pool.Open(ctx)
+		})
 	})
+}
+
+// Firewall returns the chains of the host that drop the traffic of a pool's
+// sandboxes. It only reads.
+func Firewall(ctx context.Context, pool *network.Pool) (blocks []firewall.Block, err error) {
+	err = bounded(ctx, "reading the firewall's rules", func(ctx context.Context) error {
+		blocks, err = pool.Blocks(ctx)
+		return err
+	})
+	return blocks, err
 }
 
 // Image makes a small ext4 image in dir, which it removes, and mounts it as the
@@ -196,13 +236,14 @@ func Guest(path string) (err error) {
 }
 
 func output(ctx context.Context, name string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTime)
-	defer cancel()
-	c := exec.CommandContext(ctx, name, args...)
-	c.WaitDelay = time.Second
-	out, err := c.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", filepath.Base(name), err, strings.TrimSpace(string(out)))
-	}
-	return string(out), nil
+	var out []byte
+	err := bounded(ctx, filepath.Base(name), func(ctx context.Context) (err error) {
+		c := exec.CommandContext(ctx, name, args...)
+		c.WaitDelay = time.Second
+		if out, err = c.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", filepath.Base(name), err, strings.TrimSpace(string(out)))
+		}
+		return nil
+	})
+	return string(out), err
 }

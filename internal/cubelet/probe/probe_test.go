@@ -1,16 +1,21 @@
 package probe_test
 
 import (
+	"context"
+	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 )
@@ -53,6 +58,7 @@ func TestThisMachinePassesAndStaysAsItWas(t *testing.T) {
 	for name, look := range map[string]func() error{
 		"namespaces": probe.Namespaces,
 		"veth":       probe.Veth,
+		"barrier":    probe.Barrier,
 		"rules":      func() error { return probe.Rules(t.Context()) },
 		"image":      func() error { return probe.Image(dir) },
 		"overlay":    probe.Overlay,
@@ -84,6 +90,21 @@ func TestWhatIsMissingIsNamed(t *testing.T) {
 	}
 	if err := probe.Image(filepath.Join(dir, "none")); err == nil {
 		t.Error("an image in a directory that is not there")
+	}
+}
+
+func TestTimeoutIsNotAMissingFeature(t *testing.T) {
+	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
+	defer cancel()
+	_, runtimeErr := probe.Runtime(ctx, "/bin/true")
+	_, firewallErr := probe.Firewall(ctx, network.New("0000", netip.MustParsePrefix("10.0.0.0/24")))
+	for _, err := range []error{probe.Rules(ctx), runtimeErr, firewallErr} {
+		if !errors.Is(err, probe.ErrTimeout) {
+			t.Errorf("%v, want a timeout", err)
+		}
+	}
+	if _, err := probe.Runtime(t.Context(), "/nonexistent"); errors.Is(err, probe.ErrTimeout) {
+		t.Errorf("a missing program: %v", err)
 	}
 }
 
