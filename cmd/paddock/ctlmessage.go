@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/controlclient"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // fieldHelp explains the request fields whose name does not say enough.
@@ -84,12 +87,13 @@ func addRequestFlags(c *cobra.Command, m protoreflect.MessageDescriptor) {
 // that order of precedence.
 func (t *ctl) readRequest(flags *pflag.FlagSet, m protoreflect.MessageDescriptor) (*dynamicpb.Message, error) {
 	request := dynamicpb.NewMessage(m)
-	text, err := t.readArgument(first(flags.Lookup("request").Value.String(), "{}"))
+	whole := first(flags.Lookup("request").Value.String(), "{}")
+	text, err := t.readJSON(whole)
 	if err == nil {
 		err = protojson.Unmarshal(text, request)
 	}
 	if err != nil {
-		return nil, fault.Wrap(fault.InvalidInput, err, "--request")
+		return nil, fault.Wrap(fault.InvalidInput, err, "--request%s", fileOf(whole))
 	}
 	defaults := map[protoreflect.Name]string{"epoch": os.Getenv("PADDOCK_EPOCH"), "limit": "100", "protocol_version": "1"}
 	for i := range m.Fields().Len() {
@@ -114,7 +118,7 @@ func (t *ctl) readRequest(flags *pflag.FlagSet, m protoreflect.MessageDescriptor
 			err = setField(request, f, value)
 		}
 		if err != nil {
-			return nil, fault.Wrap(fault.InvalidInput, err, "--%s", flag.Name)
+			return nil, fault.Wrap(fault.InvalidInput, err, "--%s%s", flag.Name, fileOf(flag.Value.String()))
 		}
 	}
 	return request, nil
@@ -126,9 +130,9 @@ func (t *ctl) fieldValue(f protoreflect.FieldDescriptor, v pflag.Value) (any, er
 	case isList:
 		return list.GetSlice(), nil
 	case f.Message() != nil:
-		text, err := t.readArgument(v.String())
+		text, err := t.readJSON(v.String())
 		if err == nil && !json.Valid(text) {
-			err = fmt.Errorf("%.64q is not JSON; this flag takes a %s", text, f.Message().Name())
+			err = fmt.Errorf("%.64q is not JSON%s; this flag takes a %s", text, syntaxPlace(text), f.Message().Name())
 		}
 		return json.RawMessage(text), err
 	case f.Enum() != nil:
@@ -162,6 +166,36 @@ func setField(m *dynamicpb.Message, f protoreflect.FieldDescriptor, value any) e
 	m.Clear(f)
 	proto.Merge(m, part)
 	return nil
+}
+
+// fileOf names the file of an @FILE argument, for an error.
+func fileOf(argument string) string {
+	if strings.HasPrefix(argument, "@") {
+		return " " + argument
+	}
+	return ""
+}
+
+// syntaxPlace says where text stops being JSON.
+func syntaxPlace(text []byte) string {
+	var wrong *json.SyntaxError
+	if !errors.As(json.Unmarshal(text, new(json.RawMessage)), &wrong) {
+		return ""
+	}
+	return fmt.Sprintf(" (line %d: %v)", 1+bytes.Count(text[:wrong.Offset], []byte("\n")), wrong)
+}
+
+// readJSON is readArgument for text, in any encoding that package input reads.
+func (t *ctl) readJSON(s string) ([]byte, error) {
+	raw, err := t.readArgument(s)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(input.NewReader(bytes.NewReader(raw)))
+	if wrong := input.CheckUTF8(text); wrong != nil {
+		return nil, wrong
+	}
+	return text, err
 }
 
 // readArgument returns s, or the content of @FILE, or standard input for @-.

@@ -394,3 +394,12 @@ func TestTheShellCompletesWhatImageTakes(t *testing.T) {
 		}
 	}
 }
+
+func TestAnHTTPSReferenceIsNotPulledInTheClear(t *testing.T) {
+	s, ref := registryWith(t, container(t, twoLayers...))
+	var out, errs bytes.Buffer
+	args := []string{"image", "build", "--image", "https://" + ref, "--insecure-registry", s.host, "--out", filepath.Join(t.TempDir(), "app.ext4")}
+	if code := run(t.Context(), args, strings.NewReader(""), &out, &errs); code == 0 || !strings.Contains(errs.String(), "the reference says https://") {
+		t.Errorf("exit status %d: %s", code, errs.String())
+	}
+}

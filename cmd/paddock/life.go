@@ -135,7 +135,7 @@ func (a *app) updateCommand() *cobra.Command {
 		Use: "update SANDBOX", Short: "Change what a sandbox may reach, its ports, or its labels", Args: args(1, 1),
 		Long: "Change what a sandbox may reach, its ports, or its labels. What is given takes the place of all that was said of it before.",
 		RunE: func(c *cobra.Command, given []string) error {
-			r := cubeapi.SandboxUpdateRequest{SandboxID: given[0], Network: network.config(c)}
+			r := cubeapi.SandboxUpdateRequest{SandboxID: given[0], Network: network.config(a, c)}
 			if c.Flags().Changed("port") {
 				r.Ports = &ports
 			}

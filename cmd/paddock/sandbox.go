@@ -100,7 +100,7 @@ func (a *app) createCommand() *cobra.Command {
 	var timeout timeoutFlag
 	var secure bool
 	c := &cobra.Command{Use: "create TEMPLATE|SNAPSHOT", Short: "Make a sandbox of a template, by id or alias, or of a snapshot", Args: args(1, 1), RunE: func(c *cobra.Command, given []string) error {
-		r.TemplateID, r.Envs, r.Labels, r.Network = given[0], envs, labels, network.config(c)
+		r.TemplateID, r.Envs, r.Labels, r.Network = given[0], envs, labels, network.config(a, c)
 		if strings.HasPrefix(given[0], sandbox.SnapshotPrefix) {
 			r.TemplateID, r.SnapshotID = "", given[0]
 		}

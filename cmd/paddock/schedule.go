@@ -31,9 +31,9 @@ func (a *app) scheduleCommand() *cobra.Command {
 				return err
 			}
 			return a.with(func(api *cubeapi.Client) error {
-				answer, err := api.Schedule(c.Context(), request, q)
+				answer, err := api.Schedule(c.Context(), request.fields, q)
 				if err != nil {
-					return err
+					return request.locate(err)
 				}
 				if err := a.show(answer, func(w io.Writer) { printSchedule(w, answer) }); err != nil {
 					return err
@@ -76,16 +76,15 @@ func (w *wishFlags) add(a *app, c *cobra.Command) {
 }
 
 // wish is the request that the command line makes up.
-func (a *app) wish(given []string, w wishFlags) (map[string]any, error) {
-	request := map[string]any{}
-	if w.file != "" {
-		var err error
-		if request, err = a.requestFile(w.file); err != nil {
-			return nil, err
-		}
-	} else if len(given) == 0 {
+func (a *app) wish(given []string, w wishFlags) (*requestFile, error) {
+	if w.file == "" && len(given) == 0 {
 		return nil, fault.New(fault.InvalidInput, "name a template, or a request with --file")
 	}
+	written, err := readRequestFile[cubeapi.SandboxCreateRequest](a, w.file)
+	if err != nil {
+		return nil, err
+	}
+	request := written.fields
 	if len(given) > 0 {
 		request["template_id"] = given[0]
 	}
@@ -114,7 +113,7 @@ func (a *app) wish(given []string, w wishFlags) (map[string]any, error) {
 		}
 		request["containers"] = []cubeapi.Container{{Resources: &w.res}}
 	}
-	return request, nil
+	return written, nil
 }
 
 // printSchedule prints a dry run for people.

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 // pollEvery is how often a job is asked for while somebody watches.
@@ -50,6 +51,7 @@ func printTemplate(w io.Writer, t cubeapi.Template) {
 	if t.Driver != "" {
 		printf(w, "driver:\t%s\n", t.Driver)
 	}
+	printSizes(w, t.Resources)
 	if t.LastError != "" {
 		printf(w, "error:\t%s\n", t.LastError)
 	}
@@ -61,6 +63,12 @@ func printTemplate(w io.Writer, t cubeapi.Template) {
 		for _, r := range t.Replicas {
 			printf(w, "%s\t%s\t%s\t%s\t%s\n", r.NodeID, r.NodeIP, r.Status, r.Phase, oneLine(r.ErrorMessage))
 		}
+	}
+}
+
+func printSizes(w io.Writer, r *cubeapi.TemplateResources) {
+	if r != nil {
+		printf(w, "cpu:\t%s\nmemory:\t%s\nwritable_layer:\t%s\nshm:\t%s\n", sandbox.FormatCPU(r.MilliCPU), sandbox.FormatBytes(r.MemBytes), sandbox.FormatBytes(r.DiskBytes), sandbox.FormatBytes(r.ShmBytes))
 	}
 }
 
@@ -103,7 +111,7 @@ func (a *app) fromImageCommand() *cobra.Command {
 		if len(dns) > 0 {
 			o.DNS = &cubeapi.DNSConfig{Servers: dns}
 		}
-		r.Network = network.config(c)
+		r.Network = network.config(a, c)
 		if o.Resources != nil || o.DNS != nil || o.Probe != nil || len(o.Envs)+len(command)+len(commandArgs) > 0 {
 			r.Overrides = &o
 		}
@@ -176,6 +184,7 @@ func (a *app) jobCommand(use, short string, follow bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.warn(j.Warnings)
 			return a.show(j, func(w io.Writer) { printJob(w, j) })
 		})
 	}}
@@ -192,6 +201,12 @@ func jobFault(j *cubeapi.Job) error {
 func (a *app) watch(ctx context.Context, api *cubeapi.Client, jobID string) error {
 	line := progressLine{w: a.stderr, terminal: isTerminal(a.stderr)}
 	away := outage{w: a.stderr}
+	api = api.OnWarnings(func(list []string) {
+		if len(list) > 0 {
+			line.end()
+			a.warn(list)
+		}
+	})
 	for {
 		j, err := api.Job(ctx, jobID)
 		if errors.Is(err, fault.PeerUnavailable) {
@@ -213,6 +228,7 @@ func (a *app) watch(ctx context.Context, api *cubeapi.Client, jobID string) erro
 		switch j.Status {
 		case cubeapi.StatusReady:
 			line.end()
+			a.warn(j.Warnings)
 			if j.ErrorMessage != "" {
 				a.warnf("%s", j.ErrorMessage)
 			}
@@ -282,6 +298,7 @@ func (p *progressLine) draw(percent int, key, text string) {
 func (p *progressLine) end() {
 	if p.terminal && p.last != "" {
 		fmt.Fprintln(p.w)
+		p.last = ""
 	}
 }
 
@@ -299,6 +316,7 @@ func printJob(w io.Writer, j *cubeapi.Job) {
 	if j.ArtifactID != "" {
 		printf(w, "artifact_id:\t%s\n", j.ArtifactID)
 	}
+	printSizes(w, j.Resources)
 	if j.ErrorMessage != "" {
 		printf(w, "error:\t%s\n", j.ErrorMessage)
 	}

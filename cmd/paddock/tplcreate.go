@@ -1,25 +1,17 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"os"
+	"net/netip"
 	"slices"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/lexer"
-	"github.com/goccy/go-yaml/token"
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
-
-// maxRequest is what the master takes of a body.
-const maxRequest = 1 << 20
 
 // networkFlags are what sandboxes may reach.
 type networkFlags struct {
@@ -41,11 +33,17 @@ func (n *networkFlags) add(c *cobra.Command) {
 }
 
 // config returns what the flags say; nil when none was given.
-func (n *networkFlags) config(c *cobra.Command) *cubeapi.NetworkConfig {
+func (n *networkFlags) config(a *app, c *cobra.Command) *cubeapi.NetworkConfig {
 	given := c.Flags().Changed("allow-internet-access")
 	allow, deny := slices.Concat(n.allow, n.allowCIDR), slices.Concat(n.deny, n.denyCIDR)
 	if !given && len(allow)+len(deny) == 0 && !n.closed {
 		return nil
+	}
+	for _, entry := range allow {
+		a.warnHostBits("--allow-out", entry)
+	}
+	for _, entry := range deny {
+		a.warnHostBits("--deny-out", entry)
 	}
 	config := &cubeapi.NetworkConfig{AllowOut: allow, DenyOut: deny}
 	if given {
@@ -58,59 +56,12 @@ func (n *networkFlags) config(c *cobra.Command) *cubeapi.NetworkConfig {
 	return config
 }
 
-// requestFile reads a request, in YAML or JSON, from a file or standard input.
-func (a *app) requestFile(name string) (map[string]any, error) {
-	in := a.stdin
-	if name != "-" {
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, fault.Wrap(fault.InvalidInput, err, "--file")
-		}
-		defer f.Close()
-		in = f
+// warnHostBits reports a network such as 192.0.2.7/24, which covers more than the
+// address in it.
+func (a *app) warnHostBits(where, entry string) {
+	if p, err := netip.ParsePrefix(entry); err == nil && p != p.Masked() {
+		a.warnf("%s: %s means the whole network %s; for that one address write %s", where, entry, p.Masked(), p.Addr())
 	}
-	b, err := io.ReadAll(io.LimitReader(in, maxRequest+1))
-	if err != nil {
-		return nil, fault.Wrap(fault.InvalidInput, err, "--file %s", name)
-	}
-	if len(b) > maxRequest {
-		return nil, fault.New(fault.InvalidInput, "--file %s: over %d bytes", name, maxRequest)
-	}
-	var request map[string]any
-	if !json.Valid(b) {
-		if err := plainYAML(b); err != nil {
-			return nil, fmt.Errorf("--file %s: %w", name, err)
-		}
-		if b, err = yaml.YAMLToJSON(b); err != nil {
-			return nil, fault.Wrap(fault.InvalidInput, errors.New(yaml.FormatError(err, false, false)), "--file %s: neither YAML nor JSON", name)
-		}
-	}
-	if err := json.Unmarshal(b, &request); err != nil || request == nil {
-		return nil, fault.New(fault.InvalidInput, "--file %s: must be an object, as docs/api.md has it", name)
-	}
-	return request, nil
-}
-
-// maxNesting is how deep lists and maps in brackets may lie in each other.
-const maxNesting = 100
-
-// plainYAML refuses what lets a few bytes stand for very many.
-func plainYAML(b []byte) error {
-	depth := 0
-	for _, t := range lexer.Tokenize(string(b)) {
-		switch t.Type {
-		case token.AnchorType, token.AliasType:
-			return fault.New(fault.InvalidInput, "line %d: a request has no anchors (&) and aliases (*): write out what they stand for", t.Position.Line)
-		case token.SequenceStartType, token.MappingStartType:
-			depth++
-		case token.SequenceEndType, token.MappingEndType:
-			depth--
-		}
-		if depth > maxNesting {
-			return fault.New(fault.InvalidInput, "line %d: over %d brackets in each other", t.Position.Line, maxNesting)
-		}
-	}
-	return nil
 }
 
 func (a *app) templateCreateCommand() *cobra.Command {
@@ -121,10 +72,11 @@ func (a *app) templateCreateCommand() *cobra.Command {
 		if file == "" {
 			return fault.New(fault.InvalidInput, "--file is missing")
 		}
-		request, err := a.requestFile(file)
+		written, err := readRequestFile[cubeapi.TemplateCreateRequest](a, file)
 		if err != nil {
 			return err
 		}
+		request := written.fields
 		for field, flag := range map[string]string{"alias": alias, "instance_type": instanceType} {
 			if flag != "" {
 				request[field] = flag
@@ -133,7 +85,10 @@ func (a *app) templateCreateCommand() *cobra.Command {
 		if len(nodes) > 0 {
 			request["distribution_scope"] = nodes
 		}
-		if config := network.config(c); config != nil {
+		if config := network.config(a, c); config != nil {
+			if request["cube_network_config"] != nil || request["cubevs_context"] != nil {
+				a.warnf("the network flags replace the whole network policy of %s", written.name)
+			}
 			delete(request, "cubevs_context")
 			request["cube_network_config"] = config
 		}
@@ -143,7 +98,7 @@ func (a *app) templateCreateCommand() *cobra.Command {
 		return a.with(func(api *cubeapi.Client) error {
 			t, err := api.CreateTemplate(c.Context(), request)
 			if err != nil {
-				return err
+				return written.locate(err)
 			}
 			return a.show(t.Template, func(w io.Writer) { printTemplate(w, t.Template) })
 		})
@@ -160,13 +115,11 @@ func (a *app) templateCreateCommand() *cobra.Command {
 func (a *app) renderCommand() *cobra.Command {
 	var file, name string
 	c := &cobra.Command{Use: "render [TEMPLATE]", Short: "Show what a create of a sandbox would do, without making one", Args: args(0, 1), RunE: func(c *cobra.Command, given []string) error {
-		request := map[string]any{}
-		if file != "" {
-			var err error
-			if request, err = a.requestFile(file); err != nil {
-				return err
-			}
+		written, err := readRequestFile[cubeapi.SandboxCreateRequest](a, file)
+		if err != nil {
+			return err
 		}
+		request := written.fields
 		if name == "" && len(given) > 0 {
 			name = given[0]
 		}
@@ -179,7 +132,7 @@ func (a *app) renderCommand() *cobra.Command {
 		return a.with(func(api *cubeapi.Client) error {
 			p, err := api.Preview(c.Context(), request)
 			if err != nil {
-				return err
+				return written.locate(err)
 			}
 			var failed error
 			err = a.show(p, func(w io.Writer) {

@@ -122,6 +122,8 @@ type Job struct {
 	PhaseStartedMS     map[string]int64 `json:"phase_started_ms,omitempty"` // phase -> unix milliseconds
 	CreatedAt          string           `json:"created_at,omitempty"`       // RFC 3339, UTC
 	UpdatedAt          string           `json:"updated_at,omitempty"`
+	// Resources are those of each sandbox of the template.
+	Resources *TemplateResources `json:"resources,omitempty"`
 	// Warnings describe the parts of the image's configuration that the template does not apply.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -162,6 +164,8 @@ type Template struct {
 	PendingHosts  []PendingHost `json:"pending_hosts,omitempty"`   // of one that is DELETING
 	Replicas      []Replica     `json:"replicas,omitempty"`
 	CreateRequest any           `json:"create_request,omitempty"`
+
+	Resources *TemplateResources `json:"resources,omitempty"` // of each sandbox
 }
 
 // Replica is a template on one host, as shown.

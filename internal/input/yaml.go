@@ -106,9 +106,11 @@ func (d Document) check() *LineError {
 	return nil
 }
 
+const notYAML = "not valid YAML"
+
 // explain turns an error of the parser into plain words.
 func (d Document) explain(err error) *LineError {
-	e := &LineError{Message: "not valid YAML"}
+	e := &LineError{Message: notYAML}
 	var syntax yaml.Error
 	if errors.As(err, &syntax) {
 		e.Message += ": " + syntax.GetMessage()

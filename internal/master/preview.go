@@ -56,6 +56,10 @@ func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 		Command: p.command, WorkingDir: p.workingDir,
 		Resources: &cubeapi.Quantity{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},
 	}
+	if p.shmBytes > 0 {
+		c.Resources.Shm = fmt.Sprintf("%dB", p.shmBytes)
+	}
+	r.Ports = p.order().GetExposedPorts()
 	for _, k := range slices.Sorted(maps.Keys(p.envs)) {
 		c.Envs = append(c.Envs, cubeapi.KeyValue{Key: k, Value: p.envs[k]})
 	}

@@ -25,7 +25,9 @@ func showJob(j template.Job) *cubeapi.Job {
 	for p, t := range j.PhaseTimes {
 		began[cubeapi.Phases.Word(p)] = t.UnixMilli()
 	}
+	k, _ := keptOf(j.Request) // a request that cannot be read must not hide its job
 	return &cubeapi.Job{
+		Resources: templateSizes(k.FromImageRequest), Warnings: jobWarnings(j),
 		JobID: string(j.ID), TemplateID: string(j.TemplateID), RequestID: j.RequestID, AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Operation: cubeapi.Operations.Word(j.Operation),
 		RedoMode: cubeapi.RedoModes.Word(j.Plan.RedoMode), RedoScope: j.Plan.Scope, ResumePhase: cubeapi.Phases.Word(j.Plan.ResumePhase),
 		ArtifactID: string(j.ArtifactID), SpecFingerprint: j.Spec, Priority: j.Priority, Status: cubeapi.JobStatus[j.State], Phase: cubeapi.Phases.Word(j.Phase), Progress: j.Progress, ErrorMessage: j.Error, ErrorCode: j.ErrorCode,
@@ -47,7 +49,7 @@ func showTemplate(d template.Definition) cubeapi.Template {
 	k, _ := keptOf(d.Request) // a request that cannot be read must not hide its template
 	return cubeapi.Template{
 		TemplateID: string(d.ID), Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: cubeapi.TemplateStatus.Word(d.State), LastError: d.Error,
-		ArtifactID: string(d.ArtifactID), CreatedAt: stamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver,
+		ArtifactID: string(d.ArtifactID), CreatedAt: stamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Resources: templateSizes(k.FromImageRequest),
 	}
 }
 
@@ -97,7 +99,7 @@ func (m *Master) answerJob(w http.ResponseWriter, r *http.Request, id string, j 
 		return
 	}
 	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(named(r, id)), Job: showJob(j)}
-	answer.Warnings = warnings
+	answer.Warnings = append(warnings, m.sizeWarnings(r.Context(), j.Request)...)
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
@@ -109,6 +111,7 @@ func (m *Master) serveJob(w http.ResponseWriter, r *http.Request) {
 	}
 	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(requestID(r))}
 	pull, sooner := m.pull(r.Context(), template.JobID(id))
+	var ready []byte // the request of a job that has made its template
 	err := m.db.View(r.Context(), func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(r.Context(), tx, template.JobID(id))
 		if err != nil {
@@ -118,6 +121,9 @@ func (m *Master) serveJob(w http.ResponseWriter, r *http.Request) {
 			j.Pull = pull
 		}
 		answer.Job = showJob(j)
+		if j.State == template.JobReady {
+			ready = j.Request
+		}
 		if err := queuePlace(r.Context(), tx, j, answer.Job); err != nil {
 			return err
 		}
@@ -138,6 +144,7 @@ func (m *Master) serveJob(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
+	answer.Warnings = m.sizeWarnings(r.Context(), ready)
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
@@ -175,6 +182,7 @@ func (m *Master) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
 
 func (m *Master) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {
 	answer := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(requestID(r))}
+	var request []byte
 	err := m.db.View(r.Context(), func(tx *store.Tx) error {
 		d, err := templatedb.Resolve(r.Context(), tx, name)
 		if errors.Is(err, fault.TemplateNotFound) {
@@ -188,6 +196,10 @@ func (m *Master) serveTemplate(w http.ResponseWriter, r *http.Request, name stri
 		if err != nil {
 			return err
 		}
+		request = d.Request
+		if j, err := templatedb.GetJob(r.Context(), tx, d.JobID); err == nil { // old jobs are purged
+			answer.Warnings = jobWarnings(j)
+		}
 		v := r.URL.Query().Get("include_request")
 		answer.Template, err = showWhole(r.Context(), tx, d, v == "true" || v == "1")
 		return err
@@ -196,6 +208,7 @@ func (m *Master) serveTemplate(w http.ResponseWriter, r *http.Request, name stri
 		serve.WriteError(w, r, err)
 		return
 	}
+	answer.Warnings = append(answer.Warnings, m.sizeWarnings(r.Context(), request)...)
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 

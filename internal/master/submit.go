@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -111,11 +112,14 @@ func normaliseSpec(r *cubeapi.FromImageRequest) error {
 		}
 	}
 	if n, err := sandbox.Bytes(r.WritableLayerSize, "Gi"); err != nil {
-		return err
+		return fmt.Errorf("writable_layer_size: %w", err)
 	} else if n < minWritable || n > maxDisk {
 		return fault.New(fault.InvalidInput, "writable_layer_size %s: must be 16Mi to 16Ti", r.WritableLayerSize)
 	}
 	if _, err := resources(r.Overrides, nil, 0); err != nil {
+		return err
+	}
+	if _, err := shmSize(r.Overrides, nil); err != nil {
 		return err
 	}
 	if o := r.Overrides; o != nil {
@@ -146,6 +150,9 @@ func checkImage(r *cubeapi.FromImageRequest) error {
 		return fault.New(fault.ImageRef, "source_image_ref %.100q", ref)
 	}
 	if _, err := name.ParseReference(ref); err != nil {
+		if _, lower := name.ParseReference(strings.ToLower(ref)); lower == nil {
+			return fault.New(fault.ImageRef, "source_image_ref %.100q: an image name must be in lower case", ref)
+		}
 		return fault.Wrap(fault.ImageRef, err, "source_image_ref %.100q", ref)
 	}
 	return nil

@@ -57,6 +57,7 @@ func (m *Master) serveTemplateCreate(w http.ResponseWriter, r *http.Request) {
 		if j.Error != "" {
 			answer.Warnings = []string{j.Error}
 		}
+		answer.Warnings = append(answer.Warnings, m.sizeWarnings(r.Context(), j.Request)...)
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/rootfs/tarfile"
 )
 
@@ -54,7 +55,7 @@ func readCA(file string) ([]byte, error) {
 	if info.Size() > maxCA {
 		return nil, fault.New(fault.InvalidInput, "egress certificate %s has %d bytes, at most %d are taken", file, info.Size(), maxCA)
 	}
-	b, err := os.ReadFile(file)
+	b, err := input.ReadFile(file)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "egress certificate %s", file)
 	}

@@ -41,6 +41,7 @@ type guard struct {
 	registry string // host, or host:port
 	own      string // its host
 	listed   []string
+	tlsOnly  bool // the reference says https://, so plain HTTP is off even for listed hosts
 	next     *http.Transport
 
 	mu      sync.Mutex
@@ -74,7 +75,7 @@ func (g *guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	if ip, err := netip.ParseAddr(r.URL.Hostname()); err == nil && netaddress.Private(ip) && !g.allows(r.URL.Host) {
 		return nil, refused(r.URL.Host, ip)
 	}
-	if r.URL.Scheme != "https" && !config.InsecureRegistry(g.listed, r.URL.Host) {
+	if r.URL.Scheme != "https" && (g.tlsOnly || !config.InsecureRegistry(g.listed, r.URL.Host)) {
 		return nil, &plainError{quoted(r.URL.Host)}
 	}
 	resp, err := g.next.RoundTrip(r)

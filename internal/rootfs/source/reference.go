@@ -66,7 +66,7 @@ func placeOf(text string) (place, error) {
 }
 
 // parse reads a reference of a registry. An http:// before it demands what the
-// list allows; docker:// and https:// say nothing new.
+// list allows; for https:// see guard.tlsOnly; docker:// says nothing new.
 func parse(r Request) (name.Reference, error) {
 	text, plain := strings.TrimSpace(r.Reference), false
 	for _, scheme := range []string{"docker://", "https://"} {
@@ -77,6 +77,9 @@ func parse(r Request) (name.Reference, error) {
 	}
 	ref, err := name.ParseReference(text)
 	if err != nil {
+		if _, lower := name.ParseReference(strings.ToLower(text)); lower == nil {
+			return nil, fault.New(fault.ImageRef, "an image name must be in lower case")
+		}
 		return nil, fault.Wrap(fault.ImageRef, err, "it cannot be read")
 	}
 	if d, ok := ref.(name.Digest); ok && !digestForm.MatchString(d.DigestStr()) {

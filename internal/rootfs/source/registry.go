@@ -42,6 +42,7 @@ func openRegistry(ctx context.Context, r Request, want platform) (*Image, error)
 		return nil, err
 	}
 	o := &registry{repo: ref.Context(), limits: r.Limits, guard: newGuard(ref.Context().RegistryStr(), r.InsecureRegistries)}
+	o.guard.tlsOnly = strings.HasPrefix(strings.TrimSpace(r.Reference), "https://")
 	im, err := o.image(ctx, ref, r, want)
 	if err != nil {
 		return nil, errors.Join(err, o.close())
@@ -171,6 +172,12 @@ func (o *registry) fault(ctx context.Context, err error) error {
 	// Of its own host the library tries both, so that TLS may have failed first.
 	var plain *plainError
 	if errors.As(err, &plain) && (plain.host != o.repo.RegistryStr() || errors.Is(err, http.ErrSchemeMismatch)) {
+		if o.guard.tlsOnly {
+			return &fault.Error{
+				Code: fault.RegistryDown, Message: "the reference says https://, but " + plain.host + " speaks plain HTTP",
+				Remedy: "serve the registry over HTTPS, or leave https:// out to allow plain HTTP to a host in templatecenter.insecure_registries",
+			}
+		}
 		return notListed(fault.RegistryDown, plain.host)
 	}
 	short := brief{err}

@@ -1,0 +1,193 @@
+package input
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+)
+
+// Form is the syntactic form of a Node.
+type Form int
+
+// The forms. Null is also a key without a value.
+const (
+	Null Form = iota
+	Text      // a string, number or boolean
+	List
+	Map
+)
+
+// Node is a value of a YAML or JSON file, with scalars kept as they are written.
+type Node struct {
+	Form  Form
+	Line  int
+	Key   string  // of an entry of a Map
+	Value string  // of Text; of Null, the word that YAML had for it, if any
+	Items []*Node // of a List or Map
+}
+
+// maxNesting is how deep lists and maps may be nested.
+const maxNesting = 100
+
+// Tree parses UTF-8 text as JSON or, if it is not JSON, as YAML.
+func Tree(text []byte) (*Node, *LineError) {
+	if json.Valid(text) {
+		if err := CheckUTF8(text); err != nil {
+			return nil, err
+		}
+		r := jsonReader{Decoder: json.NewDecoder(bytes.NewReader(text)), text: text, line: 1}
+		r.UseNumber()
+		return r.node(0)
+	}
+	doc := YAML(text)
+	if err := checkExpansion(doc.Tokens); err != nil {
+		return nil, err
+	}
+	body, err := doc.Parse()
+	if err == nil {
+		return yamlNode(body)
+	}
+	err.Message = strings.Replace(err.Message, notYAML, "neither YAML nor JSON", 1)
+	return nil, err
+}
+
+// checkExpansion rejects what lets a few bytes stand for very many.
+func checkExpansion(tokens token.Tokens) *LineError {
+	depth, dashes, line := 0, 0, 0
+	for _, t := range tokens {
+		if t.Position.Line != line {
+			line, dashes = t.Position.Line, 0
+		}
+		switch t.Type {
+		case token.AnchorType, token.AliasType:
+			return &LineError{line, "a request has no anchors (&) and aliases (*): write out what they stand for, and put a value that begins with & or * in quotes"}
+		case token.SequenceStartType, token.MappingStartType:
+			depth++
+		case token.SequenceEndType, token.MappingEndType:
+			depth--
+		case token.SequenceEntryType:
+			dashes++
+		default:
+		}
+		if depth+dashes > maxNesting {
+			return tooDeep(line)
+		}
+	}
+	return nil
+}
+
+func tooDeep(line int) *LineError {
+	return &LineError{line, fmt.Sprintf("over %d brackets or lists in each other", maxNesting)}
+}
+
+func yamlNode(from ast.Node) (*Node, *LineError) {
+	if from == nil {
+		return &Node{Line: 1}, nil
+	}
+	n := &Node{Line: Line(from)}
+	switch from := from.(type) {
+	case *ast.NullNode:
+		if t := from.GetToken(); t.Type == token.NullType {
+			n.Value = t.Value
+		}
+	case *ast.MappingKeyNode:
+		return yamlNode(from.Value)
+	case *ast.TagNode:
+		if !strings.HasPrefix(from.Start.Value, "!!") {
+			return nil, &LineError{n.Line, "a value that begins with ! must be in quotes"}
+		}
+		return yamlNode(from.Value)
+	case *ast.SequenceNode:
+		n.Form = List
+		for _, v := range from.Values {
+			item, err := yamlNode(v)
+			if err != nil {
+				return nil, err
+			}
+			n.Items = append(n.Items, item)
+		}
+	case *ast.MappingValueNode:
+		return yamlNode(ast.Mapping(from.GetToken(), false, from))
+	case *ast.MappingNode:
+		n.Form = Map
+		for _, pair := range from.Values {
+			key, err := yamlNode(pair.Key)
+			if err != nil {
+				return nil, err
+			}
+			item, err := yamlNode(pair.Value)
+			if err != nil {
+				return nil, err
+			}
+			item.Key, item.Line = key.Value, key.Line
+			n.Items = append(n.Items, item)
+		}
+	default:
+		var ok bool
+		if n.Value, ok = Scalar(from); !ok {
+			return nil, &LineError{n.Line, "must be a plain value, a list, or keys with values"}
+		}
+		n.Form = Text
+	}
+	return n, nil
+}
+
+// jsonReader reads valid JSON and counts its lines.
+type jsonReader struct {
+	*json.Decoder
+	text    []byte
+	counted int64 // the offset that line belongs to
+	line    int
+}
+
+func (r *jsonReader) next() (json.Token, *LineError) {
+	t, err := r.Token()
+	r.line += bytes.Count(r.text[r.counted:r.InputOffset()], []byte("\n"))
+	r.counted = r.InputOffset()
+	if err != nil {
+		return nil, &LineError{r.line, JSONError(err).Error()}
+	}
+	return t, nil
+}
+
+func (r *jsonReader) node(depth int) (*Node, *LineError) {
+	t, err := r.next()
+	if err != nil {
+		return nil, err
+	}
+	n := &Node{Line: r.line}
+	switch t {
+	case nil:
+		return n, nil
+	case json.Delim('['):
+		n.Form = List
+	case json.Delim('{'):
+		n.Form = Map
+	default:
+		n.Form, n.Value = Text, fmt.Sprint(t)
+		return n, nil
+	}
+	if depth >= maxNesting {
+		return nil, tooDeep(r.line)
+	}
+	for r.More() {
+		var key json.Token = ""
+		if n.Form == Map {
+			if key, err = r.next(); err != nil {
+				return nil, err
+			}
+		}
+		item, err := r.node(depth + 1)
+		if err != nil {
+			return nil, err
+		}
+		item.Key = fmt.Sprint(key)
+		n.Items = append(n.Items, item)
+	}
+	_, err = r.next()
+	return n, err
+}

@@ -1,0 +1,34 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestSettingsAsPeopleWriteThem(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "paddock.yaml")
+	if err := os.WriteFile(path, []byte("\ufeffmaster:\r\n  audit_kept: 30d\r\n  heal_rebuild: no\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const key = "e2b_0123456789abcdef"
+	l, err := Read(LoadOptions{File: path, Environ: []string{"PADDOCK_API_KEY=" + key + "\r\n"}})
+	if err != nil || l.Master.AuditKept != 30*24*time.Hour || l.Master.HealRebuild || l.Auth.APIKey.Reveal() != key {
+		t.Errorf("%+v, %v", l.Master, err)
+	}
+}
+
+func TestABadURLIsShownWithoutItsPassword(t *testing.T) {
+	for url, want := range map[string]string{
+		"127.0.0.1:8089":     `"127.0.0.1:8089": must be an http:// or https:// URL without user and password, such as http://127.0.0.1:8089`,
+		"http://u:hunter2@h": `"http://u:xxxxx@h"`, "u:hunter2@h:1": `"u:xxxxx@h:1"`, "http://u:hunter2/%@h": `"http://u:xxxxx@h"`,
+	} {
+		l, err := Read(LoadOptions{Environ: []string{"CUBE_MASTER_ADDR=" + url}})
+		shown, _ := l.YAML()
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+string(shown), "hunter2") {
+			t.Errorf("%s: %v\n%s", url, err, shown)
+		}
+	}
+}
