@@ -62,7 +62,7 @@ func (a *app) logs(ctx context.Context, api *cubeapi.Client, jobID string, follo
 
 func (a *app) printLine(l cubeapi.JobLogLine) error {
 	if a.output == "table" {
-		_, err := io.WriteString(a.stdout, escape(fmt.Sprintf("%s %-14s %s", l.At, l.Source, l.Line), "\t")+"\n")
+		_, err := io.WriteString(a.stdout, escape(fmt.Sprintf("%s %-14s %s", l.At, l.Source, l.Line), "")+"\n")
 		return err
 	}
 	return writeJSON(a.stdout, l, "")
