@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the pinned gVisor, with tools/runsc/_chunked.go, into the absolute path $1.
+# Builds the pinned gVisor, with the files of tools/runsc added, into the absolute path $1.
+# No change may alter a struct that is saved in a checkpoint.
 . "$(dirname "$0")/lib.sh"
 module=gvisor.dev/gvisor
 work=$(mktemp -d)
@@ -8,11 +9,74 @@ cd "$work" || exit
 cp "$ROOT"/tools/runsc/go.{mod,sum} .
 export CGO_ENABLED=0 GOFLAGS=-mod=readonly
 go mod download $module # verified against go.sum
+pin=$(go list -m -f '{{.Version}}' $module)
 cp -r --no-preserve=mode "$(go list -m -f '{{.Dir}}' $module)" gvisor
-tmpfs=gvisor/pkg/sentry/fsimpl/tmpfs
-cp "$ROOT/tools/runsc/_chunked.go" $tmpfs/chunked.go
-sed -i '/tarWrite(/s/tarDefaultWriterCallbacks/chunkedSaver/' $tmpfs/tar.go
-sed -i -E '/tarRead\(/s/([[:alnum:].]+), (\w+)\)/\1, chunked(\1, \2))/' $tmpfs/tmpfs.go
-grep -q chunkedSaver $tmpfs/tar.go && grep -q 'chunked(' $tmpfs/tmpfs.go || die "gVisor's tmpfs has changed: adapt scripts/runsc.sh"
+
+# add DIR NAME...: copies tools/runsc/_NAME.go into a package, which later edits refer to.
+add() {
+	package=gvisor/$1
+	for name in "${@:2}"; do cp "$ROOT/tools/runsc/_$name.go" "$package/paddock_$name.go"; done
+}
+
+# edit FILE SCRIPT...: applies sed scripts, each of which must change the file.
+edit() {
+	local file=$package/$1 before
+	for script in "${@:2}"; do
+		before=$(cksum <"$file")
+		sed -i -E "$script" "$file"
+		[ "$(cksum <"$file")" != "$before" ] || die "$file has changed, and '$script' does not apply: adapt scripts/runsc.sh"
+	done
+}
+
+add pkg/sentry/fsimpl/tmpfs chunked tmpfs_limits
+edit tar.go '/tarWrite\(/s/tarDefaultWriterCallbacks/chunkedSaver/'
+edit tmpfs.go '/tarRead\(/s/([[:alnum:].]+), (\w+)\)/\1, chunked(\1, \2))/'
+edit filesystem.go \
+	'/^func .* accountPages\(/a if !fs.admitsPages(pagesInc) { return false }' \
+	'/^func .* accountPagesPartial\(/a if !fs.admitsPages(pagesInc) { return 0 }' \
+	'/^func .* accountInode\(/a if !Admit(0) { return false }'
+edit regular_file.go '/^func \(fd \*regularFileFD\) Allocate\(/a defer fd.inode().fs.lockFallocate()()'
+
+add pkg/sentry/kernel kernel_limits kernel_oom
+edit task_run.go \
+	'/^\tif t.taskWorkCount.Load\(\) > 0/i if t.stalled() { return (*runApp)(nil) }' \
+	'/faultCounter.Increment\(\)/a t.k.checkMemory()'
+edit task_sched.go \
+	'/k.cpuClock.Add\(linux.ClockTick/a k.tickMemory()' \
+	's/mask.ClearAbove\(t.k.applicationCores\)/mask.ClearAbove(t.k.OnlineCPUs())/' \
+	's/return t.cpu.Load\(\)/& % int32(t.k.OnlineCPUs())/'
+edit task_clone.go '/^func \(t \*Task\) Clone\(/a if args.Flags&linux.CLONE_THREAD == 0 && t.refusesFork() { return 0, nil, linuxerr.EAGAIN }'
+
+add pkg/sentry/pgalloc pgalloc_limits
+
+add pkg/sentry/mm mm_limits
+edit address_space.go '/PlatformEffectCommit &&/s/\(1<<30\)/maxPrecommit/'
+
+add pkg/sentry/vfs vfs_limits
+edit file_description.go 's/:= fd.impl.(P?(Read|Write))\(/:= fd.parted\1(/'
+
+add pkg/sentry/syscalls/linux linux_limits
+edit sys_random.go 's/t.MemoryManager\(\).CopyOutFrom\(t, hostarch.AddrRangeSeqOf\(ar\), (.*), usermem.IOOpts\{\}\)/randomInParts(t, ar, \1)/' '/pkg\/(hostarch|usermem)"/d'
+edit sys_thread.go 's/task.CPUMask\(\)/task.OnlineCPUMask()/'
+edit sys_sysinfo.go 's/totalUsage := mfUsage .*/totalUsage := mfUsage + t.Kernel().OwnMemory()/' '/memStats, _ :=/d'
+
+add pkg/sentry/fsimpl/proc proc_limits
+edit tasks.go 's/k.ApplicationCores\(\)/k.OnlineCPUs()/'
+edit tasks_files.go 's/k.ApplicationCores\(\)/k.OnlineCPUs()/' \
+	'/snapshot, totalUsage := /a totalUsage += kernel.KernelFromContext(ctx).OwnMemory() - snapshot.Mapped'
+
+add pkg/sentry/fsimpl/kernfs kernfs_limits
+
+add pkg/sentry/fsimpl/sys sys_limits
+edit sys.go 's/k.ApplicationCores\(\)/k.PresentCPUs()/' 's/fmt.Fprintf\(buf, "0-%d\\n", c.maxCores-1\)/buf.WriteString(cpuList(c.maxCores))/'
+
+add pkg/sentry/platform/systrap systrap_limits
+edit subprocess.go '/^\trequests := make\(chan any\)/a stubCount.Add(1)'
+
+add runsc/boot boot_limits
+edit loader.go '/^\tep.tg = l.k.GlobalInit\(\)/a if err := l.applyLimits(); err != nil { return err }'
+edit controller.go 's/checkpointVersion != currentVersion/!canRestore(checkpointVersion, currentVersion)/'
+
 go mod edit -replace $module=./gvisor
-go build -trimpath -ldflags '-s -w' -o "$1" $module/runsc
+# The version goes into every checkpoint, and tells the cubelet that this build enforces limits.
+go build -trimpath -ldflags "-s -w -X $module/runsc/version.version=paddock-$pin" -o "$1" $module/runsc

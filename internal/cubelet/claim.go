@@ -56,7 +56,7 @@ func (c *Cubelet) dress(ctx context.Context, s *instance, kernel runtime.Process
 	})
 	parts.Go(func() error {
 		return c.timed(s, "cgroup", func() error {
-			return errors.Join(s.group.LimitMemory(s.entry.Resources.MemBytes), s.group.Weigh(100))
+			return errors.Join(s.group.LimitMemory(s.cgroupMemory()), s.group.Weigh(100), s.resize(ctx))
 		})
 	})
 	if err := parts.Wait(); err != nil {

@@ -90,6 +90,9 @@ func (c *Cubelet) admit(e entry) (s *instance, mine bool, err error) {
 		s.waiting++
 		return s, false, nil
 	}
+	if err := checkShm(e); err != nil {
+		return nil, false, err
+	}
 	if err := c.offers(e); err != nil {
 		return nil, false, err
 	}
@@ -140,7 +143,7 @@ func same(a, b entry) bool {
 		a.Hostname == b.Hostname && a.User == b.User && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
-		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver
+		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm
 }
 
 // spawn begins the create. It lives on its own context, since several callers
@@ -271,7 +274,7 @@ func (c *Cubelet) build(ctx context.Context, s *instance) error {
 	parts.Go(func() error { return c.timed(s, "network", func() error { return c.connect(ctx, s) }) })
 	parts.Go(func() error {
 		return c.timed(s, "cgroup", func() error {
-			err := s.group.Create(cgroup.Limits{MemBytes: s.entry.Resources.MemBytes, PIDs: maxPIDs})
+			err := s.group.Create(cgroup.Limits{MemBytes: s.cgroupMemory(), PIDs: maxPIDs})
 			if err == nil && s.box.Unnamed {
 				err = s.group.Weigh(warmShare)
 			}
@@ -361,7 +364,12 @@ func (c *Cubelet) launch(ctx context.Context, s *instance) (runtime.Process, err
 		if !ok {
 			return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: its runtime has no memory to begin with", s.id)
 		}
-		return d.Restore(ctx, s.box, filepath.Join(s.from.path, memoryDir))
+		dir := filepath.Join(s.from.path, memoryDir)
+		p, err := d.Restore(ctx, s.box, dir)
+		if err != nil {
+			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", d.WrittenBy(dir), err)
+		}
+		return p, err
 	default:
 		if !s.box.Privileges.ReadOnlyRoot { // else nothing was written
 			s.box.Layer = filepath.Join(s.from.path, layerFile)
@@ -435,6 +443,11 @@ func settingsOf(e entry) settings {
 func (c *Cubelet) command(ctx context.Context, s *instance) error {
 	if err := s.group.LimitCPU(s.entry.Resources.MilliCPU); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "cpu limit of sandbox %s", s.id)
+	}
+	if driverKinds[s.entry.Driver].ownCgroup {
+		if err := s.group.Mirror(s.box.ID, s.box.MemBytes, s.box.MilliCPU); err != nil {
+			return fault.Wrap(fault.RuntimeFailed, err, "cgroup of sandbox %s", s.id)
+		}
 	}
 	if len(s.entry.Command) == 0 || s.entry.Probe != nil || s.from.withMemory() { // else serveWell starts it
 		return nil

@@ -48,17 +48,6 @@ func (w *world) exitedFor(id, why string) {
 	}
 }
 
-func TestOutOfMemoryIsNoticed(t *testing.T) {
-	w := newWorld(t).open().hold()
-	s := w.create(request())
-	_, err := w.run(&hostpb.ExecStart{SandboxId: s.GetSandboxId(), Command: []string{"probe", "allocate", "1024"}}, nil)
-	if err == nil {
-		t.Error("1024 MiB of 256 were allocated")
-	}
-	w.exitedFor(s.GetSandboxId(), "oom")
-	w.mustHaveReleased(s.GetSandboxId())
-}
-
 func TestDeathIsNoticed(t *testing.T) {
 	w := newWorld(t).open().hold()
 	s := w.create(request())

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/oci"
@@ -39,6 +38,8 @@ type driverKind struct {
 	// warm: a sandbox can be started ahead, and be given its hostname and memory
 	// limit afterwards.
 	warm bool
+	// ownCgroup: the runtime makes a cgroup below the sandbox's, and shows it inside.
+	ownCgroup bool
 	// check, if set, refuses what the driver cannot run, before anything is made.
 	check func(entry) error
 }
@@ -51,7 +52,7 @@ var driverKinds = map[string]driverKind{
 	},
 	host.DriverOCI: {
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return oci.Open(cfg.Runc, dir) },
-		setting: "cubelet.runc", state: "*/*", warm: true,
+		setting: "cubelet.runc", state: "*/*", warm: true, ownCgroup: true,
 	},
 	host.DriverMicroVM: {
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return microvm.Open(cfg.MicroVM, dir) },
@@ -119,27 +120,4 @@ func (c *Cubelet) eachDriver(do func(driver) error) (err error) {
 		err = errors.Join(err, do(d))
 	}
 	return err
-}
-
-// enforcerTime bounds one question to a runtime.Enforcer.
-const enforcerTime = 10 * time.Second
-
-// watchOOM returns a function that reports whether a process of s is known to have
-// been killed for its memory since this call.
-func (s *instance) watchOOM(ctx context.Context) func() bool {
-	count := func() (kills int, known bool) {
-		inside, ok := s.driver.(runtime.Enforcer)
-		if !ok {
-			return s.group.OOMKills(), true
-		}
-		ctx, cancel := context.WithTimeout(ctx, enforcerTime)
-		defer cancel()
-		_, kills, err := inside.Enforced(ctx, s.box.ID)
-		return kills, err == nil
-	}
-	before, known := count()
-	return func() bool {
-		now, _ := count() // 0 if unknown
-		return known && now > before
-	}
 }

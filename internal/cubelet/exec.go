@@ -73,9 +73,10 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 			go feed(ctx, stream, i.guest, pid, start.GetTerminal() != nil)
 		}
 		if m := execMessage(e); m != nil {
-			// A Linux kernel kills single processes, and the guest cannot see why.
-			if end := m.GetExited(); end.GetSignalNumber() == int32(syscall.SIGKILL) && oomKilled() {
-				end.Error = "oom: the sandbox reached its memory limit"
+			// The guest cannot see why a process was killed. The victim may have been a child
+			// of the command, which then exits with any status.
+			if end := m.GetExited(); end != nil && oomKilled() {
+				end.Error = oomReason
 			}
 			if err := stream.Send(m); err != nil {
 				return fault.Wrap(fault.CallCancelled, err, "exec")

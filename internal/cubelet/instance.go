@@ -37,7 +37,7 @@ const (
 	// guestPath is where every template carries the guest.
 	guestPath = "/.paddock/guest"
 	// maxPIDs bounds the runtime's own processes and threads; each process
-	// inside takes several. A sandbox that meets it ends, whole.
+	// inside takes several.
 	maxPIDs = 8192
 	// minMem is twice what the runtime and the guest need to start at all.
 	minMem      = 48 << 20
@@ -76,6 +76,8 @@ type instance struct {
 	ahead   *instance // the one that waited for this, until it is made of it
 	from    *origin   // what it begins with; nil: its template
 	mounted bool
+	// filesOnly: the resume that starts it was asked to leave out the saved memory.
+	filesOnly bool
 }
 
 // Why a create is given up.
@@ -109,7 +111,7 @@ func (c *Cubelet) boxOf(e entry, group *cgroup.Group) runtime.Sandbox {
 		ID:         e.box(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
 		Args: []string{guestPath}, Env: env,
 		Log: filepath.Join(dir, "log"), Files: files(e), Join: group.Command, OpenFiles: e.OpenFiles,
-		Image: c.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs,
+		Image: c.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
 	}
 }
 

@@ -39,6 +39,7 @@ type entry struct {
 	Egress     *network.Policy   `json:"egress,omitempty"` // nil: nothing
 	Resolver   *resolver         `json:"resolver,omitempty"`
 	OpenFiles  uint64            `json:"open_files,omitempty"` // 0: as the runtime has it
+	Shm        int64             `json:"shm_bytes,omitempty"`  // 0: runtime.DefaultShmBytes
 	Ports      []int32           `json:"ports,omitempty"`      // that others may reach; none: every one
 	// NetworkRevision is which revision of Egress and Ports holds.
 	NetworkRevision int64 `json:"network_revision,omitempty"`

@@ -19,7 +19,7 @@ import (
 
 // What a directory of kept state has. The layer is all that was written; the
 // memory has it once more, in the runtime's own form: a runtime of another
-// version may not read that, and the layer is left then.
+// version may not read that, and a resume from files then uses the layer.
 const (
 	keptPrefix = "kept-"
 	layerFile  = "layer.tar"
@@ -35,6 +35,8 @@ type kept struct {
 	Bytes      int64  `json:"bytes"`
 	// Token is what the guest in that memory asks of callers.
 	Token string `json:"token,omitempty"`
+	// Runtime is the version of the runtime that wrote the memory; empty if unknown.
+	Runtime string `json:"runtime_version,omitempty"`
 }
 
 // keep writes the state of s into the directory at path, which appears whole
@@ -77,6 +79,7 @@ func (c *Cubelet) keep(ctx context.Context, s *instance, path string, withMemory
 		if err := checkpointer.Checkpoint(ctx, s.box.ID, dir, true); err != nil {
 			return k, fault.Wrap(fault.RuntimeFailed, err, "memory of sandbox %s", s.id)
 		}
+		k.Runtime = checkpointer.WrittenBy(dir)
 	}
 	return k, c.finish(&k, draft, path, &k)
 }

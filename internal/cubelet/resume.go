@@ -13,11 +13,12 @@ import (
 )
 
 // Resume brings a paused sandbox back, with the memory that it was kept with;
-// without it, its program starts anew on the files that it had. It is admitted
+// without it, or with filesOnly, its start command runs again on the files that it
+// had. The memory image is removed only when the resume has succeeded. It is admitted
 // as a create is. The same generation again joins the first call, or answers
 // what it came to. A resume that fails leaves the sandbox kept:
 // fault.CannotResume.
-func (c *Cubelet) Resume(ctx context.Context, id string, generation int64) error {
+func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, filesOnly bool) error {
 	for {
 		c.mu.Lock()
 		s, p, mine, err := c.meetLocked(id, toRun, generation, paused)
@@ -25,6 +26,8 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64) error
 		if err == nil && mine && s.state == paused {
 			if n, err = c.nextLocked(s, toRun, generation); err != nil {
 				c.unmeetLocked(s, p)
+			} else {
+				n.filesOnly = filesOnly
 			}
 		}
 		c.mu.Unlock()
@@ -143,7 +146,7 @@ func (c *Cubelet) resume(ctx context.Context, s, n *instance, code *fault.Code) 
 
 // wake starts n. The caller has its life.
 func (c *Cubelet) wake(ctx context.Context, n *instance) error {
-	n.from = &origin{path: filepath.Join(c.journal.path(n.box.ID), n.entry.Kept.Dir), memory: n.entry.Kept.WithMemory, token: n.entry.Kept.Token}
+	n.from = &origin{path: filepath.Join(c.journal.path(n.box.ID), n.entry.Kept.Dir), memory: n.entry.Kept.WithMemory && !n.filesOnly, token: n.entry.Kept.Token}
 	if err := c.build(ctx, n); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func (s *Server) PauseSandbox(ctx context.Context, r *hostpb.PauseSandboxRequest
 
 // ResumeSandbox brings a kept sandbox back.
 func (s *Server) ResumeSandbox(ctx context.Context, r *hostpb.ResumeSandboxRequest) (*hostpb.ResumeSandboxResponse, error) {
-	if err := s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration()); err != nil {
+	if err := s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly()); err != nil {
 		return nil, serve.GRPCError(err)
 	}
 	i, err := s.c.find(r.GetSandboxId())
@@ -99,8 +99,8 @@ func wireSnapshot(k *snapshot) *hostpb.Snapshot {
 }
 
 // StatSandboxes tells what sandboxes use.
-func (s *Server) StatSandboxes(_ context.Context, r *hostpb.StatSandboxesRequest) (*hostpb.StatSandboxesResponse, error) {
-	return &hostpb.StatSandboxesResponse{Sandboxes: s.c.Stats(r.GetSandboxIds())}, nil
+func (s *Server) StatSandboxes(ctx context.Context, r *hostpb.StatSandboxesRequest) (*hostpb.StatSandboxesResponse, error) {
+	return &hostpb.StatSandboxesResponse{Sandboxes: s.c.Stats(ctx, r.GetSandboxIds())}, nil
 }
 
 // ReadLogs streams what a sandbox's program and its runtime wrote.

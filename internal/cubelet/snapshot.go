@@ -173,7 +173,7 @@ func (c *Cubelet) keepAs(ctx context.Context, s *instance, k *snapshot, path str
 		err = point(ctx, "cubelet.snapshot.kept")
 	}
 	if err == nil {
-		k.Token = got.Token
+		k.Token, k.Runtime = got.Token, got.Runtime
 		err = c.finish(&k.kept, draft, path, k)
 	}
 	if err != nil {
@@ -190,7 +190,9 @@ func (c *Cubelet) snapshotOfKept(k *snapshot, from, path string, has kept) error
 		err = os.RemoveAll(filepath.Join(draft, memoryDir))
 	}
 	if err == nil {
-		k.Token = has.Token
+		if k.Token = has.Token; k.WithMemory {
+			k.Runtime = has.Runtime
+		}
 		err = c.finish(&k.kept, draft, path, k)
 	}
 	if err != nil {

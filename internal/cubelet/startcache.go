@@ -55,7 +55,7 @@ func (e entry) anonymous() entry {
 	return entry{
 		TemplateID: e.TemplateID, ArtifactID: e.ArtifactID, Driver: e.Driver, Resources: e.Resources, Writable: e.Writable,
 		OpenFiles: e.OpenFiles, Envs: e.Envs, Command: e.Command, WorkingDir: e.WorkingDir, User: e.User, Probe: e.Probe,
-		Egress: e.Egress, Resolver: e.Resolver,
+		Egress: e.Egress, Resolver: e.Resolver, Shm: e.Shm,
 	}
 }
 

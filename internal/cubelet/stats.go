@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"context"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -10,7 +11,7 @@ import (
 
 // Stats tells what sandboxes use, of all when none is named. One that is not
 // there is left out.
-func (c *Cubelet) Stats(ids []string) (list []*hostpb.SandboxStats) {
+func (c *Cubelet) Stats(ctx context.Context, ids []string) (list []*hostpb.SandboxStats) {
 	all := c.all()
 	if len(ids) > 0 {
 		all = nil
@@ -21,12 +22,12 @@ func (c *Cubelet) Stats(ids []string) (list []*hostpb.SandboxStats) {
 		}
 	}
 	for _, s := range all {
-		list = append(list, c.stat(s))
+		list = append(list, c.stat(ctx, s))
 	}
 	return list
 }
 
-func (c *Cubelet) stat(s *instance) *hostpb.SandboxStats {
+func (c *Cubelet) stat(ctx context.Context, s *instance) *hostpb.SandboxStats {
 	c.mu.Lock()
 	e, charged := s.entry, s.charged
 	c.mu.Unlock()
@@ -41,6 +42,8 @@ func (c *Cubelet) stat(s *instance) *hostpb.SandboxStats {
 	}
 	u := s.group.Usage()
 	m.CpuUs, m.MemBytes, m.Processes, m.OomKills = u.CPUMicros, u.MemBytes, u.Processes, u.OOMKills
+	m.MemBytes = min(m.MemBytes, m.MemLimitBytes) // cached files can fill the headroom of the cgroup
+	m.OomKills += max(0, s.limitEvents(ctx).OOMKills)
 	m.DiskBytes = s.writtenBytes()
 	m.RxBytes, m.TxBytes = c.nets.Traffic(e.Network)
 	return m

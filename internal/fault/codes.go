@@ -102,7 +102,7 @@ var (
 	SandboxGone      = code("sandbox_gone", NotFound, 130410, "the sandbox has ended", "create another; `paddock sandbox info` says why it ended")
 	DiskFailed       = code("disk_failed", Unavailable, 0, "a disk of the host is read-only or reports I/O errors", "repair the file system that the message names")
 	CannotKeep       = code("pause_failed", Unavailable, 0, "the host could not keep the sandbox; it runs as before", "look at the cause, then pause it again, or delete it")
-	CannotResume     = code("resume_failed", Unavailable, 0, "the host could not bring the sandbox back; it is kept as before", "look at the cause, then resume it again, or delete it")
+	CannotResume     = code("resume_failed", Unavailable, 0, "the host could not bring the sandbox back; it is kept as before", "look at the cause and resume it again; if its memory cannot be restored, `paddock sandbox resume --files-only` keeps its files and restarts its start command")
 	CannotRollBack   = code("rollback_failed", Unavailable, 0, "the host could not give the sandbox its earlier state", "look at its state: it runs as before, or has ended")
 	SnapshotNotFound = code("snapshot_not_found", NotFound, 0, "no snapshot has that id", "`paddock snapshot list` shows what there is")
 	SnapshotNotReady = code("snapshot_not_ready", Conflict, 0, "the snapshot is being made or deleted, or has failed", "look at its state with `paddock snapshot list`")

@@ -23,7 +23,7 @@ const maxOpenFiles = 1 << 20
 func specOf(s runtime.Sandbox, network vminit.Network) vminit.Spec {
 	spec := vminit.Spec{
 		Args: s.Args, Env: s.Env, Hostname: s.Hostname, Files: s.Files, Network: network,
-		NoNewPrivs: s.Privileges.NoNewPrivs, OpenFiles: min(cmp.Or(s.OpenFiles, maxOpenFiles), maxOpenFiles), PIDs: s.PIDs,
+		NoNewPrivs: s.Privileges.NoNewPrivs, OpenFiles: min(cmp.Or(s.OpenFiles, maxOpenFiles), maxOpenFiles), PIDs: s.PIDs, ShmBytes: s.Shm(),
 	}
 	names := s.Privileges.Capabilities
 	if names == nil {

@@ -117,6 +117,11 @@ func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox) error {
 			return err
 		}
 		root = t.root()
+	} else if err := errors.Join(os.MkdirAll(t.layer(), 0o700), unix.Mount("tmpfs", t.layer(), "tmpfs", 0, "size=16k")); err != nil {
+		return fmt.Errorf("file system for /proc/meminfo: %w", err)
+	}
+	if err := writeMeminfo(s); err != nil {
+		return err
 	}
 	described, err := spec(s, root)
 	if err != nil {
@@ -292,7 +297,7 @@ func spec(s runtime.Sandbox, root string) (*specs.Spec, error) {
 var (
 	masked = []string{
 		"/proc/asound", "/proc/acpi", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list", "/proc/timer_stats", "/proc/sched_debug", "/proc/scsi",
-		"/proc/config.gz", "/proc/kallsyms", "/proc/modules", "/sys/firmware", "/sys/devices/virtual/powercap", "/sys/fs/cgroup", "/sys/kernel/debug", "/sys/block", "/sys/class/block",
+		"/proc/config.gz", "/proc/kallsyms", "/proc/modules", "/sys/firmware", "/sys/devices/virtual/powercap", "/sys/kernel/debug", "/sys/block", "/sys/class/block",
 	}
 	readonly = []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}
 )
@@ -303,9 +308,11 @@ func mounts(s runtime.Sandbox) []specs.Mount {
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: []string{"nosuid", "noexec", "nodev"}},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=1m"}},
 		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"}},
-		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", "size=64m"}},
+		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", fmt.Sprintf("size=%d", s.Shm())}},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", "ro"}},
+		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "nodev", "ro"}},
+		{Destination: "/proc/meminfo", Type: "bind", Source: tree{s.Dir}.meminfo(), Options: []string{"bind", "private", "nosuid", "noexec", "nodev", "ro"}},
 	}
 	if s.Privileges.ReadOnlyRoot {
 		size := fmt.Sprintf("size=%d", s.WritableBytes)

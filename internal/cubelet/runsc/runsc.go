@@ -1,5 +1,5 @@
 // Package runsc runs sandboxes under gVisor. It knows the runtime's flags and
-// traps, and nothing of networks, limits or journals: what it is given, it
+// traps, and nothing of networks, cgroups or journals: what it is given, it
 // runs. It must never take a process for its own unless that was started with
 // its root directory.
 package runsc
@@ -30,8 +30,9 @@ import (
 // Driver is one runsc binary with one root directory for its state. It
 // implements runtime.Driver.
 type Driver struct {
-	binary string
-	root   string
+	binary  string
+	root    string
+	patched bool // it enforces limits: see limits.go
 }
 
 var _ runtime.Driver = (*Driver)(nil)
@@ -46,7 +47,7 @@ func Open(binary, root string) (*Driver, error) {
 	if n := len(filepath.Join(root, socketOf(strings.Repeat("x", idLength)))); n >= socketPathMax {
 		return nil, fmt.Errorf("%s: its path is %d bytes too long for a socket in it", root, n-socketPathMax+1)
 	}
-	return &Driver{binary, root}, os.MkdirAll(root, 0o700)
+	return &Driver{binary, root, patched(binary)}, os.MkdirAll(root, 0o700)
 }
 
 const (
@@ -193,9 +194,9 @@ func spec(s runtime.Sandbox) *specs.Spec {
 		list := append(slices.Clone(may.Bounding), naming)
 		may = &specs.LinuxCapabilities{Bounding: list, Effective: list, Permitted: list}
 	}
-	annotations := map[string]string{upperAnnotation: archive(s)}
-	if s.Privileges.ReadOnlyRoot { // nothing is laid over it
-		annotations = nil
+	annotations := map[string]string{limitsAnnotation: string(encodeLimits(s))}
+	if !s.Privileges.ReadOnlyRoot { // else nothing is laid over it
+		annotations[upperAnnotation] = archive(s)
 	}
 	return &specs.Spec{
 		Version:     specs.Version,
@@ -225,7 +226,7 @@ func mounts(s runtime.Sandbox) []specs.Mount {
 		{Destination: "/proc", Type: "proc", Source: "proc"},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "mode=755", "size=1m"}},
 		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"}},
-		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", "size=64m"}},
+		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", fmt.Sprintf("size=%d", s.Shm())}},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", "ro"}},
 	}
 	if s.Privileges.ReadOnlyRoot {

@@ -67,6 +67,8 @@ type Checkpointer interface {
 	// Restore starts s as it was when dir was written, as Start does. dir stays
 	// as it is: any number of sandboxes can be started from it.
 	Restore(ctx context.Context, s Sandbox, dir string) (Process, error)
+	// WrittenBy returns the version of the runtime that wrote dir; empty if unknown.
+	WrittenBy(dir string) string
 }
 
 // Differ tells what a sandbox wrote.
@@ -101,10 +103,14 @@ type Sandbox struct {
 
 	Mounts []Mount // of the host, as its operator allows
 
-	// For a driver that builds a virtual machine: the ext4 file behind RootFS,
-	// shared like it, and the limits that Join enforces, to size the machine by.
-	Image                    string
+	// Image is the ext4 file behind RootFS, shared like it, for a driver that builds a
+	// virtual machine.
+	Image string
+
+	// The limits that the sandbox is to see. Join enforces them, with the headroom of a
+	// Supervisor.
 	MemBytes, MilliCPU, PIDs int64
+	ShmBytes                 int64 // size of /dev/shm; 0: DefaultShmBytes
 
 	// Join returns a command that runs inside the sandbox's limits from its
 	// first instruction.

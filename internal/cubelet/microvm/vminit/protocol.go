@@ -33,6 +33,7 @@ type Spec struct {
 	NoNewPrivs   bool
 	OpenFiles    uint64 // of each process
 	PIDs         int64  // processes and threads; 0: unlimited
+	ShmBytes     int64  // size of /dev/shm
 }
 
 // Network is the configuration that the machine takes over from the sandbox's

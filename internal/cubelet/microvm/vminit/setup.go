@@ -87,7 +87,7 @@ func mountRoot() error {
 
 // switchRoot completes the sandbox's root and makes it that of this process.
 // Everything writable is nodev, so that CAP_MKNOD gives no access to the disks.
-func switchRoot() error {
+func (s Spec) switchRoot() error {
 	if err := os.Chdir(newRoot); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func switchRoot() error {
 		{"sysfs", "sys", "sysfs", inert | unix.MS_RDONLY, ""},
 		{"tmpfs", "dev", "tmpfs", inert, "mode=755,size=1m"},
 		{"devpts", "dev/pts", "devpts", inert &^ unix.MS_NODEV, "ptmxmode=0666,mode=0620"},
-		{"shm", "dev/shm", "tmpfs", inert, "mode=1777,size=64m"},
+		{"shm", "dev/shm", "tmpfs", inert, fmt.Sprintf("mode=1777,size=%d", s.ShmBytes)},
 	})
 	if err != nil {
 		return err

@@ -104,7 +104,7 @@ func startFirst(group int, output io.Writer) (*exec.Cmd, error) {
 // because only a member of the PID namespace can mount its /proc.
 func (s Spec) enter() error {
 	unix.CloseOnExec(startedFD)
-	for _, step := range []func() error{switchRoot, s.writeFiles, s.limitFiles, s.confineThread} {
+	for _, step := range []func() error{s.switchRoot, s.writeFiles, s.limitFiles, s.confineThread} {
 		if err := step(); err != nil {
 			return err
 		}

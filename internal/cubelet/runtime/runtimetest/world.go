@@ -62,6 +62,15 @@ func NewWorld(t *testing.T, subnet string, open func(dir string) (interface {
 			return refusals, kills
 		}
 	}
+	if supervisor, ok := driver.(runtime.Supervisor); ok {
+		w.Enforced = func(id string) (int, int) {
+			events, err := supervisor.LimitEvents(bounded(t), id)
+			if err != nil {
+				t.Errorf("the sandbox did not survive its limit: %v", err)
+			}
+			return int(events.ForkRefusals), int(events.OOMKills)
+		}
+	}
 	w.LimitCPU = func(tb testing.TB, id string, milli int64) {
 		must(tb, parent.Group(id).LimitCPU(milli))
 	}
@@ -115,6 +124,10 @@ func newSandbox(tb testing.TB, o Options, p parts) runtime.Sandbox {
 	if limits.MemBytes == 0 {
 		limits.MemBytes = 256 << 20
 	}
+	memBytes := limits.MemBytes
+	if supervisor, ok := p.driver.(runtime.Supervisor); ok {
+		limits.MemBytes += supervisor.Headroom(memBytes)
+	}
 	check(group.Create(limits))
 	check(os.MkdirAll(p.dir, 0o700))
 	s := runtime.Sandbox{
@@ -129,7 +142,7 @@ func newSandbox(tb testing.TB, o Options, p parts) runtime.Sandbox {
 		},
 	}
 	s.Layer, s.Privileges, s.Mounts, s.OpenFiles = o.Layer, o.Privileges, o.Mounts, o.OpenFiles
-	s.Image, s.MemBytes, s.PIDs = p.image, limits.MemBytes, limits.PIDs
+	s.Image, s.MemBytes, s.PIDs = p.image, memBytes, limits.PIDs
 	if s.WritableBytes == 0 {
 		s.WritableBytes = 64 << 20
 	}

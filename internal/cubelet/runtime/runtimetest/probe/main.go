@@ -69,6 +69,12 @@ func run(what, first, second string) error {
 		fmt.Println(err)
 	case "allocate":
 		return allocate(number(first))
+	case "size":
+		return size()
+	case "hog":
+		return hog(first, number(second))
+	case "pool":
+		return pool(number(first), second)
 	case "spin":
 		spin(time.Duration(number(first)) * time.Millisecond)
 	case "fork":

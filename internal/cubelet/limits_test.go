@@ -1,0 +1,211 @@
+package cubelet_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/test/machine"
+)
+
+// size is a sandbox's size, with memory in MiB.
+type size struct{ milliCPU, mem, shm int64 }
+
+func (s size) of(r *hostpb.CreateSandboxRequest) *hostpb.CreateSandboxRequest {
+	r.Resources.MilliCpu, r.Resources.MemBytes, r.ShmBytes, r.Generation = s.milliCPU, s.mem<<20, s.shm<<20, 1
+	return r
+}
+
+// mustSee checks what programs in a runsc sandbox learn of their machine.
+func (w *world) mustSee(what, id string, s size) {
+	w.t.Helper()
+	cpus, online := min(int(s.milliCPU+999)/1000, runtime.NumCPU()), "0"
+	if cpus > 1 {
+		online = fmt.Sprint("0-", cpus-1)
+	}
+	want := fmt.Sprintf("meminfo=%d shm=%d sysinfo=%[1]d affinity=%[3]d cpuinfo=%[3]d stat=%[3]d online=%s present=%d\n",
+		s.mem, s.shm, cpus, online, min(max(2, cpus), runtime.NumCPU()))
+	if got := w.exec(id, "probe", "size"); got.out != want {
+		w.t.Errorf("%s sandbox: %+v, want %s", what, got, want)
+	}
+}
+
+func (w *world) mustSeeItsSizeHoweverStarted() {
+	small, medium, large := size{500, 160, 8}, size{2000, 192, 100}, size{2500, 320, 200}
+	cold := w.create(small.of(request())).GetSandboxId()
+	w.mustSee("a cold", cold, small)
+	w.delete(cold)
+
+	w.awaitWarm(1)
+	warm := w.create(medium.of(request()))
+	id := warm.GetSandboxId()
+	if !waited(warm) {
+		w.t.Error("the warm sandbox was not used")
+	}
+	w.mustSee("a warm", id, medium)
+
+	snapshot := w.snapshot(id, true).GetSnapshotId()
+	check(w.t, w.rollback(id, snapshot, 2))
+	w.mustSee("a restored", id, medium)
+	w.delete(id)
+	for _, s := range []size{large, {1000, 192, 16}} {
+		clone := s.of(request())
+		clone.SnapshotId = snapshot
+		w.mustSee("a cloned", w.create(clone).GetSandboxId(), s)
+		w.delete(clone.GetSandboxId())
+	}
+	w.dropSnapshot(snapshot)
+}
+
+func TestASandboxSeesItsOwnSize(t *testing.T) {
+	newWorld(t).warmly(1).open().hold().mustSeeItsSizeHoweverStarted()
+}
+
+func (w *world) mustSeeItsSizeOnOCI() {
+	for i, s := range []size{{1500, 160, 8}, {500, 192, 100}} {
+		if i > 0 {
+			w.awaitWarm(1)
+		}
+		made := w.create(s.of(requestOn(host.DriverOCI)))
+		id := made.GetSandboxId()
+		if got := w.exec(id, "probe", "size"); waited(made) != (i > 0) || !strings.HasPrefix(got.out, fmt.Sprintf("meminfo=%d shm=%d ", s.mem, s.shm)) {
+			w.t.Errorf("size %v, warm %t: %+v", s, waited(made), got)
+		}
+		var limits string
+		for _, file := range []string{"memory.max", "cpu.max", "memory/memory.limit_in_bytes", "cpu/cpu.cfs_quota_us"} { // v2, v1
+			limits += w.exec(id, "probe", "cat", "/sys/fs/cgroup/"+file).out
+		}
+		if !strings.HasPrefix(limits, fmt.Sprintf("%d\n%d", s.mem<<20, s.milliCPU*100)) {
+			w.t.Errorf("size %v: the cgroup files hold %q", s, limits)
+		}
+		w.delete(id)
+	}
+}
+
+func TestOCIShowsItsSize(t *testing.T) {
+	newWorld(t).warmly(1).open().hold().mustSeeItsSizeOnOCI()
+}
+
+func TestLimitsOnFourCPUsAndCgroupV2(t *testing.T) {
+	const image = "/image.ext4"
+	if !machine.Emulated(t, machine.Options{
+		CPUs: 4, MemoryMiB: 3072, Programs: []string{"runsc", "runc", "nft", "ip", "mke2fs"},
+		Prepare: func(root string) {
+			makeTemplate(t)
+			check(t, os.WriteFile(filepath.Join(root, image), template.bytes, 0o600))
+		},
+	}) {
+		return
+	}
+	if runtime.NumCPU() != 4 {
+		t.Fatalf("the machine has %d CPUs", runtime.NumCPU())
+	}
+	b, err := os.ReadFile(image)
+	check(t, err)
+	template.once.Do(func() { template.bytes, template.sum = b, sumOf(b) })
+	w := newWorld(t).warmly(1)
+	w.open().hold().mustSeeItsSizeHoweverStarted()
+	id := w.create(size{2000, 128, 64}.of(request())).GetSandboxId()
+	w.mustRunOutOfMemory(id, "", "pool", "4", "60")
+}
+
+// mustRunOutOfMemory runs the probe, which must end by the given signal or by none.
+func (w *world) mustRunOutOfMemory(id, signal string, args ...string) result {
+	w.t.Helper()
+	got := w.exec(id, append([]string{"probe"}, args...)...)
+	if got.signal != signal || !strings.HasPrefix(got.reason, "oom: ") {
+		w.t.Errorf("%v: %+v", args, got)
+	}
+	return got
+}
+
+func TestRunningOutOfMemoryKillsProcessesOnly(t *testing.T) {
+	w, r := newWorld(t).open().hold(), size{2000, 128, 1024}.of(counts())
+	r.WritableBytes, r.Resources.DiskBytes = 512<<20, 512<<20
+	id := w.create(r).GetSandboxId()
+	for _, args := range [][]string{{"fill", "/root/big", "256"}, {"hog", "read", "64"}} {
+		if got := w.exec(id, append([]string{"probe"}, args...)...); got.code != 0 || got.reason != "" {
+			t.Errorf("%v, which fits: %+v", args, got)
+		}
+	}
+	for _, how := range []string{"touch", "populate", "shared", "read", "random"} {
+		w.mustRunOutOfMemory(id, "killed", "hog", how, "1024")
+	}
+	if got := w.mustRunOutOfMemory(id, "", "pool", "8", "40"); got.code != 0 {
+		t.Errorf("the parent of the workers: %+v", got)
+	}
+	if got := w.mustRunOutOfMemory(id, "", "fill", "/dev/shm/big", "1000"); !strings.Contains(got.out, "ENOSPC") {
+		t.Errorf("filling /dev/shm: %+v", got)
+	}
+	if got := w.exec(id, "probe", "link", "/", "/dev/shm/big"); got.signal != "" {
+		t.Errorf("removing the file that fills the memory: %+v", got)
+	}
+	if got := w.exec(id, "probe", "hog", "touch", "64"); got.code != 0 || got.reason != "" {
+		t.Errorf("after the memory was freed: %+v", got)
+	}
+	w.countsBeyond(id, w.counted(id)) // the small start command was never chosen
+	if n := w.stats(id).GetOomKills(); n < 10 {
+		t.Errorf("the metrics count %d OOM kills", n)
+	}
+	if log, err := os.ReadFile(w.path("sandboxes", id, "log")); !strings.Contains(string(log), `oom: killed process`) {
+		t.Errorf("the log: %q, %v", log, err)
+	}
+}
+
+// A runsc that does not enforce limits gets no headroom: the cgroup is the only limit.
+func TestAStockRunscEndsAtTheLimit(t *testing.T) {
+	w := newWorld(t)
+	stock := filepath.Join(t.TempDir(), "runsc")
+	script := fmt.Sprintf("#!/bin/sh\n[ \"$1\" != --version ] || exec echo runsc version release-20260901.0\nexec %q \"$@\"\n", runtimetest.Runsc(t))
+	check(t, os.WriteFile(stock, []byte(script), 0o700))
+	w.cfg.Cubelet.Runsc = stock
+	id := w.open().hold().create(request()).GetSandboxId()
+	if _, err := w.run(&hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "allocate", "1024"}}, nil); err == nil {
+		t.Error("1024 MiB of 256 were allocated")
+	}
+	w.exitedFor(id, "oom")
+	w.mustHaveReleased(id)
+}
+
+func TestResumeFromFiles(t *testing.T) {
+	w, r := newWorld(t).open().hold(), counts()
+	id := w.create(r).GetSandboxId()
+	check(t, w.write(id, "/root/work", []byte("saved")))
+	check(t, w.pause(id, 2, true))
+	dir := w.path("sandboxes", id, "kept-2")
+	b, err := os.ReadFile(filepath.Join(dir, "kept.json"))
+	check(t, err)
+	var saved struct {
+		Runtime string `json:"runtime_version"`
+	}
+	if check(t, json.Unmarshal(b, &saved)); !strings.HasPrefix(saved.Runtime, "paddock-v") {
+		t.Errorf("the saved state names no runtime: %s", b)
+	}
+
+	image := filepath.Join(dir, "memory", "checkpoint.img")
+	check(t, os.Truncate(image, 4096))
+	err = w.resume(id, 3)
+	if !errors.Is(err, fault.CannotResume) || !strings.Contains(fault.Of(err).Remedy, "resume --files-only") {
+		t.Fatalf("resume of a damaged image: %v", err)
+	}
+	if _, err := os.Stat(image); err != nil || w.state(id) != isPaused {
+		t.Fatalf("after the failed resume it is %v: %v", w.state(id), err)
+	}
+
+	_, err = w.host.ResumeSandbox(w.ctx(), &hostpb.ResumeSandboxRequest{SandboxId: id, Generation: 4, FilesOnly: true})
+	check(t, err)
+	if got, err := w.read(id, "/root/work"); string(got) != "saved" {
+		t.Errorf("the file: %q, %v", got, err)
+	}
+	check(t, w.write(id, "/root/count", []byte("0")))
+	w.countsBeyond(id, 0) // the start command runs again
+}

@@ -1,0 +1,107 @@
+package runsc
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// This file is the client of tools/runsc/_boot_limits.go.
+
+var (
+	_ runtime.Resizer    = (*Driver)(nil)
+	_ runtime.Supervisor = (*Driver)(nil)
+)
+
+const (
+	limitsAnnotation = "dev.paddock.limits"
+	// hostTasks is how many of the host's processes and threads are set aside for each
+	// process inside.
+	hostTasks = 6
+	// maxResponse bounds a response of the sandbox's kernel, in bytes.
+	maxResponse = 4 << 10
+)
+
+// patched reports whether binary was built by scripts/runsc.sh, and so enforces limits.
+func patched(binary string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, binary, "--version").Output()
+	return err == nil && bytes.HasPrefix(out, []byte("runsc version paddock-"))
+}
+
+// encodeLimits returns the limits of s as the sandbox's kernel reads them.
+func encodeLimits(s runtime.Sandbox) json.RawMessage {
+	return fmt.Appendf(nil, `{"MemBytes":%d,"CPUs":%d,"Processes":%d,"ShmBytes":%d}`, s.MemBytes, s.CPUs(), s.PIDs/hostTasks, s.Shm())
+}
+
+// Headroom covers what is allocated before the OOM killer has reacted, and what the
+// sandbox's kernel does not count, such as page tables: see runtime.Supervisor.
+func (d *Driver) Headroom(memBytes int64) int64 {
+	if !d.patched {
+		return 0
+	}
+	return 64<<20 + min(memBytes/16, 1<<30)
+}
+
+// Resize changes the limits inside a sandbox: see runtime.Resizer.
+func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
+	switch {
+	case d.patched:
+		return d.call(ctx, s.ID, "SetLimits", encodeLimits(s), &struct{}{})
+	case s.Shm() != runtime.DefaultShmBytes:
+		return fmt.Errorf("%s cannot resize /dev/shm: %w", d.binary, errors.ErrUnsupported)
+	}
+	return nil
+}
+
+// LimitEvents asks the sandbox's kernel: see runtime.Supervisor. One that another runsc
+// started does not know the call.
+func (d *Driver) LimitEvents(ctx context.Context, id string) (events runtime.LimitEvents, err error) {
+	if d.patched {
+		err = d.call(ctx, id, "LimitEvents", struct{}{}, &events)
+	}
+	return events, err
+}
+
+// call makes one call on the control socket of a sandbox. The runsc program would take
+// much longer to start than the call takes.
+func (d *Driver) call(ctx context.Context, id, method string, arg, result any) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", filepath.Join(d.root, socketOf(id)))
+	if err != nil {
+		return fmt.Errorf("%s of sandbox %s: %w", method, id, err)
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the exchange
+	response := struct {
+		Success bool
+		Err     string
+		Result  any
+	}{Result: result}
+	// Without a final newline, which the server would take for the next request.
+	request, err := json.Marshal(map[string]any{"method": "containerManager." + method, "arg": arg})
+	if err == nil {
+		_, err = conn.Write(request)
+	}
+	if err == nil {
+		err = json.NewDecoder(io.LimitReader(conn, maxResponse)).Decode(&response)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s of sandbox %s: %w", method, id, cmp.Or(ctx.Err(), err))
+	case !response.Success:
+		return fmt.Errorf("%s of sandbox %s: %q", method, id, fault.ClipEnd(response.Err, 200))
+	}
+	return nil
+}

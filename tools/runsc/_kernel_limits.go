@@ -1,0 +1,121 @@
+// Package kernel is gVisor's. scripts/runsc.sh adds this file to it: the limits that a
+// sandbox sees. They are package variables because a field in a saved struct would make
+// existing checkpoints unreadable; a Sentry runs one kernel.
+package kernel
+
+import (
+	"sync/atomic"
+
+	"gvisor.dev/gvisor/pkg/context"
+	"gvisor.dev/gvisor/pkg/errors/linuxerr"
+	"gvisor.dev/gvisor/pkg/fspath"
+	"gvisor.dev/gvisor/pkg/sentry/kernel/auth"
+	"gvisor.dev/gvisor/pkg/sentry/kernel/sched"
+	"gvisor.dev/gvisor/pkg/sentry/usage"
+	"gvisor.dev/gvisor/pkg/sentry/vfs"
+)
+
+// Limits are those of the whole sandbox. Zero means no limit, or no change for ShmBytes.
+type Limits struct {
+	MemBytes  uint64
+	CPUs      uint
+	Processes int
+	ShmBytes  uint64
+}
+
+type appliedLimits struct {
+	Limits
+	k *Kernel
+}
+
+var sandboxLimits atomic.Pointer[appliedLimits]
+
+func init() { sandboxLimits.Store(&appliedLimits{}) }
+
+// SetLimits applies limits to a kernel that has its first process. It may be running.
+func (k *Kernel) SetLimits(l Limits) error {
+	k.extMu.Lock() // excludes a checkpoint
+	defer k.extMu.Unlock()
+	if l.MemBytes > 0 {
+		usage.MinimumTotalMemoryBytes, usage.MaximumTotalMemoryBytes = l.MemBytes, l.MemBytes
+	}
+	sandboxLimits.Store(&appliedLimits{l, k})
+	ctx := k.SupervisorContext()
+	for _, fs := range k.vfs.GetFilesystems() {
+		if sysfs, ok := fs.Impl().(interface{ RefreshCPUs(context.Context) }); ok {
+			sysfs.RefreshCPUs(ctx)
+		}
+		fs.DecRef(ctx)
+	}
+	if l.ShmBytes == 0 {
+		return nil
+	}
+	return k.resizeShm(ctx, l.ShmBytes)
+}
+
+func (k *Kernel) resizeShm(ctx context.Context, bytes uint64) error {
+	ns := k.globalInit.Leader().GetMountNamespace()
+	if ns == nil {
+		return linuxerr.ESRCH
+	}
+	defer ns.DecRef(ctx)
+	root := ns.Root(ctx)
+	defer root.DecRef(ctx)
+	path := &vfs.PathOperation{Root: root, Start: root, Path: fspath.Parse("/dev/shm")}
+	shm, err := k.vfs.GetDentryAt(ctx, auth.NewRootCredentials(k.rootUserNamespace), path, &vfs.GetDentryOptions{})
+	if err != nil {
+		return nil // a restored sandbox may have removed it
+	}
+	defer shm.DecRef(ctx)
+	if tmpfs, ok := shm.Mount().Filesystem().Impl().(interface{ Resize(uint64) }); ok && shm.Dentry() == shm.Mount().Root() {
+		tmpfs.Resize(bytes)
+	}
+	return nil
+}
+
+// OnlineCPUs is the number of CPUs that programs are told to use.
+func (k *Kernel) OnlineCPUs() uint {
+	if n := sandboxLimits.Load().CPUs; n > 0 {
+		return min(n, k.applicationCores)
+	}
+	return k.applicationCores
+}
+
+// PresentCPUs is at least two where threads can run in parallel: some programs leave out
+// atomic instructions on a machine that has only one.
+func (k *Kernel) PresentCPUs() uint { return min(max(2, k.OnlineCPUs()), k.applicationCores) }
+
+// OnlineCPUMask is the affinity of t without the CPUs that are offline.
+func (t *Task) OnlineCPUMask() sched.CPUSet {
+	mask := t.CPUMask()
+	if mask.ClearAbove(t.k.OnlineCPUs()); mask.NumCPUs() == 0 {
+		mask.Set(0) // pinned before it was restored with fewer CPUs
+	}
+	return mask
+}
+
+// stubPlatform is a platform that runs each address space in a process of the host.
+type stubPlatform interface {
+	// Stubs returns how many such processes are in use, and how many exist.
+	Stubs() (used, all int)
+}
+
+// stubBytes is the memory of the host's kernel that one stub takes, with its stacks.
+const stubBytes = 320 << 10
+
+// refusesFork reports whether t may not create another process. Stubs are reused but never
+// freed, so they may take half of the memory at most. The first process is exempt: it
+// starts the command that cleans up.
+func (t *Task) refusesFork() bool {
+	l := sandboxLimits.Load()
+	p, ok := t.k.Platform.(stubPlatform)
+	if !ok || t.tg == t.k.globalInit {
+		return false
+	}
+	used, _ := p.Stubs()
+	if l.Processes > 0 && used >= l.Processes || l.MemBytes > 0 && uint64(used)*stubBytes >= l.MemBytes/2 {
+		oom.forkRefusals.Add(1)
+		return true
+	}
+	return false
+}
