@@ -394,7 +394,11 @@ func (c *Cubelet) serve(ctx context.Context, s *instance) error {
 		return err
 	}
 	if s.entry.Probe != nil && !s.from.withMemory() {
+		ranOut := s.watchOOM(ctx)
 		if err := c.timed(s, "probe", func() error { return c.serveWell(ctx, s) }); err != nil {
+			if ranOut() {
+				err = fmt.Errorf("%s: %w", oomReason, err)
+			}
 			return err
 		}
 		if err := point(ctx, "cubelet.create.probe"); err != nil {

@@ -149,7 +149,7 @@ func (c *Cubelet) beginCheckpointLocked(key startKey, e entry) {
 	if c.starts.busy || c.closing || !e.Resources.Fits(c.room.Sub(c.usedLocked()).Sub(c.warmUsedLocked())) {
 		return
 	}
-	e.ID = id.New("i")
+	e.ID, e.AccessToken = id.New("i"), id.Secret("", 32) // the program must not find its guest open
 	e.Hostname, e.TemplateID = e.ID, "" // it counts for no pool
 	var err error
 	if e.Network, err = c.nets.Reserve(e.ID); err != nil {
@@ -159,7 +159,7 @@ func (c *Cubelet) beginCheckpointLocked(key startKey, e entry) {
 	ctx, abort := context.WithCancelCause(c.base)
 	w.abort, w.charged, c.warm.all[w.id], c.starts.busy = abort, false, w, true
 	c.work.Go(func() {
-		from := &origin{path: filepath.Join(c.dir, startsDir, w.id), memory: true, cached: true}
+		from := &origin{path: filepath.Join(c.dir, startsDir, w.id), memory: true, token: e.AccessToken, cached: true}
 		err := c.checkpointStart(ctx, w, from.path)
 		if err != nil && ctx.Err() == nil {
 			c.log.WarnContext(ctx, "a start cannot be checkpointed", slog.String("template_id", k.template), slog.String("error", err.Error()))

@@ -56,7 +56,7 @@ func describe(veth netlink.Link) (n vminit.Network, err error) {
 	}
 	for _, gateway := range neighbours {
 		if gateway.State == netlink.NUD_PERMANENT && len(addresses) == 1 {
-			return vminit.Network{IP: addresses[0].IP, MAC: veth.Attrs().HardwareAddr, Gateway: gateway.IP, GatewayMAC: gateway.HardwareAddr}, nil
+			return vminit.Network{IP: addresses[0].IP, MAC: veth.Attrs().HardwareAddr, Gateway: gateway.IP, GatewayMAC: gateway.HardwareAddr, MTU: veth.Attrs().MTU}, nil
 		}
 	}
 	return n, fmt.Errorf("eth0 has addresses %v and neighbours %v, want one of each", addresses, neighbours)

@@ -41,6 +41,7 @@ type Spec struct {
 type Network struct {
 	IP, Gateway     net.IP
 	MAC, GatewayMAC net.HardwareAddr
+	MTU             int // 0: the default
 }
 
 // Request asks init to run a program. Without Args it is a ping, which is

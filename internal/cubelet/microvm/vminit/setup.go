@@ -146,6 +146,11 @@ func (s Spec) connect() error {
 		return fmt.Errorf("eth0: %w", err)
 	}
 	n, index := s.Network, eth.Attrs().Index
+	if n.MTU > 0 {
+		if err := netlink.LinkSetMTU(eth, n.MTU); err != nil {
+			return fmt.Errorf("MTU of eth0: %w", err)
+		}
+	}
 	err = errors.Join(
 		unix.Sethostname([]byte(s.Hostname)),
 		netlink.LinkSetUp(lo),
