@@ -191,6 +191,8 @@ func (c *Cubelet) settle(ctx context.Context, s *instance, err error) {
 		err = fault.Wrap(fault.CallCancelled, fmt.Errorf("%w: %w", errAbandoned, err), "sandbox %s", s.id)
 	case errors.Is(cause, errStopping):
 		err = fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
+	case errors.Is(err, network.ErrRulesLost):
+		err = fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
 	s.failed = err
 	c.log.WarnContext(ctx, "sandbox was not made", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
@@ -394,11 +396,7 @@ func (c *Cubelet) serve(ctx context.Context, s *instance) error {
 		return err
 	}
 	if s.entry.Probe != nil && !s.from.withMemory() {
-		ranOut := s.watchOOM(ctx)
-		if err := c.timed(s, "probe", func() error { return c.serveWell(ctx, s) }); err != nil {
-			if ranOut() {
-				err = fmt.Errorf("%s: %w", oomReason, err)
-			}
+		if err := c.timed(s, "probe", func() error { return c.serveWithinMemory(ctx, s) }); err != nil {
 			return err
 		}
 		if err := point(ctx, "cubelet.create.probe"); err != nil {

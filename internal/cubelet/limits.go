@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
@@ -13,6 +14,8 @@ const (
 	enforcerTime = 10 * time.Second
 	// supervisorTime bounds one request to a runtime.Supervisor.
 	supervisorTime = 2 * time.Second
+	// oomPoll is how often a sandbox whose probe has not passed yet is checked.
+	oomPoll = 250 * time.Millisecond
 
 	oomReason = "oom: the sandbox reached its memory limit"
 )
@@ -54,6 +57,27 @@ func (s *instance) limitEvents(ctx context.Context) runtime.LimitEvents {
 		return runtime.LimitEvents{}
 	}
 	return events
+}
+
+// serveWithinMemory is serveWell, but fails as soon as a supervisor reports that the memory
+// ran out: the probe of a start command that was killed would go on until its timeout.
+func (c *Cubelet) serveWithinMemory(ctx context.Context, s *instance) error {
+	probing, stop := context.WithCancel(ctx)
+	var ranOut bool
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for !ranOut && pause(probing, oomPoll) {
+			ranOut = s.limitEvents(probing).SinceOOM > 0
+		}
+		stop()
+	})
+	err := c.serveWell(probing, s)
+	stop()
+	watcher.Wait()
+	if err != nil && ctx.Err() == nil && (ranOut || s.limitEvents(ctx).SinceOOM > 0) {
+		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB", s.id, s.entry.Probe, oomReason, s.box.MemBytes>>20)
+	}
+	return err
 }
 
 // watchOOM returns a function that reports whether s is known to have run out of memory

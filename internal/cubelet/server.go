@@ -130,7 +130,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 		Probe:     probe,
 		Envs:      r.GetEnvs(), Command: r.GetCommand(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(),
 		Egress: egress, Resolver: resolve, OpenFiles: r.GetOpenFiles(), AccessToken: r.GetAccessToken(),
-		Snapshot: r.GetSnapshotId(), Generation: r.GetGeneration(), Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(),
+		Shm: r.GetShmBytes(), Snapshot: r.GetSnapshotId(), Generation: r.GetGeneration(), Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(),
 	})
 	if err != nil {
 		return nil, serve.GRPCError(err)

@@ -181,7 +181,7 @@ func (c *Cubelet) checkpointStart(ctx context.Context, w *instance, path string)
 	w.life.Lock()
 	defer w.life.Unlock()
 	// Not serve: an entry that is never confirmed is never adopted after a crash.
-	for _, step := range []func(context.Context, *instance) error{c.build, c.tellLife, c.command, c.serveWell} {
+	for _, step := range []func(context.Context, *instance) error{c.build, c.tellLife, c.command, c.serveWithinMemory} {
 		if err := step(ctx, w); err != nil {
 			return err
 		}

@@ -273,7 +273,9 @@ func spec(s runtime.Sandbox, root string) (*specs.Spec, error) {
 				{Type: specs.NetworkNamespace, Path: s.NetNS},
 			},
 			// The runtime adds those that every container has.
-			Resources:     &specs.LinuxResources{Devices: []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}}},
+			Resources: &specs.LinuxResources{Devices: []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}}},
+			// As under Docker, any user may listen on any port of the sandbox's own network.
+			Sysctl:        map[string]string{"net.ipv4.ip_unprivileged_port_start": "0"},
 			MaskedPaths:   masked,
 			ReadonlyPaths: readonly,
 		},

@@ -153,6 +153,7 @@ func (s Spec) connect() error {
 	}
 	err = errors.Join(
 		unix.Sethostname([]byte(s.Hostname)),
+		os.WriteFile("/proc/sys/net/ipv4/ip_unprivileged_port_start", []byte("0"), 0), // as under Docker
 		netlink.LinkSetUp(lo),
 		netlink.AddrAdd(eth, &netlink.Addr{IPNet: netlink.NewIPNet(n.IP)}),
 		netlink.LinkSetUp(eth),
