@@ -23,7 +23,7 @@ install_missing() {
 provide_programs() {
 	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap)
 	[ "$1" = run ] || tools+=(qemu-system-x86_64=qemu-system-x86 depmod=kmod xz=xz-utils)
-	[ "$1" != test ] || tools+=(gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl git=git ps=procps node=nodejs npm=npm)
+	[ "$1" != test ] || tools+=(gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl git=git ps=procps node=nodejs npm=npm)
 	install_missing "${tools[@]}"
 
 	if ! has docker-registry; then

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 func group(t *testing.T, id string, l cgroup.Limits) *cgroup.Group {
@@ -92,7 +93,7 @@ func TestDestroyKillsProcessesThatKeepForking(t *testing.T) {
 // beside it on v2.
 func TestRuncStaysInsideTheGroup(t *testing.T) {
 	g, dir := group(t, "outer", cgroup.Limits{PIDs: 40}), t.TempDir()
-	busybox, err := os.ReadFile("/bin/busybox")
+	busybox, err := os.ReadFile(service.Busybox(t))
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(dir, "sh"), busybox, 0o755))
 	check(t, os.WriteFile(filepath.Join(dir, "config.json"), []byte(`{

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/test/service"
 )
 
 func check(t *testing.T, err error) {
@@ -80,7 +81,7 @@ func toolImage(t *testing.T) string {
 	check(t, build.Run())
 	runc, err := exec.LookPath("runc")
 	check(t, err)
-	files := map[string]string{"/bin/cgroup.test": tests, "/bin/runc": runc, "/bin/sh": "/bin/busybox", "/bin/busybox": "/bin/busybox"}
+	files := map[string]string{"/bin/cgroup.test": tests, "/bin/runc": runc, "/bin/sh": service.Busybox(t), "/bin/busybox": service.Busybox(t)}
 	libraries, _ := exec.CommandContext(bounded(t), "ldd", runc).Output() // fails for a static runc
 	for _, path := range regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1) {
 		files[path] = path
