@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -31,8 +30,8 @@ type composeRequest struct {
 // one file, and are removed once it is there. It appears whole or not at all.
 func (g *Guest) compose(w http.ResponseWriter, r *http.Request) {
 	var m composeRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCompose)).Decode(&m); err != nil {
-		httpError(w, badInput("compose: %s", err.Error()))
+	if err := readJSON(r, "compose", maxCompose, &m); err != nil {
+		httpError(w, err)
 		return
 	}
 	to, err := g.composeTo(m)

@@ -184,6 +184,7 @@ func (g *Guest) Handler() http.Handler {
 	options := []connect.HandlerOption{
 		connect.WithInterceptors(translate{}),
 		connect.WithReadMaxBytes(maxMessage),
+		boundedCodecs(),
 		// Both sides share a machine: compressing answers would cost more than it saves.
 		connect.WithCompressMinBytes(1 << 40),
 	}

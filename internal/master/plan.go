@@ -275,7 +275,7 @@ func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 			return err
 		}
 	}
-	all := []cubeapi.KeyValue{}
+	all := make([]cubeapi.KeyValue, 0, len(r.Envs))
 	for k, v := range r.Envs {
 		all = append(all, cubeapi.KeyValue{Key: k, Value: v})
 	}
@@ -315,7 +315,7 @@ func (p *plan) merge() error {
 		return err
 	}
 	// It may run again with the transaction, so it begins from nothing.
-	p.envs, p.ports, p.workingDir, p.user = map[string]string{}, nil, p.artifact.WorkingDir, p.artifact.User
+	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, p.artifact.WorkingDir, p.artifact.User
 	p.driver = cmp.Or(p.req.Driver, t.Driver)
 	run := program{p.artifact.Entrypoint, p.artifact.Cmd}
 	for _, kv := range p.artifact.Env {
