@@ -43,13 +43,13 @@ func (a *app) announce(dir *datadir.Dir, p *process, name string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(a.stderr, "paddock %s %s, data in %s\n", name, version, dir.Path)
+	printf(a.stderr, "paddock %s %s, data in %s\n", name, version, dir.Path)
 	for _, f := range p.faces {
-		fmt.Fprintf(a.stderr, "  %s\n", f)
+		printf(a.stderr, "  %s\n", f)
 	}
 	if name == "up" {
-		fmt.Fprintf(a.stderr, "  API key         %s\n  on stop         %s\n", a.describeAPIKey(dir, p), onStopText[p.cfg.Cubelet.OnStop])
-		fmt.Fprintf(a.stderr, "\nNext, in another terminal:\n  paddock tpl create-from-image --data-dir %s --image IMAGE --alias first\n", dir.Path)
+		printf(a.stderr, "  API key         %s\n  on stop         %s\n", a.describeAPIKey(dir, p), onStopText[p.cfg.Cubelet.OnStop])
+		printf(a.stderr, "\nNext, in another terminal:\n  paddock tpl create-from-image --data-dir %s --image IMAGE --alias first\n", dir.Path)
 	}
 	if p.cfg.Auth.InsecureOpen {
 		p.log.Warn("auth.insecure_open is on: every call is accepted without a token; never use it outside development")

@@ -135,10 +135,8 @@ func tail(s string) string { return s[max(0, len(s)-4000):] }
 // template makes the template called box, which has a shell.
 func (u *up) template(t *testing.T) {
 	t.Helper()
-	b, err := os.ReadFile("/bin/busybox")
-	if err != nil {
-		t.Fatalf("%v: run `make test`, which installs busybox-static", err)
-	}
+	b, err := os.ReadFile(service.Busybox(t))
+	check(t, err)
 	files := []service.File{{Name: "bin/busybox", Body: string(b), Mode: 0o755}, {Name: "etc/passwd", Body: "root:x:0:0:root:/root:/bin/sh\n"}}
 	for _, tool := range []string{"sh", "cat", "echo", "sleep", "head", "yes", "wc", "stty"} {
 		files = append(files, service.File{Name: "bin/" + tool, Link: "busybox"})

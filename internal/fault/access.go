@@ -1,7 +1,5 @@
 package fault
 
-// The codes of commands and connections to a running sandbox.
-var (
-	ExecTimeout  = code("exec_timeout", Unavailable, 130595, "the command ran longer than its timeout and was killed", "raise the timeout with --timeout or timeout_ms, or run the command with --detach")
-	LoopbackOnly = code("port_loopback_only", Conflict, 0, "the server listens only on the sandbox's loopback interface, and its port is not exposed", "expose the port with `paddock sandbox update --port`, or bind the server to 0.0.0.0")
-)
+// LoopbackOnly is a host's reply to a proxy that may not reach a server. The proxy's
+// callers see PortClosed with this remedy.
+var LoopbackOnly = code("port_loopback_only", Conflict, 0, "the server listens only on the sandbox's loopback interface, and its port is not exposed", "expose the port with `paddock sandbox update --port`, or bind the server to 0.0.0.0")

@@ -5,8 +5,6 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/json"
-	"errors"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -84,9 +82,8 @@ type initRequest struct {
 // before end, and what the request does not say is as at the first start.
 func (g *Guest) configure(w http.ResponseWriter, r *http.Request) {
 	var m initRequest
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxInit)).Decode(&m)
-	if err != nil && !errors.Is(err, io.EOF) { // no body: nothing changes
-		httpError(w, badInput("init: %s", err.Error()))
+	if err := readJSON(r, "init", maxInit, &m); err != nil { // no body: nothing changes
+		httpError(w, err)
 		return
 	}
 	if err := g.apply(m, r.Header.Get("X-Access-Token")); err != nil {

@@ -126,7 +126,8 @@ func (m *Master) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 		sum := sha256.Sum256(body)
 		b.sub = store.Submission{Holder: batchCreator, ID: req.RequestID, Fingerprint: sum[:]}
 	}
-	for i := range n {
+	copies := max(req.Count, 1) // a request with a count is checked once
+	for i := range n / copies {
 		one := req.SandboxCreateRequest
 		if len(req.Requests) > 0 {
 			one = req.Requests[i]
@@ -145,10 +146,12 @@ func (m *Master) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 		if err := checkCreate(&one); err != nil {
 			return nil, fmt.Errorf("requests[%d]: %w", i, err)
 		}
-		if err := b.checkStored(one, n); err != nil {
+		if err := b.checkStored(one, copies, n); err != nil {
 			return nil, err
 		}
-		b.parts = append(b.parts, &part{plan: &plan{req: one, rules: b.rules, openGuest: m.cfg.Auth.GuestsOpen()}})
+		for range copies {
+			b.parts = append(b.parts, &part{plan: &plan{req: one, rules: b.rules, openGuest: m.cfg.Auth.GuestsOpen()}})
+		}
 	}
 	return b, nil
 }

@@ -53,15 +53,15 @@ func checkAnnotations(all map[string]string) error {
 	return nil
 }
 
-// checkStored adds a request to the bytes that its batch keeps, and refuses
+// checkStored adds copies of a request to the bytes that its batch keeps, and refuses
 // what is too much for one transaction.
-func (b *batch) checkStored(r cubeapi.SandboxCreateRequest, of int) error {
+func (b *batch) checkStored(r cubeapi.SandboxCreateRequest, copies, of int) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	if b.stored += len(text); b.stored > maxBatchStored {
-		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes, a batch at most %d: send smaller ones", len(b.parts)+1, of, b.stored, maxBatchStored)
+	if b.stored += copies * len(text); b.stored > maxBatchStored {
+		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes, a batch at most %d: send smaller ones", len(b.parts)+copies, of, b.stored, maxBatchStored)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
@@ -66,14 +68,18 @@ func (c command) timeout() time.Duration {
 // call's deadline pass: it travels as a duration, rounded down to milliseconds.
 const deadlineSkew = 5 * time.Millisecond
 
-// timedOut returns fault.ExecTimeout if the deadline of the command's context has
+// timedOut returns the error for the caller's own timeout if the deadline of ctx has
 // come. The master, the host and the guest all enforce that deadline, and each
 // ends the stream in a different way, so the clock decides and not the error.
 func (c command) timedOut(ctx context.Context) error {
 	if deadline, ok := ctx.Deadline(); c.Detach || !ok || time.Until(deadline) > deadlineSkew {
 		return nil
 	}
-	return fault.New(fault.ExecTimeout, "the command timed out after %s", c.timeout())
+	return &fault.Error{
+		Code: fault.Deadline, Message: "the command timed out after " + c.timeout().String(),
+		Cause:  errors.New("it ran longer than the exec's timeout and was killed"),
+		Remedy: "raise the timeout with --timeout (timeout_ms in the API), or run the command with --detach",
+	}
 }
 
 // duplex lets a handler answer while it still reads: also a refusal must not
@@ -105,8 +111,8 @@ func readExec(r *http.Request) (c command, err error) {
 	if err != nil {
 		return c, err
 	}
-	if err := json.Unmarshal(line, &c.ExecRequest); err != nil {
-		return c, fault.Wrap(fault.InvalidInput, err, "the first line is not the JSON that this path takes")
+	if _, err := decode.JSON(line, &c.ExecRequest); err != nil {
+		return c, fmt.Errorf("first line: %w", err)
 	}
 	if len(c.Stdin) > 0 {
 		return c, fault.New(fault.InvalidInput, "stdin comes after the first line, not in it")
@@ -119,15 +125,15 @@ func readExec(r *http.Request) (c command, err error) {
 }
 
 func readLine(r *bufio.Reader, limit int) ([]byte, error) {
-	var line []byte
+	var line bytes.Buffer // doubles, which leaves less garbage than append
 	for {
 		part, err := r.ReadSlice('\n')
-		line = append(line, part...)
+		line.Write(part)
 		switch {
-		case len(line) > limit:
+		case line.Len() > limit:
 			return nil, fault.New(fault.InvalidInput, "the first line is over %d bytes", limit)
 		case err == nil:
-			return line, nil
+			return line.Bytes(), nil
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return nil, fault.Wrap(fault.InvalidInput, err, "the body has no whole first line")
 		}

@@ -185,7 +185,7 @@ func TestFieldsReachTheHost(t *testing.T) {
 		got := h.orders()[before]
 		var shown hostpb.CreateSandboxRequest
 		must(t, protojson.Unmarshal(p.CubeletRequest, &shown))
-		shown.SandboxId = got.GetSandboxId()
+		shown.SandboxId, shown.AccessToken = got.GetSandboxId(), got.GetAccessToken()
 		if !proto.Equal(&shown, got) {
 			t.Errorf("the preview shows %v, the host got %v", &shown, got)
 		}

@@ -46,7 +46,7 @@ func TestDefaults(t *testing.T) {
 	c.checkGuestToken(id, created.Sandbox.Token)
 	c.checkLoopbackServers(id)
 	for _, timeout := range []string{"1ms", "300ms"} {
-		if _, errs, code := c.run("", "sandbox", "exec", "--timeout", timeout, "-o", "json", id, "--", "sleep", "60"); code == 0 || !strings.Contains(errs, "exec_timeout") {
+		if _, errs, code := c.run("", "sandbox", "exec", "--timeout", timeout, "-o", "json", id, "--", "sleep", "60"); code == 0 || !strings.Contains(errs, "timed out after "+timeout) {
 			t.Errorf("an exec past its timeout of %s: exit %d: %s", timeout, code, errs)
 		}
 	}
