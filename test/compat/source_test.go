@@ -1,0 +1,107 @@
+package compat
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// inspect visits the syntax of all product code below the directories.
+func inspect(t *testing.T, visit func(ast.Node), dirs ...string) {
+	for _, dir := range dirs {
+		check(t, filepath.WalkDir(filepath.Join(repository, dir), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				return err
+			}
+			for n := range ast.Preorder(file) {
+				visit(n)
+			}
+			return nil
+		}))
+	}
+}
+
+// called returns the name after the dot in a call such as x.Name().
+func called(call *ast.CallExpr) string {
+	if selector, ok := call.Fun.(*ast.SelectorExpr); ok {
+		return selector.Sel.Name
+	}
+	return ""
+}
+
+// literal returns the value of a string literal, and "" for anything else.
+func literal(e ast.Expr) string {
+	if l, ok := e.(*ast.BasicLit); ok && l.Kind == token.STRING {
+		s, _ := strconv.Unquote(l.Value) // the parser has checked it
+		return s
+	}
+	return ""
+}
+
+// tagName returns the name in a field's tag for an encoding, if n is such a field.
+func tagName(n ast.Node, encoding string) []string {
+	if f, ok := n.(*ast.Field); ok && f.Tag != nil {
+		if name, _, _ := strings.Cut(reflect.StructTag(literal(f.Tag)).Get(encoding), ","); name != "" && name != "-" {
+			return []string{name}
+		}
+	}
+	return nil
+}
+
+func elements(e ast.Expr) []ast.Expr {
+	if l, ok := e.(*ast.CompositeLit); ok {
+		return l.Elts
+	}
+	return nil
+}
+
+// metrics reads the source, because a server shows a metric with labels only after
+// its first event. The upgrade test compares the metrics that servers show.
+func metrics(t *testing.T) surface {
+	s, constructor := surface{}, regexp.MustCompile(`^New(Counter|Gauge|Histogram|Summary|Desc)(Vec|Func)?$`)
+	inspect(t, func(n ast.Node) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || len(call.Args) == 0 {
+			return
+		}
+		match := constructor.FindStringSubmatch(called(call))
+		if match == nil {
+			return
+		}
+		name, details := literal(call.Args[0]), []string(nil)
+		if match[1] != "Desc" {
+			details = append(details, "type "+strings.ToLower(match[1]))
+		}
+		for _, option := range elements(call.Args[0]) {
+			switch kv := option.(*ast.KeyValueExpr); kv.Key.(*ast.Ident).Name {
+			case "Name":
+				name = literal(kv.Value)
+			case "ConstLabels":
+				for _, label := range elements(kv.Value) {
+					details = append(details, "label "+literal(label.(*ast.KeyValueExpr).Key))
+				}
+			}
+		}
+		for _, arg := range call.Args[1:] {
+			for _, label := range elements(arg) {
+				details = append(details, "label "+literal(label))
+			}
+		}
+		if name == "" {
+			t.Errorf("a call of %s does not name its metric in a string literal, so the metric cannot be tracked", match[0])
+		}
+		s.add(name, details...)
+	}, "cmd", "internal")
+	return s
+}

@@ -1,0 +1,291 @@
+// Package upgrade runs the last release, replaces its programs with today's, and
+// checks that everything the release stored is whole and usable.
+package upgrade
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+const projects = "/api/v1/tenants/default/projects"
+
+// stored is what the release leaves behind.
+type stored struct {
+	running, secure, pausedWithMemory, pausedWithFiles string // sandbox ids
+
+	token, snapshot, project string
+	processes                map[string]string // pid by sandbox id
+	records                  map[string]string // responses by URL
+	metrics                  []string
+}
+
+func TestUpgrade(t *testing.T) {
+	image := busybox(t)
+	for i, database := range []string{"sqlite", "mariadb"} {
+		t.Run(database, func(t *testing.T) {
+			t.Parallel()
+			dsn := ""
+			if database == "mariadb" {
+				dsn = service.MariaDB(t)
+			}
+			in := newInstallation(t, dsn, fmt.Sprintf("10.236.%d.0/22", 4*i))
+			in.install(service.Tool("released"), "scripts/released.sh")
+			in.start("PADDOCK_ON_STOP=keep")
+			s := populate(in, image)
+			in.stop()
+
+			in.install(todaysPrograms(), "make build")
+			in.start()
+			s.checkRecords(in)
+			s.checkGuestsAreOpen(in)
+			s.use(in)
+			in.stop()
+
+			in.start()
+			s.checkGuestsAreOpen(in)
+			in.stop()
+
+			in.start("PADDOCK_OPEN_GUESTS=false", "PADDOCK_ON_STOP=kill")
+			checkNewGuestsAreClosed(in)
+			s.checkIntact(in, s.running)
+			s.deleteAll(in)
+			in.stop()
+			for _, line := range in.leftovers() {
+				t.Errorf("left behind: %s", line)
+			}
+		})
+	}
+}
+
+func busybox(t *testing.T) string {
+	program, err := os.ReadFile(service.Busybox(t))
+	check(t, err)
+	files := []service.File{{Name: "bin/busybox", Body: string(program), Mode: 0o755}, {Name: "root/"}, {Name: "etc/passwd", Body: "root:x:0:0:root:/root:/bin/sh\n"}}
+	for _, tool := range []string{"sh", "cat", "sleep"} {
+		files = append(files, service.File{Name: "bin/" + tool, Link: "busybox"})
+	}
+	return service.Image(t, service.Registry(t), "box:1", files...)
+}
+
+// field returns the first string called name in a JSON text.
+func field(t *testing.T, text, name string) string {
+	t.Helper()
+	match := regexp.MustCompile(`"` + name + `": ?"([^"]+)"`).FindStringSubmatch(text)
+	if match == nil {
+		t.Fatalf("no %s in %s", name, text)
+	}
+	return match[1]
+}
+
+func populate(in *installation, image string) *stored {
+	s := &stored{processes: map[string]string{}, records: map[string]string{}}
+	in.run("tpl", "create-from-image", "--image", image, "--alias", "box", "--writable-layer-size", "32Mi", "--memory", "128Mi", "--cpu", "100m", "--env", "FROM=template")
+	create := func(flags ...string) (id, response string) {
+		response = in.run(append([]string{"sandbox", "create", "box", "-o", "json", "--label", "made=before", "--env", "OWN=value"}, flags...)...)
+		id = field(in.t, response, "sandbox_id")
+		in.shell(id, "echo "+id+" >/root/file")
+		s.processes[id] = in.run("sandbox", "exec", "-d", id, "--", "sleep", "86400")
+		return id, response
+	}
+	s.running, _ = create()
+	s.pausedWithMemory, _ = create()
+	s.pausedWithFiles, _ = create()
+	id, response := create("--secure")
+	s.secure, s.token = id, field(in.t, response, "envd_access_token")
+	s.snapshot = field(in.t, in.run("sandbox", "snapshot", s.running, "--name", "before", "-o", "json"), "snapshot_id")
+	in.run("sandbox", "pause", s.pausedWithMemory)
+	in.run("sandbox", "pause", "--memory=false", s.pausedWithFiles)
+	s.project = in.call(http.MethodPost, in.cloud+projects, newProject)
+
+	for url, want := range map[string]string{
+		in.master + "/cube/template?template_id=box": `"alias":"box"`,
+		in.master + "/cube/sandbox/list":             s.pausedWithFiles,
+		in.master + "/cube/snapshots":            s.snapshot,
+		in.master + "/cube/audit":                    s.pausedWithMemory,
+		in.cloud + projects:                          `"name":"site"`,
+	} {
+		if s.records[url] = in.call(http.MethodGet, url, ""); !strings.Contains(s.records[url], want) {
+			in.t.Fatalf("%s lacks %s: %s", url, want, s.records[url])
+		}
+	}
+	s.metrics = metrics(in)
+	return s
+}
+
+const newProject = `{"name":"site","repositoryUrl":"https://git.invalid/site.git","defaultBranch":"main"}`
+
+// metrics returns the names of the metrics that are there before any event.
+func metrics(in *installation) (names []string) {
+	text := in.call(http.MethodGet, in.master+"/metrics", "") // of all roles
+	for _, match := range regexp.MustCompile(`(?m)^(paddock_\w+) `).FindAllStringSubmatch(text, -1) {
+		names = append(names, match[1])
+	}
+	if len(names) == 0 {
+		in.t.Fatalf("no metrics in %s", text)
+	}
+	return names
+}
+
+// checkRecords checks that today's responses hold every value of the release's.
+func (s *stored) checkRecords(in *installation) {
+	compare := func(what, before, after string) {
+		var was, is any
+		check(in.t, json.Unmarshal([]byte(before), &was))
+		check(in.t, json.Unmarshal([]byte(after), &is))
+		for _, difference := range lost("", was, is) {
+			in.t.Errorf("%s: %s", what, difference)
+		}
+	}
+	for url, before := range s.records {
+		compare(url, before, in.call(http.MethodGet, url, ""))
+	}
+	compare("the Project's creation, repeated", s.project, in.call(http.MethodPost, in.cloud+projects, newProject))
+	today := metrics(in)
+	for _, name := range s.metrics {
+		if !slices.Contains(today, name) {
+			in.t.Errorf("metric %s is gone", name)
+		}
+	}
+}
+
+// lost lists the values in was that is lacks. Objects may have gained fields.
+func lost(path string, was, is any) (differences []string) {
+	switch was := was.(type) {
+	case map[string]any:
+		now, _ := is.(map[string]any)
+		for name, value := range was {
+			if name != "requestID" {
+				differences = append(differences, lost(path+"."+name, value, now[name])...)
+			}
+		}
+	case []any:
+		now, _ := is.([]any)
+		if len(now) != len(was) {
+			return []string{fmt.Sprintf("%s was %v and is %v", path, was, is)}
+		}
+		for i := range was {
+			differences = append(differences, lost(fmt.Sprintf("%s[%d]", path, i), was[i], now[i])...)
+		}
+	default:
+		if was != is {
+			return []string{fmt.Sprintf("%s was %v and is %v", path, was, is)}
+		}
+	}
+	return differences
+}
+
+// checkState checks the file and environment that populate gave the sandbox origin,
+// in the sandbox id, and whether its process is there.
+func (s *stored) checkState(in *installation, id, origin string, process bool) {
+	in.t.Helper()
+	script := `cat /root/file; echo $FROM $OWN; case "$(cat /proc/` + s.processes[origin] + `/cmdline)" in *86400*) echo true;; *) echo false;; esac`
+	if got, want := in.shell(id, script), fmt.Sprintf("%s\ntemplate value\n%t", origin, process); got != want {
+		in.t.Errorf("sandbox %s has %q, want %q", id, got, want)
+	}
+}
+
+func (s *stored) checkIntact(in *installation, id string) {
+	in.t.Helper()
+	s.checkState(in, id, id, true)
+}
+
+func (s *stored) use(in *installation) {
+	s.checkIntact(in, s.running)
+	s.checkIntact(in, s.secure)
+	in.run("sandbox", "cp", s.running+":/root/file", in.path("copy"))
+	in.run("sandbox", "cp", in.path("copy"), s.running+":/root/new/copy")
+	if got := in.shell(s.running, "cat /root/new/copy"); got != s.running {
+		in.t.Errorf("the copied file holds %q", got)
+	}
+
+	in.run("sandbox", "resume", s.pausedWithMemory, s.pausedWithFiles)
+	s.checkIntact(in, s.pausedWithMemory)
+	s.checkState(in, s.pausedWithFiles, s.pausedWithFiles, false)
+	s.checkState(in, in.run("sandbox", "create", s.snapshot), s.running, true)
+
+	// These were started or saved by the release's runtime, and are restored by today's.
+	in.run("sandbox", "pause", s.running, s.pausedWithMemory)
+	in.run("sandbox", "resume", s.running, s.pausedWithMemory)
+	s.checkIntact(in, s.running)
+	s.checkIntact(in, s.pausedWithMemory)
+	in.run("sandbox", "rollback", s.running, s.snapshot)
+	s.checkIntact(in, s.running)
+}
+
+func warnsOfOpenGuests(in *installation) bool {
+	return regexp.MustCompile(`(?i)warn.*auth\.open_guests.*PADDOCK_OPEN_GUESTS=false`).MatchString(in.log())
+}
+
+func (s *stored) checkGuestsAreOpen(in *installation) {
+	in.t.Helper()
+	if !warnsOfOpenGuests(in) {
+		in.t.Errorf("no warning about auth.open_guests in\n%s", in.log())
+	}
+	fresh := in.run("sandbox", "create", "box")
+	if got := in.shell(fresh, "echo $FROM"); got != "template" {
+		in.t.Errorf("a sandbox of the old template has FROM=%q", got)
+	}
+	got := []int{in.guestStatus(s.running, ""), in.guestStatus(fresh, ""), in.guestStatus(s.secure, s.token), in.guestStatus(s.secure, "")}
+	if want := []int{200, 200, 200, 401}; !slices.Equal(got, want) {
+		in.t.Errorf("old sandbox, new sandbox, secure sandbox with and without its token: got %v, want %v", got, want)
+	}
+	in.run("sandbox", "delete", fresh)
+}
+
+func checkNewGuestsAreClosed(in *installation) {
+	if warnsOfOpenGuests(in) {
+		in.t.Errorf("a warning about auth.open_guests in\n%s", in.log())
+	}
+	response := in.run("sandbox", "create", "box", "-o", "json")
+	id, token := field(in.t, response, "sandbox_id"), field(in.t, response, "envd_access_token")
+	if without, with := in.guestStatus(id, ""), in.guestStatus(id, token); without != 401 || with != 200 {
+		in.t.Errorf("got %d without the token and %d with it", without, with)
+	}
+}
+
+// deleteAll deletes everything, and waits until no file of a sandbox, snapshot or
+// template is left.
+func (s *stored) deleteAll(in *installation) {
+	var list struct {
+		Data []struct {
+			ID string `json:"sandbox_id"`
+		} `json:"data"`
+	}
+	check(in.t, json.Unmarshal([]byte(in.call(http.MethodGet, in.master+"/cube/sandbox/list", "")), &list))
+	args, names := []string{"sandbox", "delete"}, []string{s.snapshot, field(in.t, s.records[in.master+"/cube/template?template_id=box"], "artifact_id")}
+	for _, one := range list.Data {
+		args, names = append(args, one.ID), append(names, one.ID)
+	}
+	owned := regexp.MustCompile(strings.Join(names, "|"))
+	files := func() (left []string) {
+		_ = filepath.WalkDir(in.path("data"), func(path string, _ fs.DirEntry, _ error) error { // files vanish meanwhile
+			if owned.MatchString(path) {
+				left = append(left, path)
+			}
+			return nil
+		})
+		return left
+	}
+	if len(files()) == 0 {
+		in.t.Fatalf("no file in the data directory matches %s", owned)
+	}
+	in.run(args...)
+	in.run("snapshot", "delete", s.snapshot)
+	in.run("tpl", "delete", "box")
+	defer func() {
+		if left := files(); len(left) > 0 {
+			in.t.Errorf("left behind: %v", left)
+		}
+	}()
+	in.eventually("the files to be removed", func() bool { return len(files()) == 0 })
+}
