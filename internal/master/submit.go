@@ -171,10 +171,12 @@ func checkProgram(command, args []string, envs []cubeapi.KeyValue) error {
 	if len(command) > 0 && command[0] == "" {
 		return fault.New(fault.InvalidInput, "command: its first word, the program, is empty")
 	}
-	for i, word := range slices.Concat(command, args) {
-		total += len(word) + 1
-		if strings.ContainsRune(word, 0) || len(word) > maxString {
-			return fault.New(fault.InvalidInput, "word %d of command and args: at most %d bytes, none of them zero", i, maxString)
+	for list, words := range [][]string{command, args} {
+		for i, word := range words {
+			total += len(word) + 1
+			if strings.ContainsRune(word, 0) || len(word) > maxString {
+				return fault.New(fault.InvalidInput, "word %d of command and args: at most %d bytes, none of them zero", list*len(command)+i, maxString)
+			}
 		}
 	}
 	for _, e := range envs {
