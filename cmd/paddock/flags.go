@@ -88,6 +88,9 @@ type listFlag struct {
 }
 
 func (f *listFlag) Set(s string) error {
+	if !utf8.ValidString(s) {
+		return errors.New("must be UTF-8 text")
+	}
 	r := csv.NewReader(strings.NewReader(strings.TrimSpace(s)))
 	r.TrimLeadingSpace, r.FieldsPerRecord = true, -1
 	lines, err := r.ReadAll()

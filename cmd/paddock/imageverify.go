@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
@@ -72,7 +73,7 @@ func readReceipt(path string) (_ *rootfs.Receipt, err error) {
 		return nil, fault.Wrap(fault.InvalidInput, err, "receipt")
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	r, err := rootfs.ReadReceipt(f)
+	r, err := rootfs.ReadReceipt(input.NewReader(f))
 	if err == nil && r.ChunkBytes != rootfs.ChunkSize {
 		err = fault.New(fault.InvalidInput, "receipt: its chunks have %d bytes, this program's %d", r.ChunkBytes, rootfs.ChunkSize)
 	}

@@ -165,6 +165,9 @@ func (a *app) snapshotCommand() *cobra.Command {
 	r := cubeapi.SnapshotRequest{}
 	c := &cobra.Command{Use: "snapshot SANDBOX", Short: "Keep the state of a sandbox, which goes on", Args: args(1, 1), RunE: func(c *cobra.Command, given []string) error {
 		r.SandboxID, r.Memory = given[0], memory()
+		if err := requireUTF8("--name", r.Name); err != nil {
+			return err
+		}
 		return a.with(func(api *cubeapi.Client) error {
 			s, err := api.Snapshot(c.Context(), r)
 			if err != nil {

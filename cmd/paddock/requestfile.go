@@ -62,6 +62,8 @@ func readRequestFile[T any](a *app, name string) (*requestFile, error) {
 	switch {
 	case wrong != nil:
 		f.mistake(wrong.Line, "", "%s", wrong.Message)
+	case tree.Form == input.Null:
+		f.mistake(tree.Line, "", "the file is empty")
 	case tree.Form != input.Map:
 		f.mistake(tree.Line, "", "must be an object, as docs/api.md has it")
 	default:

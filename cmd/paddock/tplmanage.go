@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +17,7 @@ func (a *app) templateListCommand() *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List templates, newest first; -o wide shows more", Args: args(0, 0), Annotations: map[string]string{wide: "true"},
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.with(func(api *cubeapi.Client) error {
+				q.Status = strings.Trim(strings.ReplaceAll(q.Status, " ", ""), ",")
 				q.Limit = 1000 // of a page; all pages are shown
 				all, err := api.TemplatesBy(c.Context(), q)
 				if err != nil {

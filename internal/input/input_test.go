@@ -66,6 +66,7 @@ func TestYAMLNamesTheMistakeAndItsLine(t *testing.T) {
 		"a\u00a0: 1\n":                  "line 1: the line has a no-break space",
 		"a: 1\n\u200bb: 2\n":            "line 2: the line has an invisible character (U+200B)",
 		"a: 1\r\n# c\r\nb: Caf\xe9\r\n": "line 3: the text is not UTF-8",
+		"```yaml\na: 1\n```\n":          "line 1: the line is a Markdown code fence",
 		"a: 1\nb: [\n":                  "line 2: not valid YAML",
 	} {
 		if _, err := YAML([]byte(text)).Parse(); err == nil || !strings.HasPrefix(err.Error(), want) {

@@ -37,6 +37,21 @@ func JSONError(err error) error {
 	return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 }
 
+// CheckJSONLine explains why a line of a JSON Lines file cannot be an object.
+func CheckJSONLine(line []byte) error {
+	switch hint := foreignLine(line); {
+	case hint != "":
+		return errors.New(hint)
+	case !utf8.Valid(line):
+		return errors.New(notUTF8)
+	case !bytes.HasPrefix(bytes.TrimSpace(line), []byte("{")):
+		return errors.New("each line must be one JSON object, without a list around them")
+	case bytes.Contains(line, []byte("}\r{")):
+		return errors.New("lines end in CR alone: save the file with LF or CRLF line ends")
+	}
+	return nil
+}
+
 // Kind describes the values of t in a user's words.
 func Kind(t reflect.Type) string {
 	switch t.Kind() {

@@ -107,5 +107,17 @@ func (e *LineError) Error() string {
 	return fmt.Sprintf("line %d: %s", e.Line, e.Message)
 }
 
+// foreignLine explains a line that belongs to what a text was copied from, or
+// returns "".
+func foreignLine(line []byte) string {
+	switch line = bytes.TrimSpace(line); {
+	case bytes.HasPrefix(line, []byte("```")):
+		return "the line is a Markdown code fence: remove it"
+	case bytes.HasPrefix(line, []byte("//")):
+		return "comments with // are not allowed: remove the line"
+	}
+	return ""
+}
+
 // notUTF8 is the message for text in an encoding that cannot be recognized.
 const notUTF8 = "the text is not UTF-8 (it may be Latin-1 or Windows-1252): save the file as UTF-8"

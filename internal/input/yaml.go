@@ -124,6 +124,9 @@ func (d Document) explain(err error) *LineError {
 		if n < 1 || n > len(lines) {
 			continue
 		}
+		if hint := foreignLine([]byte(lines[n-1])); hint != "" {
+			return &LineError{n, hint}
+		}
 		if tabIndent.MatchString(lines[n-1]) {
 			return &LineError{n, "the line is indented with a tab: YAML needs spaces"}
 		}

@@ -50,17 +50,20 @@ func (f field) text() string {
 	case []string:
 		return strings.Join(v, ",")
 	case string:
-		return redacted(v)
+		if strings.HasSuffix(f.key, "addr") || strings.HasSuffix(f.key, "url") || strings.HasSuffix(f.key, "endpoint") {
+			return redacted(v)
+		}
+		return v
 	default:
 		return fmt.Sprint(v)
 	}
 }
 
 // userinfo matches the user and password of a URL, with or without its scheme.
-var userinfo = regexp.MustCompile(`^(\w+://[^:/@]*:|[^:/@]+:).*@`)
+var userinfo = regexp.MustCompile(`^(\w+://)?([^:/@]*:)?.*@`)
 
 // redacted hides the password in a URL, even in one that does not parse.
-func redacted(s string) string { return userinfo.ReplaceAllString(s, "${1}xxxxx@") }
+func redacted(s string) string { return userinfo.ReplaceAllString(s, "${1}${2}xxxxx@") }
 
 // raw returns the value to compare with an earlier one.
 func (f field) raw() any {

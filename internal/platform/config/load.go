@@ -2,9 +2,11 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -144,7 +146,22 @@ func Read(o LoadOptions) (*Loaded, error) {
 		l.change("command line", fields, o.Override)
 	}
 	l.change("derived", fields, derive)
-	return l, joined(append(faults, l.check()...))
+	for _, err := range l.check() {
+		faults = append(faults, l.locate(err))
+	}
+	return l, joined(faults)
+}
+
+// locate adds the file and line, or the variable, that a bad value came from.
+func (l *Loaded) locate(err error) error {
+	key, _, _ := strings.Cut(err.Error(), ": ")
+	if place, ok := strings.CutPrefix(l.from[key], "file "); ok {
+		return fmt.Errorf("%s: %w", place, err)
+	}
+	if variable, ok := strings.CutPrefix(l.from[key], "environment "); ok {
+		return fmt.Errorf("%w (from %s)", err, variable)
+	}
+	return err
 }
 
 // change applies a function and marks what it changed as coming from source.

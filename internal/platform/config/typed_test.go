@@ -32,3 +32,16 @@ func TestABadURLIsShownWithoutItsPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestABadValueNamesItsSource(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "paddock.yaml")
+	if err := os.WriteFile(path, []byte("log:\n  level: loud\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Read(LoadOptions{File: path, Environ: []string{"PADDOCK_OPEN_GUESTS=maybe"}})
+	for _, want := range []string{path + `:2: log.level: "loud"`, "must be true, false or auto (from PADDOCK_OPEN_GUESTS)"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v; want %s", err, want)
+		}
+	}
+}

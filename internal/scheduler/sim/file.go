@@ -96,8 +96,8 @@ func each(r io.Reader, what string, most int, do func(line []byte) error) error 
 
 // strict reads one JSON object that has no field that v lacks.
 func strict(line []byte, v any) error {
-	if wrong := input.CheckUTF8(line); wrong != nil {
-		return errors.New(wrong.Message)
+	if err := input.CheckJSONLine(line); err != nil {
+		return err
 	}
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()

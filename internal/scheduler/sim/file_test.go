@@ -36,6 +36,9 @@ func TestBadFilesAreRefused(t *testing.T) {
 		"unknown field":           `{"sandbox":"a","colour":"red"}`,
 		"something follows":       `{"sandbox":"a"}{}`,
 		"the JSON ends too early": `{"sandbox":`,
+		"one JSON object":         "[\n",
+		"CR alone":                `{"sandbox":"a"}` + "\r" + `{"sandbox":"b"}`,
+		"must be a whole number":  `{"sandbox":"a","at":"soon"}`,
 		"asked for twice":         `{"sandbox":"a"}` + "\n" + `{"sandbox":"a"}`,
 		"at most 744h":            `{"sandbox":"a","at":2700000000000000}`,
 		"beyond all bounds":       `{"sandbox":"a","resources":{"mem_bytes":9000000000000000000}}`,
@@ -139,3 +142,10 @@ func FuzzFiles(f *testing.F) {
 }
 
 func id(n int) sandbox.ID { return sandbox.ID(fmt.Sprintf("i%024x", n)) }
+
+func TestATraceMayHaveAByteOrderMarkAndBlankLines(t *testing.T) {
+	got, err := sim.Read(strings.NewReader("\ufeff" + `{"sandbox":"a"}` + "\r\n\r\n" + `{"sandbox":"b"}` + "\n\n"))
+	if err != nil || len(got) != 2 || got[1].Sandbox != "b" {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
