@@ -35,3 +35,22 @@ func UplinkMTU() int32 {
 	_, mtu := uplink()
 	return mtu
 }
+
+// BeginTransaction starts a change of the table that fails when finish is called.
+func (p *Pool) BeginTransaction() (finish func()) {
+	running, end := make(chan struct{}), make(chan struct{})
+	go func() {
+		_ = p.watch.transaction(func() error { close(running); <-end; return context.Canceled })
+	}()
+	<-running
+	return func() { close(end) }
+}
+
+// AwaitsTransactions reports whether a caller waits for the running transactions.
+func (p *Pool) AwaitsTransactions() bool {
+	if !p.watch.idle.TryRLock() {
+		return true
+	}
+	p.watch.idle.RUnlock()
+	return false
+}

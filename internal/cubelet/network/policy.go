@@ -342,7 +342,7 @@ func (p *Pool) revoke(ctx context.Context, n Network) error {
 		if err := errors.Join(permit.Execute(&script, sheet), forbid.Execute(&script, sheet)); err != nil {
 			return err
 		}
-		if err := p.apply(ctx, script.String()); err != nil && !p.watch.lost() {
+		if err := p.apply(ctx, script.String()); err != nil && !p.watch.lostSurely() {
 			return err
 		}
 	}

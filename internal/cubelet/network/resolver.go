@@ -131,7 +131,7 @@ func (p *Pool) dropResolver(n Network) error {
 		return nil
 	}
 	// The sets go first: should that fail, the resolver is still whole.
-	if err := r.sets.remove(); err != nil && !p.watch.lost() {
+	if err := r.sets.remove(); err != nil && !p.watch.lostSurely() {
 		return err
 	}
 	r.stopServing()

@@ -159,7 +159,7 @@ func (p *Pool) withRules(ctx context.Context, change func() error) (err error) {
 		}
 		p.recovery.lock.RLock()
 		err = change()
-		lost := err != nil && p.watch.lost()
+		lost := err != nil && p.watch.lostSurely()
 		p.recovery.lock.RUnlock()
 		if !lost {
 			return err

@@ -64,3 +64,27 @@ func TestGuardRestoresRules(t *testing.T) {
 		check(t, r.p.Close(t.Context()))
 	})
 }
+
+// A transaction in flight must not hide a flush from a change that fails of it.
+func TestFlushDuringAnotherChange(t *testing.T) {
+	withRig(t, "f0e7", func(r *rig) {
+		y := r.policy("it", network.Policy{AllowNames: names{"a.test"}})
+		busy, other := r.sandbox("busy", y), r.sandbox("other", network.Policy{})
+		finish := r.p.BeginTransaction()
+		nft(t, "flush ruleset")
+		result := make(chan error)
+		go func() { result <- r.p.Change(t.Context(), other, y) }()
+		eventually(t, "the change to fail or wait", func() bool {
+			select {
+			case err := <-result:
+				t.Fatalf("the change ended before the flush was known: %v", err)
+			default:
+			}
+			return r.p.AwaitsTransactions()
+		})
+		finish()
+		check(t, <-result)
+		r.resolves(busy, "a.test", public)
+		r.resolves(other, "a.test", public)
+	})
+}

@@ -30,6 +30,8 @@ type tableWatch struct {
 	raw     syscall.RawConn
 	changed chan struct{} // signaled when damaged becomes true
 
+	idle sync.RWMutex // shared by the pool's transactions while they run
+
 	mu      sync.Mutex
 	buffer  []byte
 	counted bool // the transaction being read is in seen
@@ -76,8 +78,8 @@ func (w *tableWatch) follow(ctx context.Context) {
 }
 
 // lost reports whether the table was changed by others since the last reset. The
-// kernel queues notifications before a transaction returns, so the result covers
-// every change that has completed.
+// kernel queues notifications before a transaction returns, but a change can go
+// unnoticed until the pool's own running transactions have ended.
 func (w *tableWatch) lost() bool {
 	if w == nil {
 		return false
@@ -86,6 +88,17 @@ func (w *tableWatch) lost() bool {
 	defer w.mu.Unlock()
 	w.drainLocked()
 	return w.damaged
+}
+
+// lostSurely is lost after waiting for the running transactions. It tells why a
+// change has failed.
+func (w *tableWatch) lostSurely() bool {
+	if w == nil {
+		return false
+	}
+	w.idle.Lock()
+	defer w.idle.Unlock()
+	return w.lost()
 }
 
 // reset forgets the changes so far. The caller is about to replace the table.
@@ -109,6 +122,8 @@ func (w *tableWatch) transaction(do func() error) error {
 	if w == nil {
 		return do()
 	}
+	w.idle.RLock()
+	defer w.idle.RUnlock()
 	w.mu.Lock()
 	w.drainLocked()
 	w.own++
