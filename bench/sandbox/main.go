@@ -22,6 +22,7 @@ import (
 
 type options struct {
 	bin, driver string
+	released    string // directory of the last release's programs
 	rounds      int
 	levels      []int // of concurrency
 	warmCreates int
@@ -49,6 +50,7 @@ var families = []family{
 	{"idle", true, onUp(measureIdle)},
 	{"density", false, onUp(measureDensity)},
 	{"proxy", false, onUp(measureProxy)},
+	{"released", false, measureReleased},
 	{"leaks", false, measureLeaks},
 }
 
@@ -62,11 +64,12 @@ func main() {
 func run() (err error) {
 	o := options{figures: new([]bench.Figure)}
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	only := flag.String("only", "", "families, with commas: cold, warm, restore, clone, idle, density, proxy, leaks (default all)")
+	only := flag.String("only", "", "families, with commas: cold, warm, restore, clone, idle, density, proxy, released, leaks (default all)")
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
+	flag.StringVar(&o.released, "released", ".tools/released", "released: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; cold, restore and idle need runsc")
-	flag.IntVar(&o.rounds, "n", 11, "cold, restore, idle, proxy: rounds")
+	flag.IntVar(&o.rounds, "n", 11, "cold, restore, idle, proxy, released: rounds")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
@@ -90,6 +93,9 @@ func run() (err error) {
 		return err
 	}
 	if o.bin, err = filepath.Abs(o.bin); err != nil {
+		return err
+	}
+	if o.released, err = filepath.Abs(o.released); err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

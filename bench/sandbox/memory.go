@@ -33,7 +33,6 @@ func (r *rig) memory(ctx context.Context, ids ...string) (sum int64, err error) 
 }
 
 func measureIdle(ctx context.Context, r *rig) (err error) {
-	const rest = 300 * time.Millisecond
 	model, err := r.api.CreateSandbox(ctx, plain) // it is charged the file cache that all share
 	if err != nil {
 		return err
@@ -51,7 +50,7 @@ func measureIdle(ctx context.Context, r *rig) (err error) {
 		}
 		if err := r.withPeer(ctx, model.SandboxID, []string{"/bin/busybox", "sleep", "600"}, func(p *peer) (err error) {
 			p.group = parent.Group(p.id)
-			if err := errors.Join(p.group.Create(cgroup.Limits{}), p.start(ctx), sleep(ctx, rest)); err != nil {
+			if err := errors.Join(p.group.Create(cgroup.Limits{}), p.start(ctx), sleep(ctx, idleTime)); err != nil {
 				return err
 			}
 			theirs[i] = p.group.Usage().MemBytes

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// idleTime passes before an idle sandbox's memory is read.
+const idleTime = 300 * time.Millisecond
+
+// build is one of the two builds that are compared, with its samples.
+type build struct {
+	side
+	rig  *rig
+	idle []int64 // bytes
+}
+
+// measureReleased compares this build with the last release, each with its own defaults,
+// guest and runtime. Both run at once and take turns, so they see the same machine.
+func measureReleased(ctx context.Context, o options) error {
+	cold, err := alternate(ctx, o, false)
+	if err != nil {
+		return err
+	}
+	warm, err := alternate(ctx, o, true)
+	if err != nil {
+		return err
+	}
+	const note = "this build over the last release; bound 1.1"
+	o.ratio("sandbox.create_cold_vs_released", cold[0].start, cold[1].start, note)
+	o.ratio("sandbox.create_warm_vs_released", warm[0].start, warm[1].start, note)
+	o.ratio("sandbox.exec_vs_released", cold[0].exec, cold[1].exec, note)
+	o.ratio("sandbox.exec_first_vs_released", cold[0].firstExec, cold[1].firstExec, note)
+	ours, theirs := cold[0].idleMB(), cold[1].idleMB()
+	o.report("sandbox.idle_growth_mb", ours-theirs, "MB", o.rounds, fmt.Sprintf("%.1f less %.1f MB: an idle sandbox, less one of the last release; bound 3", ours, theirs))
+	return nil
+}
+
+// alternate returns the samples of this build and of the release, in that order.
+func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err error) {
+	env := func(subnet string) []string {
+		list := []string{"PADDOCK_SANDBOX_SUBNET=" + subnet}
+		if warm {
+			list = append(list, "PADDOCK_WARM_MAX_PER_TEMPLATE=1", "PADDOCK_WARM_TEMPLATES="+template+"=1")
+		}
+		return list
+	}
+	released := o
+	released.bin = o.released
+	err = withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ctx context.Context, ours *rig) error {
+		return withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(ctx context.Context, theirs *rig) error {
+			builds[0].rig, builds[1].rig = ours, theirs
+			for _, b := range builds { // these stay, so that the template is mounted and cached
+				if _, err := b.rig.api.CreateSandbox(ctx, plain); err != nil {
+					return err
+				}
+			}
+			for turn := range 2 * o.rounds {
+				for _, b := range builds { // neither is timed while a pool is refilled
+					if err := b.awaitPool(ctx, warm); err != nil {
+						return err
+					}
+				}
+				if err := builds[(turn+turn/2)%2].sample(ctx, warm); err != nil { // ABBA order
+					return err
+				}
+			}
+			return nil
+		})
+	})
+	return builds, err
+}
+
+func (b *build) awaitPool(ctx context.Context, warm bool) error {
+	if !warm {
+		return nil
+	}
+	return b.rig.awaitGauge(ctx, "paddock_warm_ready_sandboxes", 1)
+}
+
+func (b *build) sample(ctx context.Context, warm bool) error {
+	box, err := b.rig.create(ctx, plain, &b.start)
+	if err != nil {
+		return err
+	}
+	if _, cold := box.ExtInfo["step-runtime"]; cold == warm {
+		return fmt.Errorf("sandbox %s: started cold: %t, but the pool is on: %t", box.SandboxID, cold, warm)
+	}
+	if !warm {
+		if err := sleep(ctx, idleTime); err != nil {
+			return err
+		}
+		used, err := b.rig.memory(ctx, box.SandboxID)
+		b.idle = append(b.idle, used)
+		if err := errors.Join(err, b.execs(func() error { return b.rig.answers(ctx, box.SandboxID) })); err != nil {
+			return err
+		}
+	}
+	return b.rig.api.DeleteSandbox(ctx, box.SandboxID)
+}
+
+func (b *build) idleMB() float64 {
+	slices.Sort(b.idle)
+	return float64(b.idle[len(b.idle)/2]) / mb
+}
