@@ -279,7 +279,7 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 }
 
 // uploadUser returns the user that an upload is for. A sandbox's user other than
-// root is named for an archive: an older guest would keep the archive's owners.
+// root is named for an archive, or the guest would keep the archive's owners.
 func (c *Cubelet) uploadUser(s *instance, target *hostpb.WriteFileTarget) string {
 	if target.GetUser() != "" || !target.GetArchive() {
 		return target.GetUser()

@@ -56,16 +56,13 @@ func (g *Guest) pack(w http.ResponseWriter, r *http.Request) {
 // unpack answers PUT /archive: the body, a tar archive, becomes the tree at
 // ?path=, which is made if it is not there. Then it is there whole or not at
 // all; what is put into a directory that was there stays when the archive
-// breaks off.
-//
-// Owners follow tar's rule. An unpack for root that names no user keeps the
-// archive's owners, as does ?same_owner=true. Otherwise all that is created
-// belongs to the user, and existing directories keep their owner and mode.
+// breaks off. Entries keep the archive's owners. With ?username= they belong to
+// that user, and directories that exist keep their owner and mode.
 func (g *Guest) unpack(w http.ResponseWriter, r *http.Request) {
 	path, u, err := g.archiveTarget(r)
 	if err == nil {
 		o := treetar.UnpackOptions{Limits: treetar.Limits{Entries: mostArchived}, Own: func(uid, gid int) (int, int) { return uid, gid }}
-		if q := r.URL.Query(); q.Get("same_owner") != "true" && (q.Get("username") != "" || u.uid != 0) {
+		if r.URL.Query().Get("username") != "" {
 			o.Own, o.KeepDirs = func(int, int) (int, int) { return int(u.uid), int(u.gid) }, true
 		}
 		err = unpackAt(r.Context(), path, u, r, o)

@@ -43,7 +43,7 @@ func TestDirectoriesGoInAndOut(t *testing.T) {
 	for _, c := range []struct {
 		name, query string
 		uid         uint32
-	}{{"as in the archive", "&same_owner=true", 7}, {"of the default user", "", agentUID}, {"of a user", "&username=agent", agentUID}} {
+	}{{"as in the archive", "", 7}, {"of a user", "&username=agent", agentUID}} {
 		t.Run(c.name, func(t *testing.T) {
 			to := "in/" + strings.ReplaceAll(c.name, " ", "-")
 			status, text, _ := b.call(http.MethodPut, archiveAt(to)+c.query, strings.NewReader(tarOf(t, [2]string{"d/f", "text"}, [2]string{"l", "->d/f"})), nil)

@@ -120,12 +120,14 @@ func TestAnArchiveForAUserLeavesExistingDirectories(t *testing.T) {
 		check(t, w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: 0o700}))
 	}
 	check(t, w.Close())
-	if status, text, _ := b.call(http.MethodPut, archiveAt(b.g.root), &archive, nil); status != http.StatusNoContent {
-		t.Fatal(status, text)
-	}
-	for name, want := range map[string]string{"etc": "0 755", "etc/new": "12345 700"} {
-		if got := ownerAndMode(t, filepath.Join(b.g.root, name)); got != want {
-			t.Errorf("%s is %s, want %s", name, got, want)
+	for _, c := range []struct{ query, etc, created string }{{"&username=agent", "0 755", "12345 700"}, {"", "0 700", "0 700"}} {
+		if status, text, _ := b.call(http.MethodPut, archiveAt(b.g.root)+c.query, bytes.NewReader(archive.Bytes()), nil); status != http.StatusNoContent {
+			t.Fatal(status, text)
+		}
+		for name, want := range map[string]string{"etc": c.etc, "etc/new": c.created} {
+			if got := ownerAndMode(t, filepath.Join(b.g.root, name)); got != want {
+				t.Errorf("%q: %s is %s, want %s", c.query, name, got, want)
+			}
 		}
 	}
 }
