@@ -9,6 +9,7 @@ help: ## Show this
 	@sed -n 's/^\([a-z]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 
 setup: ## Install packages, tools and the runtime
+	@scripts/setup.sh test
 	@scripts/setup.sh check
 
 build: ## Build paddock, the guest and the runtime into bin/

@@ -63,6 +63,8 @@ modules() {
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
+# A shallow clone cannot build the last release. The other tests can still run.
+[ "$level" != test ] || "$ROOT/scripts/released.sh" || say "the last release is not built, so test/compat/upgrade will fail"
 if [ "$level" = check ]; then
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	tool tools honnef.co/go/tools/cmd/staticcheck "$TOOLS/bin/staticcheck"

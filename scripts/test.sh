@@ -20,4 +20,7 @@ go test -race '-gcflags=modernc.org/...=-d=checkptr=0' -count=1 -timeout 60m "${
 if [ $# -eq 0 ]; then
 	GOGC=400 MODEL_HISTORIES=10000 go test -count=1 -timeout 45m ./test/model
 	GOGC=400 WALKS=200 go test -count=1 -run TestRandomWalk ./internal/workspace
+	for target in FuzzJSON FuzzProto FuzzProtoJSON; do
+		go test -run '^$' -fuzz "^$target\$" -fuzztime 20000x ./internal/platform/decode
+	done
 fi
