@@ -89,6 +89,9 @@ func (t *ctl) readRequest(flags *pflag.FlagSet, m protoreflect.MessageDescriptor
 	request := dynamicpb.NewMessage(m)
 	whole := first(flags.Lookup("request").Value.String(), "{}")
 	text, err := t.readJSON(whole)
+	if err == nil && !json.Valid(text) {
+		err = fmt.Errorf("it is not JSON%s", syntaxPlace(text))
+	}
 	if err == nil {
 		err = protojson.Unmarshal(text, request)
 	}
