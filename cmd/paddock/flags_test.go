@@ -63,6 +63,7 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 		{args: create("--allow-out", "192.0.2.7/24"), sent: `192.0.2.7/24`, warning: "the whole network 192.0.2.0/24"},
 		{args: create("--mount", `"/a,b:/c"`), sent: `"host_path":"/a,b"`},
 		{args: create("--port", "8001, 0800,", "--shm-size", "1g"), sent: `"exposed_ports":[8001,800],"containers":[{"resources":{"shm":"1g"}}]`},
+		{args: build("--shm-size", "67108864"), sent: `"shm":"67108864"`, warning: "it means 64 TiB"},
 		{args: create("--secure=no", "--count", "010"), sent: `"secure":false,"count":10`},
 		{args: create("--timeout", "5min"), sent: `"timeout":300`},
 		{args: create("--timeout", "0"), sent: `"template_id":"t"}`, warning: "never times out"},

@@ -113,6 +113,7 @@ func (a *app) createCommand() *cobra.Command {
 		} else if timeout.given && timeout.d == 0 {
 			a.warnf("--timeout 0 means that the sandbox never times out")
 		}
+		a.warnBareShm(res.Shm)
 		if res != (cubeapi.Quantity{}) {
 			r.Containers = []cubeapi.Container{{Resources: &res}}
 		}
@@ -234,7 +235,9 @@ func (a *app) copyCommand() *cobra.Command {
 				}
 				if info, err := os.Stat(given[1]); err == nil && info.IsDir() {
 					err := downloadTree(c.Context(), api, from, source, given[1])
-					if errors.Is(err, fault.InvalidInput) { // the source is a file
+					if errors.Is(err, fault.InvalidInput) && user != "" { // the source is a file, or the user is unknown
+						err = fault.Wrap(fault.InvalidInput, err, "copying %s as user %s into the directory %q", given[0], user, given[1])
+					} else if errors.Is(err, fault.InvalidInput) { // the source is a file
 						err = fault.New(fault.InvalidInput, "target %q is a directory, and %s is none: name a file in it", given[1], given[0])
 					}
 					return err

@@ -72,3 +72,10 @@ func (a *app) warnOverridden(asked cubeapi.Quantity, s *cubeapi.Sandbox) {
 		a.warnf("--memory %s has no effect: the template or snapshot sets %s", asked.Mem, sandbox.FormatBytes(s.MemBytes))
 	}
 }
+
+// warnBareShm reports a --shm-size without a unit, which Docker counts in bytes.
+func (a *app) warnBareShm(size string) {
+	if n, err := sandbox.Bytes(size, "Mi"); err == nil && !sandbox.HasUnit(size) {
+		a.warnf("--shm-size %s has no unit and counts in MiB: it means %s", size, sandbox.FormatBytes(n))
+	}
+}

@@ -102,6 +102,7 @@ func (a *app) fromImageCommand() *cobra.Command {
 			}
 			o.Envs = append(o.Envs, cubeapi.KeyValue{Key: k, Value: v})
 		}
+		a.warnBareShm(res.Shm)
 		if res != (cubeapi.Quantity{}) {
 			o.Resources = &res
 		}
