@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -60,9 +59,11 @@ func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 		c.Resources.Shm = fmt.Sprintf("%dB", p.shmBytes)
 	}
 	r.Ports = p.order().GetExposedPorts()
-	for _, k := range slices.Sorted(maps.Keys(p.envs)) {
-		c.Envs = append(c.Envs, cubeapi.KeyValue{Key: k, Value: p.envs[k]})
+	c.Envs = slices.Grow(c.Envs, len(p.envs))
+	for k, v := range p.envs {
+		c.Envs = append(c.Envs, cubeapi.KeyValue{Key: k, Value: v})
 	}
+	slices.SortFunc(c.Envs, func(a, b cubeapi.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
 	if d := p.resolver; d != nil {
 		c.DNS = &cubeapi.DNSConfig{Servers: d.GetServers(), Searches: d.GetSearches(), Options: d.GetOptions()}
 	}
