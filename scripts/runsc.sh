@@ -40,12 +40,12 @@ edit regular_file.go '/^func \(fd \*regularFileFD\) Allocate\(/a defer fd.inode(
 add pkg/sentry/kernel kernel_limits kernel_oom
 edit task_run.go \
 	'/^\tif t.taskWorkCount.Load\(\) > 0/i if t.stalled() { return (*runApp)(nil) }' \
-	'/faultCounter.Increment\(\)/a t.k.checkMemory()'
+	'/faultCounter.Increment\(\)/a if t.k.checkMemory(); t.stalled() { return (*runApp)(nil) }'
 edit task_sched.go \
 	'/k.cpuClock.Add\(linux.ClockTick/a k.tickMemory()' \
 	's/mask.ClearAbove\(t.k.applicationCores\)/mask.ClearAbove(t.k.OnlineCPUs())/' \
 	's/return t.cpu.Load\(\)/& % int32(t.k.OnlineCPUs())/'
-edit task_clone.go '/^func \(t \*Task\) Clone\(/a if args.Flags&linux.CLONE_THREAD == 0 && t.refusesFork() { return 0, nil, linuxerr.EAGAIN }'
+edit task_clone.go '/^func \(t \*Task\) Clone\(/a if args.Flags&linux.CLONE_THREAD == 0 { defer endFork(); if !t.beginFork() { return 0, nil, linuxerr.EAGAIN } }'
 
 add pkg/sentry/pgalloc pgalloc_limits
 

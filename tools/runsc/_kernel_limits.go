@@ -100,22 +100,34 @@ type stubPlatform interface {
 	Stubs() (used, all int)
 }
 
-// stubBytes is the memory of the host's kernel that one stub takes, with its stacks.
-const stubBytes = 320 << 10
+const (
+	// stubBytes is what one stub takes of the host outside the Go heap: its kernel
+	// structures and stacks. Stubs are reused, but never freed.
+	stubBytes = 192 << 10
+	// mappingBytes is what a stub in use takes beyond that, in mappings and page tables.
+	mappingBytes = 96 << 10
+	// processBytes is a little more than a small process takes in all.
+	processBytes = 768 << 10
+)
 
-// refusesFork reports whether t may not create another process. Stubs are reused but never
-// freed, so they may take half of the memory at most. The first process is exempt: it
-// starts the command that cleans up.
-func (t *Task) refusesFork() bool {
+// forking counts the forks in progress, which may have no stub yet.
+var forking atomic.Int64
+
+// beginFork reports whether t may create another process; endFork follows in either case.
+// The first process is exempt: it starts the command that cleans up.
+func (t *Task) beginFork() bool {
+	others := int(forking.Add(1)) - 1
 	l := sandboxLimits.Load()
 	p, ok := t.k.Platform.(stubPlatform)
 	if !ok || t.tg == t.k.globalInit {
-		return false
-	}
-	used, _ := p.Stubs()
-	if l.Processes > 0 && used >= l.Processes || l.MemBytes > 0 && uint64(used)*stubBytes >= l.MemBytes/2 {
-		oom.forkRefusals.Add(1)
 		return true
 	}
-	return false
+	used, _ := p.Stubs()
+	if used += others; l.Processes > 0 && used >= l.Processes || l.MemBytes > 0 && uint64(used)*processBytes >= l.MemBytes {
+		oom.forkRefusals.Add(1)
+		return false
+	}
+	return true
 }
+
+func endFork() { forking.Add(-1) }

@@ -24,8 +24,10 @@ const (
 	fileGrace    = 8 << 20
 	processGrace = 24 << 20
 	smallProcess = 8 << 20
-	// recheckStep is the growth that triggers another search after one without a victim.
+	// recheckStep is the growth that it takes to run the OOM killer again.
 	recheckStep = 4 << 20
+	// smallHeap is the size below which a garbage collection would gain too little.
+	smallHeap = 16 << 20
 	// exitTimeout bounds the wait for a victim's memory.
 	exitTimeout = 5 * time.Second
 )
@@ -36,17 +38,13 @@ var OOMLog = io.Discard
 var oom struct {
 	// stall is set while memory is being freed, and closed afterwards.
 	stall atomic.Pointer[chan struct{}]
-	// tolerated is the usage over the limit that triggers no search.
+	// tolerated is the least usage since the OOM killer last ran, plus recheckStep.
 	tolerated atomic.Uint64
 	// goBytes is the memory of the Go runtime, as last sampled.
 	goBytes atomic.Uint64
 
 	kills, forkRefusals atomic.Int64
 	last                atomic.Pointer[time.Time]
-
-	// Owned by the goroutine that set stall.
-	goBytesAfterGC uint64
-	nextGC         time.Time
 }
 
 // LimitEvents is what the limits have caused since the Sentry started.
@@ -82,8 +80,8 @@ func sampleGoMemory() uint64 {
 func (k *Kernel) OwnMemory() uint64 {
 	n := oom.goBytes.Load()
 	if p, ok := k.Platform.(stubPlatform); ok {
-		_, all := p.Stubs()
-		n += uint64(all) * stubBytes
+		used, all := p.Stubs()
+		n += uint64(all)*stubBytes + uint64(used)*mappingBytes
 	}
 	return n
 }
@@ -95,10 +93,14 @@ func (k *Kernel) usedMemory() uint64 {
 	return committed + k.OwnMemory()
 }
 
-// AdmitFile reports whether files in memory may grow by the given size. It does not block.
+// AdmitFile reports whether files in memory may grow by the given size, which is 0 for a new
+// inode. It does not block.
 func AdmitFile(bytes uint64) bool {
 	l := sandboxLimits.Load()
-	if l.MemBytes == 0 || bytes <= l.MemBytes && l.k.usedMemory()+bytes <= l.MemBytes+fileGrace {
+	if l.MemBytes == 0 || bytes == 0 && oom.stall.Load() != nil { // the excess may be about to go
+		return true
+	}
+	if bytes <= l.MemBytes && l.k.usedMemory()+bytes <= l.MemBytes+fileGrace {
 		return true
 	}
 	noteOOM()
@@ -118,12 +120,11 @@ func (k *Kernel) checkMemory() {
 	if limit == 0 || oom.stall.Load() != nil {
 		return
 	}
-	used := k.usedMemory()
-	if used <= limit {
-		oom.tolerated.Store(0)
-		return
+	used, tolerated := k.usedMemory(), oom.tolerated.Load()
+	if used+recheckStep < tolerated {
+		oom.tolerated.Store(used + recheckStep)
 	}
-	if used <= oom.tolerated.Load() {
+	if used <= max(limit, tolerated) {
 		return
 	}
 	done := make(chan struct{})
@@ -165,11 +166,17 @@ func (k *Kernel) freeMemory(limit uint64) {
 			t.p.Interrupt() // brings it to the stall
 		}
 	}
-	k.collectGarbage()
+	// Tasks that exit are not stalled, and their garbage must not pile up meanwhile.
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(sampleGoMemory() + 2*recheckStep)))
 	var victims []*ThreadGroup
 	for {
 		k.awaitRelease(victims, limit)
+		if k.usedMemory() > limit && sampleGoMemory() > smallHeap {
+			debug.FreeOSMemory() // pipes and files that are gone are garbage in the Sentry
+			sampleGoMemory()
+		}
 		used := k.usedMemory()
+		oom.tolerated.Store(used + recheckStep)
 		if used <= limit || k.IsPaused() { // a paused victim would not exit
 			return
 		}
@@ -178,20 +185,9 @@ func (k *Kernel) freeMemory(limit uint64) {
 			least = 0
 		}
 		if victims = k.killLargest(least, limit); victims == nil {
-			oom.tolerated.Store(used + recheckStep)
 			return
 		}
 	}
-}
-
-// collectGarbage returns the Sentry's garbage to the host, unless that was just done.
-func (k *Kernel) collectGarbage() {
-	began := time.Now()
-	if sampleGoMemory() < oom.goBytesAfterGC+recheckStep && began.Before(oom.nextGC) {
-		return
-	}
-	debug.FreeOSMemory()
-	oom.goBytesAfterGC, oom.nextGC = sampleGoMemory(), time.Now().Add(10*time.Since(began))
 }
 
 // awaitRelease waits until the victims have exited and all freed pages are back with the host.

@@ -28,7 +28,7 @@ const (
 	limitsAnnotation = "dev.paddock.limits"
 	// hostTasks is how many of the host's processes and threads are set aside for each
 	// process inside.
-	hostTasks = 6
+	hostTasks = 4
 	// maxResponse bounds a response of the sandbox's kernel, in bytes.
 	maxResponse = 4 << 10
 )
