@@ -35,7 +35,9 @@ func get(ctx context.Context, url, host string, w io.Writer) error {
 // measureProxy asks the guest of one sandbox through the proxy and at its own address, in turn.
 func measureProxy(ctx context.Context, r *rig) error {
 	const port, mib = "49983", 32
-	box, err := r.api.CreateSandbox(ctx, sized("4000m", "512Mi")) // a throttled server would hide the proxy
+	q := sized("4000m", "512Mi") // a throttled server would hide the proxy
+	q.Secure = new(false)        // the guest stands in for a user's server
+	box, err := r.api.CreateSandbox(ctx, q)
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func TestANewLifeForgetsTheOldOnesCallers(t *testing.T) {
 		return err == nil
 	})
 
-	for body, want := range map[string]int{`{"newLife":"2","accessToken":"new"}`: 401, `{"newLife":"` + strings.Repeat("x", 300) + `"}`: 400} {
+	for body, want := range map[string]int{`{"newLife":"2","accessToken":"new"}`: 401, `{"defaultUser":"unknown"}`: 401, `{"newLife":"` + strings.Repeat("x", 300) + `"}`: 400} {
 		if got := b.init("", body); got != want {
 			t.Errorf("%.60s by a stranger: %d", body, got)
 		}

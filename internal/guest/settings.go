@@ -93,17 +93,21 @@ func (g *Guest) configure(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
+// authorize checks the caller of /init, who may be a process of the sandbox. Once a token
+// is set, the caller must present it in the header or repeat it in the body.
+func (m initRequest) authorize(shown, token string) error {
+	if token != "" && !equalSecret(shown, token) && (m.AccessToken == nil || !equalSecret(*m.AccessToken, token)) {
+		return refuse(connect.CodeUnauthenticated, fault.InvalidInput, "init: the access token is set and differs")
+	}
+	return nil
+}
+
 func (g *Guest) apply(m initRequest, shown string) error {
 	if len(m.VolumeMounts) > 0 || m.CABundle != nil && *m.CABundle != "" {
 		return badInput("init: volumeMounts and caBundle are the runtime's, a guest mounts nothing")
 	}
 	for name, value := range m.EnvVars {
 		if err := checkEnv(name, value); err != nil {
-			return err
-		}
-	}
-	if m.DefaultUser != nil && *m.DefaultUser != "" {
-		if _, err := g.users.find(*m.DefaultUser); err != nil {
 			return err
 		}
 	}
@@ -117,12 +121,18 @@ func (g *Guest) apply(m initRequest, shown string) error {
 		return badInput("init: newLife is longer than %d bytes", maxLife)
 	}
 	s := g.settings
+	if err := m.authorize(shown, s.current().token); err != nil { // before the reply can reveal which users exist
+		return err
+	}
+	if m.DefaultUser != nil && *m.DefaultUser != "" {
+		if _, err := g.users.find(*m.DefaultUser); err != nil {
+			return err
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// The sandbox's own processes can call this too: a token that is set may
-	// be told again, but neither replaced nor taken away by who does not know it.
-	if t := s.now.token; t != "" && !equalSecret(shown, t) && (m.AccessToken == nil || !equalSecret(*m.AccessToken, t)) {
-		return refuse(connect.CodeUnauthenticated, fault.InvalidInput, "init: the access token is set and differs")
+	if err := m.authorize(shown, s.now.token); err != nil { // it may have changed since
+		return err
 	}
 	begins := m.NewLife != "" && m.NewLife != s.life
 	if m.Timestamp != nil {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -215,6 +216,10 @@ func (m *Master) mergeBatch(ctx context.Context, b *batch) (again []string, err 
 		for i, p := range b.parts {
 			if err := b.mergeOne(ctx, tx, p, known); err != nil {
 				return fmt.Errorf("requests[%d]: %w", i, err)
+			}
+			// Equal requests share what is large, so that count does not multiply it.
+			if first := b.parts[0]; bytes.Equal(p.row.Request, first.row.Request) {
+				p.envs, p.command, p.row.Request = first.envs, first.command, first.row.Request
 			}
 		}
 		return nil
