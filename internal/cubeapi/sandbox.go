@@ -96,7 +96,7 @@ type Spread struct {
 	Key     string            `json:"key"`
 	MaxSkew int               `json:"max_skew"`
 	Hard    bool              `json:"hard,omitempty"` // else it is wished for
-	Labels  map[string]string `json:"labels"`
+	Labels  map[string]string `json:"labels" max:"8"`
 }
 
 // Unplaced is what a refused create says besides, when no host was found.

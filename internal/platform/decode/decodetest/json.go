@@ -24,7 +24,7 @@ func WithinFactor(factor, size int, handle func()) error {
 	runtime.ReadMemStats(&before)
 	handle()
 	runtime.ReadMemStats(&after)
-	if used := int(after.TotalAlloc - before.TotalAlloc); used > factor*size+decode.Allowance {
+	if used := int(after.TotalAlloc - before.TotalAlloc); used > overhead*(factor*size+decode.Allowance) {
 		return fmt.Errorf("%d bytes allocated for a body of %d bytes: %d times its size", used, size, used/max(size, 1))
 	}
 	return nil
