@@ -1,3 +1,5 @@
+// This file is added to cmd/paddock through a build overlay. It prints the command
+// tree, hidden commands and flags included, in the format of the baseline.
 package main
 
 import (
@@ -9,8 +11,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// This file is added to cmd/paddock through a build overlay. It prints the command
-// tree, hidden commands and flags included, in the format of the baseline.
 func init() {
 	printSurface((&app{stdout: io.Discard, stderr: io.Discard}).root())
 	os.Exit(0)
