@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -168,7 +169,7 @@ func ParseSelector(text string, allowed []string) (Term, error) {
 	dec.DisallowUnknownFields()
 	var t Term
 	if err := dec.Decode(&t); err != nil {
-		return nil, fault.Wrap(fault.InvalidInput, err, "selector: write a JSON list of {key, operator, values}")
+		return nil, fault.Wrap(fault.InvalidInput, input.JSONError(err), "selector: write a JSON list of {key, operator, values}")
 	}
 	if dec.More() {
 		return nil, fault.New(fault.InvalidInput, "selector: something follows the list")
