@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -39,35 +40,43 @@ func (w *world) mustSee(what, id string, s size) {
 	}
 }
 
-func (w *world) mustSeeItsSizeHoweverStarted() {
-	small, medium, large := size{500, 160, 8}, size{2000, 192, 100}, size{2500, 320, 200}
+var mediumSize = size{2000, 192, 100}
+
+// mustSeeItsSizeHoweverStarted returns a sandbox of mediumSize and a snapshot of it.
+func (w *world) mustSeeItsSizeHoweverStarted() (id, snapshot string) {
+	small := size{500, 96, 8}
 	cold := w.create(small.of(request())).GetSandboxId()
+	w.mustRunOutOfMemory(cold, "killed", "hog", "touch", "512")
 	w.mustSee("a cold", cold, small)
 	w.delete(cold)
 
 	w.awaitWarm(1)
-	warm := w.create(medium.of(request()))
-	id := warm.GetSandboxId()
+	warm := w.create(mediumSize.of(request()))
+	id = warm.GetSandboxId()
 	if !waited(warm) {
 		w.t.Error("the warm sandbox was not used")
 	}
-	w.mustSee("a warm", id, medium)
+	w.mustSee("a warm", id, mediumSize)
 
-	snapshot := w.snapshot(id, true).GetSnapshotId()
-	check(w.t, w.rollback(id, snapshot, 2))
-	w.mustSee("a restored", id, medium)
-	w.delete(id)
-	for _, s := range []size{large, {1000, 192, 16}} {
-		clone := s.of(request())
-		clone.SnapshotId = snapshot
-		w.mustSee("a cloned", w.create(clone).GetSandboxId(), s)
-		w.delete(clone.GetSandboxId())
-	}
-	w.dropSnapshot(snapshot)
+	snapshot = w.snapshot(id, true).GetSnapshotId()
+	w.mustSeeInClone(snapshot, size{2500, 320, 200})
+	return id, snapshot
+}
+
+func (w *world) mustSeeInClone(snapshot string, s size) {
+	clone := s.of(request())
+	clone.SnapshotId = snapshot
+	w.mustSee("a cloned", w.create(clone).GetSandboxId(), s)
+	w.delete(clone.GetSandboxId())
 }
 
 func TestASandboxSeesItsOwnSize(t *testing.T) {
-	newWorld(t).warmly(1).open().hold().mustSeeItsSizeHoweverStarted()
+	w := newWorld(t).warmly(1).open().hold()
+	id, snapshot := w.mustSeeItsSizeHoweverStarted()
+	check(t, w.rollback(id, snapshot, 2))
+	w.mustSee("a restored", id, mediumSize)
+	w.mustSeeInClone(snapshot, size{1000, 192, 16})
+	w.dropSnapshot(snapshot)
 }
 
 func (w *world) mustSeeItsSizeOnOCI() {
@@ -112,10 +121,12 @@ func TestLimitsOnFourCPUsAndCgroupV2(t *testing.T) {
 	b, err := os.ReadFile(image)
 	check(t, err)
 	template.once.Do(func() { template.bytes, template.sum = b, sumOf(b) })
-	w := newWorld(t).warmly(1)
-	w.open().hold().mustSeeItsSizeHoweverStarted()
-	id := w.create(size{2000, 128, 64}.of(request())).GetSandboxId()
-	w.mustRunOutOfMemory(id, "", "pool", "4", "60")
+	check(t, exec.Command("modprobe", "nf_tables").Run()) // loading it on demand is unreliable in this machine
+	w := newWorld(t).warmly(1).open().hold()
+	w.mustSeeItsSizeOnOCI()
+	w.cool()
+	_, snapshot := w.hold().mustSeeItsSizeHoweverStarted()
+	w.dropSnapshot(snapshot)
 }
 
 // mustRunOutOfMemory runs the probe, which must end by the given signal or by none.

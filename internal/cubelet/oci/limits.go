@@ -16,9 +16,10 @@ import (
 
 var _ runtime.Resizer = (*Driver)(nil)
 
-// meminfo is mounted over /proc/meminfo. It is in a file system of the sandbox's own, so
-// that the mount table shows no path of the host.
-func (t tree) meminfo() string { return filepath.Join(t.layer(), "meminfo") }
+// proc holds the file that is mounted over /proc/meminfo. It is a file system of its own, so
+// that the sandbox's mount table shows no path or device of the host.
+func (t tree) proc() string    { return filepath.Join(t.dir, "proc") }
+func (t tree) meminfo() string { return filepath.Join(t.proc(), "meminfo") }
 
 // writeMeminfo describes an idle machine with the memory of s. The file does not follow
 // the usage; the sandbox's cgroup files do.

@@ -117,7 +117,8 @@ func (d *Driver) prepare(ctx context.Context, s runtime.Sandbox) error {
 			return err
 		}
 		root = t.root()
-	} else if err := errors.Join(os.MkdirAll(t.layer(), 0o700), unix.Mount("tmpfs", t.layer(), "tmpfs", 0, "size=16k")); err != nil {
+	}
+	if err := errors.Join(os.MkdirAll(t.proc(), 0o700), unix.Mount("tmpfs", t.proc(), "tmpfs", 0, "size=16k,mode=700")); err != nil {
 		return fmt.Errorf("file system for /proc/meminfo: %w", err)
 	}
 	if err := writeMeminfo(s); err != nil {

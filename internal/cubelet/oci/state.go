@@ -125,7 +125,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		return err
 	}
 	t := tree{dir}
-	if err := errors.Join(mount.Detach(t.root()), mount.Detach(t.layer()), removeStrayCgroups(id)); err != nil {
+	if err := errors.Join(mount.Detach(t.root()), mount.Detach(t.layer()), mount.Detach(t.proc()), removeStrayCgroups(id)); err != nil {
 		return err
 	}
 	return errors.Join(remove(t.image()), remove(filepath.Join(d.places, id)))

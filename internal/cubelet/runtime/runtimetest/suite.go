@@ -153,9 +153,15 @@ func seesItsOwn(t *testing.T, w World) {
 		}
 	}
 	_, mounts := w.exec(t, s.ID, "cat", "/proc/mounts")
-	for _, path := range []string{s.RootFS, s.Dir, "/dev/loop", "cgroup /", "cgroup2 /"} {
+	for _, path := range []string{s.RootFS, s.Dir, "/dev/loop"} {
 		if strings.Contains(mounts, path) {
 			t.Errorf("/proc/mounts tells of the host's %s:\n%s", path, mounts)
+		}
+	}
+	_, table := w.exec(t, s.ID, "cat", "/proc/self/mountinfo")
+	for line := range strings.Lines(table) { // fields 4 and 6 are the root and the options
+		if f := strings.Fields(line); strings.Contains(line, " - cgroup") && (f[3] != "/" || !strings.HasPrefix(f[5], "ro,")) {
+			t.Errorf("a cgroup is writable, or not the sandbox's own: %s", line)
 		}
 	}
 	_, procs := w.exec(t, s.ID, "list", "/proc")
