@@ -2099,6 +2099,10 @@ components:
           type: string
         error:
           $ref: "#/components/schemas/Detail"
+        envd_access_token:
+          type: string
+        traffic_access_token:
+          type: string
       required:
         - index
     BuildStatusAnswer:
@@ -3315,6 +3319,12 @@ components:
           type: string
         updated_at:
           type: string
+        resources:
+          $ref: "#/components/schemas/TemplateResources"
+        warnings:
+          type: array
+          items:
+            type: string
       required:
         - job_id
         - status
@@ -3455,6 +3465,10 @@ components:
           $ref: "#/components/schemas/ImageConfig"
         reused:
           type: boolean
+        warnings:
+          type: array
+          items:
+            type: string
     KeyValue:
       type: object
       properties:
@@ -3718,6 +3732,8 @@ components:
           type: string
         mem:
           type: string
+        shm:
+          type: string
         limit:
           $ref: "#/components/schemas/Limit"
     Quota:
@@ -3931,6 +3947,8 @@ components:
           format: int64
         reason:
           type: string
+        files_only:
+          type: boolean
     Ret:
       type: object
       properties:
@@ -3983,6 +4001,8 @@ components:
           type: string
         access_token_sha256:
           type: string
+        guest_needs_key:
+          type: boolean
         mask_request_host:
           type: string
       required:
@@ -4098,6 +4118,11 @@ components:
           type: string
         traffic_access_token:
           type: string
+        shm_bytes:
+          type: integer
+          format: int64
+        start_exit:
+          $ref: "#/components/schemas/StartExit"
       required:
         - sandbox_id
         - status
@@ -4191,6 +4216,10 @@ components:
           type: string
         secure:
           type: boolean
+        exposed_ports:
+          type: array
+          items:
+            type: integer
         annotations:
           type: object
           additionalProperties:
@@ -4253,6 +4282,10 @@ components:
           type: string
         secure:
           type: boolean
+        exposed_ports:
+          type: array
+          items:
+            type: integer
         annotations:
           type: object
           additionalProperties:
@@ -4620,6 +4653,17 @@ components:
       required:
         - key
         - max_skew
+    StartExit:
+      type: object
+      properties:
+        exit_code:
+          type: integer
+        signal:
+          type: string
+        ended_at:
+          type: string
+      required:
+        - exit_code
     TCAnswer:
       type: object
       properties:
@@ -4680,6 +4724,8 @@ components:
           items:
             $ref: "#/components/schemas/Replica"
         create_request: {}
+        resources:
+          $ref: "#/components/schemas/TemplateResources"
     TemplateAnswer:
       type: object
       properties:
@@ -4728,6 +4774,8 @@ components:
           items:
             $ref: "#/components/schemas/Replica"
         create_request: {}
+        resources:
+          $ref: "#/components/schemas/TemplateResources"
       required:
         - requestID
         - ret
@@ -4909,6 +4957,26 @@ components:
         - requestID
         - ret
         - data
+    TemplateResources:
+      type: object
+      properties:
+        milli_cpu:
+          type: integer
+          format: int64
+        mem_bytes:
+          type: integer
+          format: int64
+        disk_bytes:
+          type: integer
+          format: int64
+        shm_bytes:
+          type: integer
+          format: int64
+      required:
+        - milli_cpu
+        - mem_bytes
+        - disk_bytes
+        - shm_bytes
     TerminalSize:
       type: object
       properties:

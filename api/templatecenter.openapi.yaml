@@ -706,6 +706,8 @@ components:
           type: string
         mem:
           type: string
+        shm:
+          type: string
         limit:
           $ref: "#/components/schemas/Limit"
     RLimit:
