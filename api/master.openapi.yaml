@@ -527,6 +527,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: inspect
+          in: query
+          description: "false: the stored state only, without asking the host"
+          required: false
+          schema:
+            type: boolean
       responses:
         "200":
           description: OK

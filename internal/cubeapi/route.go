@@ -95,7 +95,7 @@ func (c *HostClient) GuestToken(ctx context.Context, id, apiKey string) (string,
 	user := c.caller
 	user.header, user.secret = HeaderAPIKey, apiKey
 	var a SandboxAnswer
-	if err := user.call(ctx, http.MethodGet, PathSandboxInfo+"?tokens=true&sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Sandbox == nil {
+	if err := user.call(ctx, http.MethodGet, PathSandboxInfo+"?tokens=true&inspect=false&sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Sandbox == nil {
 		return "", err
 	}
 	return a.Sandbox.AccessToken, nil

@@ -150,7 +150,7 @@ func (c *Cubelet) beginCheckpointLocked(key startKey, e entry) {
 		return
 	}
 	e.ID, e.AccessToken = id.New("i"), id.Secret("", 32) // the program must not find its guest open
-	e.Hostname, e.TemplateID = e.ID, "" // it counts for no pool
+	e.Hostname, e.TemplateID = e.ID, ""                  // it counts for no pool
 	var err error
 	if e.Network, err = c.nets.Reserve(e.ID); err != nil {
 		return // the next create tries again

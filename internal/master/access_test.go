@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 func TestGuestTokenByRequestAndSetting(t *testing.T) {
@@ -109,6 +110,9 @@ func TestInfoShowsWhatTheHostReportsNow(t *testing.T) {
 		h.life.before = nil
 		h.boxes[id].State, h.boxes[id].Reason = hostpb.SandboxState_SANDBOX_STATE_EXITED, "oom"
 	})
+	if token, err := cubeapi.NewHostClient(r.front.URL, hostToken).GuestToken(t.Context(), id, apiKey); token == "" || err != nil || r.state(id) != sandbox.Running {
+		t.Errorf("the proxy's lookup of the token must not ask the host: %q, %v, %s", token, err, r.state(id))
+	}
 	if s := r.info(id); s.Status == "RUNNING" || s.Reason != "oom" {
 		t.Errorf("after the sandbox died: %+v", s)
 	}

@@ -25,7 +25,7 @@ const inspectTimeout = 2 * time.Second
 
 func (m *Master) serveInfo(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	answer, err := m.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true")
+	answer, err := m.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false")
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
@@ -34,8 +34,8 @@ func (m *Master) serveInfo(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// info describes a sandbox from its row and from what its host reports now.
-func (m *Master) info(ctx context.Context, id string, tokens bool) (answer cubeapi.SandboxAnswer, err error) {
+// info describes a sandbox from its row and, with inspect, from what its host reports now.
+func (m *Master) info(ctx context.Context, id string, tokens, inspect bool) (answer cubeapi.SandboxAnswer, err error) {
 	if err := checkID(id); err != nil {
 		return answer, err
 	}
@@ -55,7 +55,7 @@ func (m *Master) info(ctx context.Context, id string, tokens bool) (answer cubea
 		return err
 	})
 	var exit *hostpb.StartExit
-	if err == nil && responsive && slices.Contains(holdsStill, s.State) {
+	if err == nil && inspect && responsive && slices.Contains(holdsStill, s.State) {
 		s, exit, err = m.inspect(ctx, s, f)
 	}
 	if err != nil {

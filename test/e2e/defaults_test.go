@@ -193,7 +193,7 @@ func (c *cluster) echoesAfterUpgrade(id string, port int) bool {
 
 // checkStop relies on the server that checkLoopbackServers left running.
 func (c *cluster) checkStop(id string) {
-	if err := c.cmds[0].Process.Signal(syscall.SIGINT); err != nil {
+	if err := syscall.Kill(-c.cmds[0].Process.Pid, syscall.SIGINT); err != nil { // Ctrl-C reaches the whole process group
 		c.t.Fatal(err)
 	}
 	if err := c.cmds[0].Wait(); err != nil || !strings.Contains(c.log("up"), "Kept 1 running sandbox") {

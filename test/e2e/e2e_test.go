@@ -128,7 +128,7 @@ func (c *cluster) spawn(name, role string, env ...string) *exec.Cmd {
 	}
 	cmd := exec.Command(filepath.Join(c.bin, "paddock"), role)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(slices.Clone(c.env), env...), log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	c.spawned[name] = time.Now()
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)

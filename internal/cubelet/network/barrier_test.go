@@ -2,6 +2,7 @@ package network_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -42,6 +44,7 @@ func namespaceOf(t *testing.T, n network.Network) netns.NsHandle {
 type sniffer struct {
 	t       *testing.T
 	sockets []int
+	ignored string // a label that is not reported
 }
 
 func newSniffer(t *testing.T, namespaces ...netns.NsHandle) *sniffer {
@@ -59,8 +62,23 @@ func newSniffer(t *testing.T, namespaces ...netns.NsHandle) *sniffer {
 	return s
 }
 
-// probes returns the labels of the probes delivered since the last call. A veth
-// delivers a packet within the sender's system call, so there is nothing to await.
+// await returns the labels of the probes delivered since the last call, once there
+// are n. A loaded kernel may defer delivery, so forbidden probes can arrive here too.
+func (s *sniffer) await(n int) (labels []string) {
+	var ready []unix.PollFd
+	for _, fd := range s.sockets {
+		ready = append(ready, unix.PollFd{Fd: int32(fd), Events: unix.POLLIN})
+	}
+	for len(labels) < n {
+		if count, err := unix.Poll(ready, 60_000); count == 0 && err == nil {
+			break
+		}
+		labels = slices.Compact(slices.Sorted(slices.Values(append(labels, s.probes()...))))
+	}
+	return labels
+}
+
+// probes returns the labels of the probes delivered since the last call.
 func (s *sniffer) probes() (labels []string) {
 	buffer := make([]byte, 2048)
 	for _, fd := range s.sockets {
@@ -71,7 +89,7 @@ func (s *sniffer) probes() (labels []string) {
 			}
 			check(s.t, err)
 			icmpError := n > 20 && buffer[9] == unix.IPPROTO_ICMP && buffer[20] == 3 // it quotes a probe
-			if _, label, ok := bytes.Cut(buffer[:n], []byte("probe ")); ok && !icmpError {
+			if _, label, ok := bytes.Cut(buffer[:n], []byte("probe ")); ok && !icmpError && string(label) != s.ignored {
 				labels = append(labels, string(label))
 			}
 		}
@@ -121,6 +139,7 @@ func checkDamage(r *rig, everyPart bool) {
 	enableIPv6(t, r.host, fmt.Sprintf("pd%s-%d", r.tag, shut.Slot), "fe80::1")
 	enableIPv6(t, shutNS, "eth0", "fe80::2")
 	s := newSniffer(t, r.host, r.world, namedNS)
+	s.ignored = "udp4 " + public + ":53"
 
 	damages := []string{"flush ruleset", "flush ruleset\n" + stale, "flush chain " + table + " shut"}
 	if everyPart {
@@ -153,7 +172,6 @@ func checkDamage(r *rig, everyPart bool) {
 		if got := outside.probes(); len(got) > 0 {
 			t.Errorf("after %.40q a query bypassed the resolver", damage)
 		}
-		s.probes()
 
 		check(t, r.p.Permit(t.Context(), nil))
 		if lost, restored := r.p.RuleCounts(); lost != int64(i+1) || restored != lost {
@@ -162,7 +180,7 @@ func checkDamage(r *rig, everyPart bool) {
 		sendProbe(t, namedNS, "udp4", public+":7002")
 		sendProbe(t, openNS, "udp4", lanToo+":7002")
 		sendProbe(t, openNS, "udp4", other+":7002")
-		if got, want := s.probes(), []string{"udp4 " + lanToo + ":7002", "udp4 " + public + ":7002"}; !slices.Equal(got, want) {
+		if got, want := s.await(2), []string{"udp4 " + lanToo + ":7002", "udp4 " + public + ":7002"}; !slices.Equal(got, want) {
 			t.Errorf("restored after %.40q: delivered %q, want %q", damage, got, want)
 		}
 	}
@@ -194,7 +212,7 @@ func TestLinksOfAnEarlierReleaseGetTheBarrier(t *testing.T) {
 	check(t, os.WriteFile("/proc/sys/net/ipv4/conf/"+link.Attrs().Name+"/drop_unicast_in_l2_multicast", []byte("0"), 0o644))
 	s := newSniffer(t, l.host)
 	delivered := func() bool { sendProbe(t, namespaceOf(t, n), "udp4", uplink+":7001"); return len(s.probes()) > 0 }
-	if !delivered() {
+	if !delivered() && len(s.await(1)) == 0 {
 		t.Fatal("the link without a barrier delivers nothing")
 	}
 	for range 2 { // the second process finds a barrier
@@ -206,4 +224,21 @@ func TestLinksOfAnEarlierReleaseGetTheBarrier(t *testing.T) {
 			t.Error("the host is reached")
 		}
 	}
+}
+
+func TestACancelledChangeIsNoLoss(t *testing.T) {
+	withRig(t, "f0e9", func(r *rig) {
+		n := r.sandbox("it", network.Policy{Internet: true})
+		for i := range 40 { // the deadlines fall before, in and after the run of nft
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i)*750*time.Microsecond)
+			err := r.p.Permit(ctx, map[network.Network]network.Policy{n: {Internet: true, Deny: list(fmt.Sprintf("192.0.2.%d/32", i))}})
+			if cancel(); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+				t.Error(err)
+			}
+		}
+		check(t, r.p.Permit(t.Context(), nil))
+		if lost, _ := r.p.RuleCounts(); lost != 0 {
+			t.Errorf("%d losses with no other writer", lost)
+		}
+	})
 }

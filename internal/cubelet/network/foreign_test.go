@@ -62,7 +62,7 @@ func TestOtherFirewallsAreFoundAndTheirCommandsWork(t *testing.T) {
 			{dockerChains, "Docker", "iptables -I DOCKER-USER -i pd+ -j ACCEPT", []firewall.Traffic{firewall.Egress}, ""},
 			{"iptables -P FORWARD DROP; iptables -A FORWARD -i pd+ -j ACCEPT", "iptables", "iptables -I FORWARD -o pd+ -j ACCEPT", []firewall.Traffic{firewall.Egress}, ""},
 			{"iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -j REJECT", "iptables", "iptables -I INPUT -i pd+ -p udp --dport 20053 -j ACCEPT", []firewall.Traffic{firewall.DNS, firewall.Replies}, ""},
-			{nftChains, "nftables", `nft 'insert rule inet filter forward iifname "pd*" accept'`, []firewall.Traffic{firewall.Egress, firewall.DNS}, ""},
+			{nftChains, "nftables", `nft 'insert rule inet filter forward iifname pd* accept'`, []firewall.Traffic{firewall.Egress, firewall.DNS}, ""},
 			{
 				ufwChains, "ufw", "ufw route allow in on pd+",
 				[]firewall.Traffic{firewall.Egress, firewall.DNS},
@@ -71,7 +71,7 @@ func TestOtherFirewallsAreFoundAndTheirCommandsWork(t *testing.T) {
 			{
 				firewalldChains, "firewalld", "firewall-cmd --permanent --zone=trusted --add-interface=pd+",
 				[]firewall.Traffic{firewall.Egress},
-				`nft 'insert rule inet firewalld zones iifname "pd*" goto trusted'`,
+				`nft 'insert rule inet firewalld zones iifname pd* goto trusted'`,
 			},
 			// Last, because a flush leaves legacy tables.
 			{strings.ReplaceAll(dockerChains, "iptables", "iptables-legacy"), "Docker", "iptables-legacy -I DOCKER-USER -i pd+ -j ACCEPT", []firewall.Traffic{firewall.Egress}, ""},

@@ -131,10 +131,20 @@ func (p *Pool) Close(ctx context.Context) error {
 	return errors.Join(p.dropSpares(anySpare), p.nft(ctx, strings.NewReader(script), "-f", "-"))
 }
 
-// nft changes the rules, one change at a time.
+// nftTimeout bounds one run of nft.
+const nftTimeout = time.Minute
+
+// nft changes the rules, one change at a time. A change that has started is finished
+// even if ctx ends: nft might be killed after its commit, and the watch would then
+// take that commit for another program's.
 func (p *Pool) nft(ctx context.Context, in io.Reader, args ...string) error {
 	p.changing.Lock()
 	defer p.changing.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), nftTimeout)
+	defer cancel()
 	c := exec.CommandContext(ctx, "nft", args...)
 	c.Stdin, c.WaitDelay = in, time.Second
 	return p.watch.transaction(func() error {

@@ -24,16 +24,26 @@ type Process struct {
 // Find returns the process that has number pid now; ok is false when there is
 // none, or only its remains.
 func Find(pid int) (p Process, ok bool) {
+	p, err := lookUp(pid)
+	return p, err == nil && p.PID != 0
+}
+
+// lookUp returns the zero Process if no live process has that number, and an error
+// if it cannot tell, as when this process is out of file descriptors.
+func lookUp(pid int) (Process, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
+		return Process{}, nil
+	}
 	if err != nil {
-		return Process{}, false
+		return Process{}, err
 	}
 	// The command's name, in brackets, may hold anything.
 	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
 	if len(fields) < 20 || fields[0] == "Z" || fields[0] == "X" {
-		return Process{}, false
+		return Process{}, nil
 	}
-	return Process{pid, fields[19] + "@" + boot()}, true
+	return Process{pid, fields[19] + "@" + boot()}, nil
 }
 
 // boot names this start of the machine: a number and a time of birth may meet
@@ -46,10 +56,11 @@ var boot = sync.OnceValue(func() string {
 	return strings.TrimSpace(string(b))
 })
 
-// Alive reports whether p still runs.
+// Alive reports whether p may still run. It is false only on proof, because
+// callers delete a sandbox whose kernel is dead.
 func (p Process) Alive() bool {
-	now, ok := Find(p.PID)
-	return ok && p.PID > 0 && now == p
+	now, err := lookUp(p.PID)
+	return p.PID > 0 && (err != nil || now == p)
 }
 
 // Wait returns nil when p has ended, or ctx's error. It costs no thread.
@@ -96,8 +107,8 @@ func (p Process) Kill() error {
 		return fmt.Errorf("process %d: %w", p.PID, err)
 	}
 	defer unix.Close(fd)
-	if !p.Alive() {
-		return nil
+	if now, err := lookUp(p.PID); err != nil || now != p { // the number may be another process's
+		return err
 	}
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("kill %d: %w", p.PID, err)

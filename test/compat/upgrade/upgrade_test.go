@@ -110,7 +110,7 @@ func populate(in *installation, image string) *stored {
 	for url, want := range map[string]string{
 		in.master + "/cube/template?template_id=box": `"alias":"box"`,
 		in.master + "/cube/sandbox/list":             s.pausedWithFiles,
-		in.master + "/cube/snapshots":            s.snapshot,
+		in.master + "/cube/snapshots":                s.snapshot,
 		in.master + "/cube/audit":                    s.pausedWithMemory,
 		in.cloud + projects:                          `"name":"site"`,
 	} {

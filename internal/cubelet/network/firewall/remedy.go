@@ -53,10 +53,11 @@ func (t *table) reachesFirst(from, target string) bool {
 // accept returns the commands that accept the traffic at the top of a chain.
 func (t *table) accept(chain string, traffic Traffic, port int) (commands []string) {
 	if t.program == "" {
+		// No double quotes: a log line would escape them, and nft needs none here.
 		for _, match := range map[Traffic][]string{
-			Egress:  {`iifname "pd*"`, `oifname "pd*"`},
-			DNS:     {fmt.Sprintf(`iifname "pd*" udp dport %d`, port), fmt.Sprintf(`iifname "pd*" tcp dport %d`, port)},
-			Replies: {`iifname "pd*" ct state established,related`},
+			Egress:  {`iifname pd*`, `oifname pd*`},
+			DNS:     {fmt.Sprintf(`iifname pd* udp dport %d`, port), fmt.Sprintf(`iifname pd* tcp dport %d`, port)},
+			Replies: {`iifname pd* ct state established,related`},
 		}[traffic] {
 			commands = append(commands, fmt.Sprintf("nft 'insert rule %s %s %s %s accept'", t.family, t.name, chain, match))
 		}
