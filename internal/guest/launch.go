@@ -74,7 +74,7 @@ func (g *Guest) prepare(l launch) (program, error) {
 // environment merges, each over the one before: the guest's own variables, the
 // defaults of a container, the image's and the sandbox's, and the request's.
 func environment(v values, l launch, hostname string) (map[string]string, error) {
-	env := map[string]string{}
+	env := make(map[string]string, len(v.envs)+len(l.config.GetEnvs()))
 	for _, kv := range v.base {
 		if key, value, ok := strings.Cut(kv, "="); ok && key != "" {
 			env[key] = value

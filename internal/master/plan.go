@@ -349,7 +349,9 @@ func (p *plan) merge() error {
 		asked, run, p.workingDir = c.Resources, run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, p.workingDir)
 		add(c.Envs)
 	}
-	p.command = slices.Concat(run.entrypoint, run.args)
+	if p.command = run.args; len(run.entrypoint) > 0 {
+		p.command = slices.Concat(run.entrypoint, run.args)
+	}
 	maps.Copy(p.envs, p.req.Envs)
 	p.annotations = p.req.Annotations
 	if t.Overrides != nil {

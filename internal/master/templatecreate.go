@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -298,10 +299,11 @@ func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
 			return "", fault.New(fault.Unsupported, "volumes %.64q: sandboxes have no volume but %s, an empty_dir", v.Name, cubeapi.VolumeRootfs)
 		}
 		var e cubeapi.EmptyDir
-		if err := json.Unmarshal(dir, &e); err != nil {
-			return "", fault.Wrap(fault.InvalidInput, err, "volumes %s: empty_dir", v.Name)
+		left, err := decode.JSON(dir, &e)
+		if err != nil {
+			return "", fmt.Errorf("volumes %s: empty_dir: %w", v.Name, err)
 		}
-		if left := serve.Unknown(dir, e); e.Medium != 0 || len(left) > 0 {
+		if e.Medium != 0 || len(left) > 0 {
 			return "", fault.New(fault.Unsupported, "volumes %s: empty_dir has a size_limit and the medium 0 only", v.Name)
 		}
 		if size, err = oneOf("size_limit", size, "size_limit", e.SizeLimit); err != nil {

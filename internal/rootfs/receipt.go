@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/decode"
 )
 
 // ReceiptVersion changes when a field changes its meaning.
@@ -74,8 +75,11 @@ const maxReceipt = 256 << 20
 // anything else.
 func ReadReceipt(r io.Reader) (*Receipt, error) {
 	var out Receipt
-	d := json.NewDecoder(io.LimitReader(r, maxReceipt))
-	if err := d.Decode(&out); err != nil {
+	text, err := io.ReadAll(io.LimitReader(r, maxReceipt))
+	if err == nil {
+		_, err = decode.JSON(text, &out) // a receipt may have been uploaded
+	}
+	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "receipt of an image")
 	}
 	if out.Version != ReceiptVersion {

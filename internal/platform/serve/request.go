@@ -3,7 +3,6 @@ package serve
 import (
 	"bytes"
 	"net/http"
-	"reflect"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -48,11 +47,4 @@ func ReadOptionalJSON(r *http.Request, limit int64, v any) error {
 		_, err = decode.JSON(body, v)
 	}
 	return err
-}
-
-// Unknown returns the fields of a JSON value that the type of v does not have, up
-// to the first value that cannot be decoded.
-func Unknown(body []byte, v any) []string {
-	unknown, _ := decode.JSON(body, reflect.New(reflect.TypeOf(v)).Interface()) // the caller's own decoding reports errors
-	return unknown
 }

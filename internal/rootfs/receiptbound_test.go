@@ -1,0 +1,18 @@
+package rootfs_test
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/internal/rootfs"
+)
+
+func TestHostileReceiptsStayWithinTheMemoryBound(t *testing.T) {
+	for name, body := range decodetest.JSON(reflect.TypeFor[rootfs.Receipt](), 256<<10, nil) {
+		if err := decodetest.Within(len(body), func() { _, _ = rootfs.ReadReceipt(bytes.NewReader(body)) }); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
