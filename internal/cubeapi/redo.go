@@ -16,7 +16,7 @@ import (
 type RedoRequest struct {
 	RequestID         string   `json:"requestID"`
 	TemplateID        string   `json:"template_id"` // or its alias
-	DistributionScope []string `json:"distribution_scope,omitempty"`
+	DistributionScope []string `json:"distribution_scope,omitempty" max:"10000"`
 	FailedOnly        bool     `json:"failed_only,omitempty"`
 	RegistryUsername  string   `json:"registry_username,omitempty"`
 	RegistryPassword  string   `json:"registry_password,omitempty"` // never stored, never logged

@@ -25,7 +25,7 @@ type SandboxCreateRequest struct {
 	Ports       []int32           `json:"exposed_ports,omitempty"`
 	Annotations map[string]string `json:"annotations,omitempty"`
 	Labels      map[string]string `json:"labels,omitempty"`
-	Envs        map[string]string `json:"create_time_env_vars,omitempty"`
+	Envs        map[string]string `json:"create_time_env_vars,omitempty" max:"10000"`
 	Containers  []Container       `json:"containers,omitempty" max:"1"` // at most one
 	Scope       []string          `json:"distribution_scope,omitempty"` // hosts, or zones
 	Affinity    *Affinity         `json:"affinity,omitempty"`
@@ -44,9 +44,9 @@ type SandboxCreateRequest struct {
 // sandbox has one container. Command and args follow ContainerOverride.
 type Container struct {
 	Name      string     `json:"name,omitempty"`
-	Command   []string   `json:"command,omitempty"`
-	Args      []string   `json:"args,omitempty"`
-	Envs      []KeyValue `json:"envs,omitempty"`
+	Command   []string   `json:"command,omitempty" max:"32768"`
+	Args      []string   `json:"args,omitempty" max:"32768"`
+	Envs      []KeyValue `json:"envs,omitempty" max:"10000"`
 	Resources *Quantity  `json:"resources,omitempty"`
 
 	// These take the place of the template's.
@@ -194,7 +194,7 @@ type ExecRequest struct {
 	RequestID string            `json:"requestID"`
 	SandboxID string            `json:"sandbox_id" api:"required"`
 	Command   []string          `json:"command" api:"required"`
-	Envs      map[string]string `json:"envs,omitempty"`
+	Envs      map[string]string `json:"envs,omitempty" max:"10000"`
 	Cwd       string            `json:"cwd,omitempty"`
 	User      string            `json:"user,omitempty"`
 	Stdin     []byte            `json:"stdin,omitempty"` // all of it; not with ContentExecInput

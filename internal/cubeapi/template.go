@@ -15,7 +15,7 @@ type FromImageRequest struct {
 	NetworkType       string             `json:"network_type,omitempty"`  // tap, the default, is the only one
 	WritableLayerSize string             `json:"writable_layer_size"`     // 1G, 20Gi, 512Mi; a bare number counts in Gi
 	ExposedPorts      []int              `json:"exposed_ports,omitempty"`
-	DistributionScope []string           `json:"distribution_scope,omitempty"`
+	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"`
 	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
 	Priority          int                `json:"priority,omitempty"`     // -100 to 100; of those that wait, the higher is built first
 	Envd              string             `json:"-"`                      // the agent of its sandboxes, in place of the usual one; it goes beside the JSON
@@ -33,10 +33,10 @@ type FromImageRequest struct {
 // the image's entrypoint and drops its arguments; args alone take the place of
 // the arguments.
 type ContainerOverride struct {
-	Command    []string   `json:"command,omitempty"`
-	Args       []string   `json:"args,omitempty"`
+	Command    []string   `json:"command,omitempty" max:"32768"`
+	Args       []string   `json:"args,omitempty" max:"32768"`
 	WorkingDir string     `json:"working_dir,omitempty"`
-	Envs       []KeyValue `json:"envs,omitempty"`
+	Envs       []KeyValue `json:"envs,omitempty" max:"10000"`
 	Resources  *Quantity  `json:"resources,omitempty"`
 	Probe      *Probe     `json:"probe,omitempty"` // how each sandbox shows that its program serves
 

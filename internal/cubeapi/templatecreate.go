@@ -12,7 +12,7 @@ type TemplateCreateRequest struct {
 	InstanceType string              `json:"instance_type,omitempty"`
 	Driver       string              `json:"driver,omitempty"` // the runtime of its sandboxes; default: that of their host
 	NetworkType  string              `json:"network_type,omitempty"`
-	Scope        []string            `json:"distribution_scope,omitempty"`
+	Scope        []string            `json:"distribution_scope,omitempty" max:"10000"`
 	Containers   []TemplateContainer `json:"containers" api:"required"` // one
 	Volumes      []Volume            `json:"volumes,omitempty"`         // cube_rootfs_rw, the writable layer
 	// Annotations: com.exposed_ports (80:443), cube.master.rootfs.writable_layer_size,

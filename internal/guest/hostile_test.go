@@ -19,11 +19,7 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 		req, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, bytes.NewReader(body)), httptest.NewRecorder()
 		req.Header.Set("Content-Type", kind)
 		req.ProtoMajor = 2
-		factor := 20
-		if strings.HasSuffix(name, "envs distinct") || strings.HasSuffix(name, `envs {} of "\"#\":\"\""`) {
-			factor = 35 // a valid environment is copied when it is merged with the sandbox's
-		}
-		if err := decodetest.WithinFactor(factor, len(body), func() { h.ServeHTTP(w, req) }); err != nil {
+		if err := decodetest.Within(len(body), func() { h.ServeHTTP(w, req) }); err != nil {
 			t.Errorf("%s as %s, %s: %v: %d %.150q", path, kind, name, err, w.Code, w.Body)
 		}
 		if w.Code == http.StatusUnsupportedMediaType || strings.Contains(w.Body.String(), "json: cannot") {

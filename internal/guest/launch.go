@@ -71,9 +71,15 @@ func (g *Guest) prepare(l launch) (program, error) {
 	return p, nil
 }
 
+// maxEnvs bounds a request's variables, whose copies cost many times their size.
+const maxEnvs = 10_000
+
 // environment merges, each over the one before: the guest's own variables, the
 // defaults of a container, the image's and the sandbox's, and the request's.
 func environment(v values, l launch, hostname string) (map[string]string, error) {
+	if n := len(l.config.GetEnvs()); n > maxEnvs {
+		return nil, badInput("envs has %d entries, at most %d", n, maxEnvs)
+	}
 	env := make(map[string]string, len(v.envs)+len(l.config.GetEnvs()))
 	for _, kv := range v.base {
 		if key, value, ok := strings.Cut(kv, "="); ok && key != "" {

@@ -42,25 +42,13 @@ func sendWithin(t *testing.T, m *master.Master, name, method, path, kind string,
 	for header, value := range map[string]string{cubeapi.HeaderAPIKey: apiKey, cubeapi.HeaderHostToken: hostToken, cubeapi.HeaderCallbackToken: callbackToken, "Content-Type": kind} {
 		req.Header.Set(header, value)
 	}
-	if err := decodetest.WithinFactor(factorOf(name), len(body), func() { m.Handler().ServeHTTP(duplexRecorder{w}, req) }); err != nil {
+	if err := decodetest.Within(len(body), func() { m.Handler().ServeHTTP(duplexRecorder{w}, req) }); err != nil {
 		t.Errorf("%s %s, %s: %v: %d %.150s", method, path, name, err, w.Code, w.Body)
 	}
 	if w.Code == http.StatusInternalServerError || strings.Contains(w.Body.String(), "json: cannot") {
 		t.Errorf("%s %s, %s: %d %.300s", method, path, name, w.Code, w.Body)
 	}
 	return w
-}
-
-// factorOf returns the bound for a body. Some valid requests exceed 20 after they
-// were decoded, when the master merges, fingerprints and stores tens of thousands of
-// tiny entries. Most of that is garbage, which the measurement includes.
-func factorOf(name string) int {
-	tinyVariables := strings.HasSuffix(name, `create_time_env_vars {} of "\"#\":\"\""`)
-	field, emptyStrings := strings.CutSuffix(name, ` [] of "\"\""`)
-	if tinyVariables || emptyStrings && (field == ".distribution_scope" || strings.HasSuffix(field, ".args")) {
-		return 80
-	}
-	return 20
 }
 
 type duplexRecorder struct{ *httptest.ResponseRecorder }
@@ -116,6 +104,21 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 	}
 
 	// A batch multiplies one request by its count.
-	many := fmt.Sprintf(`{"template_id":%q,"count":1000,"containers":[{"args":[%s""]}]}`, job.TemplateID, strings.Repeat(`"",`, 100_000))
+	many := fmt.Sprintf(`{"template_id":%q,"count":1000,"containers":[{"args":[%s""]}]}`, job.TemplateID, strings.Repeat(`"argument",`, 30_000))
 	sendWithin(t, m, "count", http.MethodPost, cubeapi.PathSandboxBatch, "application/json", []byte(many))
+
+	// Valid requests with the most entries get as far as the scheduler.
+	var variables strings.Builder
+	for i := range 9_999 {
+		fmt.Fprintf(&variables, `"V%d":"%030d",`, i, i)
+	}
+	for name, fields := range map[string]string{
+		"10000 variables": `"create_time_env_vars":{` + variables.String() + `"A":""}`,
+		"32768 arguments": `"containers":[{"args":[` + strings.Repeat(`"argument",`, 32_767) + `""]}]`,
+	} {
+		w := sendWithin(t, m, name, http.MethodPost, cubeapi.PathSandbox, "application/json", fmt.Appendf(nil, `{"template_id":%q,%s}`, job.TemplateID, fields))
+		if w.Code != http.StatusServiceUnavailable {
+			t.Errorf("%s: %d %.300s", name, w.Code, w.Body)
+		}
+	}
 }

@@ -16,15 +16,12 @@ import (
 // Within returns an error if handle, which handles a body of size bytes, allocates
 // more than 20 times that size plus the fixed allowance. It counts garbage, and the
 // allocations of other goroutines, so parallel tests must not use it.
-func Within(size int, handle func()) error { return WithinFactor(20, size, handle) }
-
-// WithinFactor is Within for another factor.
-func WithinFactor(factor, size int, handle func()) error {
+func Within(size int, handle func()) error {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	handle()
 	runtime.ReadMemStats(&after)
-	if used := int(after.TotalAlloc - before.TotalAlloc); used > overhead*(factor*size+decode.Allowance) {
+	if used := int(after.TotalAlloc - before.TotalAlloc); used > overhead*(20*size+decode.Allowance) {
 		return fmt.Errorf("%d bytes allocated for a body of %d bytes: %d times its size", used, size, used/max(size, 1))
 	}
 	return nil
