@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -64,7 +65,7 @@ func (c *Config) check() []error {
 func (c *Config) checkAuth(k *checker) {
 	key := c.Auth.APIKey
 	k.require(key == "" || apiKeyForm.MatchString(key.Reveal()), "auth.api_key", key, "must be e2b_ and at least 16 lower-case hex digits: the SDKs refuse other forms")
-	_, err := strconv.ParseBool(c.Auth.OpenGuests)
+	_, err := input.Bool(c.Auth.OpenGuests)
 	k.require(err == nil || c.Auth.OpenGuests == OpenGuestsAuto, "auth.open_guests", c.Auth.OpenGuests, "must be true, false or auto")
 	k.token("auth.callback_token", c.Auth.CallbackToken)
 	k.token("auth.host_token", c.Auth.HostToken)

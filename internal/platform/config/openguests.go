@@ -1,6 +1,6 @@
 package config
 
-import "strconv"
+import "github.com/paddock-dev/paddock/internal/input"
 
 // OpenGuestsAuto leaves auth.open_guests to the age of the database.
 const OpenGuestsAuto = "auto"
@@ -8,6 +8,6 @@ const OpenGuestsAuto = "auto"
 // GuestsOpen reports whether auth.open_guests is true. Auto counts as false until
 // the master's start has resolved it.
 func (a Auth) GuestsOpen() bool {
-	open, err := strconv.ParseBool(a.OpenGuests)
+	open, err := input.Bool(a.OpenGuests)
 	return err == nil && open
 }
