@@ -75,15 +75,12 @@ func (a *app) describeAPIKey(dir *datadir.Dir, p *process) string {
 	return where
 }
 
-// runCubelet runs the cubelet and reports what its stop did with the sandboxes.
-func (p *process) runCubelet() serve.Func {
-	return func(ctx context.Context) error {
-		err := p.cubelet.Run(ctx)
-		r := p.cubelet.Stopped()
-		p.log.InfoContext(ctx, "cubelet stopped", slog.Int("left_running", r.Running), slog.Int("left_paused", r.Paused), slog.Int("deleted", r.Deleted))
-		fmt.Fprint(p.stderr, describeStop(r))
-		return err
-	}
+// reportStop says what the stop did with the sandboxes. It comes last, after the log
+// lines of the roles that stop.
+func (a *app) reportStop(ctx context.Context, p *process) {
+	r := p.cubelet.Stopped()
+	p.log.InfoContext(ctx, "cubelet stopped", slog.Int("left_running", r.Running), slog.Int("left_paused", r.Paused), slog.Int("deleted", r.Deleted))
+	fmt.Fprint(a.stderr, describeStop(r))
 }
 
 func describeStop(r cubelet.StopReport) (text string) {

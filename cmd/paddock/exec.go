@@ -59,11 +59,16 @@ func (a *app) execCommand() *cobra.Command {
 			switch {
 			case timeout < 0:
 				return fault.New(fault.InvalidInput, "--timeout %s: must not be negative", timeout)
+			case timeout > inputTimeout && !detach:
+				return fault.New(fault.InvalidInput, "--timeout %s: at most 24h; for a command without a limit use --detach", timeout)
 			case onTerminal && !interactive:
 				return fault.New(fault.InvalidInput, "-t goes with -i: a terminal without input is none")
 			case detach && interactive:
 				return fault.New(fault.InvalidInput, "-d has no input: leave -i out")
 			case detach:
+				if c.Flags().Changed("timeout") {
+					a.warnf("--timeout has no effect with --detach; to limit the command, run it under timeout(1)")
+				}
 				return a.with(func(api *cubeapi.Client) error { return a.detached(c.Context(), api, r) })
 			}
 			return a.with(func(api *cubeapi.Client) error { return a.exec(c.Context(), api, r, stdin, onTerminal) })
@@ -72,7 +77,7 @@ func (a *app) execCommand() *cobra.Command {
 	f := c.Flags()
 	a.pairFlags(f, &r.Envs, "env", "e", "environment variable")
 	f.StringVar(&r.Cwd, "cwd", "", "working directory")
-	f.StringVar(&r.User, "user", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
+	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
 	f.DurationVar(&timeout, "timeout", execTimeout, "end the command after this long; with -i the default is 24h")
 	f.BoolVarP(&interactive, "stdin", "i", false, "pass standard input to the command while it runs")
 	f.BoolVarP(&onTerminal, "tty", "t", false, "with -i: the command runs on a terminal")

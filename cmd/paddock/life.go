@@ -40,10 +40,14 @@ func (a *app) pauseCommand() *cobra.Command {
 		return a.with(func(api *cubeapi.Client) error {
 			return each(given, func(id string) error {
 				s, err := api.Pause(c.Context(), cubeapi.PauseRequest{SandboxID: id, Memory: memory()})
-				if err == nil {
-					printf(a.stderr, "sandbox paused: %s, %d MiB kept\n", id, s.KeptBytes>>20)
+				if err != nil {
+					return err
 				}
-				return err
+				printf(a.stderr, "sandbox paused: %s, %d MiB kept\n", id, s.KeptBytes>>20)
+				if !s.Memory && memory() == nil {
+					a.warnf("only the files of %s are saved; its processes have ended", id)
+				}
+				return nil
 			})
 		})
 	}}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -66,7 +65,6 @@ func (a *app) roleCommands() []*cobra.Command {
 type process struct {
 	cfg     config.Config
 	log     *slog.Logger
-	stderr  io.Writer
 	metrics *prometheus.Registry
 	db      *store.Store
 	board   *progress.Memory // nil: Redis is the board, or each role has its own
@@ -100,7 +98,7 @@ func (a *app) runRoles(ctx context.Context, name string, roles []string) (err er
 	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
 		return err
 	}
-	p := &process{cfg: cfg, stderr: a.stderr, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
+	p := &process{cfg: cfg, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
 	for _, n := range loaded.Notices {
 		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))
 	}
@@ -124,7 +122,11 @@ func (a *app) runRoles(ctx context.Context, name string, roles []string) (err er
 	} else if err := a.announce(dir, p, name); err != nil {
 		return err
 	}
-	return serve.Group(ctx, p.log, p.parts...)
+	err = serve.Group(ctx, p.log, p.parts...)
+	if p.cubelet != nil {
+		a.reportStop(ctx, p)
+	}
+	return err
 }
 
 func bounded(stop func(context.Context) error) error {
@@ -294,7 +296,7 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 		grpc.ChainStreamInterceptor(auth.StreamServer(a.HostToken, a.InsecureOpen)),
 	)
 	hostpb.RegisterHostServiceServer(s, cubelet.NewServer(c))
-	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: p.runCubelet(), StopTime: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
+	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: c, StopTime: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
 	return nil
 }
 

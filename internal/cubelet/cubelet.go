@@ -71,7 +71,6 @@ type Cubelet struct {
 	news chan struct{}  // wakes the report
 
 	reported chan struct{} // see Reported
-	stopped  StopReport    // see Stopped
 
 	mu     sync.Mutex
 	live   map[string]*instance
@@ -86,8 +85,9 @@ type Cubelet struct {
 	room     host.Resources // allocatable: what is to be
 	count    counter
 	// createLimit is how many creates may be under way; 0: any number.
-	createLimit int64
-	closing     bool
+	createLimit   int64
+	closing       bool
+	deletedAtStop int // see Stopped
 }
 
 // Open takes the host over: it adopts the sandboxes that an earlier process

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 // state is where an instance stands on its host.
@@ -150,7 +151,7 @@ func (c *Cubelet) usable(id string) (*instance, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.state != running {
-		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", id, s.state, s.reason)
+		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is %s", id, sandbox.Describe(s.state, s.reason))
 	}
 	return s, nil
 }

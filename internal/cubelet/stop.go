@@ -14,13 +14,17 @@ type StopReport struct {
 	Deleted int // deleted because cubelet.on_stop is kill
 }
 
-// Stopped returns what the stop did. Call it after Run has returned.
-func (c *Cubelet) Stopped() StopReport { return c.stopped }
-
-// census counts the sandboxes that run and those that are paused.
-func (c *Cubelet) census() (active, saved int) {
+// Stopped returns what the stop did, or has done so far if Run has not returned.
+func (c *Cubelet) Stopped() StopReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	r := StopReport{Deleted: c.deletedAtStop}
+	r.Running, r.Paused = c.censusLocked()
+	return r
+}
+
+// censusLocked counts the sandboxes that run and those that are paused.
+func (c *Cubelet) censusLocked() (active, saved int) {
 	for _, s := range c.live {
 		switch s.state {
 		case paused:
@@ -42,14 +46,15 @@ func (c *Cubelet) close() error {
 	c.dropWarm(late.Done(), "the host stops", func(entry) bool { return true })
 	var err error
 	if c.cfg.Cubelet.OnStop == "kill" {
-		c.stopped.Deleted, _ = c.census()
+		c.mu.Lock()
+		c.deletedAtStop, _ = c.censusLocked()
+		c.mu.Unlock()
 		err = c.endAll()
 	}
 	c.stop()
 	c.work.Wait()
 	c.images.Wait()
 	c.nets.Stop()
-	c.stopped.Running, c.stopped.Paused = c.census()
 	if c.holding() {
 		return err
 	}

@@ -141,3 +141,9 @@ func TestCreateSetsPortsAndShm(t *testing.T) {
 		refused(t, err, fault.InvalidInput)
 	}
 }
+
+func TestAnExecTooLargeForAHostIsInvalid(t *testing.T) {
+	r, _, id := one(t, sqlite(t))
+	_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo", strings.Repeat("x", 5<<20)}}, io.Discard, io.Discard)
+	refused(t, err, fault.InvalidInput)
+}

@@ -149,7 +149,26 @@ func checkExec(r cubeapi.ExecRequest) error {
 	case r.Detach && (len(r.Stdin) > 0 || r.Terminal != nil):
 		return fault.New(fault.InvalidInput, "detach: a command that nobody waits for has no stdin and no terminal")
 	}
+	if n := programSize(r); n > maxProgram {
+		return fault.New(fault.InvalidInput, "command, envs, cwd and user take %d bytes, at most %d", n, maxProgram)
+	}
 	return checkTerminal(r.Terminal)
+}
+
+// maxProgram is more than a kernel starts by default, and fits one message to a host.
+const maxProgram = 3 << 20
+
+// programSize counts as the kernel does: each string with its terminator and its pointer.
+func programSize(r cubeapi.ExecRequest) int {
+	const overhead = 1 + 8
+	n := len(r.Cwd) + len(r.User)
+	for _, arg := range r.Command {
+		n += len(arg) + overhead
+	}
+	for name, value := range r.Envs {
+		n += len(name) + len("=") + len(value) + overhead
+	}
+	return n
 }
 
 const terminalMax = 10_000 // columns or rows

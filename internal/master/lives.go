@@ -100,7 +100,7 @@ func (m *Master) fulfil(ctx context.Context, s sandbox.Sandbox, want sandbox.Sta
 		}
 	}
 	if err == nil && next.Life.Generation == s.Life.Generation {
-		err = fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", next.ID, next.State, next.Reason)
+		err = fault.New(fault.SandboxNotReady, "sandbox %s is %s", next.ID, sandbox.Describe(next.State, next.Reason))
 	}
 	return next, err
 }
@@ -422,7 +422,7 @@ func unfit(s sandbox.Sandbox) error {
 	if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
 		return fault.New(fault.SandboxGone, "sandbox %s ended: %s", s.ID, s.Reason)
 	}
-	return fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", s.ID, s.State, s.Reason)
+	return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.ID, sandbox.Describe(s.State, s.Reason))
 }
 
 // sweepLives sees to it that no sandbox stays in a passing state of which no

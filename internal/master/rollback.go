@@ -71,7 +71,7 @@ func readySnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID) (sa
 		return n, fault.New(fault.SnapshotNotFound, "snapshot %s was deleted", id)
 	}
 	if err == nil && n.State != sandbox.SnapReady {
-		err = fault.New(fault.SnapshotNotReady, "snapshot %s is %s %s", id, n.State, n.Error)
+		err = fault.New(fault.SnapshotNotReady, "snapshot %s is %s", id, sandbox.Describe(n.State, n.Error))
 	}
 	return n, err
 }

@@ -37,6 +37,14 @@ const (
 	Terminated  State = "terminated"
 )
 
+// Describe returns a state with its reason, if there is one, for messages.
+func Describe[S ~string](state S, reason string) string {
+	if reason == "" {
+		return string(state)
+	}
+	return string(state) + " (" + reason + ")"
+}
+
 // Event is what happened to a sandbox; a wish ends in _asked.
 type Event string
 

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 )
 
 const root = "/sys/fs/cgroup"
@@ -239,7 +241,7 @@ func (g *Group) Command(ctx context.Context, name string, args ...string) *exec.
 	// that starts a process inside a group.
 	const join = `n=$1; shift; while [ "$n" -gt 0 ]; do echo $$ >"$1/cgroup.procs" || exit 125; shift; n=$((n-1)); done; exec "$@"`
 	list := append([]string{"-c", join, "sh", strconv.Itoa(len(g.folders))}, g.joined()...)
-	return exec.CommandContext(ctx, "/bin/sh", append(append(list, name), args...)...)
+	return child.Command(ctx, "/bin/sh", append(append(list, name), args...)...)
 }
 
 // joined returns the folders that Command puts a process into.

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 )
 
 // AttachLayer makes an ext4 file system of its own in the file image, in which
@@ -43,7 +44,7 @@ func FormatLayer(ctx context.Context, image string, size int64) (*os.File, error
 	}
 	// Nobody needs it after a crash: without a journal, and with nothing kept for
 	// root, who is the sandbox's.
-	mkfs := exec.CommandContext(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-m", "0", "-i", "8192", "-O", "^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", image)
+	mkfs := child.Command(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-m", "0", "-i", "8192", "-O", "^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", image)
 	if out, err := mkfs.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("mke2fs: %w: %s", errors.Join(ctx.Err(), err, f.Close()), out)
 	}

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"text/template"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 )
 
 // admit ends a rule that lets a sandbox's packet through the barrier.
@@ -145,7 +146,7 @@ func (p *Pool) nft(ctx context.Context, in io.Reader, args ...string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), nftTimeout)
 	defer cancel()
-	c := exec.CommandContext(ctx, "nft", args...)
+	c := child.Command(ctx, "nft", args...)
 	c.Stdin, c.WaitDelay = in, time.Second
 	return p.watch.transaction(func() error {
 		if out, err := c.CombinedOutput(); err != nil {

@@ -10,12 +10,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
@@ -141,7 +141,7 @@ func remove(file string) error {
 // command runs one command of the runtime's.
 func (d *Driver) command(ctx context.Context, args ...string) error {
 	var words bytes.Buffer
-	c := exec.CommandContext(ctx, d.binary, append(d.common(), args...)...)
+	c := child.Command(ctx, d.binary, append(d.common(), args...)...)
 	c.Stdout, c.Stderr = &words, &words
 	if err := c.Run(); err != nil {
 		return fmt.Errorf("runc %s: %w: %s", args[0], errors.Join(ctx.Err(), err), bytes.TrimSpace(words.Bytes()))
