@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,7 +40,6 @@ func TestMain(m *testing.M) {
 
 type sandbox struct {
 	t     *testing.T
-	cmd   *exec.Cmd
 	ended chan error
 	url   string
 	proc  envdpb.ProcessClient
@@ -48,8 +48,15 @@ type sandbox struct {
 // boot starts the guest as process 1 of a new namespace.
 func boot(t *testing.T, args ...string) *sandbox {
 	t.Helper()
+	return bootUnder(t, nil, args...)
+}
+
+// bootUnder starts the guest in a new namespace, through the command parent.
+func bootUnder(t *testing.T, parent []string, args ...string) *sandbox {
+	t.Helper()
 	port := int(netip.MustParseAddrPort(service.FreeAddr(t)).Port())
-	c := exec.Command(os.Args[0], append([]string{"-port", strconv.Itoa(port)}, args...)...)
+	command := slices.Concat(parent, []string{os.Args[0], "-port", strconv.Itoa(port)}, args)
+	c := exec.Command(command[0], command[1:]...)
 	c.Env = append(os.Environ(), inside+"=1")
 	c.Stderr = os.Stderr
 	c.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS, Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
@@ -57,7 +64,7 @@ func boot(t *testing.T, args ...string) *sandbox {
 		t.Fatal(err)
 	}
 	url := "http://127.0.0.1:" + strconv.Itoa(port)
-	s := &sandbox{t: t, cmd: c, ended: make(chan error, 1), url: url, proc: envdpb.NewProcessClient(http.DefaultClient, url)}
+	s := &sandbox{t: t, ended: make(chan error, 1), url: url, proc: envdpb.NewProcessClient(http.DefaultClient, url)}
 	go func() { s.ended <- c.Wait() }()
 	t.Cleanup(func() { _ = c.Process.Kill() }) // it may have ended
 	s.eventually("the guest answers", func() bool {
@@ -136,9 +143,22 @@ func TestFirstProcessReapsOrphansAndKeepsExitCodes(t *testing.T) {
 	s.eventually("no zombie is left", func() bool { return s.zombies() == 0 })
 }
 
-func TestFirstProcessStopsWithinItsBound(t *testing.T) {
+func TestFirstProcessSurvivesSignalsFromInside(t *testing.T) {
+	s := boot(t)
+	for n := 1; n <= 64; n++ {
+		if _, end, err := s.run("kill -" + strconv.Itoa(n) + " 1"); err != nil || end.GetExitCode() != 0 {
+			t.Fatalf("signal %d: %v, %v", n, end, err)
+		}
+	}
+	text, _, err := s.run("exec grep -E '^Sig(Ign|Blk)' /proc/self/status")
+	if want := "SigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\n"; err != nil || text != want {
+		t.Errorf("a child has %q, %v", text, err)
+	}
+}
+
+func TestOtherProcessStopsWithinItsBound(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "asked")
-	s := boot(t, "--", "/bin/sh", "-c", "trap 'echo asked > "+file+"; exit 0' TERM; echo ready; while :; do sleep 0.05; done")
+	s := bootUnder(t, []string{"/bin/sh", "-c", `"$@"; exit $?`, "sh"}, "--", "/bin/sh", "-c", "trap 'echo asked > "+file+"; exit 0' TERM; echo ready; while :; do sleep 0.05; done")
 	c, err := s.proc.Connect(context.Background(), connect.NewRequest(&envdpb.ConnectRequest{Process: &envdpb.ProcessSelector{Selector: &envdpb.ProcessSelector_Tag{Tag: "start"}}}))
 	if err != nil {
 		t.Fatal(err)
@@ -151,9 +171,7 @@ func TestFirstProcessStopsWithinItsBound(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	_, _, _ = s.run("kill $PPID") // the guest may end before it answers
 	select {
 	case err := <-s.ended:
 		if err != nil {
