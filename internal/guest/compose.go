@@ -65,14 +65,16 @@ func (g *Guest) composeTo(m composeRequest) (to string, err error) {
 	if info, err := os.Stat(to); err == nil && !info.Mode().IsRegular() {
 		return "", badInput("path '%s' is not a regular file", to)
 	}
-	if err := makeDirs(filepath.Dir(to), u); err != nil {
-		return "", err
+	fill := func(out *os.File) error { return concatenate(out, from) }
+	if err := writeFile(to, content{fill: fill, owner: u, mode: defaultMode}); err != nil {
+		return "", ofFile(to, err)
 	}
-	if err := concatenate(from, to, u); err != nil {
-		return "", err
+	target, err := linkTarget(to)
+	if err != nil {
+		return "", ofFile(to, err)
 	}
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(from))) {
-		if path == to {
+		if path == to || path == target {
 			continue
 		}
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -82,27 +84,13 @@ func (g *Guest) composeTo(m composeRequest) (to string, err error) {
 	return to, nil
 }
 
-// concatenate writes beside to and renames.
-func concatenate(from []string, to string, u account) (err error) {
-	out, err := os.CreateTemp(filepath.Dir(to), ".compose-*")
-	if err != nil {
-		return ofFile(to, err)
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(out.Name()) // the first failure is told
-		}
-	}()
+func concatenate(out *os.File, from []string) error {
 	for _, path := range from {
 		if err := appendFile(out, path); err != nil {
-			return errors.Join(ofFile(path, err), out.Close())
+			return ofFile(path, err)
 		}
 	}
-	err = errors.Join(out.Chown(int(u.uid), int(u.gid)), out.Chmod(0o644), out.Close())
-	if err == nil {
-		err = os.Rename(out.Name(), to)
-	}
-	return ofFile(to, err)
+	return nil
 }
 
 func appendFile(out *os.File, path string) error {

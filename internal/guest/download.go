@@ -51,6 +51,7 @@ func (g *Guest) send(w http.ResponseWriter, r *http.Request) error {
 		zipped = false // a range is of the file's own bytes
 	}
 	h := w.Header()
+	h.Set(headerMode, strconv.FormatUint(uint64(info.Mode().Perm()), 8))
 	h.Set("Vary", "Accept-Encoding")
 	h.Set("Content-Disposition", mime.FormatMediaType("inline", map[string]string{"filename": clean(filepath.Base(path))}))
 	switch {

@@ -72,7 +72,7 @@ func typeOf(m fs.FileMode) envdpb.FileType {
 // attributes have none.
 func metadataOf(path string) map[string]string {
 	found := map[string]string{}
-	for _, name := range attrs(path) {
+	for _, name := range attrs(path, attrPrefix) {
 		buffer := make([]byte, maxAttrs)
 		if n, err := unix.Getxattr(path, name, buffer); err == nil {
 			found[clean(strings.TrimPrefix(name, attrPrefix))] = clean(string(buffer[:n]))
@@ -84,8 +84,8 @@ func metadataOf(path string) map[string]string {
 	return found
 }
 
-// attrs lists the attributes of path that are ours.
-func attrs(path string) []string {
+// attrs lists the attributes of path whose names start with prefix.
+func attrs(path, prefix string) []string {
 	size, err := unix.Listxattr(path, nil)
 	if err != nil || size == 0 {
 		return nil
@@ -97,16 +97,16 @@ func attrs(path string) []string {
 	}
 	var list []string
 	for _, name := range strings.Split(string(buffer[:n]), "\x00") {
-		if strings.HasPrefix(name, attrPrefix) {
+		if name != "" && strings.HasPrefix(name, prefix) {
 			list = append(list, name)
 		}
 	}
 	return list
 }
 
-// setMetadata replaces the metadata of path by m.
-func setMetadata(path string, m map[string]string) error {
-	for _, name := range attrs(path) {
+// setMetadata replaces the metadata of path by m. Messages call the file shown.
+func setMetadata(path, shown string, m map[string]string) error {
+	for _, name := range attrs(path, attrPrefix) {
 		if _, kept := m[strings.TrimPrefix(name, attrPrefix)]; kept {
 			continue
 		}
@@ -117,7 +117,7 @@ func setMetadata(path string, m map[string]string) error {
 	for key, value := range m {
 		err := unix.Setxattr(path, attrPrefix+key, []byte(value), 0)
 		if errors.Is(err, unix.ENOTSUP) {
-			return badInput("path '%s': its file system keeps no metadata", path)
+			return badInput("path '%s': its file system keeps no metadata", shown)
 		}
 		if err != nil {
 			return err

@@ -68,10 +68,12 @@ func TestANewLifeForgetsTheOldOnesCallers(t *testing.T) {
 	check(t, err)
 	half := filepath.Join(b.home, "half")
 	sender := b.raw("POST /files?path=" + half + " HTTP/1.1\r\nHost: x\r\nX-Access-Token: old\r\nContent-Length: 100\r\n\r\nhalf")
-	eventually(t, "the upload has begun", func() bool {
-		_, err := os.Stat(half)
-		return err == nil
-	})
+	uploading := func() bool {
+		parts, err := filepath.Glob(filepath.Join(b.home, ".paddock-*"))
+		check(t, err)
+		return len(parts) > 0
+	}
+	eventually(t, "the upload has begun", uploading)
 
 	for body, want := range map[string]int{`{"newLife":"2","accessToken":"new"}`: 401, `{"defaultUser":"unknown"}`: 401, `{"newLife":"` + strings.Repeat("x", 300) + `"}`: 400} {
 		if got := b.init("", body); got != want {
@@ -97,7 +99,7 @@ func TestANewLifeForgetsTheOldOnesCallers(t *testing.T) {
 	_, _ = io.Copy(io.Discard, sender) // it ends: that is the test
 	eventually(t, "the half upload is gone", func() bool {
 		_, err := os.Stat(half)
-		return errors.Is(err, os.ErrNotExist)
+		return !uploading() && errors.Is(err, os.ErrNotExist)
 	})
 	if status, _, _ := b.call("GET", "/envs", nil, map[string]string{"X-Access-Token": "old"}); status != 401 {
 		t.Errorf("the token of before: %d", status)

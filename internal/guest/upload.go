@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"connectrpc.com/connect"
@@ -25,6 +25,10 @@ const (
 	drainBytes   = 1 << 30  // of a refused body that are read nevertheless
 	drainTime    = 10 * time.Second
 )
+
+// headerMode has permission bits in octal: of a downloaded file, or for a new
+// one. The answer to an upload repeats it, to show that it was understood.
+const headerMode = "X-Paddock-Mode"
 
 // written is how a stored file is confirmed; clients allow no other keys.
 type written struct {
@@ -41,6 +45,9 @@ func (g *Guest) upload(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		refuseBody(w, r, err)
 		return
+	}
+	if mode := r.Header.Get(headerMode); mode != "" {
+		w.Header().Set(headerMode, mode)
 	}
 	writeJSON(w, http.StatusOK, answer)
 }
@@ -163,6 +170,19 @@ func metadataFrom(h http.Header) (map[string]string, error) {
 	return found, nil
 }
 
+// modeFrom returns the permission bits that an upload asks for.
+func modeFrom(h http.Header) (os.FileMode, error) {
+	text := h.Get(headerMode)
+	if text == "" {
+		return defaultMode, nil
+	}
+	mode, err := strconv.ParseUint(text, 8, 9)
+	if err != nil {
+		return 0, badInput("%s '%.20s': give permission bits in octal, 0 to 777", headerMode, text)
+	}
+	return os.FileMode(mode), nil
+}
+
 func (g *Guest) store(r *http.Request, asked string, data io.Reader, metadata map[string]string) (written, error) {
 	u, err := g.owner(r.URL.Query().Get("username"))
 	if err != nil {
@@ -172,7 +192,19 @@ func (g *Guest) store(r *http.Request, asked string, data io.Reader, metadata ma
 	if err != nil {
 		return written{}, err
 	}
-	if err := writeFile(path, u, data, metadata); err != nil {
+	mode, err := modeFrom(r.Header)
+	if err != nil {
+		return written{}, err
+	}
+	body := &brokenBody{Reader: data}
+	err = writeFile(path, content{owner: u, mode: mode, metadata: metadata, direct: true, fill: func(f *os.File) error {
+		_, err := io.Copy(f, body)
+		return err
+	}})
+	if body.err != nil {
+		return written{}, badInput("the body ended early: %s", body.err.Error())
+	}
+	if err != nil {
 		return written{}, ofFile(path, err)
 	}
 	return written{Path: clean(path), Name: clean(filepath.Base(path)), Type: "file", Metadata: metadata}, nil
@@ -190,44 +222,4 @@ func (b *brokenBody) Read(p []byte) (int, error) {
 		b.err = err
 	}
 	return n, err
-}
-
-// writeFile stores data at path, in place, so that links and permissions stay.
-// It then belongs to u. A new file that could not be written whole is removed.
-func writeFile(path string, u account, data io.Reader, metadata map[string]string) error {
-	if err := makeDirs(filepath.Dir(path), u); err != nil {
-		return err
-	}
-	info, err := os.Stat(path)
-	isNew := errors.Is(err, os.ErrNotExist)
-	switch {
-	case err != nil && !isNew:
-		return err
-	case err == nil && info.IsDir():
-		return refuse(connect.CodeInvalidArgument, fault.FileIsDirectory, "path '%s' is a directory", path)
-	case err == nil && !info.Mode().IsRegular():
-		return badInput("path '%s' is not a regular file", path)
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|syscall.O_NONBLOCK, 0o644) //nolint:gosec // files of a sandbox are for all its users
-	if err != nil {
-		return err
-	}
-	if !u.isGuest() || !isNew {
-		err = f.Chown(int(u.uid), int(u.gid))
-	}
-	body := &brokenBody{Reader: data}
-	if err == nil {
-		_, err = io.Copy(f, body)
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = setMetadata(path, metadata)
-	}
-	if err != nil && isNew {
-		err = errors.Join(err, os.Remove(path))
-	}
-	if body.err != nil {
-		return badInput("the body ended early: %s", body.err.Error())
-	}
-	return err
 }

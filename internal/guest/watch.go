@@ -16,6 +16,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
 const (
@@ -33,6 +34,9 @@ type watcher struct {
 	includeEntry bool
 	kernel       *fsnotify.Watcher
 	watched      map[string]bool // used by one goroutine
+	// arriving has the directories in which an upload's temporary file was just
+	// renamed, and whether it replaced a file.
+	arriving map[string]bool
 }
 
 type watchRequest interface {
@@ -65,7 +69,7 @@ func (a *fileAPI) watcher(u string, m watchRequest) (*watcher, error) {
 	if err != nil {
 		return nil, refuse(connect.CodeResourceExhausted, fault.RuntimeFailed, "watch '%s': %s", dir, err.Error())
 	}
-	w := &watcher{g: a.g, dir: dir, recursive: m.GetRecursive(), includeEntry: m.GetIncludeEntry(), kernel: kernel, watched: map[string]bool{}}
+	w := &watcher{g: a.g, dir: dir, recursive: m.GetRecursive(), includeEntry: m.GetIncludeEntry(), kernel: kernel, watched: map[string]bool{}, arriving: map[string]bool{}}
 	if err := w.add(dir, func(*envdpb.FilesystemEvent) error { return nil }); err != nil {
 		return nil, errors.Join(err, kernel.Close())
 	}
@@ -108,6 +112,9 @@ func (w *watcher) scan(dir string, found func(*envdpb.FilesystemEvent) error) er
 		return ignoreGone(ofFile(dir, err))
 	}
 	for _, one := range list {
+		if part, _ := treetar.IsPart(one.Name()); part {
+			continue
+		}
 		path, fresh := filepath.Join(dir, one.Name()), false
 		if one.IsDir() {
 			if fresh, err = w.watch(path); ignoreGone(err) != nil {
@@ -203,6 +210,20 @@ func (w *watcher) run(ctx context.Context, tell func(*envdpb.FilesystemEvent) er
 func (w *watcher) translate(e fsnotify.Event, tell func(*envdpb.FilesystemEvent) error) error {
 	if e.Name == w.dir {
 		return nil // of the directory itself
+	}
+	// An upload is reported as a write of its file, without its temporary file.
+	dir, name := filepath.Split(e.Name)
+	if part, replacing := treetar.IsPart(name); part {
+		if e.Has(fsnotify.Rename) {
+			w.arriving[dir] = replacing
+		}
+		return nil
+	}
+	if replacing, ok := w.arriving[dir]; ok && e.Has(fsnotify.Create) {
+		delete(w.arriving, dir)
+		if e.Op |= fsnotify.Write; replacing {
+			e.Op = fsnotify.Write
+		}
 	}
 	if w.watched[e.Name] && (e.Has(fsnotify.Remove) || e.Has(fsnotify.Rename)) {
 		w.forget(e.Name)

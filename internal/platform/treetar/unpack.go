@@ -268,10 +268,34 @@ func (u *unpacker) clear(name string) error {
 	return err
 }
 
+// file makes a regular file. What has its name stays until the new file is complete.
 func (u *unpacker) file(name string, h *tar.Header, content io.Reader) error {
-	if err := u.clear(name); err != nil {
+	old, err := u.root.Lstat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return u.newFile(name, h, content)
+	}
+	if err != nil {
 		return err
 	}
+	part := path.Join(path.Dir(name), PartName(!old.IsDir()))
+	if err := u.newFile(part, h, content); err != nil {
+		return err
+	}
+	if old.IsDir() {
+		err = u.clear(name)
+	}
+	if err == nil {
+		err = u.root.Rename(part, name)
+	}
+	if err != nil {
+		return errors.Join(err, u.root.Remove(part))
+	}
+	delete(u.dirs, name) // it may have been a link to a directory
+	return nil
+}
+
+// newFile makes a file that does not exist, completely or not at all.
+func (u *unpacker) newFile(name string, h *tar.Header, content io.Reader) error {
 	f, err := u.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -286,10 +310,13 @@ func (u *unpacker) file(name string, h *tar.Header, content io.Reader) error {
 	if err == nil {
 		err = u.attribute(f, h)
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = u.touch(name, h)
+	}
+	if err != nil {
 		return errors.Join(err, u.root.Remove(name))
 	}
-	return u.touch(name, h)
+	return nil
 }
 
 func (u *unpacker) symlink(name string, h *tar.Header) error {

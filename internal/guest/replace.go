@@ -1,0 +1,192 @@
+package guest
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/treetar"
+)
+
+const (
+	defaultMode = fs.FileMode(0o644)
+	maxLinks    = 40 // symbolic links followed for one path, as in Linux
+)
+
+// content is what a file is to hold.
+type content struct {
+	fill     func(*os.File) error
+	owner    account
+	mode     fs.FileMode // of a new file; an existing one keeps its own
+	metadata map[string]string
+	// direct allows writing straight into an existing file when no temporary
+	// file can be made beside it, as in /proc.
+	direct bool
+}
+
+// writeFile stores c at path, through symbolic links. The data goes to a
+// temporary file first, so that a failure leaves what was there before.
+func writeFile(path string, c content) error {
+	if err := makeDirs(filepath.Dir(path), c.owner); err != nil {
+		return err
+	}
+	old, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case old.IsDir():
+		return refuse(connect.CodeInvalidArgument, fault.FileIsDirectory, "path '%s' is a directory", path)
+	case !old.Mode().IsRegular():
+		return badInput("path '%s' is not a regular file", path)
+	}
+	target, err := linkTarget(path)
+	var part *os.File
+	if err == nil {
+		part, err = os.OpenFile(filepath.Join(filepath.Dir(target), treetar.PartName(old != nil)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	}
+	if err != nil {
+		if old == nil || !c.direct || exhausted(err) {
+			return err
+		}
+		return overwrite(path, c, os.O_TRUNC, c.fill)
+	}
+	defer part.Close()
+	renamed := false
+	defer func() {
+		if !renamed {
+			_ = os.Remove(part.Name()) // the result of the write matters more
+		}
+	}()
+	if err := c.fill(part); err != nil {
+		return err
+	}
+	if old == nil || onlyName(target, old) {
+		if err := describe(part, target, old, c); err != nil {
+			return err
+		}
+		err := os.Rename(part.Name(), target)
+		if renamed = err == nil; !errors.Is(err, syscall.EBUSY) && !errors.Is(err, syscall.EXDEV) {
+			return err
+		}
+	}
+	// A mount point cannot be replaced, and hard links must keep sharing their file.
+	return overwrite(path, c, 0, func(f *os.File) error { return copyOver(f, part) })
+}
+
+// exhausted reports whether err is a lack of resources, under which writing in
+// place could destroy the old content.
+func exhausted(err error) bool {
+	var n syscall.Errno
+	return errors.As(err, &n) && (n == syscall.ENOSPC || n == syscall.EDQUOT || n == syscall.ENOMEM || n == syscall.EMFILE || n == syscall.ENFILE)
+}
+
+// linkTarget returns the name that opening path would write to, which need not exist.
+func linkTarget(path string) (string, error) {
+	for range maxLinks {
+		text, err := os.Readlink(path)
+		if errors.Is(err, syscall.EINVAL) || errors.Is(err, fs.ErrNotExist) {
+			return path, nil
+		}
+		if err != nil {
+			return "", err
+		}
+		if !filepath.IsAbs(text) {
+			text = filepath.Dir(path) + "/" + text // Join would remove ".." before links are resolved
+		}
+		dir, name := filepath.Split(text)
+		if dir, err = filepath.EvalSymlinks(dir); err != nil {
+			return "", err
+		}
+		path = filepath.Join(dir, name)
+	}
+	return "", syscall.ELOOP
+}
+
+// onlyName reports whether path is the one name of the file old.
+func onlyName(path string, old fs.FileInfo) bool {
+	st, ok := old.Sys().(*syscall.Stat_t)
+	if !ok || st.Nlink != 1 {
+		return false
+	}
+	// Another upload may have replaced the file meanwhile, so only its type is checked.
+	now, err := os.Lstat(path)
+	return err != nil || now.Mode().IsRegular()
+}
+
+// describe gives part the owner, mode and attributes that target is to have.
+func describe(part *os.File, target string, old fs.FileInfo, c content) error {
+	if old != nil || !c.owner.isGuest() {
+		if err := part.Chown(int(c.owner.uid), int(c.owner.gid)); err != nil {
+			return err
+		}
+	}
+	if old != nil {
+		c.mode = old.Mode().Perm()
+		copyAttrs(target, part.Name())
+	}
+	if err := part.Chmod(c.mode); err != nil {
+		return err
+	}
+	return setMetadata(part.Name(), target, c.metadata)
+}
+
+// copyAttrs copies the extended attributes that a write in place would keep,
+// as far as the file system allows.
+func copyAttrs(from, to string) {
+	for _, name := range attrs(from, "") {
+		if name == "security.capability" || strings.HasPrefix(name, attrPrefix) {
+			continue
+		}
+		value := make([]byte, maxAttrs)
+		if n, err := unix.Getxattr(from, name, value); err == nil {
+			_ = unix.Setxattr(to, name, value[:n], 0)
+		}
+	}
+}
+
+// overwrite fills the existing file at path in place.
+func overwrite(path string, c content, flags int, fill func(*os.File) error) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK|flags, 0)
+	if err != nil {
+		return err
+	}
+	if !computed(f) {
+		err = f.Chown(int(c.owner.uid), int(c.owner.gid))
+	}
+	if err == nil {
+		err = fill(f)
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	return setMetadata(path, path, c.metadata)
+}
+
+// copyOver gives f the content of part. It reserves the space first, so that a
+// full disk leaves f as it was.
+func copyOver(f, part *os.File) error {
+	size, err := part.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	old, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); exhausted(err) {
+		return errors.Join(err, f.Truncate(old.Size()))
+	}
+	if _, err := io.Copy(f, io.NewSectionReader(part, 0, size)); err != nil {
+		return err
+	}
+	return f.Truncate(size)
+}
