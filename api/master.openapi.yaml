@@ -396,7 +396,7 @@ paths:
       operationId: getCubeSandboxFiles
       tags:
         - sandboxes
-      summary: The bytes of a file.
+      summary: The bytes of a file; the header X-Paddock-Mode has its permission bits in octal.
       parameters:
         - name: sandbox_id
           in: query
@@ -459,6 +459,18 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: mode
+          in: query
+          description: permission bits of a new file in octal, 644 when absent
+          required: false
+          schema:
+            type: string
+        - name: name
+          in: query
+          description: when the path is an existing directory, the name of the file in it
+          required: false
+          schema:
+            type: string
       requestBody:
         required: true
         content:
@@ -2699,6 +2711,8 @@ components:
         written_bytes:
           type: integer
           format: int64
+        mode_supported:
+          type: boolean
       required:
         - requestID
         - ret

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
@@ -19,27 +21,61 @@ import (
 // upload sends a file, or standard input, into a sandbox.
 func (a *app) upload(ctx context.Context, api *cubeapi.Client, source, box, target string) error {
 	in := io.NopCloser(a.stdin)
+	var o cubeapi.FileOptions
 	if source != "-" {
 		f, err := os.Open(source)
 		if err != nil {
 			return fault.Wrap(fault.InvalidInput, err, "source")
 		}
 		in = f
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			o.Mode = new(info.Mode().Perm())
+		}
+		if name := filepath.Base(source); strings.HasSuffix(target, "/") {
+			target += name
+		} else if utf8.ValidString(name) { // the master would refuse it even when it is not needed
+			o.Name = name
+		}
 	}
 	defer in.Close()
 	near := &localReader{from: in}
-	_, err := api.WriteFile(ctx, box, target, near)
+	answer, err := api.WriteFileWith(ctx, box, target, near, o)
 	if own := near.failure(); own != nil {
 		return fault.Wrap(fault.InvalidInput, own, "source")
+	}
+	if err == nil && o.Mode != nil && *o.Mode != 0o644 && !answer.ModeSupported {
+		printf(a.stderr, "warning: the file was copied without its mode %04o: the sandbox's guest or the server is too old to set it; use chmod in the sandbox\n", *o.Mode)
 	}
 	return err
 }
 
+// fetch copies a file or a directory out of a sandbox.
+func (a *app) fetch(ctx context.Context, api *cubeapi.Client, box, source, target string) error {
+	file, err := api.OpenFile(ctx, box, source)
+	if errors.Is(err, fault.FileIsDirectory) && target != "-" {
+		return downloadTree(ctx, api, box, source, target)
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if target == "-" {
+		return file.CopyTo(a.stdout)
+	}
+	if info, err := os.Stat(target); err == nil && info.IsDir() {
+		if _, last := filepath.Split(target); last != "" && last != "." && last != ".." {
+			return fault.New(fault.InvalidInput, "target %q is a directory, and %s:%s is none: name a file in it, or end it with a slash", target, box, source)
+		}
+		target = strings.TrimSuffix(target, "/") + "/" + filepath.Base(source)
+	}
+	return download(target, file.Mode, file.CopyTo)
+}
+
 // download makes a file whole or not at all, beside its name until it is whole.
 // A link goes on leading where it leads, a file keeps its mode, and what is no
-// file, such as a pipe or a device, is written to as it is.
-func download(path string, fill func(io.Writer) error) error {
-	mode := fs.FileMode(0)
+// file, such as a pipe or a device, is written to as it is. A new file gets
+// mode, unless that is nil.
+func download(path string, mode *fs.FileMode, fill func(io.Writer) error) error {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
@@ -47,14 +83,18 @@ func download(path string, fill func(io.Writer) error) error {
 	case err == nil && info.IsDir():
 		return fault.New(fault.InvalidInput, "target %q is a directory: name a file in it", path)
 	case err == nil && !info.Mode().IsRegular():
-		return fillFile(path, os.O_WRONLY, fill)
+		return fillFile(path, os.O_WRONLY, 0, fill)
 	case err == nil:
-		mode = info.Mode().Perm()
+		mode = new(info.Mode().Perm())
+	}
+	initial := fs.FileMode(0o666) // less what the umask takes
+	if mode != nil {
+		initial = 0o600 // a private file is never readable by others
 	}
 	part := filepath.Join(filepath.Dir(path), id.New(".paddock-cp-"))
-	err := fillFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fill)
-	if err == nil && mode != 0 {
-		err = targetFault(os.Chmod(part, mode))
+	err := fillFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, initial, fill)
+	if err == nil && mode != nil {
+		err = targetFault(os.Chmod(part, *mode))
 	}
 	if err == nil {
 		err = targetFault(os.Rename(part, path))
@@ -65,8 +105,8 @@ func download(path string, fill func(io.Writer) error) error {
 	return nil
 }
 
-func fillFile(path string, how int, fill func(io.Writer) error) error {
-	f, err := os.OpenFile(path, how, 0o666) // less what the umask takes
+func fillFile(path string, how int, mode fs.FileMode, fill func(io.Writer) error) error {
+	f, err := os.OpenFile(path, how, mode)
 	if err != nil {
 		return targetFault(err)
 	}

@@ -39,8 +39,8 @@ func TestDownloadTouchesOnlyItsTarget(t *testing.T) {
 	must(t, os.WriteFile(at("real"), []byte("old"), 0o640))
 	must(t, os.Chmod(at("real"), 0o640))
 	must(t, os.Symlink("real", at("link")))
-	must(t, download(at("f"), saying("new")))
-	must(t, download(at("link"), saying("newer")))
+	must(t, download(at("f"), nil, saying("new")))
+	must(t, download(at("link"), new(os.FileMode(0o755)), saying("newer")))
 	for name, want := range map[string]string{"f": "new", "f.part": "mine", "real": "newer"} {
 		if b, err := os.ReadFile(at(name)); err != nil || string(b) != want {
 			t.Errorf("%s holds %q, %v", name, b, err)
@@ -61,7 +61,7 @@ func TestDownloadTouchesOnlyItsTarget(t *testing.T) {
 func TestDownloadRefusesADirectory(t *testing.T) {
 	dir := t.TempDir()
 	for _, target := range []string{dir, dir + "/", filepath.Join(dir, "not", "there"), ""} {
-		err := download(target, saying("x"))
+		err := download(target, nil, saying("x"))
 		if !errors.Is(err, fault.InvalidInput) {
 			t.Errorf("%q: %v", target, err)
 		}
@@ -79,7 +79,7 @@ func TestDownloadIntoAPipe(t *testing.T) {
 	r, err := os.OpenFile(pipe, os.O_RDWR, 0) // both ends, so that nobody waits
 	must(t, err)
 	defer r.Close()
-	must(t, download(pipe, saying("through")))
+	must(t, download(pipe, nil, saying("through")))
 	if info, err := os.Lstat(pipe); err != nil || info.Mode().Type() != os.ModeNamedPipe {
 		t.Fatalf("it is %v now, %v", info.Mode(), err)
 	}

@@ -66,6 +66,9 @@ func downloadTree(ctx context.Context, api *cubeapi.Client, box, source, target 
 	if far := <-read; far != nil && !errors.Is(far, io.ErrClosedPipe) {
 		return far
 	}
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
 	if err != nil && fault.Of(err) == fault.Bug {
 		return targetFault(err)
 	}

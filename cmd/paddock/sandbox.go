@@ -215,7 +215,9 @@ func (a *app) copyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "cp SOURCE TARGET", Short: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams", Args: args(2, 2),
 		Long: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams.\n" +
-			"A directory's contents are put into the target, which is made if it is not there; what else is in it stays.",
+			"A directory's contents are put into the target, which is made if it is not there; what else is in it stays.\n" +
+			"A file goes into a target that ends in a slash, into \".\", or into an existing directory of the sandbox.\n" +
+			"A new file gets the permission bits of its source; an existing file keeps its own.",
 		RunE: func(c *cobra.Command, given []string) error {
 			into, target, in := remotePath(given[1])
 			from, source, out := remotePath(given[0])
@@ -230,23 +232,7 @@ func (a *app) copyCommand() *cobra.Command {
 					}
 					return a.upload(c.Context(), api, given[0], into, target)
 				}
-				if given[1] == "-" {
-					return api.ReadFile(c.Context(), from, source, a.stdout)
-				}
-				if info, err := os.Stat(given[1]); err == nil && info.IsDir() {
-					err := downloadTree(c.Context(), api, from, source, given[1])
-					if errors.Is(err, fault.InvalidInput) && user != "" { // the source is a file, or the user is unknown
-						err = fault.Wrap(fault.InvalidInput, err, "copying %s as user %s into the directory %q", given[0], user, given[1])
-					} else if errors.Is(err, fault.InvalidInput) { // the source is a file
-						err = fault.New(fault.InvalidInput, "target %q is a directory, and %s is none: name a file in it", given[1], given[0])
-					}
-					return err
-				}
-				err := download(given[1], func(w io.Writer) error { return api.ReadFile(c.Context(), from, source, w) })
-				if errors.Is(err, fault.FileIsDirectory) {
-					return downloadTree(c.Context(), api, from, source, given[1])
-				}
-				return err
+				return a.fetch(c.Context(), api, from, source, given[1])
 			})
 		},
 	}

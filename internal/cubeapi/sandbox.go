@@ -257,6 +257,8 @@ type FileAnswer struct {
 	Envelope
 	Path         string `json:"path"`
 	WrittenBytes int64  `json:"written_bytes"`
+	// ModeSupported: a mode was given, and the sandbox's guest supports it.
+	ModeSupported bool `json:"mode_supported,omitempty"`
 }
 
 // The modes of a batch.

@@ -275,62 +275,6 @@ func (c *Client) Signal(ctx context.Context, sandboxID string, pid uint32, signa
 	return c.call(ctx, http.MethodPost, PathSandboxSignal, ExecSignalRequest{SandboxID: sandboxID, PID: pid, Signal: signal}, nil)
 }
 
-func (c *Client) filesPath(id, path string) string {
-	query := url.Values{"sandbox_id": {id}, "path": {path}}
-	if c.fileUser != "" {
-		query.Set("user", c.fileUser)
-	}
-	return PathSandboxFiles + "?" + query.Encode()
-}
-
-// ReadFile copies a file of a sandbox to w.
-func (c *Client) ReadFile(ctx context.Context, id, path string, w io.Writer) error {
-	answer, err := c.request(ctx, http.MethodGet, c.filesPath(id, path), nil, "")
-	if err != nil {
-		return err
-	}
-	defer answer.Body.Close()
-	if _, err := io.Copy(w, answer.Body); err != nil {
-		return fault.Wrap(fault.PeerUnavailable, err, "reading %s", path)
-	}
-	return nil
-}
-
-// WriteFile stores what r yields as a file of a sandbox.
-func (c *Client) WriteFile(ctx context.Context, id, path string, r io.Reader) (int64, error) {
-	answer, err := c.request(ctx, http.MethodPut, c.filesPath(id, path), r, "application/octet-stream")
-	if err != nil {
-		return 0, err
-	}
-	defer answer.Body.Close()
-	var a FileAnswer
-	err = c.decode(answer.Body, &a)
-	return a.WrittenBytes, err
-}
-
-// ReadArchive copies the directory at path to w, as a tar archive.
-func (c *Client) ReadArchive(ctx context.Context, id, path string, w io.Writer) error {
-	answer, err := c.request(ctx, http.MethodGet, c.filesPath(id, path)+"&archive=true", nil, "")
-	if err != nil {
-		return err
-	}
-	defer answer.Body.Close()
-	if _, err := io.Copy(w, answer.Body); err != nil {
-		return fault.Wrap(fault.PeerUnavailable, err, "reading %s", path)
-	}
-	return nil
-}
-
-// WriteArchive puts the tree of a tar archive into the directory at path, which
-// is made if it is not there.
-func (c *Client) WriteArchive(ctx context.Context, id, path string, r io.Reader) error {
-	answer, err := c.request(ctx, http.MethodPut, c.filesPath(id, path)+"&archive=true", r, "application/x-tar")
-	if err != nil {
-		return err
-	}
-	return errors.Join(c.decode(answer.Body, nil), answer.Body.Close())
-}
-
 // Resize changes the size of the terminal of a process that Exec started. One
 // that has ended is fault.NoSuchThing.
 func (c *Client) Resize(ctx context.Context, sandboxID string, pid uint32, size TerminalSize) error {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -208,14 +207,21 @@ func broken(err error) error {
 
 // do sends a request and turns a refusal into its fault.
 func (g *guestClient) do(ctx context.Context, method, path string, body io.Reader, kind string) (*http.Response, error) {
+	header := http.Header{}
+	if kind != "" {
+		header.Set("Content-Type", kind)
+	}
+	return g.doWith(ctx, method, path, body, header)
+}
+
+// doWith is do with any headers.
+func (g *guestClient) doWith(ctx context.Context, method, path string, body io.Reader, header http.Header) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, method, g.base+path, body)
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "request to the guest")
 	}
+	r.Header = header
 	shows(g.token).put(r.Header)
-	if kind != "" {
-		r.Header.Set("Content-Type", kind)
-	}
 	answer, err := g.http.Do(r)
 	if err != nil {
 		return nil, fault.Wrap(fault.GuestUnreachable, err, "guest")
@@ -249,42 +255,6 @@ func guestFault(code string, status int, message string) error {
 		return fault.New(fault.InvalidInput, "%s", message)
 	}
 	return fault.New(fault.RuntimeFailed, "%s", message)
-}
-
-// Where the guest takes and gives files, and directories as tar archives.
-const (
-	guestFiles   = "/files"
-	guestArchive = "/archive"
-)
-
-func fileQuery(place, path, user string) string {
-	q := url.Values{"path": {path}}
-	if user != "" {
-		q.Set("username", user)
-	}
-	return place + "?" + q.Encode()
-}
-
-// read returns a file's, or an archive's, bytes and their number, -1 when unknown.
-func (g *guestClient) read(ctx context.Context, place, path, user string) (io.ReadCloser, int64, error) {
-	answer, err := g.do(ctx, http.MethodGet, fileQuery(place, path, user), nil, "")
-	if err != nil {
-		return nil, 0, err
-	}
-	return answer.Body, answer.ContentLength, nil
-}
-
-// write stores data as a file, or unpacks it.
-func (g *guestClient) write(ctx context.Context, place, path, user string, data io.Reader) error {
-	method := http.MethodPost
-	if place == guestArchive {
-		method = http.MethodPut
-	}
-	answer, err := g.do(ctx, method, fileQuery(place, path, user), data, "application/octet-stream")
-	if err != nil {
-		return err
-	}
-	return answer.Body.Close()
 }
 
 // start starts a process and returns its events.

@@ -211,12 +211,12 @@ func (s *Server) readFile(r *hostpb.ReadFileRequest, stream hostpb.HostService_R
 	}
 	ctx, cancel := i.during(stream.Context())
 	defer cancel()
-	body, size, err := i.guest.read(ctx, placeOf(r), r.GetPath(), r.GetUser())
+	body, head, err := i.guest.read(ctx, r)
 	if err != nil {
 		return s.c.explain(i, err)
 	}
 	defer body.Close()
-	return s.c.explain(i, send(stream, r.GetPath(), body, size))
+	return s.c.explain(i, send(stream, r.GetPath(), body, head))
 }
 
 // placeOf is where the guest has files, or directories as archives.
@@ -227,16 +227,16 @@ func placeOf(r interface{ GetArchive() bool }) string {
 	return guestFiles
 }
 
-// send carries a file's bytes on. The first message tells their number, also
-// when there are none.
-func send(stream hostpb.HostService_ReadFileServer, path string, body io.Reader, size int64) error {
+// send carries a file's bytes on. The first message has the size and mode of
+// head, also when the file is empty.
+func send(stream hostpb.HostService_ReadFileServer, path string, body io.Reader, head *hostpb.ReadFileResponse) error {
 	buffer := make([]byte, chunk)
 	for first := true; ; first = false {
 		n, err := body.Read(buffer)
 		if n > 0 || first {
 			m := &hostpb.ReadFileResponse{Data: buffer[:n]}
 			if first {
-				m.SizeBytes = size
+				m.SizeBytes, m.Mode = head.GetSizeBytes(), head.Mode
 			}
 			if err := stream.Send(m); err != nil {
 				return fault.Wrap(fault.CallCancelled, err, "read")
@@ -272,10 +272,12 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 	data := &received{stream: stream}
 	ctx, cancel := i.during(stream.Context())
 	defer cancel()
-	if err := i.guest.write(ctx, placeOf(target), target.GetPath(), s.c.uploadUser(i, target), data); err != nil {
+	answer, err := i.guest.write(ctx, target, s.c.uploadUser(i, target), data)
+	if err != nil {
 		return s.c.explain(i, err)
 	}
-	return stream.SendAndClose(&hostpb.WriteFileResponse{WrittenBytes: data.total})
+	answer.WrittenBytes = data.total
+	return stream.SendAndClose(answer)
 }
 
 // uploadUser returns the user that an upload is for. A sandbox's user other than

@@ -4217,7 +4217,9 @@ type ReadFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// Set in the first message only; -1: unknown.
-	SizeBytes     int64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	SizeBytes int64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// The file's permission bits, in the first message only; absent: unknown.
+	Mode          *uint32 `protobuf:"varint,3,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4262,6 +4264,13 @@ func (x *ReadFileResponse) GetData() []byte {
 func (x *ReadFileResponse) GetSizeBytes() int64 {
 	if x != nil {
 		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *ReadFileResponse) GetMode() uint32 {
+	if x != nil && x.Mode != nil {
+		return *x.Mode
 	}
 	return 0
 }
@@ -4354,7 +4363,11 @@ type WriteFileTarget struct {
 	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	User      string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
 	// The data is a tar archive; its tree is put into the directory at path.
-	Archive       bool `protobuf:"varint,4,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive bool `protobuf:"varint,4,opt,name=archive,proto3" json:"archive,omitempty"`
+	// The permission bits of a new file; absent: 0644.
+	Mode *uint32 `protobuf:"varint,5,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
+	// When path is an existing directory, the file is written into it under this name.
+	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4417,9 +4430,27 @@ func (x *WriteFileTarget) GetArchive() bool {
 	return false
 }
 
+func (x *WriteFileTarget) GetMode() uint32 {
+	if x != nil && x.Mode != nil {
+		return *x.Mode
+	}
+	return 0
+}
+
+func (x *WriteFileTarget) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type WriteFileResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WrittenBytes  int64                  `protobuf:"varint,1,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	WrittenBytes int64                  `protobuf:"varint,1,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
+	// The path that was written.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// A mode was given, and the guest supports it.
+	ModeSupported bool `protobuf:"varint,3,opt,name=mode_supported,json=modeSupported,proto3" json:"mode_supported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4459,6 +4490,20 @@ func (x *WriteFileResponse) GetWrittenBytes() int64 {
 		return x.WrittenBytes
 	}
 	return 0
+}
+
+func (x *WriteFileResponse) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *WriteFileResponse) GetModeSupported() bool {
+	if x != nil {
+		return x.ModeSupported
+	}
+	return false
 }
 
 type ForwardRequest struct {
@@ -5120,23 +5165,30 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x18\n" +
-	"\aarchive\x18\x04 \x01(\bR\aarchive\"E\n" +
+	"\aarchive\x18\x04 \x01(\bR\aarchive\"g\n" +
 	"\x10ReadFileResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes\"o\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes\x12\x17\n" +
+	"\x04mode\x18\x03 \x01(\rH\x00R\x04mode\x88\x01\x01B\a\n" +
+	"\x05_mode\"o\n" +
 	"\x10WriteFileRequest\x12:\n" +
 	"\x06target\x18\x01 \x01(\v2 .paddock.host.v1.WriteFileTargetH\x00R\x06target\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\t\n" +
-	"\amessage\"r\n" +
+	"\amessage\"\xa8\x01\n" +
 	"\x0fWriteFileTarget\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x18\n" +
-	"\aarchive\x18\x04 \x01(\bR\aarchive\"8\n" +
+	"\aarchive\x18\x04 \x01(\bR\aarchive\x12\x17\n" +
+	"\x04mode\x18\x05 \x01(\rH\x00R\x04mode\x88\x01\x01\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04nameB\a\n" +
+	"\x05_mode\"s\n" +
 	"\x11WriteFileResponse\x12#\n" +
-	"\rwritten_bytes\x18\x01 \x01(\x03R\fwrittenBytes\"k\n" +
+	"\rwritten_bytes\x18\x01 \x01(\x03R\fwrittenBytes\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12%\n" +
+	"\x0emode_supported\x18\x03 \x01(\bR\rmodeSupported\"k\n" +
 	"\x0eForwardRequest\x128\n" +
 	"\x06target\x18\x01 \x01(\v2\x1e.paddock.host.v1.ForwardTargetH\x00R\x06target\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\t\n" +
@@ -5409,10 +5461,12 @@ func file_paddock_host_v1_host_proto_init() {
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_Exited)(nil),
 	}
+	file_paddock_host_v1_host_proto_msgTypes[61].OneofWrappers = []any{}
 	file_paddock_host_v1_host_proto_msgTypes[62].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
+	file_paddock_host_v1_host_proto_msgTypes[63].OneofWrappers = []any{}
 	file_paddock_host_v1_host_proto_msgTypes[65].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),

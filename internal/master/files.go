@@ -1,12 +1,15 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -20,7 +23,7 @@ func (m *Master) serveRead(w http.ResponseWriter, r *http.Request) {
 	var client hostpb.HostServiceClient
 	var id host.ID
 	audited := func() {}
-	err := checkPath(q.Get("path"))
+	err := checkFileQuery(q)
 	if err == nil {
 		var done func()
 		if client, id, done, err = m.use(r.Context(), q.Get("sandbox_id")); err == nil {
@@ -44,6 +47,9 @@ func (m *Master) serveRead(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
+	if first.Mode != nil {
+		w.Header().Set(cubeapi.HeaderFileMode, strconv.FormatUint(uint64(first.GetMode()), 8))
+	}
 	if n := first.GetSizeBytes(); n >= 0 {
 		w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	}
@@ -59,38 +65,65 @@ func (m *Master) serveRead(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func checkPath(path string) error {
-	if path == "" || strings.Contains(path, "\x00") {
-		return fault.New(fault.InvalidInput, "path %.100q", path)
+// checkFileQuery checks the parameters that go to a host as protobuf strings.
+func checkFileQuery(q url.Values) error {
+	for _, key := range []string{"path", "user", "name"} {
+		switch value := q.Get(key); {
+		case key == "path" && value == "", strings.Contains(value, "\x00"):
+			return fault.New(fault.InvalidInput, "%s %.100q", key, value)
+		case !utf8.ValidString(value):
+			return fault.New(fault.InvalidInput, "%s %.100q is not valid UTF-8", key, value)
+		}
 	}
 	return nil
 }
 
+func writeTarget(q url.Values) (*hostpb.WriteFileTarget, error) {
+	if err := checkFileQuery(q); err != nil {
+		return nil, err
+	}
+	t := &hostpb.WriteFileTarget{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true", Name: q.Get("name")}
+	if name := t.GetName(); name == "." || name == ".." || strings.Contains(name, "/") {
+		return nil, fault.New(fault.InvalidInput, "name %.100q: give a file name without a directory", name)
+	}
+	if text := q.Get("mode"); text != "" {
+		mode, err := strconv.ParseUint(text, 8, 9)
+		if err != nil {
+			return nil, fault.New(fault.InvalidInput, "mode %.20q: give permission bits in octal, 0 to 777", text)
+		}
+		t.Mode = new(uint32(mode))
+	}
+	return t, nil
+}
+
 func (m *Master) serveWrite(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	n, err := m.write(r.Context(), &hostpb.WriteFileTarget{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"}, r.Body)
+	target, err := writeTarget(r.URL.Query())
+	var answer *hostpb.WriteFileResponse
+	if err == nil {
+		answer, err = m.write(r.Context(), target, r.Body)
+	}
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.FileAnswer{Envelope: cubeapi.OK(requestID(r)), Path: q.Get("path"), WrittenBytes: n})
+	serve.WriteJSON(w, http.StatusOK, cubeapi.FileAnswer{
+		Envelope: cubeapi.OK(requestID(r)), Path: cmp.Or(answer.GetPath(), target.GetPath()),
+		WrittenBytes: answer.GetWrittenBytes(), ModeSupported: answer.GetModeSupported(),
+	})
 }
 
-func (m *Master) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (int64, error) {
-	if err := checkPath(target.GetPath()); err != nil {
-		return 0, err
-	}
+func (m *Master) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (*hostpb.WriteFileResponse, error) {
 	client, id, done, err := m.use(ctx, target.GetSandboxId())
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer done()
-	defer m.auditAccess(ctx, actFileWrite, target.GetSandboxId(), "path", target.GetPath(), "user", target.GetUser())()
+	defer m.auditAccess(ctx, actFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an upload that breaks off must not look whole
 	stream, err := client.WriteFile(ctx)
 	if err != nil {
-		return 0, hostFault(ctx, err, id)
+		return nil, hostFault(ctx, err, id)
 	}
 	err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}})
 	buffer := make([]byte, chunk)
@@ -103,10 +136,10 @@ func (m *Master) write(ctx context.Context, target *hostpb.WriteFileTarget, data
 			break
 		}
 		if end != nil {
-			return 0, fault.Wrap(fault.CallCancelled, end, "upload of %s", target.GetPath())
+			return nil, fault.Wrap(fault.CallCancelled, end, "upload of %s", target.GetPath())
 		}
 	}
 	// The reason for a failed send is in the answer.
 	answer, err := stream.CloseAndRecv()
-	return answer.GetWrittenBytes(), hostFault(ctx, err, id)
+	return answer, hostFault(ctx, err, id)
 }

@@ -52,6 +52,7 @@ func (m *Master) table(center *url.URL, metrics http.Handler) []route {
 	limit := openapi.Param{Name: "limit", What: "rows of a page: 1 to 1000, 100 when absent", Type: "integer"}
 	cursor := q("cursor", "next_cursor of the page before")
 	file := []openapi.Param{must("sandbox_id"), must("path"), q("user", "who reads or writes"), {Name: "archive", What: "true: the path is a directory, and its tree goes as a tar archive", Type: "boolean"}}
+	upload := append(file[:len(file):len(file)], q("mode", "permission bits of a new file in octal, 644 when absent"), q("name", "when the path is an existing directory, the name of the file in it"))
 	const templates, sandboxes, lives, scheduling, hosts, health = "templates", "sandboxes", "lives", "scheduling", "hosts", "health"
 	return []route{
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathFromImage, Tag: templates, Summary: "Builds a template from an image; answers the job at once.", In: js(cubeapi.FromImageRequest{}), Out: js(cubeapi.JobAnswer{}), Security: byUser}, h(m.serveFromImage), direct},
@@ -84,8 +85,8 @@ func (m *Master) table(center *url.URL, metrics http.Handler) []route {
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxExec, Tag: sandboxes, Summary: "Runs a command; the answer is a stream of events, one a line.", In: js(cubeapi.ExecRequest{}), Out: openapi.Body{Value: cubeapi.ExecEvent{}, Media: "application/x-ndjson"}, Security: byUser}, h(m.serveExec), fullDuplex},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxSignal, Tag: sandboxes, Summary: "Signals a command that runs.", In: js(cubeapi.ExecSignalRequest{}), Out: js(cubeapi.Envelope{}), Security: byUser}, h(m.serveSignal), direct},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxResize, Tag: sandboxes, Summary: "Changes the size of a command's terminal.", In: js(cubeapi.ExecResizeRequest{}), Out: js(cubeapi.Envelope{}), Security: byUser}, h(m.serveResize), direct},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxFiles, Tag: sandboxes, Summary: "The bytes of a file.", Params: file, Out: openapi.Bytes("application/octet-stream"), Security: byUser}, h(m.serveRead), direct},
-		{openapi.Operation{Method: "PUT", Path: cubeapi.PathSandboxFiles, Tag: sandboxes, Summary: "Writes the body to a file.", Params: file, In: openapi.Bytes("application/octet-stream"), Out: js(cubeapi.FileAnswer{}), Security: byUser}, h(m.serveWrite), direct},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxFiles, Tag: sandboxes, Summary: "The bytes of a file; the header X-Paddock-Mode has its permission bits in octal.", Params: file, Out: openapi.Bytes("application/octet-stream"), Security: byUser}, h(m.serveRead), direct},
+		{openapi.Operation{Method: "PUT", Path: cubeapi.PathSandboxFiles, Tag: sandboxes, Summary: "Writes the body to a file.", Params: upload, In: openapi.Bytes("application/octet-stream"), Out: js(cubeapi.FileAnswer{}), Security: byUser}, h(m.serveWrite), direct},
 
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxForward, Tag: sandboxes, Summary: "One connection to a TCP port of a sandbox: the body goes to the port as it comes, the answer is what the port sends.", Params: []openapi.Param{must("sandbox_id"), {Name: "port", Required: true, Type: "integer"}}, In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Security: byUser}, h(m.serveForward), fullDuplex},
 
