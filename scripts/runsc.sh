@@ -32,9 +32,9 @@ add pkg/sentry/fsimpl/tmpfs chunked tmpfs_limits
 edit tar.go '/tarWrite\(/s/tarDefaultWriterCallbacks/chunkedSaver/'
 edit tmpfs.go '/tarRead\(/s/([[:alnum:].]+), (\w+)\)/\1, chunked(\1, \2))/'
 edit filesystem.go \
-	'/^func .* accountPages\(/a if !fs.admitsPages(pagesInc) { return false }' \
-	'/^func .* accountPagesPartial\(/a if !fs.admitsPages(pagesInc) { return 0 }' \
-	'/^func .* accountInode\(/a if !Admit(0) { return false }'
+	'/CompareAndSwap\(pagesUsed, pagesUsed\+pagesInc\)/i if !fs.admitsPages(pagesInc) { return false }' \
+	'/CompareAndSwap\(pagesUsed, pagesUsed\+toInc\)/i if !fs.admitsPages(toInc) { return 0 }' \
+	'/CompareAndSwap\(inodesUsed, inodesUsed\+1\)/i if !Admit(0) { return false }'
 edit regular_file.go '/^func \(fd \*regularFileFD\) Allocate\(/a defer fd.inode().fs.lockFallocate()()'
 
 add pkg/sentry/kernel kernel_limits kernel_oom
@@ -47,6 +47,10 @@ edit task_sched.go \
 	's/return t.cpu.Load\(\)/& % int32(t.k.OnlineCPUs())/'
 edit task_clone.go '/^func \(t \*Task\) Clone\(/a if args.Flags&linux.CLONE_THREAD == 0 { defer endFork(); if !t.beginFork() { return 0, nil, linuxerr.EAGAIN } }'
 
+package=gvisor/pkg/sentry
+edit state/state.go '/^\t\tk.Unpause\(\)/i kernel.DropGarbage()'
+edit control/fs.go '/ts.TarUpperLayer\(/i defer kernel.DropGarbage()'
+
 add pkg/sentry/pgalloc pgalloc_limits
 
 add pkg/sentry/mm mm_limits
@@ -57,6 +61,9 @@ edit file_description.go 's/:= fd.impl.(P?(Read|Write))\(/:= fd.parted\1(/'
 
 add pkg/sentry/syscalls/linux linux_limits
 edit sys_random.go 's/t.MemoryManager\(\).CopyOutFrom\(t, hostarch.AddrRangeSeqOf\(ar\), (.*), usermem.IOOpts\{\}\)/randomInParts(t, ar, \1)/' '/pkg\/(hostarch|usermem)"/d'
+edit sys_process_vm.go 's/processVMCopyIovecs\(t, /&remoteTask, /' 's/^func processVMCopyIovecs\(t/&, remote/' \
+	'/^\tfor len\(readOps.iovecs\) != 0/a if n > 0 && !t.AwaitMemoryWith(remote) { break }'
+edit sys_mmap.go '/resident := bytes.Repeat/d' 's/t.CopyOutBytes\(vec, resident\)/onesInParts(t, vec, mapped\/hostarch.PageSize)/' '/^\t"bytes"/d'
 edit sys_thread.go 's/task.CPUMask\(\)/task.OnlineCPUMask()/'
 edit sys_sysinfo.go 's/totalUsage := mfUsage .*/totalUsage := mfUsage + t.Kernel().OwnMemory()/' '/memStats, _ :=/d'
 

@@ -338,6 +338,11 @@ func (c *Cubelet) start(ctx context.Context, s *instance) error {
 	if err := c.compose(s); err != nil {
 		return err
 	}
+	if s.from != nil {
+		if err := s.raiseMemory(); err != nil {
+			return err
+		}
+	}
 	err := c.timed(s, "runtime", func() error {
 		p, err := c.launch(ctx, s)
 		c.mu.Lock()
@@ -353,6 +358,9 @@ func (c *Cubelet) start(ctx context.Context, s *instance) error {
 	}
 	if err := c.timed(s, "guest", func() error { return s.await(ctx) }); err != nil {
 		return fault.Wrap(fault.GuestUnreachable, err, "sandbox %s", s.id)
+	}
+	if s.from != nil {
+		c.lowerMemory(s)
 	}
 	return nil
 }

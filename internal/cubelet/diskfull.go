@@ -27,8 +27,12 @@ func orDiskFault(err error) error {
 }
 
 // writeLayer writes what s changed to path, within the limit that roomToKeep gave.
-// Exceeding it is fault.DiskFull if the host's free space set it.
+// Exceeding it is fault.DiskFull if the host's free space set it. The memory limit of s
+// stays raised until s is thawed.
 func (s *instance) writeLayer(ctx context.Context, differ runtime.Differ, path string, limit int64) error {
+	if err := s.raiseMemory(); err != nil {
+		return err
+	}
 	err := differ.Diff(ctx, s.box.ID, path, limit)
 	if errors.Is(err, layer.ErrTooLarge) && limit < s.entry.layerLimit() {
 		return fault.Wrap(fault.DiskFull, err, "%s has no more room beside its reserve", filepath.Dir(path))

@@ -50,7 +50,7 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 		}
 		return stream.Send(&hostpb.ExecResponse{Message: &hostpb.ExecResponse_Started{Started: &hostpb.ExecStarted{Pid: pid}}})
 	}
-	oomKilled := i.watchOOM(ctx)
+	limitMet := i.watchLimits(ctx)
 	events, err := i.guest.start(ctx, request, start.GetUser())
 	if err != nil {
 		return s.c.explain(i, err)
@@ -75,8 +75,8 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 		if m := execMessage(e); m != nil {
 			// The guest cannot see why a process was killed. The victim may have been a child
 			// of the command, which then exits with any status.
-			if end := m.GetExited(); end != nil && oomKilled() {
-				end.Error = oomReason
+			if end := m.GetExited(); end != nil {
+				end.Error = limitMet()
 			}
 			if err := stream.Send(m); err != nil {
 				return fault.Wrap(fault.CallCancelled, err, "exec")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -161,4 +162,11 @@ func (o observed) Diff(ctx context.Context, id, path string, limit int64) error 
 	o.reach("diff")
 	defer o.reach("diffed")
 	return o.Driver.Diff(ctx, id, path, limit)
+}
+
+// Group returns the cgroup of a sandbox.
+func (c *Cubelet) Group(id string) *cgroup.Group {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.live[id].group
 }

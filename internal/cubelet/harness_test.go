@@ -293,7 +293,7 @@ func (w *world) mustBeEmpty() {
 }
 
 func (w *world) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(w.t.Context(), runtimetest.Patience)
 	w.t.Cleanup(cancel)
 	return ctx
 }

@@ -79,6 +79,8 @@ type instance struct {
 	mounted bool
 	// filesOnly: the resume that starts it was asked to leave out the saved memory.
 	filesOnly bool
+
+	lowering atomic.Bool // lowerMemory is being retried
 }
 
 // Why a create is given up.

@@ -271,6 +271,7 @@ func (c *Cubelet) thaw(ctx context.Context, s *instance) error {
 	defer cancel()
 	err := freezer.Thaw(ctx, s.box.ID)
 	if err == nil || !s.entry.Kernel.Alive() {
+		c.lowerMemory(s)
 		return nil
 	}
 	return errors.Join(fmt.Errorf("sandbox %s cannot go on: %w", s.id, err), s.group.Destroy(ctx))

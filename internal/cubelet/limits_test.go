@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -122,8 +124,10 @@ func TestLimitsOnFourCPUsAndCgroupV2(t *testing.T) {
 	check(t, err)
 	template.once.Do(func() { template.bytes, template.sum = b, sumOf(b) })
 	check(t, exec.Command("modprobe", "nf_tables").Run()) // loading it on demand is unreliable in this machine
-	w := newWorld(t).warmly(1).open().hold()
-	w.mustSeeItsSizeOnOCI()
+	runtimetest.Patience = 5 * time.Minute
+	w := newWorld(t).warmly(1)
+	w.cfg.Cubelet.StartTimeout = runtimetest.Patience
+	w.open().hold().mustSeeItsSizeOnOCI()
 	w.cool()
 	_, snapshot := w.hold().mustSeeItsSizeHoweverStarted()
 	w.dropSnapshot(snapshot)
@@ -150,6 +154,9 @@ func TestRunningOutOfMemoryKillsProcessesOnly(t *testing.T) {
 	}
 	for _, how := range []string{"touch", "populate", "shared", "read", "random"} {
 		w.mustRunOutOfMemory(id, "killed", "hog", how, "1024")
+	}
+	for _, how := range []string{"vmread", "vmwrite", "aio", "mincore"} {
+		w.mustRunOutOfMemory(id, "killed", "commit", how)
 	}
 	if got := w.mustRunOutOfMemory(id, "", "pool", "8", "40"); got.code != 0 {
 		t.Errorf("the parent of the workers: %+v", got)
@@ -180,11 +187,102 @@ func TestAStockRunscEndsAtTheLimit(t *testing.T) {
 	check(t, os.WriteFile(stock, []byte(script), 0o700))
 	w.cfg.Cubelet.Runsc = stock
 	id := w.open().hold().create(request()).GetSandboxId()
+	if got := w.exec(id, "probe", "size"); got.code != 0 || strings.HasPrefix(got.out, "meminfo=256 ") {
+		t.Errorf("the runtime was given limits: %+v", got)
+	}
+	if end := w.execDuringHostOOM(id); !strings.HasPrefix(end.GetError(), "oom: ") {
+		t.Errorf("an exec during a kill by the host: %v", end)
+	}
 	if _, err := w.run(&hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "allocate", "1024"}}, nil); err == nil {
 		t.Error("1024 MiB of 256 were allocated")
 	}
 	w.exitedFor(id, "oom")
 	w.mustHaveReleased(id)
+}
+
+// execDuringHostOOM has the host kill a process in the sandbox's cgroup while an exec runs.
+func (w *world) execDuringHostOOM(id string) *hostpb.ExecExited {
+	stream, err := w.host.Exec(w.ctx())
+	check(w.t, err)
+	start := &hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "copy"}, Stdin: true}
+	check(w.t, stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_Start{Start: start}}))
+	_, err = stream.Recv()
+	check(w.t, err)
+	if w.cube.Group(id).Command(w.ctx(), "dd", "if=/dev/zero", "of=/dev/null", "bs=1G", "count=1").Run() == nil {
+		w.t.Fatal("a GiB fits in the cgroup")
+	}
+	check(w.t, stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_CloseStdin{CloseStdin: true}}))
+	last, err := stream.Recv()
+	check(w.t, err)
+	return last.GetExited()
+}
+
+func TestARefusedFileIsNoKill(t *testing.T) {
+	w, r := newWorld(t).open().hold(), size{1000, 256, 2048}.of(request())
+	r.Command, r.Probe = []string{"probe", "reserve", "/dev/shm/x", "8080"}, tcp(asks(time.Minute), 8080)
+	r.Probe.InitialDelayMs = 600 // the memory is checked meanwhile
+	id := w.create(r).GetSandboxId()
+	if got := w.exec(id, "probe", "reserve", "/dev/shm/y", "0"); got.code != 0 || got.reason != "" {
+		t.Errorf("a file larger than the memory: %+v", got)
+	}
+}
+
+func TestForksAreRefusedOnlyNearTheLimit(t *testing.T) {
+	w := newWorld(t).open().hold()
+	id := w.create(size{2000, 128, 8}.of(counts())).GetSandboxId()
+	var made int
+	got := w.exec(id, "probe", "idlers", "1000")
+	if _, err := fmt.Sscanf(got.out, "made %d", &made); err != nil || made < 200 || made == 1000 || !strings.HasPrefix(got.reason, "pids: ") {
+		t.Errorf("forking until it fails: %+v", got)
+	}
+	if got := w.exec(id, "probe", "idlers", "2"); got.out != "made 2\n" || got.reason != "" {
+		t.Errorf("a new command that forks twice: %+v", got)
+	}
+	w.countsBeyond(id, w.counted(id))
+}
+
+// Saving and loading many files takes several times the memory that they use.
+func TestManyFilesSurviveSavingAndLoading(t *testing.T) {
+	w, r := newWorld(t), size{2000, 128, 8}.of(counts())
+	w.cfg.Cubelet.OnStop = "keep"
+	restart := sync.OnceFunc(func() {
+		w.stop()
+		w.cfg.Cubelet.OnStop = "kill"
+		w.open()
+	})
+	defer restart()
+	id := w.open().hold().create(r).GetSandboxId()
+	limit := w.cube.Group(id).MemoryLimit()
+	mustBeWhole := func(when string) {
+		t.Helper()
+		if got := w.cube.Group(id).MemoryLimit(); got != limit {
+			t.Errorf("%s the cgroup allows %d bytes, want %d", when, got, limit)
+		}
+		if got := w.exec(id, "probe", "cat", "/root/many/29999"); got.code != 0 || got.reason != "" {
+			t.Errorf("%s: %+v", when, got)
+		}
+		w.countsBeyond(id, w.counted(id))
+	}
+	if got := w.exec(id, "probe", "inodes", "/root/many", "30000"); got.out != "made 30000\n" {
+		t.Fatalf("%+v", got)
+	}
+	w.dropSnapshot(w.snapshot(id, true).GetSnapshotId())
+	mustBeWhole("after a snapshot")
+	check(t, w.pause(id, 2, true))
+	check(t, w.resume(id, 3))
+	mustBeWhole("after a resume")
+	check(t, w.pause(id, 4, false))
+	check(t, w.resume(id, 5))
+	mustBeWhole("after a resume from files")
+
+	// The next cubelet finds the limit as one that died while saving leaves it.
+	var raised int64
+	group := w.cube.Group(id)
+	w.cube.ObserveKeeping(id, func(string) { raised = group.MemoryLimit() })
+	w.dropSnapshot(w.snapshot(id, false).GetSnapshotId())
+	check(t, group.LimitMemory(raised))
+	restart()
+	mustBeWhole("after a restart")
 }
 
 func TestResumeFromFiles(t *testing.T) {

@@ -43,7 +43,7 @@ func (c *Cubelet) stat(ctx context.Context, s *instance) *hostpb.SandboxStats {
 	u := s.group.Usage()
 	m.CpuUs, m.MemBytes, m.Processes, m.OomKills = u.CPUMicros, u.MemBytes, u.Processes, u.OOMKills
 	m.MemBytes = min(m.MemBytes, m.MemLimitBytes) // cached files can fill the headroom of the cgroup
-	m.OomKills += max(0, s.limitEvents(ctx).OOMKills)
+	m.OomKills += max(0, s.limitEvents(ctx, supervisorTime).OOMKills)
 	m.DiskBytes = s.writtenBytes()
 	m.RxBytes, m.TxBytes = c.nets.Traffic(e.Network)
 	return m

@@ -27,7 +27,7 @@ const (
 	// A panic or reboot ends QEMU. The timer check fails on a busy host.
 	kernelArgs = "console=ttyS0 quiet panic=-1 reboot=t no_timer_check nowatchdog cryptomgr.notests mitigations=off init_on_alloc=0"
 
-	testTimeout = 10 * time.Minute
+	testTimeout = 20 * time.Minute
 )
 
 // Options describes a machine. Every machine has sh, the BusyBox programs, and

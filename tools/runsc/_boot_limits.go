@@ -32,6 +32,7 @@ func (l *Loader) applyLimits() error {
 	if log, err := unix.Dup(startingStdioFD + 2); err == nil {
 		kernel.OOMLog = os.NewFile(uintptr(log), "log")
 	}
+	kernel.DropGarbage()
 	return l.k.SetLimits(limits)
 }
 

@@ -5,6 +5,7 @@ package kernel
 
 import (
 	"sync/atomic"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/context"
 	"gvisor.dev/gvisor/pkg/errors/linuxerr"
@@ -108,6 +109,10 @@ const (
 	mappingBytes = 96 << 10
 	// processBytes is a little more than a small process takes in all.
 	processBytes = 768 << 10
+	// forkReserve is the memory that forks leave free, for the command that cleans up.
+	forkReserve = 4 << 20
+	// smallSession is how many processes a session may have from that reserve.
+	smallSession = 6
 )
 
 // forking counts the forks in progress, which may have no stub yet.
@@ -123,11 +128,45 @@ func (t *Task) beginFork() bool {
 		return true
 	}
 	used, _ := p.Stubs()
-	if used += others; l.Processes > 0 && used >= l.Processes || l.MemBytes > 0 && uint64(used)*processBytes >= l.MemBytes {
-		oom.forkRefusals.Add(1)
-		return false
+	used += others
+	// Memory that few processes have filled is left to the OOM killer, which frees it.
+	crowded := l.MemBytes > 0 && uint64(used)*processBytes >= l.MemBytes/2
+	fits := func(processes int, memory uint64) bool {
+		return (processes == 0 || used < processes) && (!crowded || t.k.hasRoom(uint64(others+1)*processBytes, memory))
 	}
-	return true
+	if fits(l.Processes, l.MemBytes-min(l.MemBytes, forkReserve)) ||
+		t.inSmallSession() && fits(l.Processes+l.Processes/16, l.MemBytes+fileGrace+forkReserve) {
+		return true
+	}
+	oom.lastRefusal.note()
+	oom.forkRefusals.Add(1)
+	return false
+}
+
+// inSmallSession reports whether the session of t has few processes. Each exec starts one.
+func (t *Task) inSmallSession() bool {
+	t.k.tasks.mu.RLock()
+	defer t.k.tasks.mu.RUnlock()
+	members := 0
+	for tg := range t.k.tasks.Root.tgids {
+		if tg.processGroup != nil && tg.processGroup.session == t.tg.processGroup.session {
+			members++
+		}
+	}
+	return members < smallSession
+}
+
+// collected is when hasRoom last collected garbage.
+var collected moment
+
+// hasRoom reports whether so many more bytes fit under limit. Garbage is collected before it
+// says no, but at most once a second.
+func (k *Kernel) hasRoom(bytes, limit uint64) bool {
+	if since := collected.since(); k.usedMemory()+bytes > limit && (since == 0 || since > time.Second) {
+		collected.note()
+		collect()
+	}
+	return k.usedMemory()+bytes <= limit
 }
 
 func endFork() { forking.Add(-1) }

@@ -44,7 +44,7 @@ var oom struct {
 	goBytes atomic.Uint64
 
 	kills, forkRefusals atomic.Int64
-	last                atomic.Pointer[time.Time]
+	last, lastRefusal   moment
 }
 
 // LimitEvents is what the limits have caused since the Sentry started.
@@ -52,20 +52,42 @@ type LimitEvents struct {
 	OOMKills, ForkRefusals int64
 	// SinceOOM is the time since a process was last killed or a file refused; 0: never.
 	SinceOOM time.Duration
+	// SinceForkRefusal is the time since a fork was last refused; 0: never.
+	SinceForkRefusal time.Duration
 }
 
 // ReadLimitEvents takes no lock, so it also works during a checkpoint.
 func ReadLimitEvents() LimitEvents {
-	e := LimitEvents{OOMKills: oom.kills.Load(), ForkRefusals: oom.forkRefusals.Load()}
-	if last := oom.last.Load(); last != nil {
-		e.SinceOOM = max(1, time.Since(*last))
-	}
-	return e
+	return LimitEvents{oom.kills.Load(), oom.forkRefusals.Load(), oom.last.since(), oom.lastRefusal.since()}
 }
 
-func noteOOM() {
+// moment is when something last happened.
+type moment struct{ at atomic.Pointer[time.Time] }
+
+func (m *moment) note() {
 	now := time.Now()
-	oom.last.Store(&now)
+	m.at.Store(&now)
+}
+
+// since returns 0 if it never happened.
+func (m *moment) since() time.Duration {
+	if at := m.at.Load(); at != nil {
+		return max(1, time.Since(*at))
+	}
+	return 0
+}
+
+// DropGarbage returns to the host what a save, a restore or the loading of a layer has left
+// in the Go heap. It runs before programs do, so that they are not charged for it.
+func DropGarbage() {
+	if sampleGoMemory() > 2*smallHeap {
+		collect()
+	}
+}
+
+func collect() {
+	debug.FreeOSMemory()
+	sampleGoMemory()
 }
 
 func sampleGoMemory() uint64 {
@@ -100,10 +122,13 @@ func AdmitFile(bytes uint64) bool {
 	if l.MemBytes == 0 || bytes == 0 && oom.stall.Load() != nil { // the excess may be about to go
 		return true
 	}
-	if bytes <= l.MemBytes && l.k.usedMemory()+bytes <= l.MemBytes+fileGrace {
+	used := l.k.usedMemory()
+	if bytes <= l.MemBytes && used+bytes <= l.MemBytes+fileGrace {
 		return true
 	}
-	noteOOM()
+	if used > l.MemBytes { // else one request was too large, and memory has not run out
+		oom.last.note()
+	}
 	return false
 }
 
@@ -151,13 +176,29 @@ func (t *Task) stalled() bool {
 
 // AwaitMemory is called between the parts of a long system call, and reports whether it may
 // continue. The wait is uninterruptible, so that a signal does not shorten a read of a file.
-func (t *Task) AwaitMemory() bool {
+func (t *Task) AwaitMemory() bool { return t.AwaitMemoryWith(t) }
+
+// AwaitMemory does the same for asynchronous I/O.
+func (c *taskAsyncContext) AwaitMemory() bool {
+	return c.fallbackTask.Task.awaitMemory(c.fallbackTask.Task.ending)
+}
+
+// AwaitMemoryWith is AwaitMemory for a call that holds on to the memory of another task, and
+// so has to end with it.
+func (t *Task) AwaitMemoryWith(other *Task) bool {
+	return t.awaitMemory(func() bool { return t.Killed() || other.ending() })
+}
+
+func (t *Task) awaitMemory(ended func() bool) bool {
 	t.k.checkMemory()
-	for oom.stall.Load() != nil && t.tg != t.k.globalInit && !t.Killed() && !t.k.IsPaused() {
+	for oom.stall.Load() != nil && t.tg != t.k.globalInit && !ended() && !t.k.IsPaused() {
 		time.Sleep(time.Millisecond)
 	}
-	return !t.Killed()
+	return !ended()
 }
+
+// ending may be called from any goroutine.
+func (t *Task) ending() bool { return t.killed() || t.ExitState() != TaskExitNone }
 
 // freeMemory kills processes, largest first, until the sandbox is within limit.
 func (k *Kernel) freeMemory(limit uint64) {
@@ -172,8 +213,7 @@ func (k *Kernel) freeMemory(limit uint64) {
 	for {
 		k.awaitRelease(victims, limit)
 		if k.usedMemory() > limit && sampleGoMemory() > smallHeap {
-			debug.FreeOSMemory() // pipes and files that are gone are garbage in the Sentry
-			sampleGoMemory()
+			collect() // pipes and files that are gone are garbage in the Sentry
 		}
 		used := k.usedMemory()
 		oom.tolerated.Store(used + recheckStep)
@@ -230,7 +270,7 @@ func (k *Kernel) killLargest(least, limit uint64) []*ThreadGroup {
 		return nil
 	}
 	for _, tg := range victim.groups {
-		noteOOM() // before the kill, which ends the exec that asks
+		oom.last.note() // before the kill, which ends the exec that asks
 		oom.kills.Add(1)
 		fmt.Fprintf(OOMLog, "oom: killed process %d %q, which used %d of the sandbox's %d MiB\n",
 			k.tasks.Root.IDOfThreadGroup(tg), tg.Leader().Name(), size>>20, limit>>20)

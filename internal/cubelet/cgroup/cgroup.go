@@ -204,6 +204,14 @@ func (g *Group) LimitMemory(bytes int64) error {
 	return errors.Join(memory(), both())
 }
 
+// MemoryLimit returns the bound that LimitMemory set; 0 if it cannot be read.
+func (g *Group) MemoryLimit() int64 {
+	if g.v2 {
+		return g.number("memory", "memory.max")
+	}
+	return max(g.number("memory", "memory.limit_in_bytes"), g.number("memory", "memory.memsw.limit_in_bytes"))
+}
+
 // optional passes over a file that is absent where the kernel does not count
 // swap.
 func optional(err error) error {

@@ -55,6 +55,11 @@ func (d *Driver) Headroom(memBytes int64) int64 {
 	return 64<<20 + min(memBytes/16, 1<<30)
 }
 
+// SaveHeadroom is for gVisor's encoder, which holds a record of each object of the sandbox's
+// kernel until it is done. Saving a sandbox full of empty files takes about twice its memory
+// on top: see runtime.Supervisor.
+func (d *Driver) SaveHeadroom(memBytes int64) int64 { return 256<<20 + 4*memBytes }
+
 // Resize changes the limits inside a sandbox: see runtime.Resizer.
 func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	switch {

@@ -128,7 +128,7 @@ func (d *Driver) Prepare(s runtime.Sandbox) error {
 	if err := errors.Join(layer.ToOverlay(f, s), f.Close()); err != nil {
 		return err
 	}
-	b, err := json.Marshal(spec(s))
+	b, err := json.Marshal(d.spec(s))
 	if err != nil {
 		return err
 	}
@@ -187,14 +187,17 @@ const naming, raw = "CAP_SYS_ADMIN", "CAP_NET_RAW"
 const openFiles = 1 << 20
 
 // spec is the OCI bundle. Nothing of the host is visible but the template.
-func spec(s runtime.Sandbox) *specs.Spec {
+func (d *Driver) spec(s runtime.Sandbox) *specs.Spec {
 	files := cmp.Or(s.OpenFiles, openFiles)
 	may := capabilities(s.Privileges.Capabilities)
 	if s.Unnamed { // gVisor gives the first program nothing beyond the bounding set
 		list := append(slices.Clone(may.Bounding), naming)
 		may = &specs.LinuxCapabilities{Bounding: list, Effective: list, Permitted: list}
 	}
-	annotations := map[string]string{limitsAnnotation: string(encodeLimits(s))}
+	annotations := map[string]string{}
+	if d.patched {
+		annotations[limitsAnnotation] = string(encodeLimits(s))
+	}
 	if !s.Privileges.ReadOnlyRoot { // else nothing is laid over it
 		annotations[upperAnnotation] = archive(s)
 	}

@@ -28,6 +28,8 @@ type Supervisor interface {
 	// Headroom returns how many bytes the cgroup must allow beyond a sandbox's memory;
 	// 0 if the installed runtime enforces nothing.
 	Headroom(memBytes int64) int64
+	// SaveHeadroom replaces Headroom while the state of a sandbox is written or loaded.
+	SaveHeadroom(memBytes int64) int64
 	// LimitEvents returns what the limits have caused since the sandbox was started or
 	// restored. The sandbox may lie.
 	LimitEvents(ctx context.Context, id string) (LimitEvents, error)
@@ -39,4 +41,6 @@ type LimitEvents struct {
 	// SinceOOM is the time since a process was last killed or a file refused for lack of
 	// memory; 0 if that never happened.
 	SinceOOM time.Duration
+	// SinceForkRefusal is the time since a fork was last refused; 0 if that never happened.
+	SinceForkRefusal time.Duration
 }

@@ -80,14 +80,17 @@ func must(tb testing.TB, err error) {
 	}
 }
 
+// Patience bounds one step of a test. A test that is alone in an emulated machine raises it.
+var Patience = time.Minute
+
 // Eventually waits until ok says so, at most a bound.
 func Eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	late := time.After(time.Minute)
+	late := time.After(Patience)
 	for !ok() {
 		select {
 		case <-late:
-			tb.Fatalf("not within a minute: %s", what)
+			tb.Fatalf("not within %v: %s", Patience, what)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

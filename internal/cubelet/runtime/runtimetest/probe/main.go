@@ -73,6 +73,12 @@ func run(what, first, second string) error {
 		return size()
 	case "hog":
 		return hog(first, number(second))
+	case "commit":
+		return commit(first)
+	case "reserve":
+		return reserve(first, number(second))
+	case "idlers":
+		return idlers(number(first))
 	case "pool":
 		return pool(number(first), second)
 	case "spin":
