@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
@@ -169,4 +170,11 @@ func (c *Cubelet) Group(id string) *cgroup.Group {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.live[id].group
+}
+
+// SkipWarmRest lets the next warm sandbox start at once.
+func (c *Cubelet) SkipWarmRest() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.warm.rest = time.Time{}
 }

@@ -42,6 +42,15 @@ func (w *world) mustSee(what, id string, s size) {
 	}
 }
 
+// awaitOneWarm skips the rest that follows a slow start, which is long in an emulated machine.
+func (w *world) awaitOneWarm() {
+	w.t.Helper()
+	runtimetest.Eventually(w.t, "a sandbox waits", func() bool {
+		w.cube.SkipWarmRest()
+		return w.cube.Warm() == 1
+	})
+}
+
 var mediumSize = size{2000, 192, 100}
 
 // mustSeeItsSizeHoweverStarted returns a sandbox of mediumSize and a snapshot of it.
@@ -52,7 +61,7 @@ func (w *world) mustSeeItsSizeHoweverStarted() (id, snapshot string) {
 	w.mustSee("a cold", cold, small)
 	w.delete(cold)
 
-	w.awaitWarm(1)
+	w.awaitOneWarm()
 	warm := w.create(mediumSize.of(request()))
 	id = warm.GetSandboxId()
 	if !waited(warm) {
@@ -84,7 +93,7 @@ func TestASandboxSeesItsOwnSize(t *testing.T) {
 func (w *world) mustSeeItsSizeOnOCI() {
 	for i, s := range []size{{1500, 160, 8}, {500, 192, 100}} {
 		if i > 0 {
-			w.awaitWarm(1)
+			w.awaitOneWarm()
 		}
 		made := w.create(s.of(requestOn(host.DriverOCI)))
 		id := made.GetSandboxId()
@@ -266,21 +275,17 @@ func TestManyFilesSurviveSavingAndLoading(t *testing.T) {
 	if got := w.exec(id, "probe", "inodes", "/root/many", "30000"); got.out != "made 30000\n" {
 		t.Fatalf("%+v", got)
 	}
-	w.dropSnapshot(w.snapshot(id, true).GetSnapshotId())
-	mustBeWhole("after a snapshot")
-	check(t, w.pause(id, 2, true))
-	check(t, w.resume(id, 3))
-	mustBeWhole("after a resume")
-	check(t, w.pause(id, 4, false))
-	check(t, w.resume(id, 5))
-	mustBeWhole("after a resume from files")
-
-	// The next cubelet finds the limit as one that died while saving leaves it.
 	var raised int64
 	group := w.cube.Group(id)
 	w.cube.ObserveKeeping(id, func(string) { raised = group.MemoryLimit() })
-	w.dropSnapshot(w.snapshot(id, false).GetSnapshotId())
-	check(t, group.LimitMemory(raised))
+	snapshot := w.snapshot(id, true).GetSnapshotId()
+	mustBeWhole("after a snapshot")
+	check(t, w.rollback(id, snapshot, 2))
+	mustBeWhole("after a rollback")
+	w.dropSnapshot(snapshot)
+
+	// The next cubelet finds the limit as one that died while saving leaves it.
+	check(t, w.cube.Group(id).LimitMemory(raised))
 	restart()
 	mustBeWhole("after a restart")
 }
