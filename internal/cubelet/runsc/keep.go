@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 )
@@ -64,7 +64,7 @@ func (d *Driver) command(ctx context.Context, args ...string) error {
 // is not interpreted: that of Diff quotes file names, which the sandbox chooses.
 func (d *Driver) commandWith(ctx context.Context, files []*os.File, args ...string) error {
 	var words bytes.Buffer
-	c := exec.CommandContext(ctx, d.binary, append(d.common(), args...)...)
+	c := child.Command(ctx, d.binary, append(d.common(), args...)...)
 	c.Stdout, c.Stderr, c.ExtraFiles = &words, &words, files
 	if err := c.Run(); err != nil {
 		return fmt.Errorf("runsc %s: %w: %s", args[0], errors.Join(ctx.Err(), err), bytes.TrimSpace(words.Bytes()))

@@ -21,6 +21,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -138,7 +139,7 @@ func (d *Driver) Prepare(s runtime.Sandbox) error {
 // Exec runs one program by the runtime's own means: see runtime.Driver.
 func (d *Driver) Exec(ctx context.Context, id string, command runtime.Command) (int, error) {
 	var words bytes.Buffer
-	c := exec.CommandContext(ctx, d.binary, append(append(d.common(), "exec", id), command.Args...)...)
+	c := child.Command(ctx, d.binary, append(append(d.common(), "exec", id), command.Args...)...)
 	c.Stdout, c.Stderr = command.Stdout, io.MultiWriter(&words, orNowhere(command.Stderr))
 	err := c.Run()
 	var exit *exec.ExitError
