@@ -37,7 +37,8 @@ edit filesystem.go \
 	'/CompareAndSwap\(inodesUsed, inodesUsed\+1\)/i if !Admit(0) { return false }'
 edit regular_file.go '/^func \(fd \*regularFileFD\) Allocate\(/a defer fd.inode().fs.lockFallocate()()'
 
-add pkg/sentry/kernel kernel_limits kernel_oom
+add pkg/sentry/kernel kernel_limits kernel_oom kernel_init
+edit task_signals.go '/Signal side effects apply even if/i if t.initDiscards(info) { return nil }'
 edit task_run.go \
 	'/^\tif t.taskWorkCount.Load\(\) > 0/i if t.stalled() { return (*runApp)(nil) }' \
 	'/faultCounter.Increment\(\)/a if t.k.checkMemory(); t.stalled() { return (*runApp)(nil) }'

@@ -1,0 +1,25 @@
+// Package kernel is gVisor's. scripts/runsc.sh adds this file to it: a first process that
+// other processes cannot kill or stop.
+package kernel
+
+import "gvisor.dev/gvisor/pkg/abi/linux"
+
+// initDiscards reports whether t belongs to the sandbox's first process and the
+// signal must be discarded as Linux does: it comes from another process of the
+// sandbox, and is neither handled nor blocked. That includes SIGKILL and SIGSTOP.
+//
+// Preconditions: The signal mutex must be locked.
+func (t *Task) initDiscards(info *linux.SignalInfo) bool {
+	if t.tg != t.k.globalInit {
+		return false
+	}
+	if info.Code != linux.SI_USER && info.Code != linux.SI_TKILL && info.Code != linux.SI_QUEUE {
+		return false
+	}
+	if info.PID() <= 1 { // from outside the sandbox, or from the process itself
+		return false
+	}
+	sig := linux.Signal(info.Signo)
+	blocked := linux.SignalSet(t.signalMask.RacyLoad()) | t.realSignalMask
+	return sig != linux.SIGCONT && blocked&linux.SignalSetOf(sig) == 0 && t.tg.signalHandlers.actions[sig].Handler == linux.SIG_DFL
+}
