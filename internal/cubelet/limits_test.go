@@ -294,6 +294,11 @@ func TestResumeFromFiles(t *testing.T) {
 	w, r := newWorld(t).open().hold(), counts()
 	id := w.create(r).GetSandboxId()
 	check(t, w.write(id, "/root/work", []byte("saved")))
+	w.countsBeyond(id, 0)
+	check(t, w.write(id, "/root/count", []byte("0"))) // replaces the file that this start command has open
+	if n := w.counted(id); n != 0 {
+		t.Fatalf("the new file counts %d", n)
+	}
 	check(t, w.pause(id, 2, true))
 	dir := w.path("sandboxes", id, "kept-2")
 	b, err := os.ReadFile(filepath.Join(dir, "kept.json"))
@@ -320,6 +325,5 @@ func TestResumeFromFiles(t *testing.T) {
 	if got, err := w.read(id, "/root/work"); string(got) != "saved" {
 		t.Errorf("the file: %q, %v", got, err)
 	}
-	check(t, w.write(id, "/root/count", []byte("0")))
 	w.countsBeyond(id, 0) // the start command runs again
 }
