@@ -230,7 +230,7 @@ func (p *process) openMaster(ctx context.Context, l net.Listener) error {
 // calls for, and warns if guests are open.
 func (p *process) resolveOpenGuests(ctx context.Context, db *store.Store) error {
 	why := "it is set in the configuration"
-	if p.cfg.Auth.OpenGuests == config.OpenGuestsAuto {
+	if p.cfg.Auth.GuestsAuto() {
 		upgraded, err := db.UpgradedFrom(ctx, 1)
 		if err != nil {
 			return err

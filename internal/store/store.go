@@ -330,7 +330,8 @@ func (tx *Tx) ForUpdate() string {
 func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 
 // ByKey follows the table of a statement that lists primary keys. MySQL would scan
-// a small table instead, and wait for the locks of rows that are not meant.
+// a small table instead, and wait for the locks of rows that are not meant. Or it would
+// choose an index on state, lock that before the row, and deadlock with the row's holder.
 func (tx *Tx) ByKey() string { return tx.d.byKey }
 
 // Scanner is a row that can be read.

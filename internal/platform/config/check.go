@@ -66,7 +66,7 @@ func (c *Config) checkAuth(k *checker) {
 	key := c.Auth.APIKey
 	k.require(key == "" || apiKeyForm.MatchString(key.Reveal()), "auth.api_key", key, "must be e2b_ and at least 16 lower-case hex digits: the SDKs refuse other forms")
 	_, err := input.Bool(c.Auth.OpenGuests)
-	k.require(err == nil || c.Auth.OpenGuests == OpenGuestsAuto, "auth.open_guests", c.Auth.OpenGuests, "must be true, false or auto")
+	k.require(err == nil || c.Auth.GuestsAuto(), "auth.open_guests", c.Auth.OpenGuests, "must be true, false or auto")
 	k.token("auth.callback_token", c.Auth.CallbackToken)
 	k.token("auth.host_token", c.Auth.HostToken)
 }

@@ -101,7 +101,7 @@ func GetSandbox(ctx context.Context, tx *store.Tx, id sandbox.ID) (sandbox.Sandb
 // changed. In any other state nothing happens. The version stays, so that
 // whoever moves it need not know.
 func TouchSandbox(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox SET changed_us = ? WHERE id = ? AND state IN (?, ?)`,
+	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET changed_us = ? WHERE id = ? AND state IN (?, ?)`,
 		tx.Now.UnixMicro(), string(id), string(sandbox.Allocating), string(sandbox.Starting))
 	return err
 }
@@ -266,7 +266,7 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 	if err != nil {
 		return s, err
 	}
-	n, err := tx.Exec(ctx, `UPDATE sandbox SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ? WHERE id = ? AND state = ? AND version = ?`,
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), []byte(s.HostID), []byte(s.IP), []byte(fault.Clip(s.Reason, maxReason)), tx.Now.UnixMicro(),
 		expiryOf(s), int64(s.Life.Generation), s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, wish, string(s.ID), string(s.State), s.Version)
 	if err == nil && n == 0 {
@@ -299,7 +299,7 @@ func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 
 // changed writes columns of a row that is still as s has it.
 func changed(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set string, args ...any) (sandbox.Sandbox, error) {
-	n, err := tx.Exec(ctx, `UPDATE sandbox SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
 	}
@@ -314,7 +314,7 @@ func changed(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set string, a
 // over, and reports whether it was: whoever used it meanwhile was faster. The
 // caller acts in the same transaction. The version stays.
 func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox.State) (bool, error) {
-	n, err := tx.Exec(ctx, `UPDATE sandbox SET expires_us = 0 WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = 0 WHERE id = ? AND state = ? AND expires_us > 0 AND expires_us <= ?`, string(id), string(state), tx.Now.UnixMicro())
 	return n > 0, err
 }
 
@@ -322,7 +322,7 @@ func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox
 // time. It never comes nearer by that, and the version stays: whoever moves the
 // sandbox need not know.
 func PutOff(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Time) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us`,
+	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us`,
 		used.UnixMicro(), string(id), string(sandbox.Running), used.UnixMicro())
 	return err
 }

@@ -114,7 +114,7 @@ func MoveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %w", s.ID, err)
 	}
-	n, err := tx.Exec(ctx, `UPDATE snapshot SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
+	n, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), s.Driver, s.WithMemory, s.Bytes, []byte(fault.Clip(s.Error, maxReason)), tx.Now.UnixMicro(), string(s.ID), string(s.State), s.Version)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
