@@ -147,3 +147,14 @@ func TestAnExecTooLargeForAHostIsInvalid(t *testing.T) {
 	_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo", strings.Repeat("x", 5<<20)}}, io.Discard, io.Discard)
 	refused(t, err, fault.InvalidInput)
 }
+
+func TestAStoppingMasterWritesItsPendingAuditEntries(t *testing.T) {
+	r, _, id := one(t, sqlite(t))
+	_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo"}}, io.Discard, io.Discard)
+	must(t, err)
+	r.m.stop()
+	r.start()
+	if got := actions(r.audited(id)); got != "sandbox.create sandbox.exec" {
+		t.Errorf("audited: %s", got)
+	}
+}

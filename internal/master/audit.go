@@ -4,12 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"log/slog"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
@@ -88,11 +86,17 @@ func actorOf(r *http.Request) string {
 // detail is pairs of a name and a value, and must hold no secret. What the system
 // does by itself has no actor and is not noted.
 func audit(ctx context.Context, tx *store.Tx, action, subject string, detail ...string) error {
-	actor, ok := ctx.Value(actorKey{}).(string)
+	e, ok := auditEntry(ctx, action, subject, detail...)
 	if !ok {
 		return nil
 	}
-	e := template.AuditEntry{Actor: actor, Action: action, Subject: subject, RequestID: logs.RequestID(ctx)}
+	return templatedb.AddAudit(ctx, tx, e)
+}
+
+// auditEntry returns the entry for an action; ok is false if no user asked for it.
+func auditEntry(ctx context.Context, action, subject string, detail ...string) (e template.AuditEntry, ok bool) {
+	actor, ok := ctx.Value(actorKey{}).(string)
+	e = template.AuditEntry{Actor: actor, Action: action, Subject: subject, RequestID: logs.RequestID(ctx)}
 	for i := 0; i+1 < len(detail); i += 2 {
 		if detail[i+1] == "" {
 			continue
@@ -102,31 +106,16 @@ func audit(ctx context.Context, tx *store.Tx, action, subject string, detail ...
 		}
 		e.Detail[detail[i]] = clip(detail[i+1])
 	}
-	return templatedb.AddAudit(ctx, tx, e)
+	return e, ok
 }
 
 func auditCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 	return audit(ctx, tx, actSandboxCreate, string(s.ID), "template", string(s.TemplateID), "snapshot", string(s.Life.Snapshot), "secure", strconv.FormatBool(s.Life.AccessToken != ""))
 }
 
-// auditAccess records an exec or a file copy, which has no transaction of its own.
-// The entry is written while the host works, to keep the commit off the call's path;
-// call wait before completing the response. A failed write is logged and does not fail
-// the call, so that users can still save their files when the database is full.
-func (m *Master) auditAccess(ctx context.Context, action, sandboxID string, detail ...string) (wait func()) {
-	var written sync.WaitGroup
-	written.Go(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostCall)
-		defer cancel()
-		if err := m.update(ctx, func(tx *store.Tx) error { return audit(ctx, tx, action, sandboxID, detail...) }); err != nil {
-			m.log.ErrorContext(ctx, "failed to write an audit entry", slog.String("action", action), slog.String("sandbox_id", sandboxID), slog.String("error", err.Error()))
-		}
-	})
-	return written.Wait
-}
-
 func (m *Master) serveAudit(w http.ResponseWriter, r *http.Request) {
 	answer := cubeapi.AuditAnswer{Envelope: cubeapi.OK(requestID(r)), Data: []cubeapi.AuditEntry{}}
+	m.accesses.flush(r.Context())
 	limit, after, err := pageOf(r)
 	if err == nil {
 		err = m.db.View(r.Context(), func(tx *store.Tx) error {

@@ -195,8 +195,7 @@ func (m *Master) exec(ctx context.Context, w http.ResponseWriter, r *http.Reques
 	}
 	defer done()
 	// Arguments and variables often hold secrets, so only the program is recorded.
-	audited := m.auditAccess(ctx, actSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
-	defer audited()
+	m.accesses.add(ctx, actSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := client.Exec(ctx)
 	if err != nil {
@@ -223,9 +222,6 @@ func (m *Master) exec(ctx context.Context, w http.ResponseWriter, r *http.Reques
 	lines, flush := json.NewEncoder(w), http.NewResponseController(w)
 	for {
 		event := execEvent(e)
-		if event.Exit != nil {
-			audited()
-		}
 		if lines.Encode(event) != nil || flush.Flush() != nil || event.Exit != nil {
 			return nil // the caller went away, or it is over
 		}

@@ -22,13 +22,12 @@ func (m *Master) serveRead(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	var client hostpb.HostServiceClient
 	var id host.ID
-	audited := func() {}
 	err := checkFileQuery(q)
 	if err == nil {
 		var done func()
 		if client, id, done, err = m.use(r.Context(), q.Get("sandbox_id")); err == nil {
 			defer done()
-			audited = m.auditAccess(r.Context(), actFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+			m.accesses.add(r.Context(), actFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
 		}
 	}
 	var stream hostpb.HostService_ReadFileClient
@@ -41,7 +40,6 @@ func (m *Master) serveRead(w http.ResponseWriter, r *http.Request) {
 		first, err = stream.Recv()
 		err = hostFault(r.Context(), err, id)
 	}
-	audited()
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
@@ -118,7 +116,7 @@ func (m *Master) write(ctx context.Context, target *hostpb.WriteFileTarget, data
 		return nil, err
 	}
 	defer done()
-	defer m.auditAccess(ctx, actFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())()
+	m.accesses.add(ctx, actFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an upload that breaks off must not look whole
 	stream, err := client.WriteFile(ctx)

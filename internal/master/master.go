@@ -54,6 +54,7 @@ type Master struct {
 	hosts    *dialer
 	fleet    *fleet
 	feed     *changeFeed
+	accesses *accessLog
 	rules    atomic.Pointer[rules]
 	ruleFile *ruleFile
 	gate     *turnstile
@@ -195,6 +196,7 @@ func New(d Deps) (*Master, error) {
 		hosts:       newDialer(d.Config.Auth.HostToken),
 		spread:      spread{runs: map[template.ArtifactID]*run{}},
 		feed:        newFeed(),
+		accesses:    newAccessLog(d.Store, d.Log),
 		fleet:       newFleet(storedHosts(d.Store, d.Config.Master.HostStaleAfter), d.Config.Master.HostStaleAfter),
 		pace:        defaultPace(d.Config.Master),
 		kick:        make(chan struct{}, 1),
@@ -260,6 +262,7 @@ func (m *Master) Run(ctx context.Context) error {
 	loops.Go(func() { m.sweepLoop(ctx) })
 	loops.Go(func() { m.repairLoop(ctx) })
 	loops.Go(func() { m.rulesLoop(ctx) })
+	loops.Go(func() { m.accesses.run(ctx) })
 	loops.Wait()
 	m.mu.Lock()
 	m.stopped = true

@@ -14,15 +14,18 @@ import (
 // maxAudited is what the columns of names take.
 const maxAudited = 190
 
-// AddAudit notes who changed what, with the change itself.
+// AddAudit notes who changed what, with the change itself. A zero e.At is now.
 func AddAudit(ctx context.Context, tx *store.Tx, e template.AuditEntry) error {
 	detail, err := json.Marshal(e.Detail)
 	if err != nil {
 		return err
 	}
+	if e.At.IsZero() {
+		e.At = tx.Now
+	}
 	cut := func(s string) []byte { return []byte(s[:min(len(s), maxAudited)]) }
 	return tx.Insert(ctx, nil, `INSERT INTO audit (id, at_us, actor, action, subject, request_id, detail) VALUES (?, ?, ?, ?, ?, ?, ?)`,
-		id.New("aud-"), tx.Now.UnixMicro(), cut(e.Actor), e.Action, cut(e.Subject), cut(e.RequestID), detail)
+		id.New("aud-"), e.At.UnixMicro(), cut(e.Actor), e.Action, cut(e.Subject), cut(e.RequestID), detail)
 }
 
 // Place is where a page of a list ended: the next begins behind it.
