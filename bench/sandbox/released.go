@@ -8,8 +8,13 @@ import (
 	"time"
 )
 
-// idleTime passes before an idle sandbox's memory is read.
-const idleTime = 300 * time.Millisecond
+const (
+	idleTime      = 300 * time.Millisecond // passes before an idle sandbox's memory is read
+	execsPerRound = 10                     // execs vary more than creates, and cost less
+)
+
+// whose returns the build of a turn, in the order ABBA.
+func whose(turn int) int { return (turn + turn/2) % 2 }
 
 // build is one of the two builds that are compared, with its samples.
 type build struct {
@@ -53,10 +58,13 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err 
 	err = withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ctx context.Context, ours *rig) error {
 		return withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(ctx context.Context, theirs *rig) error {
 			builds[0].rig, builds[1].rig = ours, theirs
-			for _, b := range builds { // these stay, so that the template is mounted and cached
-				if _, err := b.rig.api.CreateSandbox(ctx, plain); err != nil {
+			var standing [2]string // these stay, so that the template is mounted and cached
+			for i, b := range builds {
+				box, err := b.rig.api.CreateSandbox(ctx, plain)
+				if err != nil {
 					return err
 				}
+				standing[i] = box.SandboxID
 			}
 			for turn := range 2 * o.rounds {
 				for _, b := range builds { // neither is timed while a pool is refilled
@@ -64,7 +72,13 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err 
 						return err
 					}
 				}
-				if err := builds[(turn+turn/2)%2].sample(ctx, warm); err != nil { // ABBA order
+				if err := builds[whose(turn)].sample(ctx, warm); err != nil {
+					return err
+				}
+			}
+			for turn := 0; !warm && turn < 2*execsPerRound*o.rounds; turn++ {
+				b, id := &builds[whose(turn)], standing[whose(turn)]
+				if err := b.exec.take(func() error { return b.rig.answers(ctx, id) }); err != nil {
 					return err
 				}
 			}
@@ -95,7 +109,7 @@ func (b *build) sample(ctx context.Context, warm bool) error {
 		}
 		used, err := b.rig.memory(ctx, box.SandboxID)
 		b.idle = append(b.idle, used)
-		if err := errors.Join(err, b.execs(func() error { return b.rig.answers(ctx, box.SandboxID) })); err != nil {
+		if err := errors.Join(err, b.firstExec.take(func() error { return b.rig.answers(ctx, box.SandboxID) })); err != nil {
 			return err
 		}
 	}
