@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -151,7 +152,12 @@ func TestFirstProcessSurvivesSignalsFromInside(t *testing.T) {
 		}
 	}
 	text, _, err := s.run("exec grep -E '^Sig(Ign|Blk)' /proc/self/status")
-	if want := "SigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\n"; err != nil || text != want {
+	var blocked, ignored uint64
+	if err == nil {
+		_, err = fmt.Sscanf(text, "SigBlk: %x\nSigIgn: %x", &blocked, &ignored)
+	}
+	const libcSignals = 3 << 31 // 32 and 33, which every descendant of make inherits as ignored
+	if err != nil || blocked != 0 || ignored&^libcSignals != 0 {
 		t.Errorf("a child has %q, %v", text, err)
 	}
 }

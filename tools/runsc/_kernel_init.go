@@ -6,7 +6,8 @@ import "gvisor.dev/gvisor/pkg/abi/linux"
 
 // initDiscards reports whether t belongs to the sandbox's first process and the
 // signal must be discarded as Linux does: it comes from another process of the
-// sandbox, and is neither handled nor blocked. That includes SIGKILL and SIGSTOP.
+// sandbox, and has no handler. That includes SIGKILL and SIGSTOP, and blocked signals:
+// the guest blocks all of them while it handles one, and they would kill it afterwards.
 //
 // Preconditions: The signal mutex must be locked.
 func (t *Task) initDiscards(info *linux.SignalInfo) bool {
@@ -20,6 +21,5 @@ func (t *Task) initDiscards(info *linux.SignalInfo) bool {
 		return false
 	}
 	sig := linux.Signal(info.Signo)
-	blocked := linux.SignalSet(t.signalMask.RacyLoad()) | t.realSignalMask
-	return sig != linux.SIGCONT && blocked&linux.SignalSetOf(sig) == 0 && t.tg.signalHandlers.actions[sig].Handler == linux.SIG_DFL
+	return sig != linux.SIGCONT && t.tg.signalHandlers.actions[sig].Handler == linux.SIG_DFL
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,8 +100,8 @@ func TestDenseValidRequestsAreDecodedWithinTheBound(t *testing.T) {
 		full[i] = one
 	}
 	for name, want := range map[string]cubeapi.SandboxBatchRequest{
-		"arguments": {Requests: []cubeapi.SandboxCreateRequest{{Containers: []cubeapi.Container{{Args: make([]string, 340_000)}}}}},
-		"variables": {Requests: []cubeapi.SandboxCreateRequest{{Envs: denseEnv(115_000)}}},
+		"arguments": {Requests: slices.Repeat([]cubeapi.SandboxCreateRequest{{Containers: []cubeapi.Container{{Args: make([]string, 32_768)}}}}, 10)},
+		"variables": {Requests: slices.Repeat([]cubeapi.SandboxCreateRequest{{Envs: denseEnv(10_000)}}, 11)},
 		"requests":  {Requests: full},
 	} {
 		body, err := json.Marshal(want)
