@@ -64,7 +64,7 @@ func (c *Config) check() []error {
 
 func (c *Config) checkAuth(k *checker) {
 	key := c.Auth.APIKey
-	k.require(key == "" || apiKeyForm.MatchString(key.Reveal()), "auth.api_key", key, "must be e2b_ and at least 16 lower-case hex digits: the SDKs refuse other forms")
+	k.require(key == "" || apiKeyForm.MatchString(key.Reveal()), "auth.api_key", key, "must be e2b_ followed by at least 16 lowercase hex digits; the E2B SDKs reject other formats")
 	_, err := input.Bool(c.Auth.OpenGuests)
 	k.require(err == nil || c.Auth.GuestsAuto(), "auth.open_guests", c.Auth.OpenGuests, "must be true, false or auto")
 	k.token("auth.callback_token", c.Auth.CallbackToken)
@@ -84,7 +84,7 @@ func (c *Config) checkStore(k *checker) {
 		k.require(f.value != "", "artifact_store.s3."+f.key, "unset", "must be set when artifact_store.backend is s3")
 	}
 	k.require(s.PresignFor >= time.Second && s.PresignFor <= 7*24*time.Hour, "artifact_store.s3.presign_for", short(s.PresignFor), "must be 1s to 168h")
-	k.require(s.Bucket == "" || bucketForm.MatchString(s.Bucket), "artifact_store.s3.bucket", s.Bucket, "must be a bucket name: 3-63 of a-z, 0-9, '.' and '-'")
+	k.require(s.Bucket == "" || bucketForm.MatchString(s.Bucket), "artifact_store.s3.bucket", s.Bucket, "must be a bucket name: 3-63 characters of a-z, 0-9, '.' and '-'")
 }
 
 func (c *Config) checkMaster(k *checker) {
@@ -95,12 +95,12 @@ func (c *Config) checkMaster(k *checker) {
 	k.url("master.download_base_url", m.DownloadBaseURL)
 	k.positive("master.host_stale_after", m.HostStaleAfter)
 	k.positive("master.create_timeout", m.CreateTimeout)
-	k.positive("master.life_timeout", m.LifeTimeout)
+	k.positive("master.transition_timeout", m.LifeTimeout)
 	k.positive("master.distribute_timeout", m.DistributeTimeout)
 	k.positive("master.sweep_interval", m.SweepInterval)
 	k.positive("master.built_stale_after", m.BuiltStaleAfter)
 	k.positive("master.artifact_gc_after", m.ArtifactGCAfter)
-	k.positive("master.audit_kept", m.AuditKept)
+	k.positive("master.audit_retention", m.AuditKept)
 	if m.SchedulerConfig != "" {
 		k.path("master.scheduler_config", m.SchedulerConfig)
 	}
@@ -171,8 +171,8 @@ var domainForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([
 func (c *Config) checkProxy(k *checker) {
 	p := c.Proxy
 	k.address("proxy.listen", p.Listen)
-	k.require(domainForm.MatchString(p.Domain) && len(p.Domain) <= 190, "proxy.domain", p.Domain, "must be a domain in lower case, such as sandbox.example.com")
-	k.require((p.TLSCert == "") == (p.TLSKey == ""), "proxy.tls_key", p.TLSKey, "must be set with proxy.tls_cert, and not without it")
+	k.require(domainForm.MatchString(p.Domain) && len(p.Domain) <= 190, "proxy.domain", p.Domain, "must be a lowercase domain name, such as sandbox.example.com")
+	k.require((p.TLSCert == "") == (p.TLSKey == ""), "proxy.tls_key", p.TLSKey, "must be set if and only if proxy.tls_cert is set")
 	if p.TLSCert != "" {
 		k.path("proxy.tls_cert", p.TLSCert)
 		k.path("proxy.tls_key", p.TLSKey)
@@ -192,15 +192,15 @@ func (c *Config) checkCubelet(k *checker) {
 	p, err := netip.ParsePrefix(l.Subnet)
 	k.require(err == nil && p.Addr().Is4() && p.Bits() >= 16 && p.Bits() <= 24 && p == p.Masked(), "cubelet.subnet", l.Subnet, "must be an IPv4 network of /16 to /24, such as 10.231.0.0/16")
 	k.between("cubelet.network_pool", l.NetworkPool, 0, 256)
-	k.require(l.InstanceType != "", "cubelet.instance_type", "unset", "must be a word, such as cubebox")
+	k.require(l.InstanceType != "", "cubelet.instance_type", "unset", "must be a name, such as cubebox")
 	k.path("cubelet.runsc", l.Runsc)
 	for _, at := range l.RedirectTo {
 		_, port, err := net.SplitHostPort(at)
-		k.require(err == nil && port != "", "cubelet.redirect_to", at, "must be host:port")
+		k.require(err == nil && port != "", "cubelet.allowed_redirects", at, "must be host:port")
 	}
 	for _, m := range l.HostMounts {
 		dir, _ := HostMount(m)
-		k.require(dir != "" && dir != "/" && path.Clean(dir) == dir, "cubelet.host_mounts", m, "must be an absolute path other than /, and :ro or :rw, such as /srv/data:ro")
+		k.require(dir != "" && dir != "/" && path.Clean(dir) == dir, "cubelet.host_mounts", m, "must be an absolute path other than /, followed by :ro or :rw, such as /srv/data:ro")
 	}
 	for _, name := range l.CapabilitiesAllowed {
 		full, err := sandbox.Capability(name)
@@ -221,7 +221,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.positive("cubelet.start_timeout", l.StartTimeout)
 	k.oneOf("cubelet.on_stop", l.OnStop, "keep", "kill")
 	if k.positive("cubelet.heartbeat_interval", l.HeartbeatInterval) && c.Master.HostStaleAfter > 0 {
-		k.require(l.HeartbeatInterval*2 < c.Master.HostStaleAfter, "cubelet.heartbeat_interval", short(l.HeartbeatInterval), "must be under half of master.host_stale_after, which is "+short(c.Master.HostStaleAfter))
+		k.require(l.HeartbeatInterval*2 < c.Master.HostStaleAfter, "cubelet.heartbeat_interval", short(l.HeartbeatInterval), "must be less than half of master.host_stale_after, which is "+short(c.Master.HostStaleAfter))
 	}
 }
 
@@ -237,12 +237,12 @@ func (l *Cubelet) checkLabels(k *checker) {
 	for _, text := range l.Labels {
 		key, value, found := strings.Cut(text, "=")
 		err := host.CheckLabel(key, value)
-		k.require(found && err == nil && !seen[key] && !host.ReservedLabel(key), "cubelet.labels", text, "must be key=value as Kubernetes has labels, each key once, and none of kubernetes.io/ or paddock.dev/")
+		k.require(found && err == nil && !seen[key] && !host.ReservedLabel(key), "cubelet.labels", text, "must be key=value in Kubernetes label syntax, with unique keys and without the reserved prefixes kubernetes.io/ and paddock.dev/")
 		seen[key] = true
 	}
 	k.require(len(l.Labels) <= host.MaxLabels, "cubelet.labels", len(l.Labels), fmt.Sprintf("must be at most %d", host.MaxLabels))
-	k.require(host.CheckLabelValue("zone", l.Zone) == nil, "cubelet.zone", l.Zone, "must be a label's value: at most 63 letters, digits, '-', '_' and '.'")
-	k.require(host.CheckLabelValue("cluster_label", l.ClusterLabel) == nil, "cubelet.cluster_label", l.ClusterLabel, "must be a label's value: at most 63 letters, digits, '-', '_' and '.'")
+	k.require(host.CheckLabelValue("zone", l.Zone) == nil, "cubelet.zone", l.Zone, "must be a label value: at most 63 letters, digits, '-', '_' and '.'")
+	k.require(host.CheckLabelValue("cluster_label", l.ClusterLabel) == nil, "cubelet.cluster_label", l.ClusterLabel, "must be a label value: at most 63 letters, digits, '-', '_' and '.'")
 }
 
 // HostLabels returns the labels that the host gives itself.
@@ -283,7 +283,7 @@ func (k *checker) oneOf(key, value string, words ...string) {
 }
 
 func (k *checker) positive(key string, d time.Duration) bool {
-	return k.require(d > 0, key, short(d), "must be a duration over 0, such as 10s")
+	return k.require(d > 0, key, short(d), "must be a positive duration, such as 10s")
 }
 
 func (k *checker) between(key string, v, low, high int) {
@@ -300,7 +300,7 @@ func (k *checker) path(key, v string) {
 }
 
 func (k *checker) token(key string, t Secret) {
-	k.require(t == "" || len(t) >= minToken && !strings.ContainsAny(t.Reveal(), " \t\r\n"), key, t, fmt.Sprintf("must be at least %d characters without blanks", minToken))
+	k.require(t == "" || len(t) >= minToken && !strings.ContainsAny(t.Reveal(), " \t\r\n"), key, t, fmt.Sprintf("must be at least %d characters without whitespace", minToken))
 }
 
 func (k *checker) address(key, v string) {
@@ -312,7 +312,7 @@ func (k *checker) address(key, v string) {
 func (k *checker) url(key, v string) {
 	u, err := url.Parse(v)
 	ok := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
-	rule := "must be an http:// or https:// URL without user and password"
+	rule := "must be an http:// or https:// URL without a username or password"
 	if v != "" && !strings.Contains(v, "://") && !strings.Contains(v, "@") {
 		rule += ", such as http://" + v
 	}

@@ -8,14 +8,14 @@ import (
 
 // Control configures the cloud role: the control contract and the Workspace API.
 type Control struct {
-	GRPCAddr           string        `yaml:"grpc_addr" env:"CLOUD_CONTROL_GRPC_ADDR" doc:"address of the control listener: gRPC with mutual TLS"`
-	HTTPAddr           string        `yaml:"http_addr" env:"CLOUD_CONTROL_HTTP_ADDR" doc:"address of the Workspace API, /healthz and /metrics"`
-	CertificateFile    string        `yaml:"certificate_file" env:"CLOUD_CONTROL_CERTIFICATE_FILE" doc:"server certificate, read at each handshake; empty: certificates are made and renewed in secrets/control of the data directory"`
-	PrivateKeyFile     string        `yaml:"private_key_file" env:"CLOUD_CONTROL_PRIVATE_KEY_FILE" doc:"key of the server certificate"`
-	ClientCAFile       string        `yaml:"client_ca_file" env:"CLOUD_CONTROL_CLIENT_CA_FILE" doc:"authorities that issue controller certificates"`
-	ControllerIdentity string        `yaml:"controller_identity" env:"CLOUD_CONTROL_CONTROLLER_IDENTITY" doc:"SPIFFE ID that a controller certificate must carry"`
-	LeaseTime          time.Duration `yaml:"lease_time" env:"CLOUD_CONTROL_LEASE_TIME" doc:"life of the controller lease after each renewal; stock controllers renew every 10s"`
-	PollInterval       time.Duration `yaml:"poll_interval" env:"CLOUD_CONTROL_POLL_INTERVAL" doc:"how often the database is polled for commits of other cloud processes, while a controller watches and Redis is absent or down"`
+	GRPCAddr           string        `yaml:"grpc_addr" env:"CLOUD_CONTROL_GRPC_ADDR" doc:"listen address of the control API (gRPC with mutual TLS)"`
+	HTTPAddr           string        `yaml:"http_addr" env:"CLOUD_CONTROL_HTTP_ADDR" doc:"listen address of the Workspace API, /healthz and /metrics"`
+	CertificateFile    string        `yaml:"certificate_file" env:"CLOUD_CONTROL_CERTIFICATE_FILE" doc:"server certificate, read at each handshake; empty: certificates are generated and renewed in secrets/control in the data directory"`
+	PrivateKeyFile     string        `yaml:"private_key_file" env:"CLOUD_CONTROL_PRIVATE_KEY_FILE" doc:"private key of the server certificate"`
+	ClientCAFile       string        `yaml:"client_ca_file" env:"CLOUD_CONTROL_CLIENT_CA_FILE" doc:"CA certificates used to verify controller certificates"`
+	ControllerIdentity string        `yaml:"controller_identity" env:"CLOUD_CONTROL_CONTROLLER_IDENTITY" doc:"SPIFFE ID that a controller certificate must contain"`
+	LeaseTime          time.Duration `yaml:"lease_time" env:"CLOUD_CONTROL_LEASE_TIME" doc:"duration of the controller lease after each renewal; Ora's controller renews every 10s"`
+	PollInterval       time.Duration `yaml:"poll_interval" env:"CLOUD_CONTROL_POLL_INTERVAL" doc:"interval at which the database is polled for other cloud processes' commits while a controller is watching and Redis is not configured or down"`
 }
 
 func defaultControl() Control {
@@ -33,7 +33,7 @@ func (c Control) check(k *checker) {
 	k.address("control.http_addr", c.HTTPAddr)
 	if c.CertificateFile+c.PrivateKeyFile+c.ClientCAFile != "" {
 		file := func(key, path string) {
-			if k.require(path != "", key, path, "certificate, key and client CA are set together, or none of them") {
+			if k.require(path != "", key, path, "the certificate, key and client CA must be set together") {
 				k.path(key, path)
 			}
 		}

@@ -21,7 +21,7 @@ type rename struct {
 }
 
 // legacy are older spellings: they work, are reported, and lose to the new
-// name (spec/template-center 5.3). Of two old names of one variable the first
+// name. Of two old names of one variable the first
 // in the table wins. Every CUBE_TEMPLATE_CENTER_X may besides be spelt
 // CUBE_TC_X; see renames.
 var legacy = []rename{
@@ -43,16 +43,16 @@ var legacy = []rename{
 // idle are variables of the system whose names we keep that nothing here
 // reads, and why. They are reported, so that nobody believes in them.
 var idle = map[string]string{
-	"CUBE_TEMPLATE_CENTER_LOOP_MOUNT_EXT4_ENABLED": "images are made without loop devices",
-	"CUBEMASTER_LOOP_MOUNT_EXT4_ENABLED":           "images are made without loop devices",
-	"CUBE_TEMPLATE_CENTER_RECONCILE_DISABLED":      "stalled jobs always end",
-	"CUBE_MASTER_IMAGE_JOB_RECONCILE_DISABLED":     "stalled jobs always end",
-	"CUBEMASTER_NATIVE_ROOTFS_EXPORT_ENABLED":      "there is one way to make images",
-	"CUBEMASTER_NATIVE_ROOTFS_EXPORT_JOBS":         "there is one way to make images",
+	"CUBE_TEMPLATE_CENTER_LOOP_MOUNT_EXT4_ENABLED": "images are built without loop devices",
+	"CUBEMASTER_LOOP_MOUNT_EXT4_ENABLED":           "images are built without loop devices",
+	"CUBE_TEMPLATE_CENTER_RECONCILE_DISABLED":      "stalled jobs are always reconciled",
+	"CUBE_MASTER_IMAGE_JOB_RECONCILE_DISABLED":     "stalled jobs are always reconciled",
+	"CUBEMASTER_NATIVE_ROOTFS_EXPORT_ENABLED":      "there is only one image builder",
+	"CUBEMASTER_NATIVE_ROOTFS_EXPORT_JOBS":         "there is only one image builder",
 	"CUBEMASTER_EXT4_OVERHEAD_PERCENT":             "images are sized from their entries",
 	"CUBEMASTER_EXT4_FIXED_OVERHEAD_MIB":           "images are sized from their entries",
-	"CUBE_TEMPLATE_CENTER_NODE_IP":                 "templatecenter.listen says where it listens",
-	"CUBE_SANDBOX_NODE_IP":                         "cubelet.host_ip and templatecenter.listen say it for each role",
+	"CUBE_TEMPLATE_CENTER_NODE_IP":                 "set templatecenter.listen instead",
+	"CUBE_SANDBOX_NODE_IP":                         "set cubelet.host_ip or templatecenter.listen instead",
 }
 
 // environment is what the process was given, seen through the old names.
@@ -98,7 +98,7 @@ func (e *environment) rename(r rename) {
 	if r.per > 0 {
 		n, err := strconv.ParseInt(old, 10, 64)
 		if err != nil || n < r.per {
-			e.notice("%s has no effect: %.40q is not at least %d; set %s", r.old, old, r.per, r.new)
+			e.notice("%s has no effect: %.40q is not an integer of at least %d; set %s instead", r.old, old, r.per, r.new)
 			return
 		}
 		old = strconv.FormatInt(n/r.per, 10)
@@ -112,9 +112,9 @@ func (e *environment) rename(r rename) {
 		if first := e.spelt[r.new]; first != "" {
 			winner = first
 		}
-		e.notice("%s is ignored: %s says otherwise and wins", r.old, winner)
+		e.notice("%s is ignored: %s has a different value and takes precedence", r.old, winner)
 	default:
-		e.notice("%s is the old name of %s and says the same: remove it", r.old, r.new)
+		e.notice("%s is the old name of %s and has the same value: remove it", r.old, r.new)
 	}
 }
 
@@ -133,7 +133,7 @@ func (e *environment) reportUnread(fields []field) {
 		if why, ok := idle[k]; ok {
 			unread = append(unread, fmt.Sprintf("%s has no effect: %s", k, why))
 		} else if !slices.Contains(known, k) && ours(k) {
-			unread = append(unread, fmt.Sprintf("%s is no setting and has no effect; the nearest is %s", k, nearest(k, slices.Clone(known))))
+			unread = append(unread, fmt.Sprintf("%s is not a setting and has no effect; did you mean %s?", k, nearest(k, slices.Clone(known))))
 		}
 	}
 	slices.Sort(unread)
@@ -160,11 +160,16 @@ func (e *environment) apply(fields []field, from sources) []error {
 		if old := e.spelt[f.env]; old != "" {
 			name = old
 		}
+		before := f.raw()
 		if err := f.set(text); err != nil {
 			faults = append(faults, fmt.Errorf("%s, from %s: %w", f.key, name, err))
 			continue
 		}
-		from[f.key] = "environment " + name
+		if other, ok := strings.CutPrefix(from[f.aliasKey], "environment "); ok && f.raw() != before {
+			faults = append(faults, fmt.Errorf("%s: conflicts with %s; they are the same setting, so unset one", name, other))
+			continue
+		}
+		from.record(f, "environment "+name)
 	}
 	return faults
 }

@@ -18,6 +18,27 @@ type field struct {
 	env   string
 	doc   string
 	value reflect.Value // settable when the Config was given by address
+	// aliasKey and aliasEnv are the setting's other names, if it has two. In the
+	// result of fieldsOf, key and env are preferred and these are the originals.
+	aliasKey, aliasEnv string
+}
+
+// alias returns the same setting under its other names.
+func (f field) alias() field {
+	f.key, f.env, f.aliasKey, f.aliasEnv = f.aliasKey, f.aliasEnv, f.key, f.env
+	return f
+}
+
+// withAliases returns each setting once for each of its keys.
+func withAliases(fields []field) []field {
+	var all []field
+	for _, f := range fields {
+		all = append(all, f)
+		if f.aliasKey != "" {
+			all = append(all, f.alias())
+		}
+	}
+	return all
 }
 
 // fieldsOf returns every setting of c in the order of the file.
@@ -28,11 +49,15 @@ func walk(prefix string, v reflect.Value) []field {
 	for i := range v.NumField() {
 		tag := v.Type().Field(i).Tag
 		key := prefix + tag.Get("yaml")
-		if inner := v.Field(i); inner.Kind() == reflect.Struct {
-			all = append(all, walk(key+".", inner)...)
-		} else {
-			all = append(all, field{key: key, env: tag.Get("env"), doc: tag.Get("doc"), value: inner})
+		if v.Field(i).Kind() == reflect.Struct {
+			all = append(all, walk(key+".", v.Field(i))...)
+			continue
 		}
+		f := field{key: key, env: tag.Get("env"), doc: tag.Get("doc"), value: v.Field(i)}
+		if name, env, ok := strings.Cut(tag.Get("preferred"), ","); ok {
+			f.key, f.env, f.aliasKey, f.aliasEnv = prefix+name, env, f.key, f.env
+		}
+		all = append(all, f)
 	}
 	return all
 }

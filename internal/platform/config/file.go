@@ -34,7 +34,7 @@ func readFile(path string, fields []field, from sources) []error {
 		return []error{fmt.Errorf("%s:%d: %s", path, wrong.Line, wrong.Message)}
 	}
 	r := &fileReader{path: path, fields: map[string]field{}, from: from}
-	for _, f := range fields {
+	for _, f := range withAliases(fields) {
 		r.fields[f.key] = f
 	}
 	if body != nil {
@@ -71,7 +71,7 @@ func (r *fileReader) section(prefix string, n ast.Node) {
 		if name == "" {
 			name = "the file"
 		}
-		r.fault(n, "%s: must be a list of key: value lines", name)
+		r.fault(n, "%s: must be a mapping of keys to values", name)
 	}
 }
 
@@ -84,7 +84,7 @@ func (r *fileReader) pair(prefix string, pair *ast.MappingValueNode) {
 	case r.isSection(key):
 		r.section(key+".", pair.Value)
 	default:
-		r.fault(pair.Key, "%s: no such setting; the nearest is %s", key, r.nearest(key))
+		r.fault(pair.Key, "%s: unknown setting; did you mean %s?", key, r.nearest(key))
 	}
 }
 
@@ -99,13 +99,14 @@ func (r *fileReader) isSection(key string) bool {
 
 func (r *fileReader) leaf(f field, n ast.Node) {
 	var err error
+	before := f.raw()
 	switch list, isList := n.(*ast.SequenceNode); {
 	case isList && f.list():
 		parts := make([]string, 0, len(list.Values))
 		for _, v := range list.Values {
 			text, ok := scalar(v)
 			if !ok {
-				r.fault(v, "%s: each item must be plain text", f.key)
+				r.fault(v, "%s: each item must be a scalar value", f.key)
 				return
 			}
 			parts = append(parts, text)
@@ -115,7 +116,7 @@ func (r *fileReader) leaf(f field, n ast.Node) {
 		text, ok := scalar(n)
 		switch {
 		case !ok:
-			r.fault(n, "%s: must be one plain value", f.key)
+			r.fault(n, "%s: must be a single scalar value", f.key)
 			return
 		case text == "":
 			return // empty counts as unset
@@ -126,7 +127,11 @@ func (r *fileReader) leaf(f field, n ast.Node) {
 		r.fault(n, "%s: %v", f.key, err)
 		return
 	}
-	r.from[f.key] = "file " + r.place(n)
+	if other, ok := strings.CutPrefix(r.from[f.aliasKey], "file "); ok && f.raw() != before {
+		r.fault(n, "%s: conflicts with %s at %s; they are the same setting, so remove one", f.key, f.aliasKey, other)
+		return
+	}
+	r.from.record(f, "file "+r.place(n))
 }
 
 // scalar returns the text of a plain value as it stands in the file, and false

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -114,6 +115,16 @@ type LoadOptions struct {
 // sources says of each changed key who gave its value.
 type sources map[string]string
 
+// record notes the source of f under the key that was used.
+func (s sources) record(f field, source string) {
+	delete(s, f.aliasKey)
+	s[f.key] = source
+}
+
+// of returns the source of f under either of its keys: default, derived, command
+// line, a line of the file, or an environment variable.
+func (s sources) of(f field) string { return cmp.Or(s[f.key], s[f.aliasKey], "default") }
+
 // Loaded is a configuration with its history.
 type Loaded struct {
 	Config
@@ -135,26 +146,32 @@ func Load(o LoadOptions) (Config, []string, error) {
 func Read(o LoadOptions) (*Loaded, error) {
 	l := &Loaded{Config: Default(), from: sources{}}
 	fields := fieldsOf(&l.Config)
-	environ := readEnviron(o.Environ, fields)
+	environ := readEnviron(o.Environ, withAliases(fields))
 	l.Notices = environ.notices
 	if o.File == "" {
 		o.File = environ.vars[FileVariable]
 	}
 	faults := readFile(o.File, fields, l.from)
-	faults = append(faults, environ.apply(fields, l.from)...)
+	faults = append(faults, environ.apply(withAliases(fields), l.from)...)
 	if o.Override != nil {
 		l.change("command line", fields, o.Override)
 	}
 	l.change("derived", fields, derive)
 	for _, err := range l.check() {
-		faults = append(faults, l.locate(err))
+		faults = append(faults, l.locate(err, fields))
 	}
 	return l, joined(faults)
 }
 
-// locate adds the file and line, or the variable, that a bad value came from.
-func (l *Loaded) locate(err error) error {
-	key, _, _ := strings.Cut(err.Error(), ": ")
+// locate adds the file and line, or the variable, that a bad value came from,
+// and names the setting as it was written there.
+func (l *Loaded) locate(err error, fields []field) error {
+	key, problem, _ := strings.Cut(err.Error(), ": ")
+	for _, f := range fields {
+		if f.key == key && l.from[f.aliasKey] != "" {
+			key, err = f.aliasKey, errors.New(f.aliasKey+": "+problem)
+		}
+	}
 	if place, ok := strings.CutPrefix(l.from[key], "file "); ok {
 		return fmt.Errorf("%s: %w", place, err)
 	}
@@ -173,7 +190,7 @@ func (l *Loaded) change(source string, fields []field, by func(*Config)) {
 	by(&l.Config)
 	for i, f := range fields {
 		if f.raw() != before[i] {
-			l.from[f.key] = source
+			l.from.record(f, source)
 		}
 	}
 }
@@ -188,7 +205,7 @@ func joined(faults []error) error {
 // derive fills what nobody set from what was set.
 func derive(c *Config) {
 	if c.ArtifactStore.Backend == "fs" {
-		c.ArtifactStore.Backend = "dir" // the spec's word
+		c.ArtifactStore.Backend = "dir" // CubeSandbox's name for it
 	}
 	set := func(s *string, v string) {
 		if *s == "" {

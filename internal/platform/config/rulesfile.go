@@ -26,7 +26,7 @@ func ReadRulesFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("it is no regular file")
+		return nil, errors.New("not a regular file")
 	}
 	return ReadRules(f)
 }
@@ -39,7 +39,7 @@ func ReadRules(in io.Reader) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case len(bytes.TrimSpace(text)) == 0:
-		return nil, errors.New("it is empty: for the defaults write \"scheduler: {}\", or name no file")
+		return nil, errors.New("the file is empty: to use the defaults, write \"scheduler: {}\" or configure no file")
 	}
 	return text, nil
 }

@@ -10,11 +10,17 @@ import (
 
 // YAML prints the configuration in the form of a file, with the source of
 // each value beside it. A secret is hidden, and its line is a comment, so that
-// the whole reads back as a file and never as the word for hidden.
+// the whole reads back as a file and never as the word for hidden. A setting
+// with two keys is printed under the original one, which scripts and earlier
+// versions read.
 func (l *Loaded) YAML() ([]byte, error) {
 	var out bytes.Buffer
 	var open []string // sections that the last line stood in
 	for _, f := range fieldsOf(&l.Config) {
+		comment := l.from.of(f)
+		if f.aliasKey != "" {
+			f, comment = f.alias(), comment+"; same as "+f.key
+		}
 		path := strings.Split(f.key, ".")
 		sections, name := path[:len(path)-1], path[len(path)-1]
 		for i, s := range sections {
@@ -32,7 +38,7 @@ func (l *Loaded) YAML() ([]byte, error) {
 		if f.secret() {
 			mark = "# "
 		}
-		fmt.Fprintf(&out, "%s%s%s: %s # %s\n", indent(len(sections)), mark, name, value, l.Source(f.key))
+		fmt.Fprintf(&out, "%s%s%s: %s # %s\n", indent(len(sections)), mark, name, value, comment)
 	}
 	return out.Bytes(), nil
 }
@@ -43,15 +49,16 @@ type Setting struct {
 	// Value is text, a number, true or false, or a list of texts. A duration is
 	// text with its unit, a secret is hidden.
 	Value  any    `json:"value"`
-	Source string `json:"source"`   // see Loaded.Source
+	Source string `json:"source"`   // see sources.of
 	Env    string `json:"variable"` // the variable of the environment that sets it
 }
 
-// Settings returns every setting, in the order of the file.
+// Settings returns every setting, in the order of the file. A setting with two
+// keys is listed under both.
 func (l *Loaded) Settings() []Setting {
 	var all []Setting
-	for _, f := range fieldsOf(&l.Config) {
-		all = append(all, Setting{f.key, f.plain(), l.Source(f.key), f.env})
+	for _, f := range withAliases(fieldsOf(&l.Config)) {
+		all = append(all, Setting{f.key, f.plain(), l.from.of(f), f.env})
 	}
 	return all
 }
@@ -66,15 +73,6 @@ func (f field) plain() any {
 }
 
 func indent(depth int) string { return strings.Repeat("  ", depth) }
-
-// Source says who gave the value of key: default, derived, command line, a
-// line of the file, or a variable of the environment.
-func (l *Loaded) Source(key string) string {
-	if s := l.from[key]; s != "" {
-		return s
-	}
-	return "default"
-}
 
 // yaml returns the value on one line.
 func (f field) yaml() (string, error) {

@@ -36,7 +36,7 @@ func warmEntry(entry string) (name string, n int, ok bool) {
 func (w Warm) checkTemplates(k *checker) {
 	const key = "cubelet.warm.templates"
 	named := len(w.Names())
-	k.require(named <= MaxWarmTemplates, key, strconv.Itoa(named), "must name at most 64 templates, with checkpoint_templates")
+	k.require(named <= MaxWarmTemplates, key, strconv.Itoa(named), "must name at most 64 templates, including checkpoint_templates")
 	if len(w.Templates) == 0 {
 		return
 	}
@@ -49,5 +49,5 @@ func (w Warm) checkTemplates(k *checker) {
 		sum += n
 	}
 	k.require(sum <= w.MaxTotal, key, strconv.Itoa(sum), "must not add up to more than cubelet.warm.max_total")
-	k.require(w.MaxPerTemplate > 0, key, w.Templates[0], "needs warm pools, which cubelet.warm.max_per_template 0 turns off")
+	k.require(w.MaxPerTemplate > 0, key, w.Templates[0], "requires warm pools, which are disabled because cubelet.warm.max_per_template is 0")
 }

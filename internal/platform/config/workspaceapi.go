@@ -4,19 +4,19 @@ import "time"
 
 // WorkspaceAPI says who may call the Workspace API of the cloud role.
 type WorkspaceAPI struct {
-	Tenant string   `yaml:"tenant" env:"PADDOCK_WORKSPACE_TENANT" doc:"slug of the tenant of auth.api_key; it is created at start"`
-	User   string   `yaml:"user" env:"PADDOCK_WORKSPACE_USER" doc:"user of auth.api_key, and the first administrator of that tenant"`
-	Keys   []string `yaml:"keys" env:"PADDOCK_WORKSPACE_KEYS" doc:"more API keys, each as DIGEST:TENANT:USER, where DIGEST is the key's SHA-256 in hex"`
+	Tenant string   `yaml:"tenant" env:"PADDOCK_WORKSPACE_TENANT" doc:"slug of the tenant that auth.api_key belongs to; it is created at startup"`
+	User   string   `yaml:"user" env:"PADDOCK_WORKSPACE_USER" doc:"user that auth.api_key belongs to, and the tenant's first administrator"`
+	Keys   []string `yaml:"keys" env:"PADDOCK_WORKSPACE_KEYS" doc:"additional API keys, each as DIGEST:TENANT:USER, where DIGEST is the key's SHA-256 in hex"`
 	JWT    JWT      `yaml:"jwt"`
 }
 
 // JWT says which JSON Web Tokens are trusted; none by default.
 type JWT struct {
-	UserKeysFile    string        `yaml:"user_keys_file" env:"PADDOCK_JWT_USER_KEYS_FILE" doc:"PEM public keys (Ed25519, ECDSA or RSA) of user tokens, read at start; empty: no JWT is accepted"`
-	GatewayKeysFile string        `yaml:"gateway_keys_file" env:"PADDOCK_JWT_GATEWAY_KEYS_FILE" doc:"PEM public keys of the service tokens of gateways; empty: no gateway is accepted"`
-	Issuer          string        `yaml:"issuer" env:"PADDOCK_JWT_ISSUER" doc:"iss that every token must have; empty: any"`
-	Audience        string        `yaml:"audience" env:"PADDOCK_JWT_AUDIENCE" doc:"aud that every token must have"`
-	MaxLife         time.Duration `yaml:"max_life" env:"PADDOCK_JWT_MAX_LIFE" doc:"longest time from iat to exp of a token"`
+	UserKeysFile    string        `yaml:"user_keys_file" env:"PADDOCK_JWT_USER_KEYS_FILE" doc:"PEM public keys (Ed25519, ECDSA or RSA) that verify user tokens, read at startup; empty: no JWT is accepted"`
+	GatewayKeysFile string        `yaml:"gateway_keys_file" env:"PADDOCK_JWT_GATEWAY_KEYS_FILE" doc:"PEM public keys that verify gateway service tokens; empty: no gateway is accepted"`
+	Issuer          string        `yaml:"issuer" env:"PADDOCK_JWT_ISSUER" doc:"required iss claim; empty: any issuer"`
+	Audience        string        `yaml:"audience" env:"PADDOCK_JWT_AUDIENCE" doc:"required aud claim"`
+	MaxLife         time.Duration `yaml:"max_life" env:"PADDOCK_JWT_MAX_LIFE" preferred:"max_lifetime,PADDOCK_JWT_MAX_LIFETIME" doc:"maximum token lifetime, from iat to exp"`
 }
 
 func defaultWorkspaceAPI() WorkspaceAPI {
@@ -27,6 +27,6 @@ func (c WorkspaceAPI) check(k *checker) {
 	k.require(c.Tenant != "", "workspace_api.tenant", c.Tenant, "must be set")
 	k.require(c.User != "", "workspace_api.user", c.User, "must be set")
 	k.require(c.JWT.Audience != "", "workspace_api.jwt.audience", c.JWT.Audience, "must be set")
-	k.require(c.JWT.GatewayKeysFile == "" || c.JWT.UserKeysFile != "", "workspace_api.jwt.user_keys_file", "", "must be set with gateway_keys_file")
-	k.positive("workspace_api.jwt.max_life", c.JWT.MaxLife)
+	k.require(c.JWT.GatewayKeysFile == "" || c.JWT.UserKeysFile != "", "workspace_api.jwt.user_keys_file", "", "must be set when gateway_keys_file is set")
+	k.positive("workspace_api.jwt.max_lifetime", c.JWT.MaxLife)
 }
