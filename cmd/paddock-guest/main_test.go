@@ -23,6 +23,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const inside = "PADDOCK_TEST_FIRST_PROCESS"
@@ -55,6 +56,7 @@ func boot(t *testing.T, args ...string) *sandbox {
 // bootUnder starts the guest in a new namespace, through the command parent.
 func bootUnder(t *testing.T, parent []string, args ...string) *sandbox {
 	t.Helper()
+	tier.Integration(t)
 	port := int(netip.MustParseAddrPort(service.FreeAddr(t)).Port())
 	command := slices.Concat(parent, []string{os.Args[0], "-port", strconv.Itoa(port)}, args)
 	c := exec.Command(command[0], command[1:]...)
@@ -81,7 +83,7 @@ func bootUnder(t *testing.T, parent []string, args ...string) *sandbox {
 
 func (s *sandbox) eventually(what string, holds func() bool) {
 	s.t.Helper()
-	late := time.After(20 * time.Second)
+	late := time.After(time.Minute)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for !holds() {

@@ -4,12 +4,17 @@ import (
 	"encoding/json"
 	"errors"
 	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/goccy/go-yaml"
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 )
 
 // In scripts, and for tests that start processes, this test program is paddock
@@ -28,6 +33,14 @@ func TestAlone(t *testing.T) { scripts(t, "testdata/alone", nil) }
 //	is json|yaml stdout|stderr   wants one document of that form
 //	until PROGRAM ARG...         runs it again until it succeeds
 func scripts(t *testing.T, dir string, env map[string]string) {
+	self, err := exec.LookPath("paddock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The scripts start paddock hundreds of times, and the race detector makes each start ten times slower.
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		self = runtimetest.Build(t, "cmd/paddock")
+	}
 	testscript.Run(t, testscript.Params{
 		Dir: dir, RequireExplicitExec: true, RequireUniqueNames: true,
 		Setup: func(e *testscript.Env) error {
@@ -35,9 +48,9 @@ func scripts(t *testing.T, dir string, env map[string]string) {
 			for k, v := range env {
 				e.Setenv(k, v)
 			}
-			self, err := exec.LookPath("paddock")
+			e.Setenv("PATH", filepath.Dir(self)+":"+e.Getenv("PATH"))
 			e.Setenv("PADDOCK", self) // for scripts that change PATH
-			return err
+			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "is": is, "until": until},
 	})
@@ -65,7 +78,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 1 {
 		ts.Fatalf("usage: until PROGRAM ARG...")
 	}
-	const longest = 30 * time.Second
+	const longest = 2 * time.Minute
 	deadline := time.After(longest)
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()

@@ -19,12 +19,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // up is `paddock up` in this process.
@@ -95,10 +97,8 @@ func (u *up) connect(ctx context.Context) error {
 // With the test it must stop cleanly.
 func startUp(t *testing.T) *up {
 	t.Helper()
-	// Short: a path of a socket or mount has its limits.
-	dir, err := os.MkdirTemp("/tmp", "paddock-cmd-")
-	check(t, err)
-	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
+	tier.Integration(t)
+	dir := networktest.TempDir(t, "data")
 	u := &up{
 		dir: filepath.Join(dir, "data"), config: filepath.Join(dir, "paddock.yaml"), log: &output{},
 		master: service.FreeAddr(t), centre: service.FreeAddr(t), cubelet: service.FreeAddr(t), proxy: service.FreeAddr(t),
@@ -110,7 +110,7 @@ templatecenter: {listen: %s, guest_binary: %s}
 cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16, on_stop: kill, drivers: [runsc, oci]}
 proxy: {listen: %s}
 control: {grpc_addr: %s, http_addr: "127.0.0.1:0"}
-`, u.dir, u.master, u.centre, runtimetest.Build(t, dir, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, service.FreeAddr(t)), 0o600))
+`, u.dir, u.master, u.centre, runtimetest.Build(t, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, service.FreeAddr(t)), 0o600))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, announced := make(chan int, 1), make(chan error, 1)
 	go func() {
@@ -186,7 +186,7 @@ func (u *up) testFaceIsWatched(t *testing.T) {
 	conn, err := grpc.NewClient(u.cubelet, append(serve.DialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	check(t, err)
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if _, err := hostpb.NewHostServiceClient(conn).ListSandboxes(ctx, &hostpb.ListSandboxesRequest{}); fault.Of(err) != fault.TokenRejected {
 		t.Errorf("a call without a token: %v", err)

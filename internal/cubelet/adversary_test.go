@@ -60,6 +60,7 @@ func TestAScanFindsOnlyThePublicServer(t *testing.T) {
 // Attacks on what the cubelet itself must bound; runtimetest has those on the
 // runtime. After each, the attacker can be deleted and a neighbour still works.
 func TestAttacksStayInTheirSandbox(t *testing.T) {
+	t.Parallel()
 	shared := newWorld(t).open().hold()
 	for _, driver := range containerDrivers {
 		neighbour := shared.create(requestOn(driver)).GetSandboxId()

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -52,6 +53,7 @@ func heldFiles(t *testing.T, w *world) string {
 }
 
 func TestArtifactIsFetchedOnce(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open()
 	var asked atomic.Int32
 	handle := func(rw http.ResponseWriter, r *http.Request) {
@@ -92,6 +94,7 @@ func TestArtifactIsFetchedOnce(t *testing.T) {
 
 // A connection that breaks is taken up where it broke, and only there.
 func TestBrokenDownloadGoesOn(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open()
 	var sent atomic.Int64
 	n, err := ensureFrom(t, w, func(rw http.ResponseWriter, r *http.Request) {
@@ -127,6 +130,7 @@ func (b *breaker) Write(p []byte) (int, error) {
 
 // What a caller that went away had fetched is of use to the next one.
 func TestAbandonedDownloadGoesOn(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open()
 	const part = 8 << 20
 	stuck, given := make(chan struct{}), make(chan struct{})
@@ -135,7 +139,7 @@ func TestAbandonedDownloadGoesOn(t *testing.T) {
 			whole(rw, r)
 			return
 		}
-		rw.Header().Set("Content-Length", "67108864")
+		rw.Header().Set("Content-Length", strconv.Itoa(len(template.bytes)))
 		_, _ = rw.Write(template.bytes[:part])
 		rw.(http.Flusher).Flush()
 		select {
@@ -172,6 +176,7 @@ func TestAbandonedDownloadGoesOn(t *testing.T) {
 }
 
 func TestRefusedDownloads(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open()
 	words := func(status int, body string) http.HandlerFunc {
 		return func(rw http.ResponseWriter, _ *http.Request) {
@@ -213,12 +218,15 @@ func TestRefusedDownloads(t *testing.T) {
 // An artifact whose bytes changed under its id is fetched again; who runs from
 // the old ones goes on.
 func TestNewVersionOfAnArtifact(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	s := w.create(request())
-	old := template.bytes
-	defer func() { template.bytes = old }()
-	template.bytes = append(bytes.Clone(old[:len(old)-1]), 1)
-	_, err := ensureFrom(t, w, whole, func(r *hostpb.EnsureArtifactRequest) { r.Sha256 = sumOf(template.bytes) })
+	changed := bytes.Clone(template.bytes)
+	changed[len(changed)-1]++
+	serveChanged := func(rw http.ResponseWriter, r *http.Request) {
+		http.ServeContent(rw, r, "image", time.Time{}, bytes.NewReader(changed))
+	}
+	_, err := ensureFrom(t, w, serveChanged, func(r *hostpb.EnsureArtifactRequest) { r.Sha256 = sumOf(changed) })
 	check(t, err)
 	if got := w.exec(s.GetSandboxId(), "probe", "echo", "on"); got.out != "on\n" {
 		t.Errorf("%+v", got)
@@ -226,6 +234,7 @@ func TestNewVersionOfAnArtifact(t *testing.T) {
 }
 
 func TestHostsAskForArtifactsByToken(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open()
 	var got atomic.Value
 	_, err := ensureFrom(t, w, func(rw http.ResponseWriter, r *http.Request) {

@@ -18,6 +18,7 @@ import (
 )
 
 func TestCreateIsIdempotent(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	answers, errs := make([]*hostpb.CreateSandboxResponse, 4), make([]error, 4)
@@ -51,6 +52,7 @@ func kernels(t *testing.T, w *world) []string {
 }
 
 func TestAdmissionNeverOversells(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.MaxSandboxes = 2
 	w.open().hold()
@@ -80,6 +82,7 @@ func TestAdmissionNeverOversells(t *testing.T) {
 }
 
 func TestCancelledCreateLeavesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, after := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 80 * time.Millisecond, 200 * time.Millisecond, 400 * time.Millisecond} {
 		ctx, cancel := context.WithTimeout(t.Context(), after)
@@ -100,9 +103,10 @@ func TestCancelledCreateLeavesNothing(t *testing.T) {
 
 // Of two callers that wait for one create, one goes away: the other is served.
 func TestOneCallerLeavesAnotherStays(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	left := make(chan error, 1)
 	go func() {
@@ -110,6 +114,7 @@ func TestOneCallerLeavesAnotherStays(t *testing.T) {
 		left <- err
 	}()
 	runtimetest.Eventually(t, "the create began", func() bool { _, err := w.get(r.GetSandboxId()); return err == nil })
+	time.AfterFunc(50*time.Millisecond, cancel) // usually after the second caller has joined; it is served either way
 	w.create(r)
 	if got := w.exec(r.GetSandboxId(), "probe", "echo", "here"); got.out != "here\n" {
 		t.Errorf("%+v", got)
@@ -118,6 +123,7 @@ func TestOneCallerLeavesAnotherStays(t *testing.T) {
 }
 
 func TestDeleteWinsOverACreate(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, step := range []string{"journal.json", "runtime", "runtime/pid"} {
 		r := request()
@@ -144,6 +150,7 @@ func TestDeleteWinsOverACreate(t *testing.T) {
 // A template whose image is broken, or has no guest: the create says so and
 // leaves nothing.
 func TestBrokenTemplateIsUndone(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	check(t, os.Truncate(w.path("images", artifactID+".ext4"), 4096))
 	_, err := w.host.CreateSandbox(w.ctx(), request())
@@ -154,8 +161,10 @@ func TestBrokenTemplateIsUndone(t *testing.T) {
 }
 
 func TestFailureOfAnyStepIsUndone(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"journal", "parts", "runtime", "init", "confirm"} {
 		t.Run(step, func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t)
 			kill, _ := w.openChild(fmt.Sprintf("cubelet.create.%s=error", step))
 			w.hold()

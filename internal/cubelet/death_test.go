@@ -49,6 +49,7 @@ func (w *world) exitedFor(id, why string) {
 }
 
 func TestDeathIsNoticed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	s := w.create(request())
 	check(t, syscall.Kill(w.kernelOf(s.GetSandboxId()), syscall.SIGKILL))
@@ -64,6 +65,7 @@ func TestDeathIsNoticed(t *testing.T) {
 // The address of a dead sandbox goes to another, which keeps it when the dead
 // one is deleted.
 func TestADeadSandboxTakesNoNetworkWithIt(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.NetworkPool = 0 // the test steers which address is next
 	w.open().hold()
@@ -102,6 +104,7 @@ func (w *world) mustHaveReleased(id string) {
 
 // What a sandbox writes to its first program's output fills no disk.
 func TestLogIsBounded(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	s := w.create(request())
 	if got := w.exec(s.GetSandboxId(), "probe", "flood", "/proc/1/fd/2", "8"); got.code != 0 {

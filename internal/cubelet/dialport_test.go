@@ -11,6 +11,7 @@ import (
 
 // The server echoes until the client half-closes, so the tunnel must pass that on.
 func TestLoopbackServersAreReachedOnlyWhenExposed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, address := range []string{"127.0.0.1:8080", "[::1]:8080"} {
 		r := request()

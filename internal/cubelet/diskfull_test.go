@@ -29,6 +29,7 @@ func leaveFree(t *testing.T, dir string, free int64) {
 
 // The master deletes a timed-out sandbox whose pauses keep failing, unless they fail with disk_full.
 func TestAFullHostDiskCostsNoSandbox(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	check(t, os.MkdirAll(w.path(), 0o700))
 	check(t, unix.Mount("tmpfs", w.path(), "tmpfs", 0, "size=2g"))
@@ -96,6 +97,7 @@ func TestAFullHostDiskCostsNoSandbox(t *testing.T) {
 
 // runsc truncates its state file to rewrite it, after it has frozen or thawed the sandbox.
 func TestAFullRunDirectoryCostsNoSandbox(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.open().hold()
 	root := filepath.Join("/run/paddock-"+cubelet.Tag(filepath.Dir(w.path())), "runsc")
@@ -155,6 +157,7 @@ func TestAFullRunDirectoryCostsNoSandbox(t *testing.T) {
 }
 
 func TestAReadOnlyHostDiskIsNotBlamedOnTheSandbox(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	box := w.open().hold().create(request()).GetSandboxId()
 	dir := w.path("sandboxes")

@@ -48,6 +48,7 @@ func (w *world) mustHaveNote(id, want string) {
 }
 
 func TestTheRequestOrTheHostChoosesTheDriver(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.DefaultDriver = host.DriverOCI
 	w.open().hold()
@@ -67,6 +68,7 @@ func TestTheRequestOrTheHostChoosesTheDriver(t *testing.T) {
 // After kill -9 each sandbox is adopted by its own driver, even one that the
 // operator withdrew meanwhile. That driver starts nothing new.
 func TestSandboxesOfEveryDriverAreAdopted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	kill, died := w.openChild("")
 	w.hold()
@@ -93,6 +95,7 @@ func TestSandboxesOfEveryDriverAreAdopted(t *testing.T) {
 }
 
 func TestOCIConvergesAfterACrash(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	_, died := w.openChild("cubelet.create.runtime=crash")
 	if _, err := w.hold().host.CreateSandbox(w.ctx(), requestOn(host.DriverOCI)); err == nil {
@@ -110,6 +113,7 @@ func TestOCIConvergesAfterACrash(t *testing.T) {
 }
 
 func TestOCIKeepsTheDiskOnly(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	id := w.create(requestOn(host.DriverOCI)).GetSandboxId()
 	check(t, w.write(id, "/root/note", []byte("first")))
@@ -144,6 +148,7 @@ func TestOCIKeepsTheDiskOnly(t *testing.T) {
 // A warm sandbox goes only to a create of its own driver, and keeps none of the
 // rights that it had in order to set its hostname.
 func TestWarmPoolsArePerDriver(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).warmly(1).open().hold()
 	w.create(requestOn(host.DriverOCI))
 	w.awaitWarm(1)
@@ -163,6 +168,7 @@ func TestWarmPoolsArePerDriver(t *testing.T) {
 
 // On the host's kernel the largest process is killed, and the sandbox lives on.
 func TestOCIReportsAnOOMKill(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	id := w.create(requestOn(host.DriverOCI)).GetSandboxId()
 	if got := w.exec(id, "probe", "allocate", "1024"); got.signal != "killed" || !strings.HasPrefix(got.reason, "oom") {

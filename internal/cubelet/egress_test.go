@@ -17,6 +17,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
@@ -98,6 +99,9 @@ func (w *world) ways() string {
 // The policy of a sandbox holds as long as it lives, over a crash of the
 // cubelet, and is gone with it.
 func TestASandboxKeepsItsWaysOut(t *testing.T) {
+	if !networktest.Isolated(t) {
+		return
+	}
 	newOutside(t)
 	w := newWorld(t)
 	kill, died := w.openChild("")
@@ -144,6 +148,7 @@ func TestASandboxKeepsItsWaysOut(t *testing.T) {
 }
 
 func TestABadPolicyIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, change := range []func(*hostpb.CreateSandboxRequest){
 		func(r *hostpb.CreateSandboxRequest) { r.Egress = &hostpb.Egress{Allow: []string{"example.org"}} },
@@ -224,6 +229,9 @@ func TestWhereTheControlPlaneIs(t *testing.T) {
 // connection that it may not have any more is one no longer; an older revision
 // changes nothing; and a cubelet that is killed lays the last one again.
 func TestASandboxGetsOtherWaysOut(t *testing.T) {
+	if !networktest.Isolated(t) {
+		return
+	}
 	newOutside(t)
 	w := newWorld(t)
 	kill, died := w.openChild("")

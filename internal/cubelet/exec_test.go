@@ -86,6 +86,7 @@ func (w *world) signal(id string, pid uint32, number int32) error {
 }
 
 func TestExecIsAConversation(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	id := w.create(request()).GetSandboxId()
 	t.Run("input is read while it runs", func(t *testing.T) {

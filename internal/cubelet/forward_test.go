@@ -52,6 +52,7 @@ func (c carried) rest() (string, error) {
 // Ports of a sandbox are reached by way of its host: those that are exposed and
 // the guest's, in the life that is meant, until that ends.
 func TestPortsAreForwarded(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	r.ExposedPorts, r.Command = []int32{8080, 7}, []string{"/bin/probe", "mirror", ":8080"}

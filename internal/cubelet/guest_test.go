@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
 // oddGuest is one that a user wrote.
@@ -61,6 +60,7 @@ func TestAGuestThatSaysNothing(t *testing.T) {
 
 // The deadline of a create is none of the program that it starts.
 func TestAProgramOutlivesItsStart(t *testing.T) {
+	t.Parallel()
 	limits := make(chan string, 1)
 	g, _ := oddGuest(t, func(rw http.ResponseWriter, r *http.Request) {
 		limits <- r.Header.Get("Connect-Timeout-Ms")
@@ -72,29 +72,34 @@ func TestAProgramOutlivesItsStart(t *testing.T) {
 	if got := <-limits; got != "" {
 		t.Errorf("its program is given %s ms", got)
 	}
-	w := newWorld(t)
-	w.cfg.Cubelet.StartTimeout = 2 * time.Second
-	w.open().hold()
-	for name, p := range map[string]*hostpb.Probe{"no probe": nil, "a probe": tcp(asks(time.Second), 8080)} {
-		r := request()
-		r.Command, r.Probe = []string{"probe", "answer", ":8080", "0"}, p
-		began := time.Now()
-		answer, err := w.host.CreateSandbox(w.ctx(), r)
-		for range 10 { // a slow machine may need more than its time
-			if err == nil {
-				break
+	for name, probe := range map[string]bool{"no probe": false, "a probe": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			// The test waits out the deadline, so it takes the shortest that a create meets.
+			for timeout := 2 * time.Second; ; timeout *= 2 {
+				w.stop()
+				w.cfg.Cubelet.StartTimeout = timeout
+				w.open().hold()
+				r := request()
+				r.Command = []string{"probe", "answer", ":8080", "0"}
+				if probe {
+					r.Probe = tcp(asks(timeout/2), 8080)
+				}
+				answer, err := w.host.CreateSandbox(w.ctx(), r)
+				if err != nil && timeout < runtimetest.Patience {
+					continue
+				}
+				check(t, err)
+				<-time.After(timeout + timeout/2 + time.Second)
+				runtimetest.Eventually(t, "the program still listens", func() bool {
+					c, err := net.DialTimeout("tcp", answer.GetSandbox().GetIp()+":8080", 10*time.Second)
+					return err == nil && c.Close() == nil
+				})
+				w.delete(r.GetSandboxId())
+				return
 			}
-			began = time.Now()
-			answer, err = w.host.CreateSandbox(w.ctx(), r)
-		}
-		check(t, err)
-		s := answer.GetSandbox()
-		<-time.After(time.Until(began.Add(w.cfg.Cubelet.StartTimeout + 2500*time.Millisecond)))
-		runtimetest.Eventually(t, name+": its program answers after a while", func() bool {
-			c, err := net.DialTimeout("tcp", s.GetIp()+":8080", 10*time.Second)
-			return err == nil && c.Close() == nil
 		})
-		w.delete(s.GetSandboxId())
 	}
 }
 

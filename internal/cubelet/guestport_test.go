@@ -10,6 +10,7 @@ import (
 
 // A program that could listen on the guest's port would receive its access token.
 func TestNoProgramCanListenOnTheGuestsPort(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	s := w.create(request())
 	id := s.GetSandboxId()

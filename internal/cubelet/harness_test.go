@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,11 +29,13 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // childDir, when it is set, makes this program a cubelet of that data
@@ -42,6 +46,11 @@ const childDir = "PADDOCK_TEST_CUBELET_DIR"
 // so in a file.
 const childWarm = "PADDOCK_TEST_CUBELET_WARM"
 
+// childSubnet is that cubelet's sandbox subnet.
+const childSubnet = "PADDOCK_TEST_CUBELET_SUBNET"
+
+// Tests run in parallel, each with its own data directory and subnet. A test that
+// calls fail.Arm must not: failpoints are global to the process.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(childDir); dir != "" {
 		if err := child(dir); err != nil {
@@ -49,6 +58,10 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		return
+	}
+	// Tests wait for about half of their time. -parallel overrides this.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
 	}
 	os.Exit(m.Run())
 }
@@ -58,7 +71,7 @@ func child(dir string) error {
 	if err != nil {
 		return err
 	}
-	cfg := settings(dir)
+	cfg := settings(dir, os.Getenv(childSubnet))
 	warm := os.Getenv(childWarm) != ""
 	if warm {
 		cfg.Cubelet.Warm.MaxPerTemplate = 1
@@ -80,6 +93,7 @@ func child(dir string) error {
 // tellWarm makes a file once a sandbox waits.
 func tellWarm(c *cubelet.Cubelet, path string) {
 	for c.Warm() == 0 {
+		c.SkipWarmRest()
 		<-time.After(10 * time.Millisecond)
 	}
 	_ = os.WriteFile(path, nil, 0o600) // the test misses it
@@ -88,14 +102,15 @@ func tellWarm(c *cubelet.Cubelet, path string) {
 // containerDrivers start fast enough for any test to use them.
 var containerDrivers = []string{"runsc", "oci"}
 
-func settings(dir string) config.Config {
+func settings(dir, subnet string) config.Config {
 	c := config.Default()
 	c.DataDir = dir
 	c.Master.Addr = "http://127.0.0.1:1" // nobody
 	c.Cubelet.NodeID = "host-under-test"
 	c.Cubelet.Runsc = os.Getenv("PADDOCK_RUNSC")
 	c.Cubelet.Drivers = containerDrivers
-	c.Cubelet.Subnet = "10.230.0.0/22"
+	c.Cubelet.Subnet = subnet
+	c.Cubelet.StartTimeout = runtimetest.Patience
 	c.Cubelet.NetworkPool = 2
 	c.Cubelet.CPUOvercommit = 16
 	c.Cubelet.Warm.MaxPerTemplate = 0 // see warm_test.go
@@ -117,7 +132,7 @@ func makeTemplate(t *testing.T) {
 	t.Helper()
 	template.once.Do(func() {
 		dir := t.TempDir()
-		guest := runtimetest.Build(t, dir, "cmd/paddock-guest")
+		guest := runtimetest.Build(t, "cmd/paddock-guest")
 		b, err := os.ReadFile(runtimetest.Image(t, dir, map[string]string{"/.paddock/guest": guest}))
 		check(t, err)
 		template.bytes, template.sum = b, sumOf(b)
@@ -154,13 +169,17 @@ type world struct {
 	stop   func()
 }
 
+// worlds counts the worlds of this process. The first has the subnet 10.230.0.0/22.
+var worlds atomic.Int32
+
 // newWorld makes a data directory. With the test all of it must be gone: that
 // is checked.
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "paddock-test-")
-	check(t, err)
-	w := &world{t: t, cfg: settings(dir), stop: func() {}}
+	tier.Integration(t)
+	n := worlds.Add(1) - 1
+	subnet := fmt.Sprintf("10.%d.%d.0/22", 230+n/64%16, n%64*4)
+	w := &world{t: t, cfg: settings(networktest.TempDir(t, "."), subnet), stop: func() {}}
 	w.cfg.Cubelet.Runsc = runtimetest.Runsc(t)
 	w.cfg.Cubelet.OnStop = "kill"
 	makeTemplate(t)
@@ -169,7 +188,6 @@ func newWorld(t *testing.T) *world {
 		w.stop()
 		w.source.Close()
 		w.mustBeClean()
-		check(t, os.RemoveAll(dir))
 	})
 	return w
 }
@@ -223,7 +241,7 @@ func (w *world) openChild(failpoints string, environ ...string) (kill func(), di
 	self, err := os.Executable()
 	check(w.t, err)
 	c := exec.Command(self)
-	c.Env = append(os.Environ(), childDir+"="+w.cfg.DataDir, "PADDOCK_RUNSC="+w.cfg.Cubelet.Runsc, "PADDOCK_FAILPOINTS="+failpoints)
+	c.Env = append(os.Environ(), childDir+"="+w.cfg.DataDir, childSubnet+"="+w.cfg.Cubelet.Subnet, "PADDOCK_RUNSC="+w.cfg.Cubelet.Runsc, "PADDOCK_FAILPOINTS="+failpoints)
 	c.Env = append(c.Env, environ...)
 	c.Stderr = os.Stderr
 	out, err := c.StdoutPipe()
@@ -256,31 +274,23 @@ func (w *world) openChild(failpoints string, environ ...string) (kill func(), di
 
 func (w *world) mustBeClean() {
 	w.t.Helper()
-	var list []string
-	late := time.Now().Add(10 * time.Second)
-	for {
-		ofSandboxes, ofHost, err := cubelet.Leftovers(w.cfg.DataDir)
-		check(w.t, err)
-		if list = append(ofSandboxes, ofHost...); len(list) == 0 {
-			return
-		}
-		if time.Now().After(late) {
-			w.t.Errorf("left behind:\n%s", strings.Join(list, "\n"))
-			return
-		}
-		<-time.After(20 * time.Millisecond)
-	}
+	w.awaitNoLeftovers(true)
 }
 
 // mustBeEmpty checks that a cubelet that runs has nothing of any sandbox.
 func (w *world) mustBeEmpty() {
 	w.t.Helper()
-	var list []string
-	late := time.Now().Add(10 * time.Second)
-	for {
-		var err error
-		list, _, err = cubelet.Leftovers(w.cfg.DataDir)
+	w.awaitNoLeftovers(false)
+}
+
+func (w *world) awaitNoLeftovers(includeHost bool) {
+	w.t.Helper()
+	for late := time.Now().Add(runtimetest.Patience); ; <-time.After(50 * time.Millisecond) {
+		list, ofHost, err := cubelet.Leftovers(w.cfg.DataDir)
 		check(w.t, err)
+		if includeHost {
+			list = append(list, ofHost...)
+		}
 		if len(list) == 0 {
 			return
 		}
@@ -288,7 +298,6 @@ func (w *world) mustBeEmpty() {
 			w.t.Errorf("left behind:\n%s", strings.Join(list, "\n"))
 			return
 		}
-		<-time.After(20 * time.Millisecond)
 	}
 }
 

@@ -26,6 +26,7 @@ func (w *world) exportError(id string) error {
 }
 
 func TestAnExportLeavesTheHostItsReserve(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	id := w.create(request()).GetSandboxId()
 	exportWith := func(size string) error {
@@ -48,6 +49,7 @@ func TestAnExportLeavesTheHostItsReserve(t *testing.T) {
 }
 
 func TestFilesNamedLikeWhiteoutsOutliveAPause(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	names := []string{"/etc/.wh.group", "/etc/.wh..wh..opq", "/root/.wh.dir/file", "/root/mine", "/root/.wh.mine"}
 	for _, driver := range containerDrivers {

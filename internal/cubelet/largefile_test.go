@@ -7,6 +7,7 @@ import (
 
 // Fails without tools/runsc/_chunked.go.
 func TestFilesLargerThanMemorySurviveAPause(t *testing.T) {
+	t.Parallel()
 	w, r := newWorld(t).open().hold(), request()
 	r.WritableBytes, r.Resources.DiskBytes, r.Resources.MemBytes = 192<<20, 192<<20, 128<<20
 	id := w.create(r).GetSandboxId()

@@ -12,6 +12,7 @@ import (
 )
 
 func TestLifeOfASandbox(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	s := w.create(request())
 	if s.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING || s.GetIp() == "" {
@@ -133,6 +134,7 @@ func surroundings(t *testing.T, w *world, id string) {
 }
 
 func TestCommandRunsBesideTheGuest(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	r.Command, r.User, r.WorkingDir = []string{"probe", "serve", "127.0.0.1:7000"}, "user", "/tmp"
@@ -152,6 +154,7 @@ func TestCommandRunsBesideTheGuest(t *testing.T) {
 }
 
 func TestBadRequestsAreRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for name, c := range map[string]struct {
 		change func(*hostpb.CreateSandboxRequest)

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/test/machine"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // size is a sandbox's size, with memory in MiB.
@@ -42,15 +43,6 @@ func (w *world) mustSee(what, id string, s size) {
 	}
 }
 
-// awaitOneWarm skips the rest that follows a slow start, which is long in an emulated machine.
-func (w *world) awaitOneWarm() {
-	w.t.Helper()
-	runtimetest.Eventually(w.t, "a sandbox waits", func() bool {
-		w.cube.SkipWarmRest()
-		return w.cube.Warm() == 1
-	})
-}
-
 var mediumSize = size{2000, 192, 100}
 
 // mustSeeItsSizeHoweverStarted returns a sandbox of mediumSize and a snapshot of it.
@@ -61,7 +53,7 @@ func (w *world) mustSeeItsSizeHoweverStarted() (id, snapshot string) {
 	w.mustSee("a cold", cold, small)
 	w.delete(cold)
 
-	w.awaitOneWarm()
+	w.awaitWarm(1)
 	warm := w.create(mediumSize.of(request()))
 	id = warm.GetSandboxId()
 	if !waited(warm) {
@@ -82,6 +74,7 @@ func (w *world) mustSeeInClone(snapshot string, s size) {
 }
 
 func TestASandboxSeesItsOwnSize(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).warmly(1).open().hold()
 	id, snapshot := w.mustSeeItsSizeHoweverStarted()
 	check(t, w.rollback(id, snapshot, 2))
@@ -93,7 +86,7 @@ func TestASandboxSeesItsOwnSize(t *testing.T) {
 func (w *world) mustSeeItsSizeOnOCI() {
 	for i, s := range []size{{1500, 160, 8}, {500, 192, 100}} {
 		if i > 0 {
-			w.awaitOneWarm()
+			w.awaitWarm(1)
 		}
 		made := w.create(s.of(requestOn(host.DriverOCI)))
 		id := made.GetSandboxId()
@@ -112,10 +105,12 @@ func (w *world) mustSeeItsSizeOnOCI() {
 }
 
 func TestOCIShowsItsSize(t *testing.T) {
+	t.Parallel()
 	newWorld(t).warmly(1).open().hold().mustSeeItsSizeOnOCI()
 }
 
 func TestLimitsOnFourCPUsAndCgroupV2(t *testing.T) {
+	tier.Long(t)
 	const image = "/image.ext4"
 	if !machine.Emulated(t, machine.Options{
 		CPUs: 4, MemoryMiB: 3072, Programs: []string{"runsc", "runc", "nft", "ip", "mke2fs"},
@@ -135,7 +130,6 @@ func TestLimitsOnFourCPUsAndCgroupV2(t *testing.T) {
 	check(t, exec.Command("modprobe", "nf_tables").Run()) // loading it on demand is unreliable in this machine
 	runtimetest.Patience = 5 * time.Minute
 	w := newWorld(t).warmly(1)
-	w.cfg.Cubelet.StartTimeout = runtimetest.Patience
 	w.open().hold().mustSeeItsSizeOnOCI()
 	w.cool()
 	_, snapshot := w.hold().mustSeeItsSizeHoweverStarted()
@@ -153,6 +147,7 @@ func (w *world) mustRunOutOfMemory(id, signal string, args ...string) result {
 }
 
 func TestRunningOutOfMemoryKillsProcessesOnly(t *testing.T) {
+	t.Parallel()
 	w, r := newWorld(t).open().hold(), size{2000, 128, 1024}.of(counts())
 	r.WritableBytes, r.Resources.DiskBytes = 512<<20, 512<<20
 	id := w.create(r).GetSandboxId()
@@ -190,6 +185,7 @@ func TestRunningOutOfMemoryKillsProcessesOnly(t *testing.T) {
 
 // A runsc that does not enforce limits gets no headroom: the cgroup is the only limit.
 func TestAStockRunscEndsAtTheLimit(t *testing.T) {
+	// Not parallel: a concurrent fork would keep the new script open for writing.
 	w := newWorld(t)
 	stock := filepath.Join(t.TempDir(), "runsc")
 	script := fmt.Sprintf("#!/bin/sh\n[ \"$1\" != --version ] || exec echo runsc version release-20260901.0\nexec %q \"$@\"\n", runtimetest.Runsc(t))
@@ -227,6 +223,7 @@ func (w *world) execDuringHostOOM(id string) *hostpb.ExecExited {
 }
 
 func TestARefusedFileIsNoKill(t *testing.T) {
+	t.Parallel()
 	w, r := newWorld(t).open().hold(), size{1000, 256, 2048}.of(request())
 	r.Command, r.Probe = []string{"probe", "reserve", "/dev/shm/x", "8080"}, tcp(asks(time.Minute), 8080)
 	r.Probe.InitialDelayMs = 600 // the memory is checked meanwhile
@@ -237,6 +234,7 @@ func TestARefusedFileIsNoKill(t *testing.T) {
 }
 
 func TestForksAreRefusedOnlyNearTheLimit(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	id := w.create(size{2000, 128, 8}.of(counts())).GetSandboxId()
 	var made int
@@ -252,6 +250,8 @@ func TestForksAreRefusedOnlyNearTheLimit(t *testing.T) {
 
 // Saving and loading many files takes several times the memory that they use.
 func TestManyFilesSurviveSavingAndLoading(t *testing.T) {
+	tier.Slice(t) // with much fewer files, the save fits even if the limit is not raised
+	t.Parallel()
 	w, r := newWorld(t), size{2000, 128, 8}.of(counts())
 	w.cfg.Cubelet.OnStop = "keep"
 	restart := sync.OnceFunc(func() {
@@ -291,6 +291,7 @@ func TestManyFilesSurviveSavingAndLoading(t *testing.T) {
 }
 
 func TestResumeFromFiles(t *testing.T) {
+	t.Parallel()
 	w, r := newWorld(t).open().hold(), counts()
 	id := w.create(r).GetSandboxId()
 	check(t, w.write(id, "/root/work", []byte("saved")))

@@ -87,8 +87,10 @@ const (
 
 // A paused sandbox has nothing of the host but disk, and goes on where it was.
 func TestAPausedSandboxGoesOnWhereItWas(t *testing.T) {
+	t.Parallel()
 	for _, withMemory := range []bool{true, false} {
 		t.Run(fmt.Sprintf("memory=%v", withMemory), func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t).open().hold()
 			r := counts()
 			w.create(r)
@@ -171,6 +173,7 @@ func (w *world) mustHoldFilesOnly(id string) {
 // Snapshots outlive their sandbox; any number of others begin with one, each
 // with its own name, address and token; and the sandbox can go back to it.
 func TestSnapshotsMakeSandboxes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := counts()
 	w.create(r)
@@ -327,6 +330,7 @@ func TestALifeThatFailsLeavesTheLifeBefore(t *testing.T) {
 // The cubelet is killed at each step of a life: the next one finds the sandbox
 // running as before, or kept, and can go on from there.
 func TestCrashAroundALifeConverges(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		step string
 		is   hostpb.SandboxState
@@ -344,6 +348,7 @@ func TestCrashAroundALifeConverges(t *testing.T) {
 		{"rollback.given", isPaused},
 	} {
 		t.Run(c.step, func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t)
 			step, visit, _ := strings.Cut(c.step, "@")
 			arm := "cubelet." + step + "=crash"
@@ -400,6 +405,7 @@ func TestCrashAroundALifeConverges(t *testing.T) {
 
 // A delete wins over whatever a sandbox goes through.
 func TestADeleteWinsOverEachLife(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	k := ""
 	for n, act := range []func(i string){

@@ -80,6 +80,7 @@ func (w *world) root(r *hostpb.ExportRootRequest) map[string]string {
 // What a sandbox's program says can be read while it runs, while it is paused,
 // and followed until it ends; what it uses is told.
 func TestASandboxTellsOfItself(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	r.Command = []string{"/bin/probe", "cat", "/etc/passwd"}
@@ -127,6 +128,7 @@ func TestASandboxTellsOfItself(t *testing.T) {
 // An export is the template with all that the sandbox changed, of a running
 // sandbox, a paused one and a snapshot.
 func TestExportIsTheWholeRoot(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	w.create(r)

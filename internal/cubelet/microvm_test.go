@@ -12,10 +12,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // One emulated boot: refusals, adoption, files, exec, the network policy, OOM and ports.
 func TestAMicroVMIsASandboxLikeAnyOther(t *testing.T) {
+	tier.Slice(t)
 	if !networktest.Isolated(t) {
 		return
 	}

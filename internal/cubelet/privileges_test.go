@@ -45,6 +45,7 @@ func mask(t *testing.T, names ...string) string {
 // and nothing beyond what the operator allows; a root that is not to be written
 // is not.
 func TestPrivileges(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.CapabilitiesAllowed = []string{"CAP_NET_ADMIN"}
 	w.open().hold()
@@ -92,6 +93,7 @@ func TestPrivileges(t *testing.T) {
 // Directories of the host are seen where the operator offers them, as he offers
 // them, and no link leads out of them; a sandbox that ends leaves what is in them.
 func TestHostMounts(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	dir := t.TempDir()
 	for _, sub := range []string{"data/in", "scratch/a", "secret", "data/mounted"} {
@@ -168,6 +170,7 @@ func TestHostMounts(t *testing.T) {
 }
 
 func TestHostMountsKeepTheHostsRestrictions(t *testing.T) {
+	t.Parallel()
 	w, dir := newWorld(t), t.TempDir()
 	check(t, os.WriteFile(filepath.Join(dir, "script"), []byte("#!/bin/probe echo\n"), 0o755))
 	check(t, unix.Mount(dir, dir, "", unix.MS_BIND, ""))

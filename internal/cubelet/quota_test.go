@@ -35,6 +35,7 @@ func (w *world) hang() (stop func()) {
 }
 
 func TestCreatesAtOnceAreBounded(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.CreateConcurrency = 2
 	w.open().hold()
@@ -58,6 +59,7 @@ func TestCreatesAtOnceAreBounded(t *testing.T) {
 }
 
 func TestAnyNumberOfCreatesWithoutALimit(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.CreateConcurrency = 0
 	w.open().hold()
@@ -71,6 +73,7 @@ func TestAnyNumberOfCreatesWithoutALimit(t *testing.T) {
 // A quota is followed at once, outlives the process, and takes nothing from
 // sandboxes that run.
 func TestAHostFollowsItsQuota(t *testing.T) {
+	t.Parallel()
 	at := func(n int64) *int64 { return &n }
 	b := &books{tokens: map[string]bool{}}
 	w := newWorld(t).reportingTo(b)
@@ -120,6 +123,7 @@ func TestAHostFollowsItsQuota(t *testing.T) {
 
 // What cannot be kept is not followed: after a restart it would be another.
 func TestAQuotaThatCannotBeKept(t *testing.T) {
+	t.Parallel()
 	b := &books{tokens: map[string]bool{}}
 	w := newWorld(t).reportingTo(b).open().hold()
 	check(t, os.Mkdir(w.path("quota.json"), 0o700))
@@ -145,6 +149,7 @@ func TestAQuotaThatCannotBeKept(t *testing.T) {
 }
 
 func TestHostReportsMeasures(t *testing.T) {
+	t.Parallel()
 	b := &books{tokens: map[string]bool{}}
 	w := newWorld(t).reportingTo(b)
 	w.cfg.Cubelet.Labels, w.cfg.Cubelet.Zone, w.cfg.Cubelet.ClusterLabel = []string{"gpu=a100", "rack=7"}, "z1", "c1"

@@ -3,6 +3,7 @@ package cubelet_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 
 // asks returns a probe that asks often, for within.
 func asks(within time.Duration) *hostpb.Probe {
-	return &hostpb.Probe{TimeoutMs: within.Milliseconds(), PeriodMs: 50, TryTimeoutMs: 5000, SuccessThreshold: 1, FailureThreshold: 10_000}
+	return &hostpb.Probe{TimeoutMs: within.Milliseconds(), PeriodMs: 50, TryTimeoutMs: 60_000, SuccessThreshold: 1, FailureThreshold: 10_000}
 }
 
 func httpGet(p *hostpb.Probe, path string, headers ...*hostpb.HttpHeader) *hostpb.Probe {
@@ -33,6 +34,7 @@ func command(p *hostpb.Probe, words ...string) *hostpb.Probe {
 }
 
 func TestCreateWaitsForTheProbe(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	long := time.Minute
 	for name, c := range map[string]struct {
@@ -64,50 +66,68 @@ func TestCreateWaitsForTheProbe(t *testing.T) {
 	}
 }
 
-func TestAProbeThatFailsIsToldAndUndone(t *testing.T) {
-	w := newWorld(t).open().hold()
+type failingProbe struct {
+	command []string
+	probe   *hostpb.Probe
+	says    []string
+}
+
+// failingProbes returns probes that give a program in the sandbox the time slack to start.
+func failingProbes(slack time.Duration) map[string]failingProbe {
 	few := func() *hostpb.Probe { p := asks(time.Minute); p.FailureThreshold = 3; return p }
-	hasty := func() *hostpb.Probe { p := few(); p.TryTimeoutMs = 300; return p }
-	for name, c := range map[string]struct {
-		command []string
-		probe   *hostpb.Probe
-		says    []string
-	}{
+	hasty := func() *hostpb.Probe { p := few(); p.TryTimeoutMs = slack.Milliseconds(); return p }
+	delayed := func(p *hostpb.Probe) *hostpb.Probe { p.InitialDelayMs = slack.Milliseconds(); return p }
+	return map[string]failingProbe{
 		"nobody listens":    {[]string{"probe", "sleep", "1000"}, tcp(few(), 8081), []string{"probe tcp :8081", "3 failures in a row", "3 tries", "last answer: connection refused", "its program runs"}},
-		"in time":           {[]string{"probe", "answer", ":8080", "1000000"}, httpGet(asks(time.Second), "/health"), []string{"probe http GET :8080/health", "no success within 1s", `last answer: 503 "starting"`, `its program runs, its last output: "warming up"`}},
-		"a long answer":     {[]string{"probe", "answer", ":8080", "0"}, httpGet(few(), "/asked"), []string{`last answer: 403 "no no`}},
-		"no answer":         {[]string{"probe", "answer", ":8080", "0"}, httpGet(hasty(), "/silent"), []string{"last answer: no answer in time"}},
-		"it ended":          {[]string{"probe", "exit", "7"}, tcp(few(), 8080), []string{"its program ended, exit status 7"}},
+		"in time":           {[]string{"probe", "answer", ":8080", "1000000"}, httpGet(asks(slack), "/health"), []string{"probe http GET :8080/health", "no success within " + slack.String(), `last answer: 503 "starting"`, `its program runs, its last output: "warming up"`}},
+		"a long answer":     {[]string{"probe", "answer", ":8080", "0"}, httpGet(delayed(few()), "/asked"), []string{`last answer: 403 "no no`}},
+		"no answer":         {[]string{"probe", "answer", ":8080", "0"}, httpGet(delayed(hasty()), "/silent"), []string{"last answer: no answer in time"}},
+		"it ended":          {[]string{"probe", "exit", "7"}, tcp(delayed(few()), 8080), []string{"its program ended, exit status 7"}},
 		"exec":              {nil, command(few(), "probe", "nonsense"), []string{"probe exec probe nonsense", `exit status 1, its last output: "no such probe: \"nonsense\""`, "the template starts no program"}},
 		"exec of nothing":   {nil, command(few(), "/no/such"), []string{"last answer:", "/no/such"}},
 		"exec without end":  {nil, command(hasty(), "probe", "sleep", "1000"), []string{"last answer: no end in time"}},
 		"delay past itself": {nil, func() *hostpb.Probe { p := tcp(asks(100*time.Millisecond), 1); p.InitialDelayMs = 200; return p }(), []string{"no success within 300ms"}},
-	} {
+	}
+}
+
+// The error describes the sandbox's program at the moment when the probe gave up, and
+// a probe cannot wait for that program. So a case is repeated with twice the slack
+// while the description differs; everything else must hold on every attempt.
+func TestAProbeThatFailsIsToldAndUndone(t *testing.T) {
+	t.Parallel()
+	const firstSlack, lastSlack = 250 * time.Millisecond, 16 * time.Second
+	w := newWorld(t).open().hold()
+	for name := range failingProbes(firstSlack) {
 		t.Run(name, func(t *testing.T) {
-			r := request()
-			r.Command, r.Probe = c.command, c.probe
-			_, err := w.host.CreateSandbox(w.ctx(), r)
-			if err = fromGRPC(err); !errors.Is(err, fault.ProbeFailed) {
-				t.Fatalf("got %v, want %s", err, fault.ProbeFailed.Name)
-			}
-			for _, want := range c.says {
-				if !strings.Contains(err.Error(), want) {
-					t.Errorf("it says %q, not %q", err, want)
+			for slack := firstSlack; ; slack *= 2 {
+				c, r := failingProbes(slack)[name], request()
+				r.Command, r.Probe = c.command, c.probe
+				_, err := w.host.CreateSandbox(w.ctx(), r)
+				if err = fromGRPC(err); !errors.Is(err, fault.ProbeFailed) {
+					t.Fatalf("got %v, want %s", err, fault.ProbeFailed.Name)
+				}
+				if len(err.Error()) > 2000 {
+					t.Errorf("%d bytes of words", len(err.Error()))
+				}
+				if _, err := w.get(r.GetSandboxId()); !errors.Is(err, fault.SandboxNotFound) {
+					t.Errorf("it is there: %v", err)
+				}
+				w.mustBeEmpty()
+				missing := slices.DeleteFunc(c.says, func(want string) bool { return strings.Contains(err.Error(), want) })
+				if len(missing) == 0 {
+					return
+				}
+				if t.Logf("with a slack of %s the error %q lacks %q", slack, err, missing); slack >= lastSlack {
+					t.FailNow()
 				}
 			}
-			if len(err.Error()) > 2000 {
-				t.Errorf("%d bytes of words", len(err.Error()))
-			}
-			if _, err := w.get(r.GetSandboxId()); !errors.Is(err, fault.SandboxNotFound) {
-				t.Errorf("it is there: %v", err)
-			}
-			w.mustBeEmpty()
 		})
 	}
 }
 
 // A sandbox that dies while it is asked is not asked until its time is up.
 func TestASandboxDiesWhileItIsProbed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	r.Resources.MemBytes = 64 << 20
@@ -121,6 +141,7 @@ func TestASandboxDiesWhileItIsProbed(t *testing.T) {
 
 // Whoever asked goes away, or deletes it, while its probe is asked.
 func TestAProbedCreateIsGivenUp(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for name, end := range map[string]func(id string, leave context.CancelFunc){
 		"left":    func(_ string, leave context.CancelFunc) { leave() },
@@ -154,6 +175,7 @@ func TestAProbedCreateIsGivenUp(t *testing.T) {
 }
 
 func TestAHostRefusesABadProbe(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, p := range []*hostpb.Probe{asks(time.Second), tcp(asks(time.Second), 70_000), tcp(asks(time.Hour), 80), httpGet(asks(time.Second), "elsewhere"), command(asks(time.Second), "")} {
 		r := request()
@@ -174,6 +196,7 @@ func TestAHostRefusesABadProbe(t *testing.T) {
 
 // The cubelet is killed while a probe is asked: nothing of it is left.
 func TestKilledInAProbe(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	kill, died := w.openChild("")
 	w.hold()

@@ -13,13 +13,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // A cubelet is killed at each step of a create; the next one finds nothing, and
 // works.
 func TestCrashAtAnyStepConverges(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"journal", "parts", "runtime", "init", "probe", "confirm"} {
 		t.Run(step, func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t)
 			_, died := w.openChild(fmt.Sprintf("cubelet.create.%s=crash", step))
 			w.hold()
@@ -48,11 +51,12 @@ func TestCrashAtAnyStepConverges(t *testing.T) {
 // The kill comes from outside, at no step in particular: also while the
 // runtime itself is half way.
 func TestKillAtAnyMomentConverges(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	t.Parallel()
+	seed := tier.Seed(t)
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	w := newWorld(t)
-	for range 6 {
+	for range tier.Size(6, 12, 100) {
 		kill, died := w.openChild("")
 		w.hold()
 		created := make(chan error, 1)
@@ -84,6 +88,7 @@ func TestKillAtAnyMomentConverges(t *testing.T) {
 }
 
 func TestRunningSandboxesAreAdopted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	kill, died := w.openChild("")
 	w.hold()
@@ -122,6 +127,7 @@ func TestRunningSandboxesAreAdopted(t *testing.T) {
 
 // A sandbox that runs is no dead one because its guest is slow.
 func TestASilentGuestIsAdopted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	kill, died := w.openChild("")
 	w.hold()
@@ -142,6 +148,7 @@ func TestASilentGuestIsAdopted(t *testing.T) {
 
 // A stop that was told to keep sandboxes keeps them, and what they need.
 func TestStopKeepsSandboxes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.OnStop = "keep"
 	w.open().hold()
@@ -161,6 +168,7 @@ func TestStopKeepsSandboxes(t *testing.T) {
 // A torn journal, files of no sandbox and a download that broke off are
 // removed; a file of somebody else's is not.
 func TestLeftoversAreRemoved(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	w.stop()
 	check(t, os.MkdirAll(w.path("sandboxes", "i00000000000000000000000f"), 0o700))
@@ -187,8 +195,11 @@ func TestLeftoversAreRemoved(t *testing.T) {
 // Two cubelets on one machine, on the same addresses, do not touch each other's
 // sandboxes, not even when one of them recovers.
 func TestTwoCubeletsOnOneMachine(t *testing.T) {
+	t.Parallel()
 	a := newWorld(t).open().hold()
-	b := newWorld(t).open().hold()
+	b := newWorld(t)
+	b.cfg.Cubelet.Subnet = a.cfg.Cubelet.Subnet
+	b.open().hold()
 	first, second := a.create(request()), b.create(request())
 	if first.GetIp() == second.GetIp() {
 		t.Fatalf("both have %s", first.GetIp())

@@ -74,6 +74,7 @@ func (w *world) reportingTo(b *books) *world {
 }
 
 func TestHostReports(t *testing.T) {
+	t.Parallel()
 	b := &books{tokens: map[string]bool{}}
 	w := newWorld(t).reportingTo(b).open()
 	reported := func(what string, ok func() bool) {

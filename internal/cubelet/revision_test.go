@@ -33,6 +33,7 @@ func (w *world) ended(id string) *hostpb.HostTruth {
 }
 
 func TestTruthsFollowOneAnother(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	a, b := request(), request()
 	with := w.made(a)
@@ -54,6 +55,7 @@ func TestTruthsFollowOneAnother(t *testing.T) {
 }
 
 func TestARefusalTellsTheTruth(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.cfg.Cubelet.MaxSandboxes = 1
 	w.open().hold()
@@ -74,8 +76,9 @@ func TestARefusalTellsTheTruth(t *testing.T) {
 }
 
 func TestNoNetworkLeftIsAFullHost(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
-	w.cfg.Cubelet.Subnet = "10.230.8.0/30" // one sandbox's
+	w.cfg.Cubelet.Subnet = strings.Replace(w.cfg.Cubelet.Subnet, "/22", "/30", 1) // one sandbox's
 	w.open().hold()
 	r := request()
 	held := w.made(r)
@@ -90,6 +93,7 @@ func TestNoNetworkLeftIsAFullHost(t *testing.T) {
 // A revision of a process that was killed is never told again for something
 // else.
 func TestRevisionsNeverGoBack(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	last := int64(0)
 	for range 3 {
@@ -146,6 +150,7 @@ func TestRevisionsAreReservedAhead(t *testing.T) {
 // Counts go on while sandboxes come and go, and when none can be reserved only
 // new ones are refused.
 func TestRevisionsRunOut(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	w.create(r)

@@ -10,6 +10,7 @@ import (
 
 // Holes take nothing of the writable layer, but an archive stores them as zeros.
 func TestSparseFilesDoNotFillTheHostAtAPause(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, driver := range containerDrivers {
 		id := w.create(requestOn(driver)).GetSandboxId()

@@ -13,6 +13,7 @@ import (
 )
 
 func TestTheEndOfTheStartCommandIsReported(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	const line = "paddock: start command exited with status 7\n"
 	reported := func(when, id string) {
@@ -88,6 +89,7 @@ func TestStartExitOfAGuestWithOnlyEnvdRoutes(t *testing.T) {
 }
 
 func TestADeadKernelIsNotReportedAsRunning(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	id := w.create(request()).GetSandboxId()
 	restore := w.cube.HideKernel(id)

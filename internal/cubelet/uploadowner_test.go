@@ -9,6 +9,7 @@ import (
 )
 
 func TestAnUploadedTreeBelongsToTheSandboxsUser(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).open().hold()
 	r := request()
 	r.User, r.WorkingDir = "1000", "/srv/missing"

@@ -24,10 +24,14 @@ func (w *world) warmly(n int) *world {
 	return w
 }
 
-// awaitWarm waits until n sandboxes wait for a create.
+// awaitWarm waits until n sandboxes wait for a create. It skips the backoff that
+// follows a slow start, which is long on a busy or emulated machine.
 func (w *world) awaitWarm(n int) {
 	w.t.Helper()
-	runtimetest.Eventually(w.t, "sandboxes wait", func() bool { return w.cube.Warm() == n })
+	runtimetest.Eventually(w.t, "sandboxes wait", func() bool {
+		w.cube.SkipWarmRest()
+		return w.cube.Warm() == n
+	})
 }
 
 // cool ends all that wait, and checks that nothing else is left.
@@ -46,6 +50,7 @@ func waited(s *hostpb.Sandbox) bool {
 // A sandbox that waited is, to all that looks, as one that was started when it
 // was asked for; and while it waited it was nobody's and reached nothing.
 func TestOneThatWaitedIsAsAnyOther(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).warmly(1).open().hold()
 	asked := func() *hostpb.CreateSandboxRequest {
 		r := request()
@@ -85,7 +90,7 @@ func TestOneThatWaitedIsAsAnyOther(t *testing.T) {
 	if got := w.cube.Truth(); len(list.GetSandboxes()) != 1 || got.GetSandboxes() != 1 || got.GetAllocated().GetSlots() != 1 {
 		t.Errorf("one that waits is told of as a sandbox: %v, %v", list, got)
 	}
-	if open := w.open4(); strings.Count(open, "10.230.") != 1 {
+	if open := w.open4(); strings.Count(open, w.cfg.Cubelet.Subnet[:len("10.230.")]) != 1 {
 		t.Errorf("ways out while one waits: %s", open)
 	}
 	warm := w.create(asked())
@@ -116,6 +121,7 @@ func (w *world) open4() string {
 // More creates at once than wait: each gets a sandbox of its own, and none is
 // given twice.
 func TestNoneThatWaitsIsGivenTwice(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t).warmly(2).open().hold()
 	w.delete(w.create(request()).GetSandboxId())
 	w.awaitWarm(2)
@@ -159,11 +165,13 @@ func TestNoneThatWaitsIsGivenTwice(t *testing.T) {
 // The cubelet is killed while one starts ahead, and at each step of its claim:
 // the next one finds a whole sandbox or nothing.
 func TestCrashAroundAClaimConverges(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		step  string
 		whole bool
 	}{{"warm.started", false}, {"claim.journal", false}, {"claim.parts", false}, {"claim.init", false}, {"create.init@2", false}, {"create.confirm@2", true}} {
 		t.Run(c.step, func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t)
 			step, visit, _ := strings.Cut(c.step, "@")
 			arm := "cubelet." + step + "=crash"
@@ -226,6 +234,7 @@ func TestOneOfNoUseIsReplaced(t *testing.T) {
 	before := w.cube.WarmKernels()
 	check(t, syscall.Kill(before[0], syscall.SIGKILL))
 	runtimetest.Eventually(t, "another waits", func() bool {
+		w.cube.SkipWarmRest()
 		now := w.cube.WarmKernels()
 		return w.cube.Warm() == 1 && len(now) == 1 && now[0] != before[0]
 	})
@@ -239,12 +248,14 @@ func TestOneOfNoUseIsReplaced(t *testing.T) {
 
 // What waits is in nobody's way: neither its slot nor its address is missed.
 func TestWhatWaitsGivesWay(t *testing.T) {
+	t.Parallel()
 	other := func() *hostpb.CreateSandboxRequest {
 		r := request()
 		r.WritableBytes += 1 << 20 // fits none that waits
 		return r
 	}
 	t.Run("room", func(t *testing.T) {
+		t.Parallel()
 		w := newWorld(t).warmly(1)
 		w.cfg.Cubelet.MaxSandboxes = 2
 		w.open().hold()
@@ -261,6 +272,7 @@ func TestWhatWaitsGivesWay(t *testing.T) {
 		w.cool()
 	})
 	t.Run("address", func(t *testing.T) {
+		t.Parallel()
 		w := newWorld(t).warmly(1)
 		w.open().hold()
 		first := w.create(request())

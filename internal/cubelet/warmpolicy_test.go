@@ -22,6 +22,7 @@ func resolving() *books {
 }
 
 func TestThePolicyFillsAPoolWithoutDemand(t *testing.T) {
+	t.Parallel()
 	b := resolving()
 	w := newWorld(t).warmly(1).reportingTo(b)
 	w.cfg.Cubelet.Warm.Templates = []string{"box=2"}
@@ -39,6 +40,7 @@ func TestThePolicyFillsAPoolWithoutDemand(t *testing.T) {
 }
 
 func TestASlowStartIsRestoredFromACheckpoint(t *testing.T) {
+	t.Parallel()
 	b := resolving()
 	w := newWorld(t).reportingTo(b)
 	w.cfg.Cubelet.Warm.CheckpointTemplates = []string{"box"}

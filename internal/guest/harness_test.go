@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const agentUID = 12345
@@ -33,6 +34,7 @@ type box struct {
 
 func newBox(t *testing.T) *box {
 	t.Helper()
+	tier.Integration(t) // it changes owners and users
 	root := t.TempDir()
 	home := filepath.Join(root, "home")
 	// The parents of a test's directory keep other users out.

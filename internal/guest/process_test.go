@@ -226,11 +226,29 @@ func running(pid uint32) bool {
 	return err == nil && !strings.HasPrefix(string(b[strings.LastIndexByte(string(b), ')')+1:]), " Z")
 }
 
+// startWithTimeout starts script with the shortest timeout that lasts until its start event.
+func (b *box) startWithTimeout(script string) (s *connect.ServerStreamForClient[envdpb.StartResponse], pid uint32, disconnect func()) {
+	b.t.Helper()
+	for timeout := 300 * time.Millisecond; ; timeout *= 2 {
+		ctx, cancel := context.WithTimeout(b.t.Context(), timeout)
+		b.t.Cleanup(cancel)
+		s, err := b.proc.Start(ctx, connect.NewRequest(shell(script)))
+		if err == nil {
+			b.t.Cleanup(func() { _ = s.Close() })
+			if s.Receive() {
+				return s, s.Msg().GetEvent().GetStart().GetPid(), cancel
+			}
+			err = s.Err()
+		}
+		if connect.CodeOf(err) != connect.CodeDeadlineExceeded || timeout > 30*time.Second {
+			b.t.Fatalf("no start event: %v", err)
+		}
+	}
+}
+
 func TestTimeoutEndsTheProcessAndDisconnectDoesNot(t *testing.T) {
 	b := newBox(t)
-	ctx, stop := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer stop()
-	s, pid := b.start(ctx, shell("sleep 1000 & sleep 1000"))
+	s, pid, _ := b.startWithTimeout("sleep 1000 & sleep 1000")
 	for s.Receive() {
 	}
 	if e := connectError(t, s.Err()); e.Code() != connect.CodeDeadlineExceeded {
@@ -258,20 +276,21 @@ func (b *box) followers(pid uint32) int {
 
 func TestTimeoutHoldsAfterDisconnect(t *testing.T) {
 	b := newBox(t)
-	ctx, stop := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	_, pid := b.start(ctx, shell("sleep 1000"))
-	stop() // this cancels: the deadline that the guest was told stays
+	_, pid, disconnect := b.startWithTimeout("sleep 1000")
+	disconnect() // this cancels: the deadline that the guest was told stays
 	eventually(t, "the process ended at its timeout", func() bool { return !alive(pid) })
 }
 
 func TestBackgroundChildDoesNotHoldTheEnd(t *testing.T) {
 	b := newBox(t)
-	file := filepath.Join(b.home, "late")
-	begin := time.Now()
-	r := b.run(shell("(read x < /dev/null; sleep 1.5; echo late; echo late > " + file + ") & echo now"))
-	if r.stdout != "now\n" || time.Since(begin) > 1400*time.Millisecond {
-		t.Errorf("%q after %v", r.stdout, time.Since(begin))
+	file, gate := filepath.Join(b.home, "late"), filepath.Join(b.home, "gate")
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	s, _ := b.start(ctx, shell("(until [ -e "+gate+" ]; do sleep 0.05; done; echo late; echo late > "+file+") & echo now"))
+	if r := drain(t, s); r.stdout != "now\n" {
+		t.Errorf("got %q", r.stdout)
 	}
+	check(t, os.WriteFile(gate, nil, 0o644))
 	// Its output is dropped; it is not ended by a broken pipe.
 	eventually(t, "the background child went on", func() bool { _, err := os.Stat(file); return err == nil })
 }
@@ -304,12 +323,20 @@ func TestOutputBeforeTheEndIsWhole(t *testing.T) {
 
 func TestKeepalive(t *testing.T) {
 	b := newBox(t)
-	r := connect.NewRequest(shell("sleep 1.4"))
+	r := connect.NewRequest(shell("exec sleep 1000"))
 	r.Header().Set("Keepalive-Ping-Interval", "1")
-	s, err := b.proc.Start(t.Context(), r)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // below the default interval
+	defer cancel()
+	began := time.Now()
+	s, err := b.proc.Start(ctx, r)
 	check(t, err)
-	if got := drain(t, s); got.keepalives != 1 {
-		t.Errorf("%d keepalives", got.keepalives)
+	defer s.Close()
+	var got result
+	for got.keepalives < 2 && s.Receive() {
+		got.take(s.Msg().GetEvent())
+	}
+	if took := time.Since(began); got.keepalives != 2 || took < 2*time.Second {
+		t.Errorf("%d keepalives in %s, %v", got.keepalives, took, s.Err())
 	}
 }
 
@@ -376,12 +403,13 @@ func TestSlowReaderHoldsTheProcess(t *testing.T) {
 	count := filepath.Join(b.home, "count")
 	_, pid := b.start(t.Context(), shell("i=0; while :; do head -c 100000 /dev/zero; i=$((i+1)); echo $i > "+count+"; done"))
 	read := func() string { text, _ := os.ReadFile(count); return string(text) } //nolint:errcheck // not there yet
+	var before string
 	eventually(t, "the process stood still", func() bool {
-		before := read()
+		before = read()
 		<-time.After(300 * time.Millisecond)
 		return before != "" && before == read()
 	})
-	if n, err := strconv.Atoi(strings.TrimSpace(read())); err != nil || n > 1000 {
+	if n, err := strconv.Atoi(strings.TrimSpace(before)); err != nil || n > 1000 {
 		t.Errorf("it wrote %d00 kB that nobody read, %v", n, err)
 	}
 	check(t, b.g.reaper.signal(mustFind(t, b, pid).child, 9))

@@ -23,12 +23,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/guest"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const (
@@ -49,7 +51,7 @@ func check(tb testing.TB, err error) {
 func image(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	files := map[string]string{"/.paddock/guest": runtimetest.Build(t, dir, "cmd/paddock-guest"), "/bin/bash": "/bin/bash", "/bin/busybox": service.Busybox(t)}
+	files := map[string]string{"/.paddock/guest": runtimetest.Build(t, "cmd/paddock-guest"), "/bin/bash": "/bin/bash", "/bin/busybox": service.Busybox(t)}
 	out, err := exec.Command("ldd", "/bin/bash").Output()
 	check(t, err)
 	for _, word := range strings.Fields(string(out)) {
@@ -67,14 +69,14 @@ type box struct {
 
 func newBox(t *testing.T) box {
 	t.Helper()
+	tier.Integration(t)
 	path := image(t)
 	bytes, err := os.ReadFile(path)
 	check(t, err)
 	sum := sha256.Sum256(bytes)
 	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, path) }))
 	t.Cleanup(source.Close)
-	data, err := os.MkdirTemp("", "paddock-e2b-")
-	check(t, err)
+	data := networktest.TempDir(t, ".")
 	c := config.Default()
 	c.DataDir, c.Master.Addr = data, "http://127.0.0.1:1" // nobody
 	c.Cubelet.NodeID, c.Cubelet.Subnet, c.Cubelet.Runsc = "host-of-clients", "10.233.0.0/24", runtimetest.Runsc(t)
@@ -87,7 +89,6 @@ func newBox(t *testing.T) box {
 	t.Cleanup(func() {
 		stop()
 		check(t, <-done)
-		check(t, os.RemoveAll(data))
 	})
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // The moments at which a crash is sure to happen.
@@ -21,11 +22,12 @@ var failpoints = []string{
 // A crash at any moment loses nothing and leaves nothing: the next start ends
 // what was on its way, reclaims what was made, and works.
 func TestCrashAtEachFailpoint(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	for _, place := range failpoints {
 		t.Run(place, func(t *testing.T) {
-			t.Parallel() // most of the time, it waits
+			t.Parallel()
 			c := newCluster(t)
 			clean := c.env
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
@@ -48,12 +50,13 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 }
 
 func TestCrashAtRandomMoments(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	c := newCluster(t)
-	const seed = 1
+	seed := tier.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
-	for round := range 5 {
+	for round := range tier.Size(5, 5, 40) {
 		c.start("up")
 		stop := c.user(func(ctx context.Context) {
 			for range 50 {

@@ -19,11 +19,12 @@ var imageDirs = []string{"data/artifacts", "data/cubelet"}
 // A delete that is killed at any step goes on by itself after the next start:
 // no row, no file of the host and no bytes of the store are left.
 func TestCrashInADelete(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	for _, place := range deleteSteps {
 		t.Run(place, func(t *testing.T) {
-			t.Parallel() // most of the time, it waits
+			t.Parallel()
 			c := newCluster(t)
 			clean := c.env
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")

@@ -20,20 +20,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// The crash tests mostly wait for a dead process's lease to end, so more of them
+// The tests mostly wait, often for a dead process's lease to expire, so more of them
 // run at once than a small machine has cores. -parallel overrides this.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	tier.IntegrationPackage()
+	if err := flag.Set("test.parallel", "7"); err != nil {
 		panic(err)
 	}
 	m.Run()
 }
 
-// clusters counts them, to give those that run at once different subnets.
-var clusters atomic.Int32
+var subnets atomic.Int32
+
+// nextSubnet returns the first three bytes of a /22 that no other cubelet uses.
+func nextSubnet() string {
+	n := subnets.Add(1)
+	return fmt.Sprintf("10.%d.%d", 235+n/64%16, n%64*4)
+}
 
 // cluster is one data directory with what runs on it.
 type cluster struct {
@@ -61,14 +69,10 @@ func newCluster(t *testing.T) *cluster {
 	if _, err := os.Stat(filepath.Join(bin, "paddock")); err != nil {
 		t.Fatalf("%v: run `make build`", err)
 	}
-	// Short: a path of a socket or mount has its limits.
-	dir, err := os.MkdirTemp("/tmp", "paddock-e2e-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := networktest.TempDir(t, "data", "host0", "host1", "host2")
 	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}, spawned: map[string]time.Time{}}
 	master, centre := service.FreeAddr(t), service.FreeAddr(t)
-	c.subnet = fmt.Sprintf("10.235.%d", clusters.Add(1)%64*4)
+	c.subnet = nextSubnet()
 	c.env = append(os.Environ(), "PADDOCK_SANDBOX_SUBNET="+c.subnet+".0/22",
 		"PADDOCK_DATA_DIR="+filepath.Join(dir, "data"), "PADDOCK_MASTER_LISTEN="+master, "CUBE_TEMPLATE_CENTER_LISTEN="+centre, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centre,
 		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
@@ -77,9 +81,6 @@ func newCluster(t *testing.T) *cluster {
 	t.Cleanup(func() {
 		c.stop()
 		c.checkClean()
-		if err := os.RemoveAll(dir); err != nil {
-			t.Error(err)
-		}
 	})
 	return c
 }
@@ -206,10 +207,12 @@ func (c *cluster) must(args ...string) string {
 
 func (c *cluster) eventually(what string, within time.Duration, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(within); !ok(); <-time.After(100 * time.Millisecond) {
-		if time.Now().After(end) {
+	for began := time.Now(); !ok(); {
+		waited := time.Since(began)
+		if waited > within {
 			c.t.Fatalf("%s did not come within %s\n%s", what, within, c.logs())
 		}
+		<-time.After(min(100*time.Millisecond+waited/4, time.Second)) // most polls start a process
 	}
 }
 
@@ -233,8 +236,10 @@ func (c *cluster) sandbox(alias string) string {
 }
 
 func TestLifeOfASandbox(t *testing.T) {
+	t.Parallel()
 	for name, roles := range map[string][]string{"one process": {"up"}, "three processes": {"master", "templatecenter", "cubelet"}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			registry := service.Registry(t)
 			c := newCluster(t)
 			c.start(roles...)
@@ -284,6 +289,7 @@ func TestLifeOfASandbox(t *testing.T) {
 }
 
 func TestBadInputIsCoded(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	c := newCluster(t)
 	c.start("up")
@@ -342,7 +348,7 @@ func TestBadInputIsCoded(t *testing.T) {
 	c.must("tpl", "delete", "box")
 	// The bytes go after the answer, by the outbox.
 	for _, sub := range []string{"artifacts", "work", "cubelet/images"} {
-		c.eventually("an empty "+sub, 30*time.Second, func() bool {
+		c.eventually("an empty "+sub, time.Minute, func() bool {
 			left, err := os.ReadDir(filepath.Join(c.dir, "data", sub))
 			return err == nil && !slices.ContainsFunc(left, isNoName)
 		})

@@ -61,7 +61,7 @@ func newFleet(t *testing.T) *fleet {
 		add(fmt.Sprintf("centre%d", i), "templatecenter", "CUBE_TEMPLATE_CENTER_LISTEN="+centreAt[i])
 	}
 	for i := range 3 {
-		add(fmt.Sprintf("host%d", i), "cubelet", fmt.Sprintf("PADDOCK_NODE_ID=host%d", i), fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.23%d.0.0/16", 6+i),
+		add(fmt.Sprintf("host%d", i), "cubelet", fmt.Sprintf("PADDOCK_NODE_ID=host%d", i), "PADDOCK_SANDBOX_SUBNET="+nextSubnet()+".0/22",
 			"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t))
 	}
 	return f
@@ -230,6 +230,7 @@ func filesOf(dir string) (files []string, err error) {
 }
 
 func TestFleet(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.launch("master0 master1 centre0 centre1 host0 host1 host2")
 	f.hosts(3)
@@ -253,6 +254,7 @@ func TestFleet(t *testing.T) {
 // A process that dies for ever holds nobody up: those that are left end its
 // work.
 func TestFleetWithoutTheDead(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.launch("master0 master1 centre0 centre1 host0 host1 host2")
 	f.hosts(3)
@@ -297,6 +299,7 @@ func TestFleetWithoutTheDead(t *testing.T) {
 // A host that is away does not keep a template from going, and loses it when
 // it returns.
 func TestFleetDeletesPastADeadHost(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.launch("master0 centre0 host0 host1 host2")
 	f.hosts(3)

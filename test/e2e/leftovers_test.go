@@ -2,8 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -40,8 +39,9 @@ func shell(script string, args ...string) ([]byte, error) {
 // tags are what the cluster's cubelets put into the names of their resources.
 func (c *cluster) tags() (tags []string) {
 	for _, data := range c.data {
-		sum := sha256.Sum256([]byte(filepath.Join(data, "cubelet")))
-		tags = append(tags, hex.EncodeToString(sum[:2]))
+		if name := filepath.Base(data); name == "data" || strings.HasPrefix(name, "host") {
+			tags = append(tags, networktest.Tag(data))
+		}
 	}
 	return tags
 }
@@ -105,6 +105,7 @@ func (c *cluster) reclaim() {
 }
 
 func TestLeftoversAreSeenAndReclaimed(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	c.start("up")
 	c.must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "box:1"), "--alias", "box")

@@ -16,6 +16,7 @@ import (
 // another one, which has the database and the store in common with it and
 // nothing else, within the time of its lease.
 func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	for _, at := range []struct {
@@ -30,7 +31,7 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 		{"templatecenter.built", false},
 	} {
 		t.Run(at.place, func(t *testing.T) {
-			t.Parallel() // most of the time, it waits
+			t.Parallel()
 			c := newCluster(t)
 			c.env = append(c.env, "PADDOCK_DATABASE_DSN="+service.MariaDB(t))
 			c.spawn("centre-a", "templatecenter", "PADDOCK_FAILPOINTS="+at.place+"=crash", "CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR="+filepath.Join(c.dir, "work-a"), "PADDOCK_LAYER_CACHE_DIR="+filepath.Join(c.dir, "layers-a"))

@@ -16,6 +16,7 @@ import (
 // sandboxes; one whose port never opens fails, with the port and the last answer
 // in the words of whoever watches, and leaves nothing.
 func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	c := newCluster(t)
 	c.start("up")
@@ -58,9 +59,11 @@ func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
 // The whole process is killed while a trial is asked: after a start the job goes
 // on to its end, with nothing left of the first trial.
 func TestKilledInATrial(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	c := newCluster(t)
-	c.start("up")
+	c.spawn("up", "up", "PADDOCK_FAILPOINTS=cubelet.create.probe=hang") // the trial lasts until the kill
+	c.hosts(1)
 	image := busybox(t, registry, "web:1")
 	out := c.must("tpl", "create-from-image", "--image", image, "--alias", "web", "--writable-layer-size", "32Mi", "--probe", "8080", "--detach", "-o", "json",
 		"--cmd", "/bin/sh", "--arg", "-c", "--arg", "sleep 3; cd /tmp; echo fine > health; exec /bin/busybox httpd -f -p 8080")
@@ -82,6 +85,7 @@ func TestKilledInATrial(t *testing.T) {
 // A template with an envd of its own: what is put in is what was sent, and a redo
 // that would need it again is refused.
 func TestAnEnvdOfItsOwn(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	c := newCluster(t)
 	c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false")
@@ -118,7 +122,7 @@ func TestAnEnvdOfItsOwn(t *testing.T) {
 func (c *cluster) empty(subs ...string) {
 	c.t.Helper()
 	for _, sub := range subs {
-		c.eventually("an empty "+sub, 30*time.Second, func() bool {
+		c.eventually("an empty "+sub, time.Minute, func() bool {
 			left, err := os.ReadDir(filepath.Join(c.data[0], sub))
 			return err == nil && !slices.ContainsFunc(left, isNoName)
 		})

@@ -54,11 +54,12 @@ func (c *cluster) settled() {
 }
 
 func TestCrashInARedo(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	for _, place := range redoSteps {
 		t.Run(place, func(t *testing.T) {
-			t.Parallel() // most of the time, it waits
+			t.Parallel()
 			c := newCluster(t)
 			c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false") // else it needs no redo
 			clean := c.env
@@ -89,6 +90,7 @@ func TestCrashInARedo(t *testing.T) {
 }
 
 func TestCrashInAMove(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	for _, place := range moveSteps {

@@ -13,6 +13,7 @@ import (
 // A template's bytes get lost, are built again, and move from a directory to S3
 // after the store was changed; it can be used at each step.
 func TestBytesAreBuiltAgainAndMoved(t *testing.T) {
+	t.Parallel()
 	registry := service.Registry(t)
 	c := newCluster(t)
 	c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false")

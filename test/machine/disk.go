@@ -132,7 +132,7 @@ func rootDisk(t *testing.T, dir, kernel string, o Options) string {
 // testCommand returns the shell command that runs the calling test.
 func testCommand(t *testing.T, env []string) string {
 	words := slices.Concat(
-		[]string{"env", insideEnv + "=1", "PADDOCK_BIN=" + BinDir, "PADDOCK_RUNSC=" + BinDir + "/runsc"}, env,
+		[]string{"env", insideEnv + "=1", "TEST_TIER=" + os.Getenv("TEST_TIER"), "PADDOCK_BIN=" + BinDir, "PADDOCK_RUNSC=" + BinDir + "/runsc"}, env,
 		[]string{testBinary, "-test.v", "-test.run=^" + t.Name() + "$", "-test.timeout=" + testTimeout.String()})
 	for i, word := range words {
 		words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

@@ -7,9 +7,12 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestEmulated(t *testing.T) {
+	tier.Slice(t)
 	const text = `it's "$quoted"`
 	if !Emulated(t, Options{
 		CPUs: 3, MemoryMiB: 512, Programs: []string{"nft", "ip", "tc", "mke2fs"}, Build: []string{"cmd/paddock-vminit"}, Env: []string{"TEXT=" + text},
@@ -41,6 +44,7 @@ func TestEmulated(t *testing.T) {
 }
 
 func TestFailureIsReported(t *testing.T) {
+	tier.Slice(t)
 	if Inside() {
 		t.Fatal("failing on purpose")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func check(t *testing.T, err error) {
@@ -20,6 +21,7 @@ func check(t *testing.T, err error) {
 }
 
 func parent(t *testing.T) *cgroup.Parent {
+	tier.Integration(t)
 	p, err := cgroup.Open("paddock-test-cgroup")
 	check(t, err)
 	t.Cleanup(func() { check(t, p.Remove()) })

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // changed is the next version of an image.
@@ -258,6 +259,7 @@ func TestTwoArtifactsAtOnce(t *testing.T) {
 // A disk that fills in the middle is told of; nothing that passes for an image
 // is left, and with room again the artifact comes.
 func TestDiskFullInTheMiddle(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	check(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=6m"))
 	t.Cleanup(func() { check(t, unix.Unmount(dir, unix.MNT_DETACH)) })

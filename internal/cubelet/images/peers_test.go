@@ -13,6 +13,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func words(status int, body string) http.HandlerFunc {
@@ -44,6 +45,7 @@ func TestPeersComeFirst(t *testing.T) {
 // A peer that lies, stalls, dies or refuses is left at once, and what is
 // missing comes from another, at last from the store.
 func TestBadPeersAreLeft(t *testing.T) {
+	tier.Integration(t)
 	b := picture(1, 300)
 	stuck := make(chan struct{})
 	defer close(stuck)

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // elsewhere is an object store to which downloads are led.
@@ -89,6 +90,7 @@ func TestLinksAreFollowedWithoutTheToken(t *testing.T) {
 // Where a host may not go, or where a link is of no use, the template centre
 // sends the bytes itself. No private address is even called.
 func TestLinksThatAreNotFollowed(t *testing.T) {
+	tier.Integration(t)
 	b := picture(1, 100)
 	s3, asked := elsewhere(t, b)
 	_, port, _ := strings.Cut(strings.TrimPrefix(s3.URL, "http://"), ":")
@@ -127,6 +129,7 @@ func TestLinksThatAreNotFollowed(t *testing.T) {
 
 // A store that only ever leads elsewhere is a failure, not an endless walk.
 func TestALinkWithoutEnd(t *testing.T) {
+	tier.Integration(t)
 	b := picture(1, 20)
 	h := newHolder(t, t.TempDir())
 	o := newOrigin(t, b)

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func check(t *testing.T, err error) {
@@ -45,7 +46,10 @@ func newWorld(t *testing.T, cfg config.MicroVM) runtimetest.World {
 	})
 }
 
-func TestConformance(t *testing.T) { runtimetest.RunShared(t, newWorld(t, runtimetest.MicroVM(t))) }
+func TestConformance(t *testing.T) {
+	tier.Slice(t)
+	runtimetest.RunShared(t, newWorld(t, runtimetest.MicroVM(t)))
+}
 
 func TestStartsThatFail(t *testing.T) {
 	cfg := runtimetest.MicroVM(t)
@@ -91,6 +95,7 @@ func toolImage(t *testing.T) string {
 
 // TestInsideOneMachine shares one boot among the tests that need a privileged sandbox.
 func TestInsideOneMachine(t *testing.T) {
+	tier.Slice(t)
 	w := newWorld(t, runtimetest.MicroVM(t))
 	s := w.New(t, runtimetest.Options{
 		Args: []string{runtimetest.ProbePath, "sleep", "3600"}, MemBytes: 384 << 20,

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func check(t *testing.T, err error) {
@@ -20,6 +21,7 @@ func check(t *testing.T, err error) {
 
 // image makes an ext4 image with one file; journal says whether it has one.
 func image(t *testing.T, journal string) string {
+	tier.Integration(t)
 	dir := t.TempDir()
 	tree := filepath.Join(dir, "tree")
 	check(t, os.Mkdir(tree, 0o755))
@@ -139,6 +141,7 @@ func TestSweepRemovesWhatNobodyHolds(t *testing.T) {
 }
 
 func TestNoImage(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	table := mount.New(dir)
 	broken := filepath.Join(t.TempDir(), "broken")

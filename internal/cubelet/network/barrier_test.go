@@ -21,6 +21,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/test/machine"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func nft(t *testing.T, script string) {
@@ -194,6 +195,7 @@ func TestDamagedRulesOpenNothing(t *testing.T) {
 }
 
 func TestBarrierOnDebianKernel(t *testing.T) {
+	tier.Slice(t)
 	if machine.Emulated(t, machine.Options{Programs: []string{"nft"}}) {
 		lo, err := netlink.LinkByName("lo")
 		check(t, err)

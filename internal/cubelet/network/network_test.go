@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func check(t *testing.T, err error) {
@@ -21,6 +22,7 @@ func check(t *testing.T, err error) {
 }
 
 func pool(t *testing.T, tag, subnet string) *network.Pool {
+	tier.Integration(t)
 	p := network.New(tag, netip.MustParsePrefix(subnet))
 	t.Cleanup(func() { check(t, p.Sweep(nil)) })
 	return p

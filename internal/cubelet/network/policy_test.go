@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const (
@@ -42,6 +43,7 @@ func newLand(t *testing.T) land {
 // landOn is newLand with the namespace that enterHost moves the thread into.
 func landOn(t *testing.T, enterHost func() (netns.NsHandle, error)) land {
 	t.Helper()
+	tier.Integration(t)
 	runtime.LockOSThread()
 	before, err := netns.Get()
 	check(t, err)

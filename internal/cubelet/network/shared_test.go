@@ -8,9 +8,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestANamespaceCanBeRemovedAfterTheFirstIPNetnsAdd(t *testing.T) {
+	tier.Integration(t)
 	const child = "TEST_IN_OWN_MOUNT_NAMESPACE"
 	if os.Getenv(child) == "" {
 		c := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // traces returns what a probe left on this machine, on which others mount
@@ -51,6 +52,7 @@ func traces(t *testing.T, dir string) []string {
 
 // This machine runs the sandboxes of the other tests, so it passes.
 func TestThisMachinePassesAndStaysAsItWas(t *testing.T) {
+	tier.Integration(t)
 	dir, before := t.TempDir(), map[string]string{}
 	for _, ns := range []string{"mnt", "net", "pid_for_children", "ipc", "uts"} {
 		before[ns], _ = os.Readlink("/proc/self/ns/" + ns) // compared below
@@ -83,6 +85,7 @@ func TestThisMachinePassesAndStaysAsItWas(t *testing.T) {
 }
 
 func TestWhatIsMissingIsNamed(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	if err := probe.Rules(t.Context()); err == nil || !strings.Contains(err.Error(), "nft") {
@@ -120,7 +123,8 @@ func TestRuntime(t *testing.T) {
 }
 
 func TestGuest(t *testing.T) {
-	good := runtimetest.Build(t, t.TempDir(), "cmd/paddock-guest")
+	tier.Integration(t)
+	good := runtimetest.Build(t, "cmd/paddock-guest")
 	if err := probe.Guest(good); err != nil {
 		t.Errorf("the guest: %v", err)
 	}

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -33,8 +34,7 @@ type installation struct {
 }
 
 func newInstallation(t *testing.T, dsn, subnet string) *installation {
-	dir, err := os.MkdirTemp("/tmp", "paddock-upgrade-") // short, for socket paths
-	check(t, err)
+	dir := networktest.TempDir(t, "data")
 	in := &installation{t: t, dir: dir, master: service.FreeAddr(t), cloud: service.FreeAddr(t), proxy: service.FreeAddr(t)}
 	center := service.FreeAddr(t)
 	in.env = []string{

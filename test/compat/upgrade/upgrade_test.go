@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const projects = "/api/v1/tenants/default/projects"
@@ -30,6 +31,7 @@ type stored struct {
 }
 
 func TestUpgrade(t *testing.T) {
+	tier.Integration(t)
 	image := busybox(t)
 	for i, database := range []string{"sqlite", "mariadb"} {
 		t.Run(database, func(t *testing.T) {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const isolatedEnv = "PADDOCK_TEST_ISOLATED"
@@ -21,6 +23,7 @@ const isolatedEnv = "PADDOCK_TEST_ISOLATED"
 // Isolated runs the calling top-level test again in a process with a network
 // namespace of its own, where it reports true. In the first process it reports
 // false, with the other's failure as the test's; the caller then returns.
+// The test is an integration test, and runs in parallel with others.
 func Isolated(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(isolatedEnv) == t.Name() {
@@ -29,6 +32,8 @@ func Isolated(t *testing.T) bool {
 		must(t, netlink.LinkSetUp(lo))
 		return true
 	}
+	tier.Integration(t)
+	t.Parallel()
 	self, err := os.Executable()
 	must(t, err)
 	c := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=10m")

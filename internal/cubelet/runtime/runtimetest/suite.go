@@ -241,9 +241,12 @@ func cpuIsBounded(t *testing.T, w World) {
 	// A new sandbox may ask its clock the slow way until it has calibrated it,
 	// and the rounds ask the clock.
 	free := max(rounds(), rounds(), rounds())
-	w.LimitCPU(t, s.ID, 100)
-	if slow := rounds(); slow > free/2 {
-		t.Errorf("with a tenth of a core %d rounds, without a limit %d", slow, free)
+	// The limit is far below the share of a core that a busy machine leaves.
+	w.LimitCPU(t, s.ID, 30)
+	slow := rounds()
+	w.LimitCPU(t, s.ID, 1000) // the delete takes CPU time too
+	if slow > free/2 {
+		t.Errorf("with 3%% of a core %d rounds, without a limit %d", slow, free)
 	}
 }
 

@@ -2,21 +2,20 @@ package runtimetest
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // NewWorld makes a world of a machine's real parts for the driver that open
@@ -28,9 +27,9 @@ func NewWorld(t *testing.T, subnet string, open func(dir string) (interface {
 }, error),
 ) World {
 	t.Helper()
-	dir := t.TempDir()
-	sum := sha256.Sum256([]byte(dir))
-	tag := hex.EncodeToString(sum[:2])
+	tier.Integration(t)
+	dir := networktest.TempDir(t, ".")
+	tag := networktest.Tag(dir)
 	image := Image(t, dir, nil)
 	driver, err := open(filepath.Join(shortDir(t), "state"))
 	must(t, err)
@@ -109,7 +108,7 @@ func newSandbox(tb testing.TB, o Options, p parts) runtime.Sandbox {
 	check(err)
 	group := p.parent.Group(name)
 	tb.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), Patience)
 		defer cancel()
 		for _, err := range []error{p.driver.Delete(ctx, name), group.Destroy(ctx), p.nets.Destroy(net), p.mounts.Release("image")} {
 			if err != nil {

@@ -91,7 +91,7 @@ func run(what, first, second string) error {
 		fmt.Println(limit.Max)
 		return err
 	case "dial":
-		dial(first, number(cmp.Or(second, "2")))
+		dial(first, number(cmp.Or(second, "30")))
 	case "serve":
 		return serve(first)
 	case "bomb":

@@ -1,0 +1,85 @@
+// Package tier lets a test declare which make target runs it.
+//
+//	make test-short  every test that declares nothing (go test -short)
+//	make test        also tests that call Integration (go test)
+//	make test-slice  tests that call Slice or Size (TEST_TIER=slice); CI runs it
+//	make test-long   tests that call Slice, Long or Size (TEST_TIER=long)
+//
+// scripts/test-long.sh finds the last two groups in the source, so Slice, Long
+// and Size must be called in the body of the Test function, not in a helper.
+package tier
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+const (
+	normal = iota
+	slice
+	long
+)
+
+var current = func() int {
+	i := slices.Index([]string{normal: "", slice: "slice", long: "long"}, os.Getenv("TEST_TIER"))
+	if i < 0 {
+		panic("TEST_TIER must be slice, long or empty")
+	}
+	return i
+}()
+
+// Integration skips the test under -short. Call it if the test needs root, a
+// server or a program other than Go, or takes more than about a second. The
+// functions of test/service call it themselves.
+func Integration(tb testing.TB) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("integration test: run make test")
+	}
+}
+
+// IntegrationPackage is Integration for all tests of a package. Call it first in
+// an init function or in TestMain.
+func IntegrationPackage() {
+	// Flags are not parsed yet.
+	if slices.Contains(os.Args, "-test.short=true") || slices.Contains(os.Args, "-test.short") {
+		os.Exit(0)
+	}
+}
+
+// Slice skips the test except in make test-slice and make test-long.
+func Slice(tb testing.TB) {
+	tb.Helper()
+	if current < slice {
+		tb.Skip("long test: run make test-slice, or set TEST_TIER=slice")
+	}
+}
+
+// Long skips the test except in make test-long.
+func Long(tb testing.TB) {
+	tb.Helper()
+	if current < long {
+		tb.Skip("long test: run make test-long, or set TEST_TIER=long")
+	}
+}
+
+// Size returns the number of seeds, rounds or items for the current tier.
+func Size(inTest, inSlice, inLong int) int {
+	return []int{normal: inTest, slice: inSlice, long: inLong}[current]
+}
+
+// Seed returns the first seed of a randomized test: TEST_SEED, or 1.
+func Seed(tb testing.TB) uint64 {
+	tb.Helper()
+	text := os.Getenv("TEST_SEED")
+	if text == "" {
+		return 1
+	}
+	seed, err := strconv.ParseUint(text, 10, 40)
+	if err != nil {
+		tb.Fatalf("TEST_SEED: %v", err)
+	}
+	return seed
+}
