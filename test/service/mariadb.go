@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // mysqlBin is TEST_MYSQL: a directory with the mysqld and mysql of MySQL 8, which
@@ -58,6 +60,7 @@ var shared = sync.OnceValues(func() (*mariaDB, error) { return launchMariaDB() }
 // database goes with the test; its server serves the whole test process.
 func MariaDB(tb testing.TB) (dsn string) {
 	tb.Helper()
+	tier.Integration(tb)
 	m, err := shared()
 	if err != nil {
 		tb.Fatal(err)
@@ -75,6 +78,7 @@ type MariaDBServer struct {
 // OwnMariaDB starts a server for this test alone.
 func OwnMariaDB(tb testing.TB) *MariaDBServer {
 	tb.Helper()
+	tier.Integration(tb)
 	m, err := launchMariaDB()
 	if err != nil {
 		tb.Fatal(err)

@@ -7,11 +7,14 @@ import (
 	"net"
 	"strconv"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // Redis returns the address of a fresh Redis that keeps nothing on disk.
 func Redis(tb testing.TB) (addr string) {
 	tb.Helper()
+	tier.Integration(tb)
 	addr, stop, err := LaunchRedis()
 	if err != nil {
 		tb.Fatal(err)

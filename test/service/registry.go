@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const registryConfig = `version: 0.1
@@ -29,6 +31,7 @@ http:
 // plain HTTP and lets everybody in.
 func Registry(tb testing.TB) (hostport string) {
 	tb.Helper()
+	tier.Integration(tb)
 	server, err := Program("docker-registry")
 	if err != nil {
 		tb.Fatal(err)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // S3Config is how to reach the S3 server of a test. Paths hold the bucket, not
@@ -25,6 +27,7 @@ type S3Config struct {
 // signatures.
 func S3(tb testing.TB) S3Config {
 	tb.Helper()
+	tier.Integration(tb)
 	server, err := Program("versitygw")
 	if err != nil {
 		tb.Fatal(err)

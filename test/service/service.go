@@ -3,8 +3,9 @@
 //
 // Each listens on 127.0.0.1 at a free port, keeps its files in a directory of
 // its own, and is gone with both when the test ends, or when the test process
-// ends in whatever way. It must never skip a test: a missing program fails it
-// and names the command that installs it.
+// ends in whatever way. A test that asks for a server is skipped under -short
+// and never otherwise: a missing program fails it and names the command that
+// installs it.
 package service
 
 import (
@@ -14,6 +15,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const (
@@ -36,6 +39,7 @@ func Program(name string) (string, error) {
 // Busybox returns the path of a statically linked BusyBox, for use in images.
 func Busybox(tb testing.TB) string {
 	tb.Helper()
+	tier.Integration(tb)
 	path, err := Program("busybox")
 	if err != nil {
 		tb.Fatal(err)
