@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/core"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
 )

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -92,7 +92,7 @@ func TestEmptyRequestsAreNeverAnOutageOrABug(t *testing.T) {
 		if m.IsStreamingServer() || m.Name() == "ReleaseLease" {
 			continue
 		}
-		if err := controlclient.Fault(c.invoke(a, m)); err != nil && fault.Of(err).Class.HTTP >= 500 {
+		if err := controlclient.DecodeError(c.invoke(a, m)); err != nil && fault.Of(err).Class.HTTP >= 500 {
 			t.Errorf("%s: %v", m.Name(), err)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/core/signals"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -62,7 +62,7 @@ func equal[A comparable](t testing.TB, got, want A) {
 func refused(t testing.TB, err error, want *fault.Code) {
 	t.Helper()
 	s := status.Convert(err)
-	if s.Message() != want.Name || len(s.Details()) == 0 || fault.Of(controlclient.Fault(err)) != want {
+	if s.Message() != want.Name || len(s.Details()) == 0 || fault.Of(controlclient.DecodeError(err)) != want {
 		t.Fatalf("got %v with %v, want %s", err, s.Details(), want)
 	}
 	equal(t, s.Proto().Details[0].TypeUrl, "type.googleapis.com/ora.cloud.internal.v1.ErrorDetail")

@@ -1,7 +1,7 @@
 package controlgrpc
 
 import (
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/core"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
 )

@@ -3,7 +3,7 @@ package controlgrpc
 import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
 )
 

@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Why a session is asked to end.
+// The reason for a request to end a session.
 type EndSessionReason int32
 
 const (
@@ -955,7 +955,7 @@ const file_ora_cloud_internal_v1_agent_runs_proto_rawDesc = "" +
 	"\x13ClaimThreadCommands\x121.ora.cloud.internal.v1.ClaimThreadCommandsRequest\x1a2.ora.cloud.internal.v1.ClaimThreadCommandsResponse\x12\x97\x01\n" +
 	"\x1cRecordThreadCommandDelivered\x12:.ora.cloud.internal.v1.RecordThreadCommandDeliveredRequest\x1a;.ora.cloud.internal.v1.RecordThreadCommandDeliveredResponse\x12|\n" +
 	"\x13GrantRevisionUpload\x121.ora.cloud.internal.v1.GrantRevisionUploadRequest\x1a2.ora.cloud.internal.v1.GrantRevisionUploadResponse\x12\x82\x01\n" +
-	"\x15GrantRevisionDownload\x123.ora.cloud.internal.v1.GrantRevisionDownloadRequest\x1a4.ora.cloud.internal.v1.GrantRevisionDownloadResponseB3Z1github.com/paddock-dev/paddock/internal/controlpbb\x06proto3"
+	"\x15GrantRevisionDownload\x123.ora.cloud.internal.v1.GrantRevisionDownloadRequest\x1a4.ora.cloud.internal.v1.GrantRevisionDownloadResponseB2Z0github.com/paddock-dev/paddock/control/controlpbb\x06proto3"
 
 var (
 	file_ora_cloud_internal_v1_agent_runs_proto_rawDescOnce sync.Once

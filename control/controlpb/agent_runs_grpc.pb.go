@@ -32,17 +32,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Carries what passes between a user and a running agent session.
+// Relays events and commands between a user and a running agent session.
 type AgentRunServiceClient interface {
-	// Stores a batch of session events, all or none. Only then may the controller acknowledge them.
+	// Stores a batch of session events atomically. Only then may the controller acknowledge them.
 	TakeOverThreadEvents(ctx context.Context, in *TakeOverThreadEventsRequest, opts ...grpc.CallOption) (*TakeOverThreadEventsResponse, error)
 	// Lists undelivered commands, in order within each run. It reserves nothing.
 	ClaimThreadCommands(ctx context.Context, in *ClaimThreadCommandsRequest, opts ...grpc.CallOption) (*ClaimThreadCommandsResponse, error)
-	// Records that the Node accepted a command, which takes it off the list.
+	// Records that the Node accepted a command, which removes it from the undelivered list.
 	RecordThreadCommandDelivered(ctx context.Context, in *RecordThreadCommandDeliveredRequest, opts ...grpc.CallOption) (*RecordThreadCommandDeliveredResponse, error)
-	// Signs uploads for a pending delivery. It is never replayed.
+	// Presigns uploads for a pending delivery. The response is never replayed.
 	GrantRevisionUpload(ctx context.Context, in *GrantRevisionUploadRequest, opts ...grpc.CallOption) (*GrantRevisionUploadResponse, error)
-	// Signs the download of the prior Revision of a pending session. It is never replayed.
+	// Presigns the download of a pending session's prior Revision. The response is never replayed.
 	GrantRevisionDownload(ctx context.Context, in *GrantRevisionDownloadRequest, opts ...grpc.CallOption) (*GrantRevisionDownloadResponse, error)
 }
 
@@ -108,17 +108,17 @@ func (c *agentRunServiceClient) GrantRevisionDownload(ctx context.Context, in *G
 // All implementations must embed UnimplementedAgentRunServiceServer
 // for forward compatibility.
 //
-// Carries what passes between a user and a running agent session.
+// Relays events and commands between a user and a running agent session.
 type AgentRunServiceServer interface {
-	// Stores a batch of session events, all or none. Only then may the controller acknowledge them.
+	// Stores a batch of session events atomically. Only then may the controller acknowledge them.
 	TakeOverThreadEvents(context.Context, *TakeOverThreadEventsRequest) (*TakeOverThreadEventsResponse, error)
 	// Lists undelivered commands, in order within each run. It reserves nothing.
 	ClaimThreadCommands(context.Context, *ClaimThreadCommandsRequest) (*ClaimThreadCommandsResponse, error)
-	// Records that the Node accepted a command, which takes it off the list.
+	// Records that the Node accepted a command, which removes it from the undelivered list.
 	RecordThreadCommandDelivered(context.Context, *RecordThreadCommandDeliveredRequest) (*RecordThreadCommandDeliveredResponse, error)
-	// Signs uploads for a pending delivery. It is never replayed.
+	// Presigns uploads for a pending delivery. The response is never replayed.
 	GrantRevisionUpload(context.Context, *GrantRevisionUploadRequest) (*GrantRevisionUploadResponse, error)
-	// Signs the download of the prior Revision of a pending session. It is never replayed.
+	// Presigns the download of a pending session's prior Revision. The response is never replayed.
 	GrantRevisionDownload(context.Context, *GrantRevisionDownloadRequest) (*GrantRevisionDownloadResponse, error)
 	mustEmbedUnimplementedAgentRunServiceServer()
 }

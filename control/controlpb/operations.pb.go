@@ -97,7 +97,7 @@ func (OperationKind) EnumDescriptor() ([]byte, []int) {
 	return file_ora_cloud_internal_v1_operations_proto_rawDescGZIP(), []int{0}
 }
 
-// Whether an operation waits, runs or has ended.
+// The scheduling state of an operation.
 type OperationState int32
 
 const (
@@ -159,7 +159,7 @@ func (OperationState) EnumDescriptor() ([]byte, []int) {
 	return file_ora_cloud_internal_v1_operations_proto_rawDescGZIP(), []int{1}
 }
 
-// How far an operation is. Its kind decides the order.
+// The current step of an operation. The operation's kind determines the order of steps.
 type OperationStep int32
 
 const (
@@ -277,7 +277,7 @@ func (WorkspaceKind) EnumDescriptor() ([]byte, []int) {
 	return file_ora_cloud_internal_v1_operations_proto_rawDescGZIP(), []int{3}
 }
 
-// What the Substrate is asked to do. The plugin kinds are retired and cannot be planned.
+// The action requested of the Substrate. The plugin kinds are retired and cannot be planned.
 type EffectKind int32
 
 const (
@@ -615,7 +615,7 @@ type PlanEffectRequest struct {
 	SubmissionId string                 `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
 	Epoch        int64                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OperationId  string                 `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Of the Operation, as last seen.
+	// The Operation version that the caller last saw.
 	Version       int64      `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	Kind          EffectKind `protobuf:"varint,5,opt,name=kind,proto3,enum=ora.cloud.internal.v1.EffectKind" json:"kind,omitempty"`
 	WorkspaceId   string     `protobuf:"bytes,6,opt,name=workspace_id,json=workspaceId,proto3" json:"workspace_id,omitempty"`
@@ -752,7 +752,7 @@ type RecordEffectResultRequest struct {
 	SubmissionId string                 `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
 	Epoch        int64                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OperationId  string                 `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Of the Operation, as last seen.
+	// The Operation version that the caller last saw.
 	Version       int64           `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	EffectId      string          `protobuf:"bytes,5,opt,name=effect_id,json=effectId,proto3" json:"effect_id,omitempty"`
 	State         EffectState     `protobuf:"varint,6,opt,name=state,proto3,enum=ora.cloud.internal.v1.EffectState" json:"state,omitempty"`
@@ -913,7 +913,7 @@ type AdvanceOperationRequest struct {
 	SubmissionId string                 `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
 	Epoch        int64                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OperationId  string                 `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Of the Operation, as last seen.
+	// The Operation version that the caller last saw.
 	Version       int64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1026,7 +1026,7 @@ type DeferOperationRequest struct {
 	SubmissionId string                 `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
 	Epoch        int64                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OperationId  string                 `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
-	// Of the Operation, as last seen.
+	// The Operation version that the caller last saw.
 	Version int64       `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	State   DeferState  `protobuf:"varint,5,opt,name=state,proto3,enum=ora.cloud.internal.v1.DeferState" json:"state,omitempty"`
 	Reason  DeferReason `protobuf:"varint,6,opt,name=reason,proto3,enum=ora.cloud.internal.v1.DeferReason" json:"reason,omitempty"`
@@ -1320,7 +1320,7 @@ func (x *RecordProvisioningFactResponse) GetRecord() *ExecutionRecord {
 type ListLiveSandboxesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Epoch int64                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Paddock extension: the most entries to return. 0 means the maximum, 10,000.
+	// Paddock extension: the maximum number of entries to return. 0 means the limit of 10,000.
 	PageSize uint32 `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Paddock extension: next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -1742,7 +1742,7 @@ func (x *OperationProject) GetCredentialRef() string {
 	return ""
 }
 
-// A Workspace of that Project.
+// A Workspace of the operation's Project.
 type OperationWorkspace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1864,7 +1864,7 @@ func (x *OperationWorkspace) GetVersion() int64 {
 // The sandbox of one generation of a Workspace.
 type SandboxRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Also the id of the effect that ensures it.
+	// Also the ID of the sandbox_ensure effect that creates the sandbox.
 	Id                 string  `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	WorkspaceId        string  `protobuf:"bytes,2,opt,name=workspace_id,json=workspaceId,proto3" json:"workspace_id,omitempty"`
 	Generation         int64   `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -2319,7 +2319,7 @@ func (x *PluginDeleteRequest) GetVersion() string {
 	return ""
 }
 
-// What to send to the Substrate.
+// The request to send to the Substrate.
 type EffectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Request:
@@ -2504,7 +2504,7 @@ func (x *SandboxEnsured) GetNodeId() string {
 
 type SandboxTerminated struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The Substrate will refuse an ensure that is still in flight.
+	// The Substrate will reject a sandbox_ensure request that is still in flight.
 	LateEnsureFenced bool `protobuf:"varint,1,opt,name=late_ensure_fenced,json=lateEnsureFenced,proto3" json:"late_ensure_fenced,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2796,7 +2796,7 @@ func (*EffectEvidence_PluginInstalled) isEffectEvidence_Evidence() {}
 
 func (*EffectEvidence_PluginRemoved) isEffectEvidence_Evidence() {}
 
-// One external act of an operation.
+// One external side effect of an operation.
 type Effect struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2807,7 +2807,7 @@ type Effect struct {
 	ExternalId  *string                `protobuf:"bytes,6,opt,name=external_id,json=externalId,proto3,oneof" json:"external_id,omitempty"`
 	Evidence    *EffectEvidence        `protobuf:"bytes,7,opt,name=evidence,proto3,oneof" json:"evidence,omitempty"`
 	Failure     *string                `protobuf:"bytes,8,opt,name=failure,proto3,oneof" json:"failure,omitempty"`
-	// The last epoch under which it was planned or reported.
+	// The last epoch in which the effect was planned or reported.
 	ReconciledEpoch int64 `protobuf:"varint,9,opt,name=reconciled_epoch,json=reconciledEpoch,proto3" json:"reconciled_epoch,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -2906,7 +2906,7 @@ func (x *Effect) GetReconciledEpoch() int64 {
 	return 0
 }
 
-// All that a controller needs to begin or resume an operation.
+// The state that a controller needs to start or resume an operation.
 type OperationSnapshot struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Operation        *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
@@ -2917,7 +2917,7 @@ type OperationSnapshot struct {
 	Effects          []*Effect              `protobuf:"bytes,6,rep,name=effects,proto3" json:"effects,omitempty"`
 	Clones           []*ExecutionRecord     `protobuf:"bytes,7,rep,name=clones,proto3" json:"clones,omitempty"`
 	PluginExecutions []*ExecutionRecord     `protobuf:"bytes,8,rep,name=plugin_executions,json=pluginExecutions,proto3" json:"plugin_executions,omitempty"`
-	// The frozen input, during the plugin step.
+	// The input fixed for the plugin step. Set only during that step.
 	PluginInput   *ExecutionInput `protobuf:"bytes,9,opt,name=plugin_input,json=pluginInput,proto3,oneof" json:"plugin_input,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3021,7 +3021,7 @@ type LiveSandbox struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Sandbox *SandboxRecord         `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
 	NodeId  string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Those that have not ended.
+	// The sandbox's Node incarnations that have not ended.
 	Nodes         []*NodeRecord `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3373,7 +3373,7 @@ const file_ora_cloud_internal_v1_operations_proto_rawDesc = "" +
 	"\x10AdvanceOperation\x12..ora.cloud.internal.v1.AdvanceOperationRequest\x1a/.ora.cloud.internal.v1.AdvanceOperationResponse\x12m\n" +
 	"\x0eDeferOperation\x12,.ora.cloud.internal.v1.DeferOperationRequest\x1a-.ora.cloud.internal.v1.DeferOperationResponse\x12\x85\x01\n" +
 	"\x16RecordProvisioningFact\x124.ora.cloud.internal.v1.RecordProvisioningFactRequest\x1a5.ora.cloud.internal.v1.RecordProvisioningFactResponse\x12v\n" +
-	"\x11ListLiveSandboxes\x12/.ora.cloud.internal.v1.ListLiveSandboxesRequest\x1a0.ora.cloud.internal.v1.ListLiveSandboxesResponseB3Z1github.com/paddock-dev/paddock/internal/controlpbb\x06proto3"
+	"\x11ListLiveSandboxes\x12/.ora.cloud.internal.v1.ListLiveSandboxesRequest\x1a0.ora.cloud.internal.v1.ListLiveSandboxesResponseB2Z0github.com/paddock-dev/paddock/control/controlpbb\x06proto3"
 
 var (
 	file_ora_cloud_internal_v1_operations_proto_rawDescOnce sync.Once

@@ -41,7 +41,7 @@ type ExecutionServiceClient interface {
 	RecordDispatch(ctx context.Context, in *RecordDispatchRequest, opts ...grpc.CallOption) (*RecordDispatchResponse, error)
 	// Stores a terminal event and its receipt. Only then may the controller acknowledge the sequence.
 	TakeOverNodeEvent(ctx context.Context, in *TakeOverNodeEventRequest, opts ...grpc.CallOption) (*TakeOverNodeEventResponse, error)
-	// Stores a clone or plugin result that the controller asked for. It permits no acknowledgement.
+	// Stores a clone or plugin result that the controller queried. It does not permit acknowledging an event.
 	RecordQueriedResult(ctx context.Context, in *RecordQueriedResultRequest, opts ...grpc.CallOption) (*RecordQueriedResultResponse, error)
 	// Returns one execution. It needs no lease.
 	GetDispatch(ctx context.Context, in *GetDispatchRequest, opts ...grpc.CallOption) (*GetDispatchResponse, error)
@@ -129,7 +129,7 @@ type ExecutionServiceServer interface {
 	RecordDispatch(context.Context, *RecordDispatchRequest) (*RecordDispatchResponse, error)
 	// Stores a terminal event and its receipt. Only then may the controller acknowledge the sequence.
 	TakeOverNodeEvent(context.Context, *TakeOverNodeEventRequest) (*TakeOverNodeEventResponse, error)
-	// Stores a clone or plugin result that the controller asked for. It permits no acknowledgement.
+	// Stores a clone or plugin result that the controller queried. It does not permit acknowledging an event.
 	RecordQueriedResult(context.Context, *RecordQueriedResultRequest) (*RecordQueriedResultResponse, error)
 	// Returns one execution. It needs no lease.
 	GetDispatch(context.Context, *GetDispatchRequest) (*GetDispatchResponse, error)

@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Why a clone failed. An interrupted one can be retried as it is.
+// Why a clone failed. An interrupted clone can be retried unchanged.
 type CloneFailureReason int32
 
 const (
@@ -87,7 +87,7 @@ type ClaimWorkRequest struct {
 	// Ignored: the call does not write.
 	SubmissionId string `protobuf:"bytes,1,opt,name=submission_id,json=submissionId,proto3" json:"submission_id,omitempty"`
 	Epoch        int64  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Paddock extension: runs whose work the caller cannot take now.
+	// Paddock extension: runs to skip because the caller cannot accept their work now.
 	SkipRunIds    []string `protobuf:"bytes,100,rep,name=skip_run_ids,json=skipRunIds,proto3" json:"skip_run_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -197,7 +197,7 @@ type RecordDispatchRequest struct {
 	// Chosen by the controller.
 	ExecutionId string `protobuf:"bytes,4,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	NodeId      string `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Must equal the input that the server froze.
+	// Must equal the input that the server fixed for this work.
 	Input         *ExecutionInput `protobuf:"bytes,6,opt,name=input,proto3" json:"input,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -327,7 +327,7 @@ type TakeOverNodeEventRequest struct {
 	ExecutionId  string                 `protobuf:"bytes,4,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	Sequence     uint64                 `protobuf:"varint,5,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Result       *ExecutionResult       `protobuf:"bytes,6,opt,name=result,proto3" json:"result,omitempty"`
-	// As the Node sent it. A repeat must be identical.
+	// The event exactly as the Node sent it. A retry must send identical bytes.
 	Event         []byte `protobuf:"bytes,7,opt,name=event,proto3" json:"event,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -668,7 +668,7 @@ type ListPendingDispatchesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty for all Nodes.
 	NodeId string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Paddock extension: the most entries to return. 0 means the maximum, 10,000.
+	// Paddock extension: the maximum number of entries to return. 0 means the limit of 10,000.
 	PageSize uint32 `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Paddock extension: next_page_token of the previous page.
 	PageToken     string `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -780,7 +780,7 @@ func (x *ListPendingDispatchesResponse) GetNextPageToken() string {
 	return ""
 }
 
-// One start of a Node process.
+// Identifies one incarnation of a Node, that is, one start of its process.
 type NodeIdentity struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	NodeId            string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -833,7 +833,7 @@ func (x *NodeIdentity) GetNodeIncarnationId() string {
 	return ""
 }
 
-// A Git checkout to make.
+// A Git repository to clone.
 type CloneSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An https or ssh URL.
@@ -887,7 +887,7 @@ func (x *CloneSpec) GetBranch() string {
 	return ""
 }
 
-// What a Node is to do.
+// The task that a Node executes.
 type ExecutionInput struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Spec:
@@ -1018,7 +1018,7 @@ func (*ExecutionInput_AgentSession) isExecutionInput_Spec() {}
 
 func (*ExecutionInput_DeliverRevision) isExecutionInput_Spec() {}
 
-// How an execution ended. The outcome must fit the kind of the input.
+// The result of an execution. The outcome must match the kind of the input.
 type ExecutionResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  *NodeIdentity          `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1259,11 +1259,11 @@ func (x *CloneReady) GetCommit() string {
 	return ""
 }
 
-// A checkout that was not made.
+// A failed clone.
 type CloneFailed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason CloneFailureReason     `protobuf:"varint,1,opt,name=reason,proto3,enum=ora.cloud.internal.v1.CloneFailureReason" json:"reason,omitempty"`
-	// What the Node left on disk.
+	// The path of any files that the Node left on disk.
 	RetainedPath  *string `protobuf:"bytes,2,opt,name=retained_path,json=retainedPath,proto3,oneof" json:"retained_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1660,7 +1660,7 @@ const file_ora_cloud_internal_v1_executions_proto_rawDesc = "" +
 	"\x11TakeOverNodeEvent\x12/.ora.cloud.internal.v1.TakeOverNodeEventRequest\x1a0.ora.cloud.internal.v1.TakeOverNodeEventResponse\x12|\n" +
 	"\x13RecordQueriedResult\x121.ora.cloud.internal.v1.RecordQueriedResultRequest\x1a2.ora.cloud.internal.v1.RecordQueriedResultResponse\x12d\n" +
 	"\vGetDispatch\x12).ora.cloud.internal.v1.GetDispatchRequest\x1a*.ora.cloud.internal.v1.GetDispatchResponse\x12\x82\x01\n" +
-	"\x15ListPendingDispatches\x123.ora.cloud.internal.v1.ListPendingDispatchesRequest\x1a4.ora.cloud.internal.v1.ListPendingDispatchesResponseB3Z1github.com/paddock-dev/paddock/internal/controlpbb\x06proto3"
+	"\x15ListPendingDispatches\x123.ora.cloud.internal.v1.ListPendingDispatchesRequest\x1a4.ora.cloud.internal.v1.ListPendingDispatchesResponseB2Z0github.com/paddock-dev/paddock/control/controlpbb\x06proto3"
 
 var (
 	file_ora_cloud_internal_v1_executions_proto_rawDescOnce sync.Once

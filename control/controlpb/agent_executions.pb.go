@@ -83,7 +83,7 @@ func (AgentSessionEndReason) EnumDescriptor() ([]byte, []int) {
 	return file_ora_cloud_internal_v1_agent_executions_proto_rawDescGZIP(), []int{0}
 }
 
-// Why a delivery failed. Only the server may give VERIFICATION_FAILED.
+// Why a delivery failed. Only the server may set VERIFICATION_FAILED.
 type RevisionFailureReason int32
 
 const (
@@ -1180,7 +1180,7 @@ const file_ora_cloud_internal_v1_agent_executions_proto_rawDesc = "" +
 	"%REVISION_FAILURE_REASON_BUNDLE_FAILED\x10\x04\x12/\n" +
 	"+REVISION_FAILURE_REASON_HISTORY_UNAVAILABLE\x10\x05\x12)\n" +
 	"%REVISION_FAILURE_REASON_UPLOAD_FAILED\x10\x06\x12/\n" +
-	"+REVISION_FAILURE_REASON_VERIFICATION_FAILED\x10\aB3Z1github.com/paddock-dev/paddock/internal/controlpbb\x06proto3"
+	"+REVISION_FAILURE_REASON_VERIFICATION_FAILED\x10\aB2Z0github.com/paddock-dev/paddock/control/controlpbb\x06proto3"
 
 var (
 	file_ora_cloud_internal_v1_agent_executions_proto_rawDescOnce sync.Once

@@ -251,7 +251,7 @@ type PluginInstall struct {
 	Version   string                  `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	Universal *PluginDownload         `protobuf:"bytes,3,opt,name=universal,proto3,oneof" json:"universal,omitempty"`
 	Targets   []*PluginTargetDownload `protobuf:"bytes,4,rep,name=targets,proto3" json:"targets,omitempty"`
-	// Paddock extension: the contract names this field, but its number and type are ours.
+	// Paddock extension: the contract names this field, but Paddock defines its number and type.
 	AgentConfiguration *AgentConfiguration `protobuf:"bytes,5,opt,name=agent_configuration,json=agentConfiguration,proto3,oneof" json:"agent_configuration,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -429,7 +429,7 @@ func (x *PluginRemoval) GetVersion() string {
 	return ""
 }
 
-// The frozen set to install.
+// The plugins to install, fixed when the step was planned.
 type InstallPluginsSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Plugins       []*PluginInstall       `protobuf:"bytes,1,rep,name=plugins,proto3" json:"plugins,omitempty"`
@@ -474,7 +474,7 @@ func (x *InstallPluginsSpec) GetPlugins() []*PluginInstall {
 	return nil
 }
 
-// The frozen set to remove.
+// The plugins to remove, fixed when the step was planned.
 type RemovePluginsSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Plugins       []*PluginRemoval       `protobuf:"bytes,1,rep,name=plugins,proto3" json:"plugins,omitempty"`
@@ -896,7 +896,7 @@ const file_ora_cloud_internal_v1_plugin_executions_proto_rawDesc = "" +
 	"\x14PluginsFailureReason\x12&\n" +
 	"\"PLUGINS_FAILURE_REASON_UNSPECIFIED\x10\x00\x122\n" +
 	".PLUGINS_FAILURE_REASON_PLUGIN_ROOT_UNAVAILABLE\x10\x01\x12&\n" +
-	"\"PLUGINS_FAILURE_REASON_INTERRUPTED\x10\x02B3Z1github.com/paddock-dev/paddock/internal/controlpbb\x06proto3"
+	"\"PLUGINS_FAILURE_REASON_INTERRUPTED\x10\x02B2Z0github.com/paddock-dev/paddock/control/controlpbb\x06proto3"
 
 var (
 	file_ora_cloud_internal_v1_plugin_executions_proto_rawDescOnce sync.Once

@@ -34,20 +34,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Moves an operation through its steps. An effect is planned before it is carried out.
+// Advances an operation through its steps. Every effect is planned before it is executed.
 type WorkspaceOperationServiceClient interface {
-	// Takes an operation that is due and raises its version, which fences earlier snapshots.
+	// Claims an operation that is due and increments its version, which fences earlier snapshots.
 	ClaimOperation(ctx context.Context, in *ClaimOperationRequest, opts ...grpc.CallOption) (*ClaimOperationResponse, error)
 	// Records the intent to call the Substrate. The effect id is the idempotency key of that call.
 	PlanEffect(ctx context.Context, in *PlanEffectRequest, opts ...grpc.CallOption) (*PlanEffectResponse, error)
-	// Records what the Substrate said of an effect, and reconciles it with this epoch.
+	// Records the Substrate's result for an effect and marks the effect as reconciled in this epoch.
 	RecordEffectResult(ctx context.Context, in *RecordEffectResultRequest, opts ...grpc.CallOption) (*RecordEffectResultResponse, error)
-	// Moves to the next step if the recorded facts complete this one.
+	// Advances to the next step if the recorded results complete the current one.
 	AdvanceOperation(ctx context.Context, in *AdvanceOperationRequest, opts ...grpc.CallOption) (*AdvanceOperationResponse, error)
-	// Sets an operation aside, for a delay or until an operator retries it.
+	// Defers an operation for a delay, or blocks it until an operator retries it.
 	DeferOperation(ctx context.Context, in *DeferOperationRequest, opts ...grpc.CallOption) (*DeferOperationResponse, error)
-	// Records a late result of an abandoned creation, and reopens nothing. Paddock extension: the contract names
-	// this call, but its messages are ours.
+	// Records a late result of an abandoned create operation without reopening it. Paddock extension: the contract
+	// names this RPC, but Paddock defines its messages.
 	RecordProvisioningFact(ctx context.Context, in *RecordProvisioningFactRequest, opts ...grpc.CallOption) (*RecordProvisioningFactResponse, error)
 	// Lists, by id, the sandboxes whose Node the controller should be connected to.
 	ListLiveSandboxes(ctx context.Context, in *ListLiveSandboxesRequest, opts ...grpc.CallOption) (*ListLiveSandboxesResponse, error)
@@ -135,20 +135,20 @@ func (c *workspaceOperationServiceClient) ListLiveSandboxes(ctx context.Context,
 // All implementations must embed UnimplementedWorkspaceOperationServiceServer
 // for forward compatibility.
 //
-// Moves an operation through its steps. An effect is planned before it is carried out.
+// Advances an operation through its steps. Every effect is planned before it is executed.
 type WorkspaceOperationServiceServer interface {
-	// Takes an operation that is due and raises its version, which fences earlier snapshots.
+	// Claims an operation that is due and increments its version, which fences earlier snapshots.
 	ClaimOperation(context.Context, *ClaimOperationRequest) (*ClaimOperationResponse, error)
 	// Records the intent to call the Substrate. The effect id is the idempotency key of that call.
 	PlanEffect(context.Context, *PlanEffectRequest) (*PlanEffectResponse, error)
-	// Records what the Substrate said of an effect, and reconciles it with this epoch.
+	// Records the Substrate's result for an effect and marks the effect as reconciled in this epoch.
 	RecordEffectResult(context.Context, *RecordEffectResultRequest) (*RecordEffectResultResponse, error)
-	// Moves to the next step if the recorded facts complete this one.
+	// Advances to the next step if the recorded results complete the current one.
 	AdvanceOperation(context.Context, *AdvanceOperationRequest) (*AdvanceOperationResponse, error)
-	// Sets an operation aside, for a delay or until an operator retries it.
+	// Defers an operation for a delay, or blocks it until an operator retries it.
 	DeferOperation(context.Context, *DeferOperationRequest) (*DeferOperationResponse, error)
-	// Records a late result of an abandoned creation, and reopens nothing. Paddock extension: the contract names
-	// this call, but its messages are ours.
+	// Records a late result of an abandoned create operation without reopening it. Paddock extension: the contract
+	// names this RPC, but Paddock defines its messages.
 	RecordProvisioningFact(context.Context, *RecordProvisioningFactRequest) (*RecordProvisioningFactResponse, error)
 	// Lists, by id, the sandboxes whose Node the controller should be connected to.
 	ListLiveSandboxes(context.Context, *ListLiveSandboxesRequest) (*ListLiveSandboxesResponse, error)

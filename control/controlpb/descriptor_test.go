@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	_ "github.com/paddock-dev/paddock/internal/controlpb"
+	_ "github.com/paddock-dev/paddock/control/controlpb"
 )
 
 // TestDescriptors pins every name, number and type of the contract. UPDATE=1
