@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
@@ -83,20 +84,20 @@ func TestWhatIsNoMasterIsSaidToBeAway(t *testing.T) {
 func TestCallsCarryKeyRequestIDAndNames(t *testing.T) {
 	url, last := answering(t, func(w http.ResponseWriter, _ *http.Request) { serve.WriteJSON(w, http.StatusOK, cubeapi.OK("r")) })
 	ctx := logs.WithRequestID(t.Context(), "req-of-mine")
-	c := cubeapi.NewClient(url+"/", "the-key")
+	c := client.New(url+"/", "the-key", client.WithRequestHook(cubeapi.Propagate))
 	for name, do := range map[string]func() error{
-		"PUT /cube/template/a%2Fb/alias":                    func() error { _, err := c.SetAlias(ctx, "a/b", "x"); return err },
-		"GET /cube/template/build/job%2F1/status":           func() error { _, err := c.BuildStatus(ctx, "job/1"); return err },
-		"GET /cube/template?template_id=a%26b":              func() error { _, err := c.Template(ctx, "a&b"); return err },
-		"GET /cube/template/a%2Fb/receipt":                  func() error { return c.Receipt(ctx, "a/b", io.Discard) },
-		"GET /cube/rootfs-artifact?artifact_id=rfs-1":       func() error { _, err := c.Artifact(ctx, "rfs-1"); return err },
-		"GET /cube/sandbox/info?sandbox_id=i1":              func() error { _, err := c.Sandbox(ctx, "i1"); return err },
-		"GET /cube/sandbox/list?all=true":                   func() error { _, err := c.Sandboxes(ctx, true); return err },
+		"PUT /cube/template/a%2Fb/alias":                    func() error { _, err := c.SetTemplateAlias(ctx, "a/b", "x"); return err },
+		"GET /cube/template/build/job%2F1/status":           func() error { _, err := c.GetBuildStatus(ctx, "job/1"); return err },
+		"GET /cube/template?template_id=a%26b":              func() error { _, err := c.GetTemplate(ctx, "a&b"); return err },
+		"GET /cube/template/a%2Fb/receipt":                  func() error { return c.TemplateReceipt(ctx, "a/b", io.Discard) },
+		"GET /cube/rootfs-artifact?artifact_id=rfs-1":       func() error { _, err := c.GetArtifact(ctx, "rfs-1"); return err },
+		"GET /cube/sandbox/info?sandbox_id=i1":              func() error { _, err := c.GetSandbox(ctx, "i1"); return err },
+		"GET /cube/sandbox/list?all=true":                   func() error { _, err := c.ListSandboxes(ctx, client.SandboxQuery{All: true}); return err },
 		"DELETE /cube/sandbox":                              func() error { return c.DeleteSandbox(ctx, "i1") },
 		"DELETE /cube/template":                             func() error { return c.DeleteTemplate(ctx, "t") },
 		"GET /cube/sandbox/files?path=%2Fa+b&sandbox_id=i1": func() error { return c.ReadFile(ctx, "i1", "/a b", io.Discard) },
 		"PUT /cube/sandbox/files?path=%2Fa&sandbox_id=i1":   func() error { _, err := c.WriteFile(ctx, "i1", "/a", strings.NewReader("x")); return err },
-		"GET /internal/meta/nodes/h%2F1":                    func() error { _, err := c.Host(ctx, "h/1"); return err },
+		"GET /internal/meta/nodes/h%2F1":                    func() error { _, err := c.GetHost(ctx, "h/1"); return err },
 		"GET /notify/health":                                func() error { return c.Health(ctx) },
 		"POST /internal/meta/nodes/h1/status": func() error {
 			return cubeapi.NewHostClient(url, "the-key").Report(ctx, "h1", cubeapi.HostStatusRequest{})

@@ -1,13 +1,11 @@
-// Package cubeapi is the wire of layers 1 and 2: the paths, headers, JSON
-// shapes and words of the HTTP faces of master and template centre, and the
-// clients that speak them.
+// Package cubeapi holds the parts of the HTTP APIs of the master and the template
+// center that are not in the public package client: paths, headers, the mapping
+// of states to their wire names, and the types and clients of calls between roles.
 //
-// It translates; it decides nothing. Names are those of spec/template-center
-// and, where it gives none, those that existing tools speak, so that they work
-// unchanged. Wire words (READY, PENDING) exist only in wire.go of this package.
+// It only translates and makes no decisions.
 package cubeapi
 
-import "github.com/paddock-dev/paddock/internal/fault"
+import "github.com/paddock-dev/paddock/client"
 
 // Headers.
 const (
@@ -52,6 +50,21 @@ const (
 	PathSandboxFiles     = "/cube/sandbox/files"
 	PathSandboxForward   = "/cube/sandbox/forward"
 	PathSandboxDecisions = "/cube/sandbox/decisions"
+	PathSandboxPause     = "/cube/sandbox/pause"
+	PathSandboxResume    = "/cube/sandbox/resume"
+	PathSandboxUpdate    = "/cube/sandbox/update"
+	PathSandboxTimeout   = "/cube/sandbox/timeout"
+	PathSandboxRefresh   = "/cube/sandbox/refresh"
+	PathSandboxActivity  = "/cube/sandbox/activity"
+	PathSandboxLogs      = "/cube/sandbox/logs"
+	PathSandboxMetrics   = "/cube/sandbox/metrics"
+	PathSandboxSnapshot  = "/cube/sandbox/snapshot"
+	PathSandboxRollback  = "/cube/sandbox/rollback"
+	PathSandboxClone     = "/cube/sandbox/clone"
+	PathSandboxCommit    = "/cube/sandbox/commit"
+	PathSnapshots        = "/cube/snapshots"
+	PathSnapshot         = "/cube/snapshot" // GET ?snapshot_id=, DELETE
+	PathSnapshotRoot     = "/cube/snapshot/root"
 	PathSchedule         = "/cube/schedule"
 	PathScheduleTrace    = "/cube/schedule/trace"
 	PathScheduleFleet    = "/cube/schedule/fleet"
@@ -82,23 +95,7 @@ const (
 	PathTCHealth         = "/health"
 )
 
-// Ret is the outcome that every answer of a /cube/ path carries.
-// The HTTP status says the same thing truly.
-type Ret struct {
-	Code    int    `json:"ret_code"`
-	Message string `json:"ret_msg"`
-}
-
-// Envelope is what every answer of a /cube/ path begins with.
-type Envelope struct {
-	RequestID string        `json:"requestID"`
-	Ret       Ret           `json:"ret"`
-	Error     *fault.Detail `json:"error,omitempty"`
-	// Warnings tell of what in the request had no effect.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
 // OK returns the envelope of a success.
-func OK(requestID string) Envelope {
-	return Envelope{RequestID: requestID, Ret: Ret{Code: 200, Message: "success"}}
+func OK(requestID string) client.Envelope {
+	return client.Envelope{RequestID: requestID, Ret: client.Ret{Code: 200, Message: "success"}}
 }

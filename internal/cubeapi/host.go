@@ -1,8 +1,14 @@
 package cubeapi
 
 import (
+	"context"
 	"encoding/json"
+	"net/http"
+	"net/url"
+	"strings"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/apicall"
 	"github.com/paddock-dev/paddock/internal/host"
 )
 
@@ -90,7 +96,7 @@ type HostStatusRequest struct {
 	KeepWarm      []string        `json:"keep_warm,omitempty"`      // aliases or ids of templates for the answer to resolve
 	QuotaRevision int64           `json:"quota_revision,omitempty"` // of the quota that it follows
 	MetricAgeMS   int64           `json:"metric_age_ms,omitempty"`  // how long ago it measured: no clocks are compared
-	HostUsage
+	client.HostUsage
 }
 
 // UnmarshalJSON also takes how other cubelets call what is allocated.
@@ -116,27 +122,10 @@ func (r *HostStatusRequest) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// HostUsage is what a host measured, beside its accounts.
-type HostUsage struct {
-	CPUType      string  `json:"cpu_type,omitempty"`
-	CPULoad      float64 `json:"cpu_load_usage"`         // runnable tasks
-	MemUsedMiB   int64   `json:"mem_load_mb_usage"`      // of the whole machine
-	DataDisk     float64 `json:"data_disk_usage_per"`    // 0..100
-	StorageDisk  float64 `json:"storage_disk_usage_per"` // of artifacts and layers
-	SysDisk      float64 `json:"sys_disk_usage_per"`
-	Creating     int64   `json:"realtime_create_num"`   // creates in flight
-	CreateLimit  int64   `json:"create_concurrent_num"` // how many it takes at once; 0: no limit
-	MaxSandboxes int64   `json:"max_mvm_num"`           // 0: the configured limit
-}
-
-// HostQuota is what a host shall let sandboxes have. An absent field is as the
-// host has it by itself.
-type HostQuota = host.Quota
-
 // HostStatusAnswer tells a host what operators want of it.
 type HostStatusAnswer struct {
-	Envelope
-	Quota *HostQuota     `json:"quota,omitempty"`
+	client.Envelope
+	Quota *host.Quota    `json:"quota,omitempty"`
 	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
 }
 
@@ -151,95 +140,32 @@ type WarmTemplate struct {
 	OpenFiles     uint64 `json:"open_files,omitempty"`
 }
 
-// HostLabelsRequest changes the labels that operators give a host.
-type HostLabelsRequest struct {
-	RequestID string            `json:"requestID"`
-	Set       map[string]string `json:"set,omitempty"`
-	Remove    []string          `json:"remove,omitempty"`
+// HostClient is how a cubelet speaks to the master.
+type HostClient struct{ apicall.Caller }
+
+// NewHostClient returns a client of the master at base.
+func NewHostClient(base, token string) *HostClient {
+	return &HostClient{newCaller(base, HeaderHostToken, token, "master")}
 }
 
-// HostQuotaRequest replaces the quota of a host. Fields that are absent are
-// left to the host.
-type HostQuotaRequest struct {
-	RequestID string `json:"requestID"`
-	// ExpectedRevision is that of the quota that the caller has seen; 0: none.
-	ExpectedRevision    int64  `json:"expected_revision"`
-	MilliCPU            *int64 `json:"milli_cpu,omitempty"`
-	MemBytes            *int64 `json:"mem_bytes,omitempty"`
-	DiskBytes           *int64 `json:"disk_bytes,omitempty"`
-	Slots               *int64 `json:"slots,omitempty"`
-	CreateConcurrentNum *int64 `json:"create_concurrent_num,omitempty"` // 0: no limit
+// Register tells what the host is.
+func (c *HostClient) Register(ctx context.Context, r HostRegisterRequest) error {
+	return c.Call(ctx, http.MethodPost, PathHostRegister, r, nil)
 }
 
-// HostDrainRequest wants a host to be empty. It cordons it.
-type HostDrainRequest struct {
-	RequestID       string `json:"requestID"`
-	DeadlineSeconds int64  `json:"deadline_seconds,omitempty"` // 0: none; with force: now
-	Force           bool   `json:"force,omitempty"`            // what is left at the deadline is ended
+// Report tells how the host stands. fault.HostUnknown asks it to register.
+func (c *HostClient) Report(ctx context.Context, id host.ID, r HostStatusRequest) error {
+	_, err := c.Exchange(ctx, id, r)
+	return err
 }
 
-// HostDrain is how far a drain is.
-type HostDrain struct {
-	NodeID     string   `json:"node_id"`
-	State      string   `json:"state,omitempty"` // draining, ending, overdue, drained; empty: nobody asked for one
-	AskedAt    string   `json:"asked_at,omitempty"`
-	DeadlineAt string   `json:"deadline_at,omitempty"`
-	Force      bool     `json:"force,omitempty"`
-	Left       int      `json:"sandboxes_left"`
-	Sandboxes  []string `json:"sandboxes,omitempty"` // some of them
+// Exchange is Report, and returns what operators want of the host.
+func (c *HostClient) Exchange(ctx context.Context, id host.ID, r HostStatusRequest) (HostStatusAnswer, error) {
+	var a HostStatusAnswer
+	err := c.Call(ctx, http.MethodPost, hostPath(PathHostStatus, string(id)), r, &a)
+	return a, err
 }
 
-// HostDrainAnswer carries a drain.
-type HostDrainAnswer struct {
-	Envelope
-	Data *HostDrain `json:"data,omitempty"`
-}
-
-// HostQuotaState is a quota and how far its host follows it.
-type HostQuotaState struct {
-	Desired         HostQuota `json:"desired"`
-	AppliedRevision int64     `json:"applied_revision"`
-	Drift           bool      `json:"drift"` // the host does not follow it yet
-}
-
-// Host is a host as shown.
-type Host struct {
-	NodeID        string            `json:"node_id"`
-	HostIP        string            `json:"host_ip"`
-	GRPCPort      int               `json:"grpc_port"`
-	InstanceType  string            `json:"instance_type"`
-	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that it offers
-	DefaultDriver string            `json:"default_driver,omitempty"` // of sandboxes that name none
-	Zone          string            `json:"zone,omitempty"`
-	ClusterLabel  string            `json:"cluster_label,omitempty"`
-	Labels        map[string]string `json:"labels,omitempty"`
-	OwnLabels     map[string]string `json:"operator_labels,omitempty"` // those of Labels that operators set
-	Version       string            `json:"version,omitempty"`
-	Health        string            `json:"health"`
-	Reason        string            `json:"reason,omitempty"`
-	Cordoned      bool              `json:"cordoned"`
-	Drain         *HostDrain        `json:"drain,omitempty"`
-	Capacity      host.Resources    `json:"capacity"`
-	Allocatable   host.Resources    `json:"allocatable"`
-	Allocated     host.Resources    `json:"allocated"`
-	Sandboxes     int               `json:"sandboxes"`
-	Artifacts     []string          `json:"local_templates,omitempty"`
-	CPUUtil       float64           `json:"cpu_util"`
-	Usage         HostUsage         `json:"usage"`
-	Revision      int64             `json:"revision,omitempty"`
-	Quota         *HostQuotaState   `json:"quota,omitempty"`
-	RegisteredAt  string            `json:"registered_at,omitempty"`
-	HeartbeatAt   string            `json:"heartbeat_at,omitempty"`
-}
-
-// HostListAnswer carries all hosts.
-type HostListAnswer struct {
-	Envelope
-	Data []Host `json:"data"`
-}
-
-// HostAnswer carries one host.
-type HostAnswer struct {
-	Envelope
-	Data *Host `json:"data,omitempty"`
+func hostPath(path, id string) string {
+	return strings.Replace(path, "{node_id}", url.PathEscape(id), 1)
 }

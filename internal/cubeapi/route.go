@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/paddock-dev/paddock/client"
 )
 
 // Paths of what proxies ask the master. They show the host token.
@@ -42,13 +44,13 @@ type Route struct {
 
 // RouteAnswer carries one route.
 type RouteAnswer struct {
-	Envelope
+	client.Envelope
 	Route *Route `json:"route,omitempty"`
 }
 
 // RouteEvents tells which sandboxes' routes may have changed.
 type RouteEvents struct {
-	Envelope
+	client.Envelope
 	Feed string `json:"feed"` // whose numbers these are
 	Next int64  `json:"next"`
 	// Reset says that what came between is not known: every route may have
@@ -66,7 +68,7 @@ type WakeRequest struct {
 // that never was is fault.SandboxNotFound.
 func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 	var a RouteAnswer
-	if err := c.call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Route == nil {
+	if err := c.Call(ctx, http.MethodGet, PathRoute+"?sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Route == nil {
 		return Route{}, err
 	}
 	return *a.Route, nil
@@ -76,14 +78,14 @@ func (c *HostClient) Route(ctx context.Context, id string) (Route, error) {
 // time. An empty feed begins one.
 func (c *HostClient) RouteEvents(ctx context.Context, feed string, after int64, patience time.Duration) (RouteEvents, error) {
 	var a RouteEvents
-	err := c.call(ctx, http.MethodGet, fmt.Sprintf("%s?feed=%s&after=%d&wait=%d", PathRouteEvents, url.QueryEscape(feed), after, int(patience.Seconds())), nil, &a)
+	err := c.Call(ctx, http.MethodGet, fmt.Sprintf("%s?feed=%s&after=%d&wait=%d", PathRouteEvents, url.QueryEscape(feed), after, int(patience.Seconds())), nil, &a)
 	return a, err
 }
 
 // Wake wakes a paused sandbox that traffic may wake, and returns its route.
 func (c *HostClient) Wake(ctx context.Context, id string) (Route, error) {
 	var a RouteAnswer
-	if err := c.call(ctx, http.MethodPost, PathRouteWake, WakeRequest{SandboxID: id}, &a); err != nil || a.Route == nil {
+	if err := c.Call(ctx, http.MethodPost, PathRouteWake, WakeRequest{SandboxID: id}, &a); err != nil || a.Route == nil {
 		return Route{}, err
 	}
 	return *a.Route, nil
@@ -92,11 +94,34 @@ func (c *HostClient) Wake(ctx context.Context, id string) (Route, error) {
 // GuestToken returns a sandbox's guest token, empty if it has none, on behalf of
 // the caller who presented apiKey. A wrong key is fault.Unauthenticated.
 func (c *HostClient) GuestToken(ctx context.Context, id, apiKey string) (string, error) {
-	user := c.caller
-	user.header, user.secret = HeaderAPIKey, apiKey
-	var a SandboxAnswer
-	if err := user.call(ctx, http.MethodGet, PathSandboxInfo+"?tokens=true&inspect=false&sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Sandbox == nil {
+	user := c.Caller
+	user.Header, user.Secret = HeaderAPIKey, apiKey
+	var a client.SandboxResponse
+	if err := user.Call(ctx, http.MethodGet, PathSandboxInfo+"?tokens=true&inspect=false&sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Sandbox == nil {
 		return "", err
 	}
 	return a.Sandbox.AccessToken, nil
+}
+
+// ReasonTraffic is why the proxy wakes a sandbox.
+const ReasonTraffic = "traffic"
+
+// ActivityRequest tells the master, host token, which sandboxes were used.
+type ActivityRequest struct {
+	Seen []Seen `json:"seen" api:"required"` // at most MaxSeen
+}
+
+// MaxSeen is how many sandboxes one ActivityRequest names.
+const MaxSeen = 10_000
+
+// Seen is that a sandbox was used so many microseconds before the request was
+// sent.
+type Seen struct {
+	SandboxID string `json:"sandbox_id" api:"required"`
+	AgoUS     int64  `json:"at_us_ago"`
+}
+
+// Activity tells which sandboxes were used.
+func (c *HostClient) Activity(ctx context.Context, r ActivityRequest) error {
+	return c.Call(ctx, http.MethodPost, PathSandboxActivity, r, nil)
 }

@@ -3,29 +3,21 @@ package cubeapi
 import (
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// The words of a job's status. Upper case exists in this file only.
-const (
-	StatusPending = "PENDING"
-	StatusRunning = "RUNNING"
-	StatusBuilt   = "BUILT"
-	StatusReady   = "READY"
-	StatusFailed  = "FAILED"
-)
-
 // JobStatus maps a job's states to the wire. Three are RUNNING there.
 var JobStatus = map[template.JobState]string{
-	template.JobQueued:       StatusPending,
-	template.JobBuilding:     StatusRunning,
-	template.JobBuilt:        StatusBuilt,
-	template.JobDistributing: StatusRunning,
-	template.JobMigrating:    StatusRunning,
-	template.JobReady:        StatusReady,
-	template.JobFailed:       StatusFailed,
+	template.JobQueued:       client.StatusPending,
+	template.JobBuilding:     client.StatusRunning,
+	template.JobBuilt:        client.StatusBuilt,
+	template.JobDistributing: client.StatusRunning,
+	template.JobMigrating:    client.StatusRunning,
+	template.JobReady:        client.StatusReady,
+	template.JobFailed:       client.StatusFailed,
 }
 
 // JobStatesOf returns the states that a status stands for, in the order of the
@@ -109,7 +101,7 @@ func ReplicaErrorPhase(p template.Replica) string {
 // ready has failed or may still.
 func ReplicaStatus(s template.ReplicaState) string {
 	if s == template.ReplicaReady {
-		return StatusReady
+		return client.StatusReady
 	}
-	return StatusFailed
+	return client.StatusFailed
 }

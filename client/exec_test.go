@@ -1,4 +1,4 @@
-package cubeapi_test
+package client_test
 
 import (
 	"bufio"
@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 func TestExecWithOpenInputEndsWithItsContext(t *testing.T) {
@@ -24,7 +24,7 @@ func TestExecWithOpenInputEndsWithItsContext(t *testing.T) {
 	open, hold := io.Pipe()
 	defer hold.Close()
 	rescue := time.AfterFunc(30*time.Second, func() { _ = hold.Close() })
-	_, err := cubeapi.NewClient(silent.URL, "key").ExecWith(ctx, cubeapi.ExecRequest{}, cubeapi.ExecStreams{Stdin: open})
+	_, err := client.New(silent.URL, "key").ExecWithStreams(ctx, client.ExecRequest{}, client.ExecStreams{Stdin: open})
 	if inTime := rescue.Stop(); err == nil || !inTime {
 		t.Errorf("%v; returned before the input ended: %t", err, inTime)
 	}

@@ -1,4 +1,4 @@
-package cubeapi_test
+package client_test
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 // interrupting cancels a download at its first bytes, with a cause as a signal does.
@@ -26,7 +26,7 @@ func TestInterruptedDownloadIsCancelled(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	defer master.Close()
-	c := cubeapi.NewClient(master.URL, "k")
+	c := client.New(master.URL, "k")
 	for _, read := range []func(context.Context, string, string, io.Writer) error{c.ReadFile, c.ReadArchive} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		if err := read(ctx, "i1", "/a", interrupting(cancel)); !errors.Is(err, context.Canceled) {

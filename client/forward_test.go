@@ -1,4 +1,4 @@
-package cubeapi_test
+package client_test
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 func TestUnansweredForwardEndsWithItsContext(t *testing.T) {
@@ -21,7 +21,7 @@ func TestUnansweredForwardEndsWithItsContext(t *testing.T) {
 	defer silent.Close()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := cubeapi.NewClient(silent.URL, "key").Forward(ctx, "box", 80)
+		_, err := client.New(silent.URL, "key").DialPort(ctx, "box", 80)
 		ended <- err
 	}()
 	select {
@@ -30,6 +30,6 @@ func TestUnansweredForwardEndsWithItsContext(t *testing.T) {
 			t.Error("a connection without an answer")
 		}
 	case <-time.After(30 * time.Second):
-		t.Error("Forward outlives its context")
+		t.Error("DialPort outlives its context")
 	}
 }

@@ -1,0 +1,39 @@
+package client
+
+import (
+	"context"
+	"net/http"
+)
+
+// AuditEntry records one action that a user requested.
+type AuditEntry struct {
+	ID        string            `json:"id"`
+	At        string            `json:"at"`
+	Actor     string            `json:"actor"`  // fingerprint of the API key, and the caller's address
+	Action    string            `json:"action"` // such as "template.delete" or "host.remove"
+	Subject   string            `json:"subject"`
+	RequestID string            `json:"request_id,omitempty"`
+	Detail    map[string]string `json:"detail,omitempty"`
+}
+
+// AuditQuery filters the audit log. Zero fields match all entries.
+type AuditQuery struct {
+	Subject string
+	Limit   int    // page size; 0 means 100
+	Cursor  string // returned with the previous page
+}
+
+// AuditResponse contains a page of the audit log, newest first.
+type AuditResponse struct {
+	Envelope   `schema:"AuditAnswer"`
+	Data       []AuditEntry `json:"data"`
+	NextCursor string       `json:"next_cursor,omitempty"` // empty on the last page
+}
+
+// ListAuditPage returns one page of the audit log, newest first, and the cursor
+// of the next page, which is empty after the last.
+func (c *Client) ListAuditPage(ctx context.Context, q AuditQuery) (page []AuditEntry, next string, err error) {
+	path := query{}.set("subject", q.Subject).set("cursor", q.Cursor).limit(max(q.Limit, 0)).on("/cube/audit")
+	resp, err := callFor[AuditResponse](ctx, c, http.MethodGet, path, nil)
+	return resp.Data, resp.NextCursor, err
+}

@@ -1,0 +1,150 @@
+// Package client is the Go client for the HTTP API of a Paddock master. It
+// manages templates, sandboxes, snapshots and hosts, and runs commands and
+// copies files in sandboxes. The paddock command uses this package.
+//
+//	c := client.New("http://127.0.0.1:8089", apiKey)
+//	created, err := c.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "python"})
+//
+// A call that the server rejects, or that cannot reach the server, returns an
+// [*Error]. The client does not retry calls and has no overall timeout; use the
+// context to bound a call. To retry a create safely, set its RequestID.
+//
+// The request and response types mirror the JSON of the API. A host is called a
+// node in some field names. Times are RFC 3339 strings in UTC. Wherever a call
+// names an existing template, it accepts the template's ID or its alias.
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/apicall"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Client calls one master. It is safe for concurrent use.
+type Client struct {
+	caller   apicall.Caller
+	fileUser string
+}
+
+// New returns a client for the master at address, which is a URL such as
+// "http://127.0.0.1:8089". New does not contact the server, so the first call
+// reports a wrong address or API key.
+//
+// By default the client ignores proxy environment variables. It never follows
+// redirects, which would disclose the API key to another server.
+func New(address, apiKey string, options ...Option) *Client {
+	c := &Client{caller: apicall.Caller{
+		Base: strings.TrimRight(address, "/"), Header: "X-API-KEY", Secret: apiKey, Peer: "master", HTTP: apicall.NewHTTPClient(nil),
+	}}
+	for _, apply := range options {
+		apply(c)
+	}
+	return c
+}
+
+// An Option configures a [Client] in [New].
+type Option func(*Client)
+
+// WithHTTPClient sends requests through a copy of hc that does not follow
+// redirects. The Timeout of hc also limits streaming calls such as [Client.Exec].
+// This option and [WithTLSConfig] replace each other.
+func WithHTTPClient(hc *http.Client) Option {
+	return func(c *Client) { c.caller.HTTP = apicall.WithoutRedirects(*hc) }
+}
+
+// WithTLSConfig uses the default transport with config for an https address,
+// for example to trust a private certificate authority.
+func WithTLSConfig(config *tls.Config) Option {
+	return func(c *Client) { c.caller.HTTP = apicall.NewHTTPClient(config) }
+}
+
+// WithRequestHook calls hook before each request is sent. The hook can add
+// headers, such as X-Request-Id or the trace context of the request's context.
+func WithRequestHook(hook func(*http.Request)) Option {
+	return func(c *Client) { c.caller.Prepare = hook }
+}
+
+// WithWarningHandler calls handle with the warnings of each response that has
+// any. Concurrent calls of the client call handle concurrently.
+func WithWarningHandler(handle func(warnings []string)) Option {
+	return func(c *Client) { c.caller.Warn = handle }
+}
+
+// Envelope holds the fields that all JSON responses share.
+type Envelope struct {
+	RequestID string       `json:"requestID"`
+	Ret       Ret          `json:"ret"`
+	Error     *ErrorDetail `json:"error,omitempty"`
+	Warnings  []string     `json:"warnings,omitempty"` // parts of the request that had no effect
+}
+
+// Ret is the numeric outcome of a call. It agrees with the HTTP status.
+type Ret struct {
+	Code    int    `json:"ret_code"` // 200 on success
+	Message string `json:"ret_msg"`
+}
+
+// Health returns nil if the master responds.
+func (c *Client) Health(ctx context.Context) error {
+	return c.call(ctx, http.MethodGet, "/notify/health", nil, nil)
+}
+
+// call sends in as JSON and decodes the response into out. Either may be nil.
+func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
+	return publicError(c.caller.Call(ctx, method, path, in, out))
+}
+
+// callFor is call for a response of type T.
+func callFor[T any](ctx context.Context, c *Client, method, path string, in any) (T, error) {
+	var out T
+	err := c.call(ctx, method, path, in, &out)
+	return out, err
+}
+
+// download copies the response body of a GET request to w. what names the
+// content in an error.
+func (c *Client) download(ctx context.Context, path, what string, w io.Writer) error {
+	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
+	if err != nil {
+		return publicError(err)
+	}
+	defer resp.Body.Close()
+	if _, err := io.Copy(w, resp.Body); err != nil {
+		return publicError(fault.Wrap(fault.PeerUnavailable, err, "%s", what))
+	}
+	return nil
+}
+
+// query builds a query string.
+type query url.Values
+
+// set adds a parameter unless its value is empty.
+func (q query) set(name, value string) query {
+	if value != "" {
+		q[name] = []string{value}
+	}
+	return q
+}
+
+// limit adds the parameter "limit" unless n is zero.
+func (q query) limit(n int) query {
+	if n != 0 {
+		q.set("limit", strconv.Itoa(n))
+	}
+	return q
+}
+
+// on returns path with the query appended.
+func (q query) on(path string) string {
+	if encoded := url.Values(q).Encode(); encoded != "" {
+		return path + "?" + encoded
+	}
+	return path
+}

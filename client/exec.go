@@ -1,0 +1,156 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// ExecRequest runs a command in a sandbox.
+type ExecRequest struct {
+	RequestID string            `json:"requestID"`
+	SandboxID string            `json:"sandbox_id" api:"required"`
+	Command   []string          `json:"command" api:"required"` // program and arguments; no shell is involved
+	Envs      map[string]string `json:"envs,omitempty" max:"10000"`
+	Cwd       string            `json:"cwd,omitempty"`
+	User      string            `json:"user,omitempty"`
+	Stdin     []byte            `json:"stdin,omitempty"` // the complete input; excludes ExecStreams.Stdin
+	// TimeoutMS limits the run time of the process. 0 means 60 seconds. It does not
+	// apply with Detach.
+	TimeoutMS int64 `json:"timeout_ms,omitempty"`
+	// Terminal runs the command on a pseudo-terminal, whose output arrives as
+	// standard output. Disconnecting hangs up the terminal.
+	Terminal *TerminalSize `json:"terminal,omitempty"`
+	// Detach returns as soon as the process has started. It keeps running without input.
+	Detach bool `json:"detach,omitempty"`
+}
+
+// TerminalSize is the size of a terminal in characters. Each value is 1 to 10000.
+type TerminalSize struct {
+	Columns uint32 `json:"columns" api:"required"`
+	Rows    uint32 `json:"rows" api:"required"`
+}
+
+// ExecEvent is one line of the newline-delimited JSON response to an
+// [ExecRequest]. Exactly one field is set. Exit or Error ends the stream.
+type ExecEvent struct {
+	PID    uint32       `json:"pid,omitempty"`
+	Stdout []byte       `json:"stdout,omitempty"`
+	Stderr []byte       `json:"stderr,omitempty"`
+	Exit   *ExecExit    `json:"exit,omitempty"`
+	Error  *ErrorDetail `json:"error,omitempty"`
+}
+
+// ExecExit is the exit status of a command.
+type ExecExit struct {
+	Code         int    `json:"code"`
+	Signal       string `json:"signal,omitempty"`        // name of the signal that terminated the command, if any
+	SignalNumber int    `json:"signal_number,omitempty"` // 0 if there was no signal or its number is unknown
+	Reason       string `json:"reason,omitempty"`        // why it was killed, if known; starts with a keyword such as "oom"
+}
+
+// ExecStreams connects a command to the caller.
+type ExecStreams struct {
+	// Stdin, if not nil, is streamed to the command and is not closed. A Read that
+	// is blocked when the command exits is abandoned.
+	Stdin io.Reader
+	// Stdout and Stderr receive the command's output. Nil discards it.
+	Stdout, Stderr io.Writer
+	// Started, if not nil, is called with the process ID once the command has started.
+	Started func(pid uint32)
+}
+
+// Exec runs a command, copies its output to stdout and stderr, and returns its
+// exit status. A nonzero status is not an error. A nil writer discards the
+// output, and a writer's error is returned to the caller. Canceling ctx does
+// not kill the process; see [Client.SignalProcess].
+func (c *Client) Exec(ctx context.Context, r ExecRequest, stdout, stderr io.Writer) (ExecExit, error) {
+	return c.ExecWithStreams(ctx, r, ExecStreams{Stdout: stdout, Stderr: stderr})
+}
+
+// ExecWithStreams is like [Client.Exec], and can also stream input and report the process ID.
+func (c *Client) ExecWithStreams(ctx context.Context, r ExecRequest, s ExecStreams) (ExecExit, error) {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return ExecExit{}, err
+	}
+	body, contentType := io.Reader(bytes.NewReader(b)), "application/json"
+	if s.Stdin != nil {
+		pr, pw := io.Pipe()
+		defer pw.Close() // ends the body when the command exits, even if the input is still open
+		// net/http does not return from a canceled request while it is reading the body.
+		defer context.AfterFunc(ctx, func() { _ = pw.CloseWithError(ctx.Err()) })()
+		go func() {
+			_, err := io.Copy(pw, s.Stdin)
+			_ = pw.CloseWithError(err) // never fails; a nil error means EOF
+		}()
+		body, contentType = io.MultiReader(bytes.NewReader(append(b, '\n')), pr), "application/x-paddock-exec-input"
+	}
+	resp, err := c.caller.Do(ctx, http.MethodPost, "/cube/sandbox/exec", body, contentType)
+	if err != nil {
+		return ExecExit{}, publicError(err)
+	}
+	defer resp.Body.Close()
+	stdout, stderr := cmp.Or(s.Stdout, io.Discard), cmp.Or(s.Stderr, io.Discard)
+	for events := json.NewDecoder(resp.Body); ; {
+		var e ExecEvent
+		if err := events.Decode(&e); err != nil {
+			return ExecExit{}, publicError(fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))
+		}
+		switch {
+		case e.Exit != nil:
+			if s.Stdin == nil {
+				_, _ = io.Copy(io.Discard, resp.Body) // lets the transport reuse the connection
+			}
+			return *e.Exit, nil
+		case e.Error != nil:
+			return ExecExit{}, detailError(e.Error)
+		case e.PID != 0:
+			if s.Started != nil {
+				s.Started(e.PID)
+			}
+			if r.Detach {
+				return ExecExit{}, nil
+			}
+		}
+		_, err1 := stdout.Write(e.Stdout)
+		_, err2 := stderr.Write(e.Stderr)
+		if err := errors.Join(err1, err2); err != nil {
+			return ExecExit{}, err
+		}
+	}
+}
+
+// ExecSignalRequest sends a signal to a process and to the processes that it started.
+type ExecSignalRequest struct {
+	RequestID string `json:"requestID"`
+	SandboxID string `json:"sandbox_id" api:"required"`
+	PID       uint32 `json:"pid" api:"required"`
+	Signal    int    `json:"signal" api:"required"` // 1 to 64
+}
+
+// SignalProcess sends a Linux signal to a process started by [Client.ExecWithStreams].
+// If the process has exited, the error code is "not_found".
+func (c *Client) SignalProcess(ctx context.Context, sandboxID string, pid uint32, signal int) error {
+	return c.call(ctx, http.MethodPost, "/cube/sandbox/exec/signal", ExecSignalRequest{SandboxID: sandboxID, PID: pid, Signal: signal}, nil)
+}
+
+// ExecResizeRequest resizes the terminal of a process.
+type ExecResizeRequest struct {
+	RequestID string       `json:"requestID"`
+	SandboxID string       `json:"sandbox_id" api:"required"`
+	PID       uint32       `json:"pid" api:"required"`
+	Terminal  TerminalSize `json:"terminal" api:"required"`
+}
+
+// ResizeTerminal resizes the terminal of a process started by [Client.ExecWithStreams].
+// If the process has exited, the error code is "not_found".
+func (c *Client) ResizeTerminal(ctx context.Context, sandboxID string, pid uint32, size TerminalSize) error {
+	return c.call(ctx, http.MethodPost, "/cube/sandbox/exec/resize", ExecResizeRequest{SandboxID: sandboxID, PID: pid, Terminal: size}, nil)
+}

@@ -1,0 +1,187 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Sandbox is an isolated environment that runs on one host.
+type Sandbox struct {
+	SandboxID string `json:"sandbox_id"`
+	// Status is ALLOCATING, STARTING, RUNNING, PAUSING, PAUSED, RESUMING,
+	// ROLLING_BACK, TERMINATING or TERMINATED.
+	Status     string            `json:"status"`
+	HostID     string            `json:"host_id,omitempty"`
+	TemplateID string            `json:"template_id"`
+	SandboxIP  string            `json:"sandbox_ip,omitempty"`
+	MilliCPU   int64             `json:"milli_cpu"`
+	MemBytes   int64             `json:"mem_bytes"`
+	DiskBytes  int64             `json:"disk_bytes"`
+	Labels     map[string]string `json:"labels,omitempty"`
+	Reason     string            `json:"reason,omitempty"`
+	CreatedAt  string            `json:"created_at"`
+	EndAt      string            `json:"end_at,omitempty"` // when the idle timeout expires, unless there is activity
+	Generation int64             `json:"generation"`       // increases with each pause, resume and rollback
+	Timeout    int64             `json:"timeout"`          // idle timeout in seconds; -1 means none
+	OnTimeout  string            `json:"on_timeout,omitempty"`
+	AutoResume bool              `json:"auto_resume,omitempty"`
+	Driver     string            `json:"driver,omitempty"`
+	SnapshotID string            `json:"snapshot_id,omitempty"` // the snapshot it was created from
+	Memory     bool              `json:"memory,omitempty"`      // its saved state includes memory
+	KeptBytes  int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
+	Network    *NetworkConfig    `json:"cube_network_config,omitempty"`
+	Ports      []int32           `json:"exposed_ports,omitempty"`
+	// AccessToken authenticates to the guest API, and TrafficToken to the proxy.
+	// The server returns them from a create, and otherwise only on request.
+	AccessToken  string `json:"envd_access_token,omitempty"`
+	TrafficToken string `json:"traffic_access_token,omitempty"`
+	// ShmBytes is the size of /dev/shm. Only Client.GetSandbox sets it.
+	ShmBytes int64 `json:"shm_bytes,omitempty"`
+	// StartExit is set by Client.GetSandbox after the start command has exited.
+	StartExit *StartExit `json:"start_exit,omitempty"`
+}
+
+// StartExit is the result of a sandbox's start command.
+type StartExit struct {
+	Code    int    `json:"exit_code"`
+	Signal  string `json:"signal,omitempty"` // name of the signal that terminated the command, if any
+	EndedAt string `json:"ended_at,omitempty"`
+}
+
+// SandboxResponse contains one sandbox.
+type SandboxResponse struct {
+	Envelope  `schema:"SandboxAnswer"`
+	SandboxID string `json:"sandbox_id,omitempty"`
+	SandboxIP string `json:"sandbox_ip,omitempty"`
+	HostID    string `json:"host_id,omitempty"`
+	HostIP    string `json:"host_ip,omitempty"`
+	// ExtInfo holds the duration of each step of a create in milliseconds, and
+	// the total under "cube-e2e".
+	ExtInfo map[string]string `json:"ext_info,omitempty"`
+	Sandbox *Sandbox          `json:"sandbox,omitempty"`
+}
+
+func (c *Client) callForSandbox(ctx context.Context, method, path string, in any) (*Sandbox, error) {
+	resp, err := callFor[SandboxResponse](ctx, c, method, path, in)
+	return resp.Sandbox, err
+}
+
+// GetSandbox returns the current state of a sandbox.
+func (c *Client) GetSandbox(ctx context.Context, id string) (*Sandbox, error) {
+	return c.callForSandbox(ctx, http.MethodGet, query{"sandbox_id": {id}}.on("/cube/sandbox/info"), nil)
+}
+
+// SandboxQuery filters a list of sandboxes. The zero value matches all that have
+// not terminated.
+type SandboxQuery struct {
+	All        bool     // include terminated sandboxes
+	States     []string // values of Sandbox.Status
+	HostID     string
+	TemplateID string
+	Labels     map[string]string // all must match
+	Limit      int               // page size; 0 lets the server choose
+	Cursor     string            // Next of the previous page
+}
+
+// SandboxListResponse contains a page of sandboxes.
+type SandboxListResponse struct {
+	Envelope `schema:"SandboxListAnswer"`
+	Data     []Sandbox `json:"data"`
+	// Partial lists unresponsive hosts, whose sandboxes appear in their last known state.
+	Partial []string `json:"partial,omitempty"`
+	Next    string   `json:"next,omitempty"` // cursor of the next page; empty on the last
+}
+
+// ListSandboxes returns all sandboxes that match q.
+func (c *Client) ListSandboxes(ctx context.Context, q SandboxQuery) ([]Sandbox, error) {
+	all := []Sandbox{}
+	for {
+		page, err := c.ListSandboxesPage(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Data...); page.Next == "" {
+			return all, nil
+		}
+		q.Cursor = page.Next
+	}
+}
+
+// ListSandboxesPage returns one page of sandboxes. Its cursor stays valid while
+// sandboxes are created and deleted.
+func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (SandboxListResponse, error) {
+	params := query{"state": q.States}.set("host_id", q.HostID).set("template_id", q.TemplateID).set("cursor", q.Cursor).limit(max(q.Limit, 0))
+	if q.All {
+		params.set("all", "true")
+	}
+	for key, value := range q.Labels {
+		params["label"] = append(params["label"], key+"="+value)
+	}
+	return callFor[SandboxListResponse](ctx, c, http.MethodGet, params.on("/cube/sandbox/list"), nil)
+}
+
+// SandboxDeleteRequest deletes a sandbox.
+type SandboxDeleteRequest struct {
+	RequestID string `json:"requestID"`
+	SandboxID string `json:"sandbox_id" api:"required"`
+}
+
+// DeleteSandbox terminates a sandbox in any state and waits until it is removed.
+func (c *Client) DeleteSandbox(ctx context.Context, id string) error {
+	return c.call(ctx, http.MethodDelete, "/cube/sandbox", SandboxDeleteRequest{SandboxID: id}, nil)
+}
+
+// SandboxUsage is the current and cumulative resource usage of a sandbox.
+type SandboxUsage struct {
+	SandboxID      string `json:"sandbox_id" schema:"Usage"`
+	At             string `json:"at"`
+	CPUUS          int64  `json:"cpu_us"` // CPU time since the sandbox started, in microseconds
+	MilliCPULimit  int64  `json:"milli_cpu_limit"`
+	MemBytes       int64  `json:"mem_bytes"`
+	MemLimitBytes  int64  `json:"mem_limit_bytes"`
+	DiskBytes      int64  `json:"disk_bytes"`
+	DiskLimitBytes int64  `json:"disk_limit_bytes"`
+	RxBytes        int64  `json:"rx_bytes"` // received over the network
+	TxBytes        int64  `json:"tx_bytes"`
+	Processes      int64  `json:"processes"`
+	OOMKills       int64  `json:"oom_kills"`
+}
+
+// UsageResponse contains the resource usage of sandboxes.
+type UsageResponse struct {
+	Envelope `schema:"UsageAnswer"`
+	Data     []SandboxUsage `json:"data"`
+	Partial  []string       `json:"partial,omitempty"` // hosts that did not respond
+}
+
+// GetSandboxUsage returns the resource usage of the given sandboxes, or of all
+// running sandboxes if ids is empty.
+func (c *Client) GetSandboxUsage(ctx context.Context, ids ...string) ([]SandboxUsage, error) {
+	resp, err := callFor[UsageResponse](ctx, c, http.MethodGet, query{"sandbox_id": ids}.on("/cube/sandbox/metrics"), nil)
+	return resp.Data, err
+}
+
+// LogOptions selects the output that [Client.SandboxLogs] copies.
+type LogOptions struct {
+	Tail   int  // start with this many of the last lines; 0 means all retained output
+	Follow bool // continue until the sandbox terminates or the context ends
+}
+
+// SandboxLogs copies the output of a sandbox's start command to w. It returns
+// nil if ctx ends while it is copying.
+func (c *Client) SandboxLogs(ctx context.Context, id string, w io.Writer, o LogOptions) error {
+	path := query{"sandbox_id": {id}, "tail": {strconv.Itoa(o.Tail)}, "follow": {strconv.FormatBool(o.Follow)}}.on("/cube/sandbox/logs")
+	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
+	if err != nil {
+		return publicError(err)
+	}
+	defer resp.Body.Close()
+	if _, err := io.Copy(w, resp.Body); err != nil && ctx.Err() == nil {
+		return publicError(fault.Wrap(fault.PeerUnavailable, err, "log of sandbox %s", id))
+	}
+	return nil
+}

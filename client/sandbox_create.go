@@ -1,0 +1,153 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+)
+
+// SandboxCreateRequest creates a sandbox from a template or a snapshot.
+type SandboxCreateRequest struct {
+	// RequestID is an idempotency key. Repeating it returns the same sandbox until
+	// that sandbox terminates.
+	RequestID    string `json:"requestID"`
+	TemplateID   string `json:"template_id,omitempty"`
+	Namespace    string `json:"namespace,omitempty"`     // key for fair queuing, unless the X-Caller header is set
+	InstanceType string `json:"instance_type,omitempty"` // host type; by default, the template's
+	Timeout      *int64 `json:"timeout,omitempty"`       // idle timeout in seconds; nil or -1 means none
+	OnTimeout    string `json:"on_timeout,omitempty"`    // OnTimeoutKill, the default, or OnTimeoutPause
+	AutoResume   bool   `json:"auto_resume,omitempty"`   // resume the paused sandbox when traffic arrives
+	SnapshotID   string `json:"snapshot_id,omitempty"`   // create from this snapshot instead of a template
+	Driver       string `json:"driver,omitempty"`        // runtime; by default, the template's or else the host's
+	// Secure makes the guest API require the sandbox's AccessToken. Nil means true,
+	// unless the master's auth.open_guests is on.
+	Secure *bool `json:"secure,omitempty"`
+	// Ports are exposed in addition to the template's.
+	Ports       []int32           `json:"exposed_ports,omitempty"`
+	Annotations map[string]string `json:"annotations,omitempty"`
+	Labels      map[string]string `json:"labels,omitempty"`
+	Envs        map[string]string `json:"create_time_env_vars,omitempty" max:"10000"`
+	Containers  []Container       `json:"containers,omitempty" max:"1"` // at most one
+	Scope       []string          `json:"distribution_scope,omitempty"` // eligible hosts or zones
+	Affinity    *Affinity         `json:"affinity,omitempty"`
+	// InsID and InsIP select one host by ID or address, for debugging. They require
+	// AnnotationDebug. The host must be healthy and have capacity, unless
+	// AnnotationForce is set too.
+	InsID string `json:"ins_id,omitempty"`
+	InsIP string `json:"ins_ip,omitempty"`
+	// Network is merged with the template's policy: AllowInternetAccess replaces
+	// the template's value, and the lists are concatenated.
+	Network    *NetworkConfig `json:"cube_network_config,omitempty"`
+	OldNetwork *NetworkConfig `json:"cubevs_context,omitempty"` // legacy name of Network
+}
+
+// Annotations of a [SandboxCreateRequest].
+const (
+	AnnotationTemplate = "cube.master.appsnapshot.template.id" // alternative to TemplateID
+	AnnotationDebug    = "com.cube.debug"                      // "true" enables InsID and InsIP
+	AnnotationForce    = "com.paddock.force"                   // "true" accepts that host even if it is cordoned, full or not ready
+)
+
+// Affinity constrains the placement of a sandbox by host labels, in addition to
+// annotations and the scheduler's configuration.
+type Affinity struct {
+	// Required lists alternatives. A host must meet every requirement of at least one.
+	Required  [][]LabelRequirement `json:"required,omitempty" max:"10,20"`
+	Preferred []PreferredTerm      `json:"preferred,omitempty" max:"10"`
+	Spread    []SpreadConstraint   `json:"spread,omitempty" max:"4"`
+}
+
+// LabelRequirement is a condition on a host label.
+type LabelRequirement struct {
+	Key      string   `json:"key" schema:"Requirement"`
+	Operator string   `json:"operator"` // In, NotIn, Exists, DoesNotExist, Gt or Lt
+	Values   []string `json:"values,omitempty"`
+}
+
+// PreferredTerm raises the score of hosts that meet all of its requirements.
+type PreferredTerm struct {
+	Weight int                `json:"weight" schema:"Preferred"` // 1 to 100
+	Term   []LabelRequirement `json:"term" max:"20"`
+}
+
+// SpreadConstraint spreads the sandboxes that have Labels across the values of
+// the host label Key, such as the zone. Their numbers differ by at most MaxSkew.
+type SpreadConstraint struct {
+	Key     string            `json:"key" schema:"Spread"`
+	MaxSkew int               `json:"max_skew"`
+	Hard    bool              `json:"hard,omitempty"` // a requirement rather than a preference
+	Labels  map[string]string `json:"labels" max:"8"`
+}
+
+// CreateSandbox creates a sandbox and waits until it is ready for use.
+func (c *Client) CreateSandbox(ctx context.Context, r SandboxCreateRequest) (SandboxResponse, error) {
+	return callFor[SandboxResponse](ctx, c, http.MethodPost, "/cube/sandbox", r)
+}
+
+// Values of [SandboxBatchRequest.Mode].
+const (
+	BatchAll        = "all"         // create all sandboxes or none; the default
+	BatchBestEffort = "best_effort" // create as many as possible
+)
+
+// MaxBatch is the maximum number of sandboxes in a batch.
+const MaxBatch = 1000
+
+// SandboxBatchRequest creates Count sandboxes from the embedded request, or one
+// for each of Requests. The embedded RequestID identifies the whole batch.
+type SandboxBatchRequest struct {
+	SandboxCreateRequest
+	Count    int                    `json:"count,omitempty"`
+	Requests []SandboxCreateRequest `json:"requests,omitempty" max:"1000"`
+	Mode     string                 `json:"mode,omitempty"`
+}
+
+// SandboxBatchResponse contains the results of a batch, in request order.
+type SandboxBatchResponse struct {
+	Envelope `schema:"SandboxBatchAnswer"`
+	Mode     string        `json:"mode,omitempty"`
+	Created  int           `json:"created"`
+	Failed   int           `json:"failed"`
+	Data     []BatchResult `json:"data"`
+}
+
+// BatchResult is one sandbox of a batch, or the reason why it was not created.
+type BatchResult struct {
+	Index     int          `json:"index"`
+	SandboxID string       `json:"sandbox_id,omitempty"`
+	SandboxIP string       `json:"sandbox_ip,omitempty"`
+	HostID    string       `json:"host_id,omitempty"`
+	HostIP    string       `json:"host_ip,omitempty"`
+	Error     *ErrorDetail `json:"error,omitempty"`
+
+	AccessToken  string `json:"envd_access_token,omitempty"`
+	TrafficToken string `json:"traffic_access_token,omitempty"`
+}
+
+// Err returns r.Error as an [*Error], or nil if the sandbox was created.
+func (r BatchResult) Err() error {
+	if r.Error == nil {
+		return nil
+	}
+	return detailError(r.Error)
+}
+
+// CreateSandboxes creates a batch of sandboxes. It returns an error if it created
+// none. With [BatchBestEffort], check [BatchResult.Err] of each result.
+func (c *Client) CreateSandboxes(ctx context.Context, r SandboxBatchRequest) (SandboxBatchResponse, error) {
+	return callFor[SandboxBatchResponse](ctx, c, http.MethodPost, "/cube/sandbox/batch", r)
+}
+
+// PreviewResponse shows how the master would process a create request.
+type PreviewResponse struct {
+	Envelope       `schema:"PreviewAnswer"`
+	APIRequest     *SandboxCreateRequest `json:"api_request,omitempty"`     // as received
+	MergedRequest  *SandboxCreateRequest `json:"merged_request,omitempty"`  // merged with the template
+	CubeletRequest json.RawMessage       `json:"cubelet_request,omitempty"` // as it would be sent to the host
+}
+
+// PreviewSandbox resolves a create request without creating a sandbox. r is a
+// [SandboxCreateRequest], or any value that encodes to the same JSON.
+func (c *Client) PreviewSandbox(ctx context.Context, r any) (PreviewResponse, error) {
+	return callFor[PreviewResponse](ctx, c, http.MethodPost, "/cube/sandbox/preview", r)
+}

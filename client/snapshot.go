@@ -1,0 +1,123 @@
+package client
+
+import (
+	"context"
+	"net/http"
+)
+
+// Snapshot is the saved state of a sandbox, stored on that sandbox's host.
+type Snapshot struct {
+	SnapshotID string `json:"snapshot_id"`
+	Name       string `json:"name,omitempty"`
+	Status     string `json:"status"` // such as CREATING, READY or FAILED
+	SandboxID  string `json:"sandbox_id"`
+	TemplateID string `json:"template_id"`
+	HostID     string `json:"host_id"`
+	Driver     string `json:"driver,omitempty"`
+	Memory     bool   `json:"memory"` // the snapshot includes memory
+	SizeBytes  int64  `json:"size_bytes"`
+	Error      string `json:"error,omitempty"`
+	CreatedAt  string `json:"created_at"`
+}
+
+// SnapshotRequest takes a snapshot of a sandbox.
+type SnapshotRequest struct {
+	RequestID string `json:"requestID"`
+	SandboxID string `json:"sandbox_id" api:"required"`
+	Name      string `json:"name,omitempty"`   // for display
+	Memory    *bool  `json:"memory,omitempty"` // see PauseRequest.Memory
+}
+
+// SnapshotResponse contains one snapshot.
+type SnapshotResponse struct {
+	Envelope `schema:"SnapshotAnswer"`
+	Snapshot *Snapshot `json:"snapshot,omitempty"`
+}
+
+// CreateSnapshot saves the state of a sandbox, which keeps running. It returns
+// when the snapshot is ready.
+func (c *Client) CreateSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
+	resp, err := callFor[SnapshotResponse](ctx, c, http.MethodPost, "/cube/sandbox/snapshot", r)
+	return resp.Snapshot, err
+}
+
+// GetSnapshot returns one snapshot.
+func (c *Client) GetSnapshot(ctx context.Context, id string) (*Snapshot, error) {
+	resp, err := callFor[SnapshotResponse](ctx, c, http.MethodGet, query{"snapshot_id": {id}}.on("/cube/snapshot"), nil)
+	return resp.Snapshot, err
+}
+
+// SnapshotListResponse contains a page of snapshots, in order of creation.
+type SnapshotListResponse struct {
+	Envelope `schema:"SnapshotListAnswer"`
+	Data     []Snapshot `json:"data"`
+	Next     string     `json:"next,omitempty"` // cursor of the next page; empty on the last
+}
+
+// ListSnapshots returns the snapshots of a sandbox, or all snapshots if
+// sandboxID is empty.
+func (c *Client) ListSnapshots(ctx context.Context, sandboxID string) ([]Snapshot, error) {
+	all := []Snapshot{}
+	for params := (query{"sandbox_id": {sandboxID}}); ; {
+		page, err := callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.on("/cube/snapshots"), nil)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Data...); page.Next == "" {
+			return all, nil
+		}
+		params.set("cursor", page.Next)
+	}
+}
+
+// SnapshotDeleteRequest deletes a snapshot.
+type SnapshotDeleteRequest struct {
+	RequestID  string `json:"requestID"`
+	SnapshotID string `json:"snapshot_id" api:"required"`
+}
+
+// DeleteSnapshot deletes a snapshot. Sandboxes created from it are not affected.
+// An unreachable host removes the data later.
+func (c *Client) DeleteSnapshot(ctx context.Context, id string) error {
+	return c.call(ctx, http.MethodDelete, "/cube/snapshot", SnapshotDeleteRequest{SnapshotID: id}, nil)
+}
+
+// RollbackRequest restores a sandbox to one of its own snapshots.
+type RollbackRequest struct {
+	RequestID  string `json:"requestID"`
+	SandboxID  string `json:"sandbox_id" api:"required"`
+	SnapshotID string `json:"snapshot_id" api:"required"`
+}
+
+// RollbackSandbox restores a sandbox to a snapshot and waits until it is ready for use.
+func (c *Client) RollbackSandbox(ctx context.Context, r RollbackRequest) (*Sandbox, error) {
+	return c.callForSandbox(ctx, http.MethodPost, "/cube/sandbox/rollback", r)
+}
+
+// CloneRequest copies a sandbox.
+type CloneRequest struct {
+	RequestID string `json:"requestID"`
+	SandboxID string `json:"sandbox_id" api:"required"`
+	Count     int    `json:"count,omitempty"`  // 0 means 1
+	Memory    *bool  `json:"memory,omitempty"` // see PauseRequest.Memory
+}
+
+// CloneSandbox creates sandboxes from the current state of another.
+func (c *Client) CloneSandbox(ctx context.Context, r CloneRequest) (SandboxBatchResponse, error) {
+	return callFor[SandboxBatchResponse](ctx, c, http.MethodPost, "/cube/sandbox/clone", r)
+}
+
+// CommitRequest builds a template from the files of a sandbox or a snapshot.
+// Exactly one of SandboxID and SnapshotID must be set.
+type CommitRequest struct {
+	RequestID  string `json:"requestID"`
+	SandboxID  string `json:"sandbox_id,omitempty"`
+	SnapshotID string `json:"snapshot_id,omitempty"`
+	Alias      string `json:"alias,omitempty"`
+}
+
+// Commit submits the build of a template from a sandbox or a snapshot, and
+// returns its job without waiting for it. See [Client.WaitForJob].
+func (c *Client) Commit(ctx context.Context, r CommitRequest) (*Job, error) {
+	return c.callForJob(ctx, http.MethodPost, "/cube/sandbox/commit", r)
+}

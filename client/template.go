@@ -1,0 +1,182 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+)
+
+// Template is a root file system and settings from which sandboxes start.
+type Template struct {
+	TemplateID    string        `json:"template_id,omitempty"`
+	Alias         string        `json:"alias,omitempty"`
+	DisplayName   string        `json:"display_name,omitempty"` // legacy name of Alias
+	Driver        string        `json:"driver,omitempty"`
+	InstanceType  string        `json:"instance_type,omitempty"`
+	Version       string        `json:"version,omitempty"` // always "v2"
+	Status        string        `json:"status,omitempty"`  // such as READY, PARTIALLY_READY, FAILED or DELETING
+	LastError     string        `json:"last_error,omitempty"`
+	ArtifactID    string        `json:"artifact_id,omitempty"`
+	CreatedAt     string        `json:"created_at,omitempty"`
+	ImageInfo     string        `json:"image_info,omitempty"` // reference@digest
+	JobID         string        `json:"job_id,omitempty"`
+	Backend       string        `json:"storage_backend,omitempty"` // the artifact's store: "dir" or "s3"
+	PendingHosts  []PendingHost `json:"pending_hosts,omitempty"`   // set while the status is DELETING
+	Replicas      []Replica     `json:"replicas,omitempty"`
+	CreateRequest any           `json:"create_request,omitempty"` // see Client.GetTemplateWithRequest
+
+	Resources *TemplateResources `json:"resources,omitempty"`
+}
+
+// TemplateResources are the resources of each sandbox of a template, with units
+// and defaults resolved. A create can override those that the template does not set.
+type TemplateResources struct {
+	MilliCPU  int64 `json:"milli_cpu"`
+	MemBytes  int64 `json:"mem_bytes"`
+	DiskBytes int64 `json:"disk_bytes"` // size of the writable layer
+	ShmBytes  int64 `json:"shm_bytes"`
+}
+
+// Replica is the copy of a template on one host.
+type Replica struct {
+	NodeID          string `json:"node_id"`
+	NodeIP          string `json:"node_ip,omitempty"`
+	InstanceType    string `json:"instance_type,omitempty"`
+	Status          string `json:"status"` // READY, or FAILED in every other phase
+	Phase           string `json:"phase"`
+	ArtifactID      string `json:"artifact_id,omitempty"`
+	LastJobID       string `json:"last_job_id,omitempty"`
+	LastErrorPhase  string `json:"last_error_phase,omitempty"` // DISTRIBUTING or SNAPSHOTTING, after a failure
+	CleanupRequired bool   `json:"cleanup_required,omitempty"`
+	ErrorMessage    string `json:"error_message,omitempty"`
+}
+
+// TemplateResponse contains one template.
+type TemplateResponse struct {
+	Envelope `schema:"TemplateAnswer"`
+	Template
+}
+
+// GetTemplate returns a template by ID or alias.
+func (c *Client) GetTemplate(ctx context.Context, name string) (Template, error) {
+	resp, err := callFor[TemplateResponse](ctx, c, http.MethodGet, query{"template_id": {name}}.on("/cube/template"), nil)
+	return resp.Template, err
+}
+
+// GetTemplateWithRequest is like [Client.GetTemplate], and also fills in CreateRequest.
+func (c *Client) GetTemplateWithRequest(ctx context.Context, name string) (Template, error) {
+	resp, err := callFor[TemplateResponse](ctx, c, http.MethodGet, query{"template_id": {name}, "include_request": {"true"}}.on("/cube/template"), nil)
+	return resp.Template, err
+}
+
+// TemplateQuery filters a list of templates. Zero fields match all templates.
+type TemplateQuery struct {
+	Status       string // such as READY or DELETING
+	InstanceType string
+	AliasPrefix  string
+	Image        string // substring of the image's name or digest
+	Limit        int    // page size
+	Cursor       string // returned with the previous page
+}
+
+// TemplateListResponse contains a page of templates, newest first, followed by
+// those whose build is in progress or has failed.
+type TemplateListResponse struct {
+	Envelope   `schema:"TemplateListAnswer"`
+	Data       []Template `json:"data"`
+	NextCursor string     `json:"next_cursor,omitempty"` // empty on the last page
+}
+
+// ListTemplates returns all templates that match q, newest first.
+func (c *Client) ListTemplates(ctx context.Context, q TemplateQuery) ([]Template, error) {
+	q.Limit = cmp.Or(q.Limit, 1000)
+	var all []Template
+	for {
+		page, next, err := c.ListTemplatesPage(ctx, q)
+		all = append(all, page...)
+		if err != nil || next == "" {
+			return all, err
+		}
+		q.Cursor = next
+	}
+}
+
+// ListTemplatesPage returns one page of templates and the cursor of the next
+// page, which is empty after the last.
+func (c *Client) ListTemplatesPage(ctx context.Context, q TemplateQuery) (page []Template, next string, err error) {
+	path := query{}.set("status", q.Status).set("instance_type", q.InstanceType).set("alias", q.AliasPrefix).set("image", q.Image).
+		set("cursor", q.Cursor).limit(max(q.Limit, 0)).on("/cube/template")
+	resp, err := callFor[TemplateListResponse](ctx, c, http.MethodGet, path, nil)
+	return resp.Data, resp.NextCursor, err
+}
+
+// AliasRequest sets a template's alias. An empty alias clears it.
+type AliasRequest struct {
+	Alias string `json:"alias"`
+}
+
+// SetTemplateAlias sets the alias of a template, or clears it if alias is empty.
+func (c *Client) SetTemplateAlias(ctx context.Context, name, alias string) (Template, error) {
+	resp, err := callFor[TemplateResponse](ctx, c, http.MethodPut, "/cube/template/"+url.PathEscape(name)+"/alias", AliasRequest{alias})
+	return resp.Template, err
+}
+
+// TemplateReceipt writes a template's build receipt to w as JSON. The receipt
+// lists what the build took from the image, added and omitted.
+func (c *Client) TemplateReceipt(ctx context.Context, name string, w io.Writer) error {
+	return c.download(ctx, "/cube/template/"+url.PathEscape(name)+"/receipt", "receipt of template "+name, w)
+}
+
+// TemplateDeleteRequest deletes a template.
+type TemplateDeleteRequest struct {
+	RequestID    string `json:"RequestID"`
+	TemplateID   string `json:"template_id" api:"required"`
+	InstanceType string `json:"instance_type,omitempty"` // accepted for compatibility and ignored
+	// Force cancels any active job of the template. It never deletes a template
+	// that sandboxes use.
+	Force  bool `json:"force,omitempty"`
+	DryRun bool `json:"dry_run,omitempty"` // report the plan without deleting
+	Sync   bool `json:"sync,omitempty"`    // wait longer for hosts to clean up
+}
+
+// Values of [TemplateDeleteResponse.Outcome].
+const (
+	DeleteDone    = "deleted"
+	DeletePending = "deleting" // the template is unusable, but some hosts still have to clean up
+	DeletePlanned = "planned"  // the request was a dry run
+)
+
+// TemplateDeleteResponse is the result or the plan of a template deletion.
+type TemplateDeleteResponse struct {
+	Envelope     `schema:"TemplateDeleteAnswer"`
+	TemplateID   string        `json:"template_id,omitempty"`
+	Outcome      string        `json:"outcome,omitempty"`
+	ArtifactID   string        `json:"artifact_id,omitempty"`
+	FreedBytes   int64         `json:"freed_bytes,omitempty"` // the artifact's size, unless it is still needed
+	PendingHosts []PendingHost `json:"pending_hosts,omitempty"`
+	Hosts        []string      `json:"hosts,omitempty"`      // dry run: hosts that have the artifact
+	Users        []string      `json:"users,omitempty"`      // sandboxes that use the template
+	Jobs         []string      `json:"jobs,omitempty"`       // active jobs of the template
+	BlockedBy    string        `json:"blocked_by,omitempty"` // dry run: the error code that a deletion would return
+}
+
+// PendingHost is a host that has not removed an artifact yet. The master retries
+// until the host has, or until an operator removes the host.
+type PendingHost struct {
+	NodeID string `json:"node_id"`
+	Reason string `json:"reason,omitempty"`
+}
+
+// DeleteTemplate deletes a template by ID or alias. Unreachable hosts are
+// cleaned up later.
+func (c *Client) DeleteTemplate(ctx context.Context, name string) error {
+	_, err := c.DeleteTemplateWithOptions(ctx, TemplateDeleteRequest{TemplateID: name})
+	return err
+}
+
+// DeleteTemplateWithOptions deletes a template and reports any remaining cleanup.
+func (c *Client) DeleteTemplateWithOptions(ctx context.Context, r TemplateDeleteRequest) (TemplateDeleteResponse, error) {
+	return callFor[TemplateDeleteResponse](ctx, c, http.MethodDelete, "/cube/template", r)
+}

@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"net/http"
+)
+
+// Compatibility statuses compare the guest agent in a template with the one
+// that a build would install now.
+const (
+	CompatOK      = "OK"      // the template has the current guest
+	CompatStale   = "STALE"   // it has a different guest, which a rebuild from the image would replace
+	CompatUnknown = "UNKNOWN" // its guest version was not recorded
+	CompatMissing = "MISSING" // an eligible host does not have the template
+)
+
+// CompatResponse contains a compatibility report.
+type CompatResponse struct {
+	Envelope `schema:"CompatAnswer"`
+	Data     CompatReport `json:"data"`
+}
+
+// CompatReport gives the compatibility status of all usable templates, newest first.
+type CompatReport struct {
+	Summary   CompatSummary    `json:"summary"`
+	Templates []CompatTemplate `json:"templates"`
+}
+
+// CompatSummary holds the totals of a [CompatReport].
+type CompatSummary struct {
+	StaleTemplates  int `json:"stale_templates"`
+	StaleReplicas   int `json:"stale_replicas"`
+	AffectedNodes   int `json:"affected_nodes"` // hosts with a stale replica
+	MissingReplicas int `json:"missing_replicas"`
+	UnknownReplicas int `json:"unknown_replicas"`
+}
+
+// CompatTemplate is the compatibility status of one template. Overall is STALE
+// if any replica is stale, otherwise the first UNKNOWN or MISSING status among
+// the hosts, otherwise OK.
+type CompatTemplate struct {
+	TemplateID   string       `json:"template_id"`
+	InstanceType string       `json:"instance_type"`
+	Overall      string       `json:"overall"`
+	Nodes        []CompatNode `json:"nodes"`
+}
+
+// CompatNode is the compatibility status of a template on one host. A guest
+// version is the SHA-256 digest of the guest's binary.
+type CompatNode struct {
+	NodeID              string `json:"node_id"`
+	NodeIP              string `json:"node_ip,omitempty"`
+	CompatStatus        string `json:"compat_status"`
+	BoundGuestVersion   string `json:"bound_guest_image_version,omitempty"`
+	CurrentGuestVersion string `json:"current_guest_image_version,omitempty"`
+	CurrentAgentVersion string `json:"current_agent_version,omitempty"` // the cubelet's version
+}
+
+// Values of [CompatRequest.Action].
+const (
+	// CompatRescan only validates the named hosts, because every report is computed afresh.
+	CompatRescan = "rescan"
+	// CompatAdopt records the current guest version for a template's replicas that have none.
+	CompatAdopt = "adopt_baseline"
+)
+
+// CompatRequest applies an action to the compatibility records.
+type CompatRequest struct {
+	RequestID  string   `json:"requestID"`
+	Action     string   `json:"action" api:"required"`
+	TemplateID string   `json:"template_id,omitempty"`
+	NodeIDs    []string `json:"node_ids,omitempty"`
+	AllNodes   bool     `json:"all_nodes,omitempty"`
+}
+
+// CompatActionResponse is the result of a [CompatRequest].
+type CompatActionResponse struct {
+	Envelope `schema:"CompatActionAnswer"`
+	Updated  int `json:"updated"` // number of replicas changed
+}
+
+// GetCompatReport reports which templates contain an outdated guest agent.
+func (c *Client) GetCompatReport(ctx context.Context) (CompatReport, error) {
+	resp, err := callFor[CompatResponse](ctx, c, http.MethodGet, "/cube/template/compat", nil)
+	return resp.Data, err
+}
+
+// UpdateCompat applies an action and returns the number of replicas that it changed.
+func (c *Client) UpdateCompat(ctx context.Context, r CompatRequest) (int, error) {
+	resp, err := callFor[CompatActionResponse](ctx, c, http.MethodPost, "/cube/template/compat", r)
+	return resp.Updated, err
+}

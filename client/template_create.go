@@ -1,0 +1,137 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"mime/multipart"
+	"net/http"
+)
+
+// FromImageRequest builds a template from a container image.
+type FromImageRequest struct {
+	RequestID         string             `json:"requestID"`
+	SourceImageRef    string             `json:"source_image_ref" api:"required"`
+	RegistryUsername  string             `json:"registry_username,omitempty"`
+	RegistryPassword  string             `json:"registry_password,omitempty"` // never stored or logged
+	Alias             string             `json:"alias,omitempty"`
+	DisplayName       string             `json:"display_name,omitempty"`  // legacy name of Alias
+	InstanceType      string             `json:"instance_type,omitempty"` // default "cubebox"
+	Driver            string             `json:"driver,omitempty"`        // sandbox runtime; by default, that of each host
+	NetworkType       string             `json:"network_type,omitempty"`  // only "tap", the default, is supported
+	WritableLayerSize string             `json:"writable_layer_size"`     // such as "1G" or "512Mi"; a bare number means Gi
+	ExposedPorts      []int              `json:"exposed_ports,omitempty"`
+	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"` // limits the hosts that receive the template
+	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
+	Priority          int                `json:"priority,omitempty"`     // -100 to 100; higher is built first
+	Envd              string             `json:"-"`                      // contents of a guest agent binary that replaces the default
+	EnvdSHA256        string             `json:"envd_sha256,omitempty"`  // digest of Envd, set by the server
+	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"` // install the egress proxy's CA certificates; default true
+	Network           *NetworkConfig     `json:"cube_network_config,omitempty"`
+	OldNetwork        *NetworkConfig     `json:"cubevs_context,omitempty"` // legacy name of Network
+	Backend           string             `json:"backend,omitempty"`        // only "xfs", the default, is supported
+	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"` // true is rejected
+	TemplateID        string             `json:"template_id,omitempty"`    // rejected: the server assigns the ID
+	Wait              bool               `json:"wait,omitempty"`           // ignored: use Client.WaitForJob
+}
+
+// SnapshotRefPrefix, followed by a snapshot's ID, is the source image reference
+// of a template that was committed from that snapshot.
+const SnapshotRefPrefix = "snapshot://"
+
+// CreateTemplateFromImage submits a build and returns its job without waiting
+// for it. See [Client.WaitForJob].
+func (c *Client) CreateTemplateFromImage(ctx context.Context, r FromImageRequest) (*Job, error) {
+	const path = "/cube/template/from-image"
+	if r.Envd == "" {
+		return c.callForJob(ctx, http.MethodPost, path, r)
+	}
+	body := &bytes.Buffer{}
+	form := multipart.NewWriter(body)
+	part, err := form.CreateFormField("request")
+	if err == nil {
+		err = json.NewEncoder(part).Encode(r)
+	}
+	if err == nil {
+		part, err = form.CreateFormFile("envd", "envd")
+	}
+	if err == nil {
+		_, err = io.WriteString(part, r.Envd)
+	}
+	if err = errors.Join(err, form.Close()); err != nil {
+		return nil, err
+	}
+	var resp JobResponse
+	err = c.caller.Send(ctx, http.MethodPost, path, body, form.FormDataContentType(), &resp)
+	return resp.Job, publicError(err)
+}
+
+// TemplateCreateRequest creates a template from an existing artifact. The server
+// rejects unknown fields and settings that it would not apply.
+type TemplateCreateRequest struct {
+	RequestID    string              `json:"requestID"`
+	Alias        string              `json:"alias,omitempty"`
+	DisplayName  string              `json:"display_name,omitempty"` // legacy name of Alias
+	InstanceType string              `json:"instance_type,omitempty"`
+	Driver       string              `json:"driver,omitempty"` // sandbox runtime; by default, that of each host
+	NetworkType  string              `json:"network_type,omitempty"`
+	Scope        []string            `json:"distribution_scope,omitempty" max:"10000"`
+	Containers   []TemplateContainer `json:"containers" api:"required"` // exactly one
+	Volumes      []Volume            `json:"volumes,omitempty"`         // only VolumeRootfs
+	// Annotations may include AnnotationPorts and AnnotationWritable. Those of other
+	// tools are stored and returned.
+	Annotations map[string]string `json:"annotations,omitempty"`
+	Labels      map[string]string `json:"labels,omitempty"` // applied to every sandbox
+	Network     *NetworkConfig    `json:"cube_network_config,omitempty"`
+	OldNetwork  *NetworkConfig    `json:"cubevs_context,omitempty"` // legacy name of Network
+
+	Timeout        *int64 `json:"timeout,omitempty"`         // rejected: set it when creating a sandbox
+	SnapshotDir    string `json:"snapshot_dir,omitempty"`    // not supported; the server rejects it
+	InsID          string `json:"ins_id,omitempty"`          // rejected: use Scope
+	InsIP          string `json:"ins_ip,omitempty"`          // rejected: use Scope
+	RuntimeHandler string `json:"runtime_handler,omitempty"` // empty or "cube"
+	Namespace      string `json:"namespace,omitempty"`       // empty or "default"
+}
+
+// Names in a [TemplateCreateRequest].
+const (
+	VolumeRootfs       = "cube_rootfs_rw"                         // the volume that is the writable layer
+	AnnotationPorts    = "com.exposed_ports"                      // exposed ports, such as "80:443"
+	AnnotationWritable = "cube.master.rootfs.writable_layer_size" // size of the writable layer
+)
+
+// TemplateContainer is the artifact and the container settings of a template.
+type TemplateContainer struct {
+	Name  string         `json:"name,omitempty"`
+	Image ContainerImage `json:"image" api:"required"`
+	ContainerOverride
+}
+
+// ContainerImage identifies an artifact.
+type ContainerImage struct {
+	Image             string            `json:"image" api:"required"` // the artifact's ID
+	StorageMedia      string            `json:"storage_media,omitempty"`
+	WritableLayerSize string            `json:"writable_layer_size,omitempty"`
+	Annotations       map[string]string `json:"annotations,omitempty"`
+}
+
+// Volume declares a volume in a [TemplateCreateRequest].
+type Volume struct {
+	Name   string                     `json:"name"`
+	Source map[string]json.RawMessage `json:"volume_source,omitempty"` // the key "empty_dir" holds an EmptyDir
+}
+
+// EmptyDir is the source of a volume that starts empty.
+type EmptyDir struct {
+	Medium    int    `json:"medium,omitempty"`
+	SizeLimit string `json:"size_limit,omitempty"`
+}
+
+// CreateTemplate creates a template from an existing artifact and waits until it
+// has been distributed to its hosts. r is a [TemplateCreateRequest], or any value
+// that encodes to the same JSON.
+func (c *Client) CreateTemplate(ctx context.Context, r any) (TemplateResponse, error) {
+	return callFor[TemplateResponse](ctx, c, http.MethodPost, "/cube/template", r)
+}

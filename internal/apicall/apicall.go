@@ -1,0 +1,136 @@
+// Package apicall sends requests to Paddock's HTTP APIs and converts error
+// responses to faults. The public client and the role-to-role clients share it,
+// so it may import only the standard library and package fault.
+package apicall
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Caller sends authenticated requests to one server.
+type Caller struct {
+	Base           string // URL without a trailing slash
+	Header, Secret string // the credential
+	Peer           string // the server's role, for error messages
+	HTTP           *http.Client
+	Prepare        func(*http.Request) // if not nil, called before each request
+	Warn           func([]string)      // if not nil, receives the warnings of each response
+}
+
+// NewHTTPClient returns an HTTP client that ignores proxy settings and does not
+// follow redirects. config may be nil.
+func NewHTTPClient(config *tls.Config) *http.Client {
+	return WithoutRedirects(http.Client{Transport: &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+		TLSClientConfig:     config,
+		MaxIdleConnsPerHost: 16,
+		IdleConnTimeout:     time.Minute,
+	}})
+}
+
+// WithoutRedirects returns a copy of c that does not follow redirects. No API
+// call redirects, and following one would disclose the credential to its target.
+func WithoutRedirects(c http.Client) *http.Client {
+	c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &c
+}
+
+// StatusError is a fault together with the HTTP status of the response that caused it.
+type StatusError struct {
+	Status int
+	err    error
+}
+
+func (e *StatusError) Error() string { return e.err.Error() }
+func (e *StatusError) Unwrap() error { return e.err }
+
+// Do sends one request and returns a successful response, whose body the caller
+// must close. An error response becomes its fault, wrapped in a StatusError. An
+// unreachable server is fault.PeerUnavailable.
+func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, contentType string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, c.Base+path, body)
+	if err != nil {
+		return nil, fault.Wrap(fault.InvalidInput, err, "address of the %s", c.Peer)
+	}
+	if contentType != "" {
+		req.Header.Set("Content-Type", contentType)
+	}
+	req.Header.Set(c.Header, c.Secret)
+	if c.Prepare != nil {
+		c.Prepare(req)
+	}
+	resp, err := c.HTTP.Do(req)
+	if err != nil {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		if u, ok := errors.AsType[*url.Error](err); ok {
+			err = u.Err // the URL may contain sensitive values
+		}
+		return nil, fault.Wrap(fault.PeerUnavailable, err, "%s at %s", c.Peer, c.Base)
+	}
+	if resp.StatusCode < http.StatusMultipleChoices {
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	var failure struct {
+		Error *fault.Detail `json:"error"`
+	}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&failure); err != nil || failure.Error == nil {
+		err = fault.New(fault.PeerUnavailable, "%s at %s returned HTTP %d without a Paddock error body; check that the address belongs to a %s", c.Peer, c.Base, resp.StatusCode, c.Peer)
+		return nil, &StatusError{resp.StatusCode, err}
+	}
+	return nil, &StatusError{resp.StatusCode, fault.Parse(*failure.Error, resp.StatusCode)}
+}
+
+// Call sends in as JSON and decodes the response into out. Either may be nil.
+func (c Caller) Call(ctx context.Context, method, path string, in, out any) error {
+	if in == nil {
+		return c.Send(ctx, method, path, nil, "", out)
+	}
+	b, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	return c.Send(ctx, method, path, bytes.NewReader(b), "application/json", out)
+}
+
+// Send sends body and decodes the JSON response into out, which may be nil.
+func (c Caller) Send(ctx context.Context, method, path string, body io.Reader, contentType string, out any) error {
+	resp, err := c.Do(ctx, method, path, body, contentType)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	switch {
+	case c.Warn != nil:
+		var raw json.RawMessage
+		err = json.NewDecoder(resp.Body).Decode(&raw)
+		var envelope struct {
+			Warnings []string `json:"warnings"`
+		}
+		if json.Unmarshal(raw, &envelope) == nil && len(envelope.Warnings) > 0 {
+			c.Warn(envelope.Warnings)
+		}
+		if err == nil && out != nil {
+			err = json.Unmarshal(raw, out)
+		}
+	case out != nil:
+		err = json.NewDecoder(resp.Body).Decode(out)
+	}
+	if err != nil && out != nil {
+		return fault.Wrap(fault.PeerUnavailable, err, "read the response from the %s at %s", c.Peer, c.Base)
+	}
+	return nil
+}
