@@ -43,13 +43,20 @@ func New(address, apiKey string, options ...Option) *Client {
 	c := &Client{caller: apicall.Caller{
 		Base: strings.TrimRight(address, "/"), Header: "X-API-KEY", Secret: apiKey, Peer: "master", HTTP: apicall.NewHTTPClient(nil),
 	}}
-	for _, apply := range options {
-		apply(c)
-	}
-	return c
+	return c.With(options...)
 }
 
-// An Option configures a [Client] in [New].
+// With returns a copy of c with further options applied. The copy shares c's
+// connections unless an option replaces the transport.
+func (c *Client) With(options ...Option) *Client {
+	d := *c
+	for _, apply := range options {
+		apply(&d)
+	}
+	return &d
+}
+
+// An Option configures a [Client].
 type Option func(*Client)
 
 // WithHTTPClient sends requests through a copy of hc that does not follow
@@ -72,7 +79,8 @@ func WithRequestHook(hook func(*http.Request)) Option {
 }
 
 // WithWarningHandler calls handle with the warnings of each response that has
-// any. Concurrent calls of the client call handle concurrently.
+// any. Concurrent calls of the client call handle concurrently. A nil handler
+// ignores warnings, which is the default.
 func WithWarningHandler(handle func(warnings []string)) Option {
 	return func(c *Client) { c.caller.Warn = handle }
 }

@@ -177,16 +177,15 @@ var Seconds = client.Seconds
 // Client is a client.Client with its earlier method names.
 type Client struct {
 	*client.Client
-	base, key string
 }
 
-func NewClient(base, key string) *Client { return &Client{client.New(base, key), base, key} }
+func NewClient(base, key string) *Client { return &Client{client.New(base, key)} }
 
 func (c *Client) OnWarnings(warn func([]string)) *Client {
-	return &Client{client.New(c.base, c.key, client.WithWarningHandler(warn)), c.base, c.key}
+	return &Client{c.With(client.WithWarningHandler(warn))}
 }
 
-func (c *Client) FilesAs(user string) *Client { return &Client{c.Client.FilesAs(user), c.base, c.key} }
+func (c *Client) FilesAs(user string) *Client { return &Client{c.Client.FilesAs(user)} }
 
 func (c *Client) Templates(ctx context.Context) ([]Template, error) {
 	return c.ListTemplates(ctx, TemplateQuery{})
