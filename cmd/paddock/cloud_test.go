@@ -9,17 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
-
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
-	"github.com/paddock-dev/paddock/internal/core/signals"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 // background is a command line that runs beside the test.
@@ -91,45 +82,6 @@ func TestCloudRole(t *testing.T) {
 	for _, b := range []*background{watch, cloud} {
 		if <-b.done; b.code != 0 {
 			t.Errorf("exit status %d:\n%s", b.code, b)
-		}
-	}
-}
-
-func TestServersStopTogetherAfterDrain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hub := signals.New(signals.Options{})
-		var stopping sync.WaitGroup
-		stopping.Add(2)
-		server := serve.Func(func(ctx context.Context) error {
-			if <-ctx.Done(); !hub.Draining() {
-				t.Error("stopped before the drain")
-			}
-			stopping.Done()
-			stopping.Wait() // a deadlock if they are stopped in turn
-			return nil
-		})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		check(t, drainThenStop(hub, server, server).Run(ctx))
-	})
-}
-
-func TestCtlFlagsBecomeRequests(t *testing.T) {
-	t.Setenv("PADDOCK_EPOCH", "7")
-	for line, want := range map[string]proto.Message{
-		"--epoch 2 --operation o --kind sandbox_ensure": &pb.PlanEffectRequest{Epoch: 2, OperationId: "o", Kind: 1},
-		"--sequence 18446744073709551615 --event @-":    &pb.TakeOverNodeEventRequest{Epoch: 7, Sequence: 1<<64 - 1, Event: []byte{0xff}},
-		"--skip-run a,b":                                 &pb.ClaimThreadCommandsRequest{Epoch: 7, Limit: 100, SkipRunIds: []string{"a", "b"}},
-		`--checksums {"k":"v"}`:                          &pb.GrantRevisionUploadRequest{Epoch: 7, Checksums: map[string]string{"k": "v"}},
-		`--events [{"sequence":1}]`:                      &pb.TakeOverThreadEventsRequest{Epoch: 7, Events: []*pb.ThreadEvent{{Sequence: 1}}},
-		`--request {"epoch":3,"idle":true} --idle=false`: &pb.ReportNodeIdleRequest{Epoch: 3},
-	} {
-		c, m := &cobra.Command{}, want.ProtoReflect().Descriptor()
-		addRequestFlags(c, m)
-		check(t, c.ParseFlags(strings.Fields(line)))
-		got, err := (&ctl{app: &app{stdin: strings.NewReader("\xff")}}).readRequest(c.Flags(), m)
-		if err != nil || !proto.Equal(got, want) {
-			t.Errorf("%s: %v, %v", line, got, err)
 		}
 	}
 }

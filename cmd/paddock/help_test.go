@@ -2,14 +2,16 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 )
 
 // every returns all commands that a user sees, a parent before its own.
@@ -24,7 +26,7 @@ func every(c *cobra.Command) []*cobra.Command {
 }
 
 func tree() *cobra.Command {
-	root := (&app{stdout: io.Discard, stderr: io.Discard}).root()
+	root := newRoot(&cli.App{Version: version})
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	return root
@@ -47,7 +49,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 		if !strings.Contains(text, "Usage:\n  "+path) && !strings.Contains(text, "Usage:\n  paddock [command]") {
 			t.Errorf("%s: no usage in\n%s", path, text)
 		}
-		if c.Short == "" || strings.HasSuffix(c.Short, ".") || !strings.Contains(text, strings.TrimSpace(first(c.Long, c.Short))) {
+		if c.Short == "" || strings.HasSuffix(c.Short, ".") || !strings.Contains(text, strings.TrimSpace(cmp.Or(c.Long, c.Short))) {
 			t.Errorf("%s: %q says too little, or ends with a dot", path, c.Short)
 		}
 	}

@@ -1,54 +1,54 @@
-// Command paddock is every role of the system, and its command line.
+// Command paddock is the command line, and runs every server role.
 package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/admincmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/ctlcmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/hostcmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/imagecmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/sandboxcmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/schedulecmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/server"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/templatecmd"
 )
 
 // version is set by the build.
 var version = "dev"
 
-// sameWish is for how long further signals are the first one's echo.
-const sameWish = time.Second
+// duplicateSignalWindow is how long after the first signal further ones are ignored.
+const duplicateSignalWindow = time.Second
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// The first signal asks to stop. What comes right behind it is the same wish,
-	// as timeout(1) sends it twice; later, with the handler gone, one kills.
-	context.AfterFunc(ctx, func() { time.AfterFunc(sameWish, stop) })
+	// The first signal starts a graceful stop. timeout(1) sends it twice, so the handler stays
+	// briefly; after that, a second signal kills the process.
+	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateSignalWindow, stop) })
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-// exitStatus is a command's own status, to be passed on as it is.
-type exitStatus int
-
-func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
-
-// run is the whole program, so that a test can be it. It returns the exit
-// status: that of the failure's class.
+// run executes one command line and returns its exit status.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
-	root := a.root()
-	root.SetArgs(args)
-	root.SetOut(stdout)
-	root.SetErr(stderr)
-	err := root.ExecuteContext(ctx)
-	var own exitStatus
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &own):
-		return int(own)
-	}
-	a.showError(err)
-	return fault.Of(err).Class.Exit
+	a := &cli.App{Version: version, Stdin: stdin, Stdout: stdout, Stderr: stderr}
+	return a.Execute(ctx, newRoot(a), args)
+}
+
+func newRoot(a *cli.App) *cobra.Command {
+	return a.Root(
+		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandboxcmd.Command(a), sandboxcmd.SnapshotCommand(a)}},
+		cli.Group{Title: "Build templates and images", Commands: []*cobra.Command{templatecmd.Command(a), imagecmd.Command(a)}},
+		cli.Group{Title: "Run Paddock", Commands: []*cobra.Command{server.UpCommand(a), admincmd.DoctorCommand(a), admincmd.ConfigCommand(a)}},
+		cli.Group{Title: "Run a single role", Commands: server.RoleCommands(a)},
+		cli.Group{Title: "Operate a cluster", Commands: []*cobra.Command{hostcmd.Command(a), schedulecmd.Command(a), schedulecmd.SimCommand(a), admincmd.AuditCommand(a)}},
+		cli.Group{Title: "Develop a controller", Commands: []*cobra.Command{ctlcmd.Command(a), admincmd.CertsCommand(a)}},
+	)
 }

@@ -67,19 +67,21 @@ func TestInfoShowsTheEndOfTheStartCommand(t *testing.T) {
 
 // Client commands print values with printf, which escapes them.
 func TestCommandsPrintValuesThroughPrintf(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	check(t, err)
+	files, err := filepath.Glob("internal/*/*.go")
+	if len(files) == 0 {
+		t.Fatalf("no source files: %v", err)
+	}
 	set := token.NewFileSet()
 	for _, name := range files {
 		f, err := parser.ParseFile(set, name, nil, 0)
 		check(t, err)
 		hasCommand := slices.ContainsFunc(f.Imports, func(i *ast.ImportSpec) bool { return strings.HasSuffix(i.Path.Value, `/cobra"`) })
-		if !hasCommand || strings.HasSuffix(name, "_test.go") || name == "roles.go" || name == "doctor.go" {
+		if !hasCommand || strings.HasSuffix(name, "_test.go") || name == "internal/server/roles.go" || name == "internal/admincmd/doctor.go" {
 			continue
 		}
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "Fprintf" {
-				t.Errorf("%s: use printf, which escapes control characters", set.Position(s.Pos()))
+				t.Errorf("%s: use cli.Printf, which escapes control characters", set.Position(s.Pos()))
 			}
 			return true
 		})

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,12 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // A remedy that names a command or a flag must name one that exists.
 func TestRemediesNameWhatExists(t *testing.T) {
-	root := (&app{stdout: io.Discard, stderr: io.Discard}).root()
+	root := newRoot(&cli.App{Version: version})
 	all := []*cobra.Command{root}
 	for i := 0; i < len(all); i++ {
 		all = append(all, all[i].Commands()...)

@@ -4,10 +4,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-
-	"github.com/paddock-dev/paddock/internal/controlpb"
 )
 
 func TestRequestScalarsAreTakenAsWritten(t *testing.T) {
@@ -51,19 +47,6 @@ func TestRequestMistakesNameFileLineAndField(t *testing.T) {
 			if x := against(t, http.StatusOK, "{}", text, strings.Fields(command)...); x.code != 2 || x.sent != "" || !strings.Contains(x.stderr, "standard input"+want) {
 				t.Errorf("%s, %q: %+v\nwant %s", command, text, x, want)
 			}
-		}
-	}
-}
-
-func TestCtlMessagesAreReadAsText(t *testing.T) {
-	for text, want := range map[string]string{"\ufeff{\"epoch\": 1}": "", "{\n\"epoch\": 1,\n}": "not JSON (line 3: ", "{\"a\": \"\xe9\"}": "line 1: the text is not UTF-8"} {
-		c := &cobra.Command{}
-		m := (&controlpb.WatchRequest{}).ProtoReflect().Descriptor()
-		addRequestFlags(c, m)
-		check(t, c.Flags().Set("request", "@-"))
-		_, err := (&ctl{app: &app{stdin: strings.NewReader(text)}}).readRequest(c.Flags(), m)
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v; want %q", text, err, want)
 		}
 	}
 }

@@ -9,7 +9,15 @@ import (
 // only those on earlier lines. Names are relative to the root, "." is the root
 // itself, and a name also covers the unlisted packages below it. Every subpackage
 // of a listed root must be covered; roots that are not listed have no order.
-var layers = map[string][][]string{}
+var layers = map[string][][]string{
+	"cmd/paddock": {
+		{"internal/cli"},
+		{"internal/clitest", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/server"},
+		{"internal/templatecmd"},
+		{"internal/sandboxcmd"},
+		{"."},
+	},
+}
 
 // layerOf returns the most specific name in order that covers the package at path,
 // and its line. The line is -1 if no name covers it.

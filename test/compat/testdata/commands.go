@@ -4,15 +4,16 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 )
 
 func init() {
-	printSurface((&app{stdout: io.Discard, stderr: io.Discard}).root())
+	printSurface(newRoot(&cli.App{Version: version}))
 	os.Exit(0)
 }
 

@@ -1,0 +1,84 @@
+package admincmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/certs"
+)
+
+func CertsCommand(a *cli.App) *cobra.Command {
+	var dir string
+	var o certs.Options
+	c := &cobra.Command{Use: "certs", Short: "Issue and list the certificates of the control listener"}
+	c.PersistentFlags().StringVar(&dir, "dir", "", "directory of the certificates (default: secrets/control in the data directory)")
+	issue := &cobra.Command{
+		Use: "issue", Short: "Make a certificate authority, a server and a controller certificate", Args: cli.Args(0, 0),
+		Long: "Make a certificate authority, a server and a controller certificate. Existing ones are kept, unless they\n" +
+			"lack a name or are in the last third of their life. The authority is never replaced. A running server\n" +
+			"uses new files for its next connection.",
+		Example: "  paddock certs issue --host cloud.example.com\n  paddock certs issue --controller east-1",
+		RunE: func(*cobra.Command, []string) error {
+			l, err := a.Load()
+			if err != nil {
+				return err
+			}
+			dir, o.Identity = cmp.Or(dir, string(cli.CertsDir(l.Config))), cmp.Or(o.Identity, l.Control.ControllerIdentity)
+			if err := certs.Dir(dir).Ensure(o); err != nil {
+				return err
+			}
+			return showCerts(a, dir)
+		},
+	}
+	f := issue.Flags()
+	f.StringSliceVar(&o.Hosts, "host", nil, "DNS name or IP address to add to the server certificate")
+	f.StringVar(&o.Identity, "identity", "", "SPIFFE ID of the controller (default: control.controller_identity)")
+	f.StringVar(&o.Holder, "controller", "", "bind the controller certificate to this controller id")
+	f.DurationVar(&o.Life, "life", certs.DefaultLife, "validity of new certificates")
+	c.AddCommand(issue, &cobra.Command{
+		Use: "list", Short: "Show the names and expiry of the certificates", Args: cli.Args(0, 0),
+		RunE: func(*cobra.Command, []string) error {
+			l, err := a.Load()
+			if err != nil {
+				return err
+			}
+			return showCerts(a, cmp.Or(dir, string(cli.CertsDir(l.Config))))
+		},
+	})
+	return c
+}
+
+func showCerts(a *cli.App, dir string) error {
+	type row struct {
+		File       string    `json:"file"`
+		Names      []string  `json:"names"`
+		Controller string    `json:"controller,omitempty"`
+		Expires    time.Time `json:"expires"`
+	}
+	files, err := filepath.Glob(filepath.Join(dir, "*.crt"))
+	if len(files) == 0 {
+		return &fault.Error{Code: fault.NoSuchThing, Message: "no certificates in " + dir, Cause: err, Remedy: "run `paddock certs issue`"}
+	}
+	var rows []row
+	for _, file := range files {
+		c, err := certs.Read(file)
+		if err != nil {
+			return err
+		}
+		rows = append(rows, row{file, certs.Names(c), certs.Holder(c), c.NotAfter})
+	}
+	return a.Show(rows, func(w io.Writer) {
+		fmt.Fprintln(w, "FILE\tEXPIRES\tCONTROLLER\tNAMES")
+		for _, r := range rows {
+			cli.Printf(w, "%s\t%s\t%s\t%s\n", r.File, r.Expires.Format(time.RFC3339), cmp.Or(r.Controller, "-"), cmp.Or(strings.Join(r.Names, ","), "-"))
+		}
+	})
+}

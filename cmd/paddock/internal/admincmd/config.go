@@ -1,0 +1,56 @@
+package admincmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+)
+
+func ConfigCommand(a *cli.App) *cobra.Command {
+	c := &cobra.Command{Use: "config", Short: "Look at the configuration"}
+	c.AddCommand(&cobra.Command{
+		Use: "show", Short: "Print every setting, who gave its value, and what is wrong with it", Args: cli.Args(0, 0),
+		Long: "Print every setting and who gave its value: the default, a line of the file, a variable of the environment, the\n" +
+			"command line, or derived from others. Secrets are hidden. With -o yaml the output is a configuration file.\n" +
+			"Every fault is listed, and the exit status is then not 0.",
+		RunE: func(*cobra.Command, []string) error {
+			l, err := a.Load()
+			for _, n := range l.Notices {
+				cli.Printf(a.Stderr, "Notice: %s\n", n)
+			}
+			return errors.Join(err, showConfig(a, l))
+		},
+	})
+	return c
+}
+
+func showConfig(a *cli.App, l *config.Loaded) error {
+	if a.Output == "yaml" {
+		b, err := l.YAML()
+		if err != nil {
+			return err
+		}
+		_, err = a.Stdout.Write(b)
+		return err
+	}
+	all := l.Settings()
+	return a.Show(all, func(w io.Writer) {
+		fmt.Fprintln(w, "KEY\tVALUE\tSOURCE")
+		for _, s := range all {
+			value := fmt.Sprint(s.Value)
+			if list, ok := s.Value.([]string); ok {
+				value = strings.Join(list, ",")
+			}
+			if value == "" {
+				value = "-"
+			}
+			cli.Printf(w, "%s\t%s\t%s\n", s.Key, value, s.Source)
+		}
+	})
+}

@@ -1,0 +1,276 @@
+// Package admincmd implements `paddock doctor`, `config`, `audit` and `certs`.
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
+	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
+	"github.com/paddock-dev/paddock/internal/cubelet/probe"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/datadir"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/rootfs"
+)
+
+// The minimum fits one sandbox of the default size and its image; the recommended amounts fit
+// several.
+const (
+	minDisk, recommendedDisk     = 2 << 30, 10 << 30
+	minMemory, recommendedMemory = 512 << 20, 2 << 30
+)
+
+// finding is the result of one check.
+type finding struct {
+	Check  string `json:"check"`
+	OK     bool   `json:"ok"`
+	Needed bool   `json:"needed"` // false: Paddock runs without it
+	Detail string `json:"detail"`
+	Remedy string `json:"remedy,omitempty"`
+	// TimedOut means that the check did not finish, so the feature may well be there.
+	TimedOut bool `json:"timed_out,omitempty"`
+	// Commands are the shell commands in Remedy, one by one.
+	Commands []string `json:"commands,omitempty"`
+}
+
+func (f finding) status() string {
+	switch {
+	case f.OK:
+		return "ok"
+	case f.TimedOut:
+		return "TIMEOUT"
+	case f.Needed:
+		return "FAILED"
+	}
+	return "note"
+}
+
+func DoctorCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "doctor", Short: "Check whether this machine can run Paddock as it is configured", Args: cli.Args(0, 0),
+		Long: "Check whether this machine can run Paddock as it is configured, all roles on it. What the kernel must do is tried,\n" +
+			"in namespaces that end with the check; nothing is left behind. The exit status is 0 when nothing that is needed failed.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			list := runChecks(c.Context(), a)
+			bad := 0
+			for _, f := range list {
+				if f.Needed && !f.OK {
+					bad++
+				}
+			}
+			err := a.Show(list, func(w io.Writer) {
+				fmt.Fprintln(w, "STATUS\tCHECK\tDETAIL\tREMEDY")
+				for _, f := range list {
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", f.status(), f.Check, cli.OneLine(f.Detail), f.Remedy)
+				}
+			})
+			if err == nil && bad > 0 {
+				err = fault.New(fault.MachineUnfit, "%d of %d checks failed", bad, len(list))
+			}
+			return err
+		},
+	}
+}
+
+// runChecks runs every check. An invalid configuration is one more finding, and the other checks
+// use its valid settings.
+func runChecks(ctx context.Context, a *cli.App) []finding {
+	l, err := a.Load()
+	why := ""
+	if err != nil {
+		why = fault.Describe(err).Cause
+	}
+	list := []finding{
+		newFinding("configuration", err == nil, cmp.Or(why, "no faults"), "correct what is named; `paddock config show` prints every setting and who gave it"),
+		newFinding("root", os.Geteuid() == 0, fmt.Sprintf("uid %d", os.Geteuid()), "run it as root: the cubelet mounts images and makes namespaces"),
+	}
+	list = append(list, checkKernel(ctx, l.Config)...)
+	list = append(list, checkPrograms(ctx, l.Config)...)
+	list = append(list, checkAddresses(ctx, l.Config)...)
+	return append(list, checkResources(l.Config)...)
+}
+
+func newFinding(check string, ok bool, detail, remedy string) finding {
+	f := finding{Check: check, OK: ok, Needed: true, Detail: detail}
+	if !ok {
+		f.Remedy = remedy
+	}
+	return f
+}
+
+// findingFromError returns the finding of a check that returned err.
+func findingFromError(check string, err error, good, remedy string) finding {
+	if errors.Is(err, probe.ErrTimeout) {
+		f := newFinding(check, false, err.Error(), "the machine may be overloaded, or the program hangs; run `paddock doctor` again")
+		f.TimedOut = true
+		return f
+	}
+	if err != nil {
+		return newFinding(check, false, err.Error(), remedy)
+	}
+	return newFinding(check, true, good, "")
+}
+
+const inContainer = "; in a container, run it privileged"
+
+func checkKernel(ctx context.Context, c config.Config) []finding {
+	kind, groups := cgroup.Check()
+	overlay := findingFromError("overlay", probe.Overlay(), "overlay filesystems can be mounted", "gVisor does without; other runtimes need CONFIG_OVERLAY_FS")
+	overlay.Needed = slices.Contains(c.Cubelet.Drivers, host.DriverOCI)
+	return []finding{
+		findingFromError("namespaces", probe.Namespaces(), "mount, network, pid, ipc and uts can be made", "the kernel needs CONFIG_NAMESPACES and its kinds"+inContainer),
+		findingFromError("cgroups", groups, kind+" with memory, cpu, pids", "mount cgroup v2, or the v1 controllers memory, cpu and pids, writable"+inContainer),
+		findingFromError("loop devices, ext4", probe.Image(os.TempDir()), "an image can be mounted read-only", "modprobe loop ext4; the kernel needs CONFIG_BLK_DEV_LOOP and CONFIG_EXT4_FS"+inContainer),
+		findingFromError("network pairs", probe.Veth(), "a veth pair can be made", "modprobe veth; the kernel needs CONFIG_VETH"),
+		findingFromError("packet filter", probe.Rules(ctx), "the rules that shut sandboxes in can be laid", "apt-get install nftables; the kernel needs CONFIG_NF_TABLES_INET, CONFIG_NFT_REJECT_INET and CONFIG_NFT_CT"),
+		findingFromError("network barrier", probe.Barrier(), "sandboxes stay isolated when the nftables rules are flushed", "modprobe -a sch_ingress cls_bpf; the kernel needs CONFIG_BPF_SYSCALL, CONFIG_NET_SCH_INGRESS and CONFIG_NET_CLS_BPF"+inContainer),
+		overlay,
+	}
+}
+
+// checkPrograms checks the guest binary and the runtime of each enabled driver.
+func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
+	for _, driver := range c.Cubelet.Drivers {
+		switch driver {
+		case host.DriverRunsc:
+			version, err := probe.Runtime(ctx, c.Cubelet.Runsc)
+			list = append(list, findingFromError("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` makes bin/runsc; or name one by cubelet.runsc"))
+		case host.DriverOCI:
+			version, err := probe.Runc(ctx, c.Cubelet.Runc)
+			list = append(list, findingFromError("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or name one by cubelet.runc"))
+		case host.DriverMicroVM:
+			vm := c.Cubelet.MicroVM
+			list = append(list, findingFromError("driver microvm", microvm.Installed(vm), vm.QEMU+", "+vm.KernelDir, "scripts/setup.sh microvm; see cubelet.microvm"))
+		}
+	}
+	guest := c.TemplateCenter.GuestBinary
+	return append(list, findingFromError("guest", probe.Guest(guest), guest, "`make build` makes bin/paddock-guest; or name one by templatecenter.guest_binary"))
+}
+
+func checkAddresses(ctx context.Context, c config.Config) []finding {
+	list := []finding{
+		checkPort(ctx, c.DataDir, "master", "master.listen", c.Master.Listen),
+		checkPort(ctx, c.DataDir, "templatecenter", "templatecenter.listen", c.TemplateCenter.Listen),
+		checkPort(ctx, c.DataDir, "cubelet", "cubelet.listen", c.Cubelet.Listen),
+		checkPort(ctx, c.DataDir, "proxy", "proxy.listen", c.Proxy.Listen),
+		checkPort(ctx, c.DataDir, "cloud", "control.grpc_addr", c.Control.GRPCAddr),
+		checkPort(ctx, c.DataDir, "cloud", "control.http_addr", c.Control.HTTPAddr),
+	}
+	subnet, err := netip.ParsePrefix(c.Cubelet.Subnet)
+	if err == nil && subnet.Addr().Is4() {
+		pool := network.New(cubelet.Tag(c.DataDir), subnet)
+		list = append(list, checkFirewall(ctx, pool))
+		_, err = pool.Reserve("doctor")
+	}
+	return append(list, findingFromError("cubelet.subnet", err, c.Cubelet.Subnet+" has addresses that this machine does not use", "choose another network by cubelet.subnet"))
+}
+
+// checkFirewall looks for other programs' chains that drop sandbox traffic. Most such chains do not
+// affect sandboxes without egress.
+func checkFirewall(ctx context.Context, pool *network.Pool) finding {
+	const check = "host firewall"
+	blocks, err := probe.Firewall(ctx, pool)
+	if len(blocks) == 0 {
+		f := findingFromError(check, err, "no chain of another program drops sandbox traffic", "run it as root, with nft installed")
+		f.Needed = f.OK
+		return f
+	}
+	commands := firewall.Commands(blocks)
+	f := newFinding(check, false, firewall.Describe(blocks), strings.Join(commands, " && "))
+	f.Commands = commands
+	f.Needed = slices.ContainsFunc(blocks, func(b firewall.Block) bool { return b.Traffic == firewall.Replies })
+	return f
+}
+
+// checkPort checks that a role can listen on address, or already does.
+func checkPort(ctx context.Context, dir, role, key, address string) finding {
+	l, err := serve.Listen(ctx, key, address)
+	switch {
+	case err == nil:
+		return findingFromError(key, l.Close(), address+" is free", "try again")
+	case !errors.Is(err, syscall.EADDRINUSE):
+		return newFinding(key, false, fault.Describe(err).Cause, "choose another address for "+key)
+	}
+	pid, name := portOwner(address)
+	switch {
+	case pid == 0:
+		return newFinding(key, false, address+" is taken", "stop who listens there, or choose another address for "+key)
+	case pid == datadir.Holder(dir, role):
+		return newFinding(key, true, fmt.Sprintf("%s is held by paddock itself, process %d", address, pid), "")
+	}
+	return newFinding(key, false, fmt.Sprintf("%s is held by process %d (%s)", address, pid, name), "stop that process, or choose another address for "+key)
+}
+
+func portOwner(address string) (pid int, name string) {
+	_, text, err := net.SplitHostPort(address)
+	if err != nil {
+		return 0, ""
+	}
+	n, err := net.LookupPort("tcp", text)
+	if err != nil {
+		return 0, ""
+	}
+	return probe.Holder(uint16(n)) //nolint:gosec // a port
+}
+
+func checkResources(c config.Config) []finding {
+	can := c.DataDir + " can be written"
+	if _, err := os.Stat(c.DataDir); err != nil {
+		can = c.DataDir + " can be made"
+	}
+	list := []finding{findingFromError("data directory", datadir.Look(c.DataDir), can, "choose a writable directory of its own with --data-dir")}
+	for _, d := range []struct{ key, path string }{{"templatecenter.work_dir", c.TemplateCenter.WorkDir}, {"artifact_store.dir", c.ArtifactStore.Dir}} {
+		if inside, err := filepath.Rel(c.DataDir, d.path); err != nil || !filepath.IsLocal(inside) {
+			list = append(list, findingFromError(d.key, unix.Access(datadir.Existing(d.path), unix.W_OK), d.path+" can be written", "choose a writable directory by "+d.key))
+		}
+	}
+	disk, err := rootfs.FreeBytes(datadir.Existing(c.DataDir))
+	list = append(list, checkAmount("disk", "free for "+c.DataDir, disk, err, minDisk, recommendedDisk, "free space there, or choose another --data-dir"))
+	memory, err := availableMemory()
+	return append(list, checkAmount("memory", "available", memory, err, minMemory, recommendedMemory, "stop something, or take a larger machine"))
+}
+
+// checkAmount fails below least, and adds a note below good.
+func checkAmount(check, what string, have int64, err error, least, good int64, remedy string) finding {
+	if err != nil {
+		return newFinding(check, false, err.Error(), remedy)
+	}
+	f := newFinding(check, have >= good, fmt.Sprintf("%d MiB %s; at least %d are needed, %d are good", have>>20, what, least>>20, good>>20), remedy)
+	f.Needed = f.OK || have < least
+	return f
+}
+
+// availableMemory returns the number of bytes that can be allocated without swapping.
+func availableMemory() (int64, error) {
+	b, err := os.ReadFile("/proc/meminfo")
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(string(b)) {
+		var kib int64
+		if _, err := fmt.Sscanf(line, "MemAvailable: %d kB", &kib); err == nil {
+			return kib << 10, nil
+		}
+	}
+	return 0, errors.New("/proc/meminfo has no MemAvailable")
+}

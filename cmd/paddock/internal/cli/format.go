@@ -1,0 +1,29 @@
+package cli
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+func JoinOrDash(list []string) string { return OrDash(strings.Join(list, ",")) }
+
+func FormatLabels(labels map[string]string) string {
+	var words []string
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		words = append(words, key+"="+labels[key])
+	}
+	return strings.Join(words, ",")
+}
+
+// OneLine flattens s to fit one table cell.
+func OneLine(s string) string {
+	return strings.NewReplacer("\n", "; ", "\t", " ", "\r", "").Replace(strings.TrimSpace(s))
+}

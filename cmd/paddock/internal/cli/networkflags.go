@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+// NetworkFlags are the flags of a sandbox's network policy.
+type NetworkFlags struct {
+	internet    bool
+	allow, deny []string
+	closed      bool
+	// Separate variables, because the first use of a flag resets its variable.
+	allowCIDR, denyCIDR []string
+}
+
+func (n *NetworkFlags) AddTo(c *cobra.Command) {
+	f := c.Flags()
+	f.BoolVar(&n.internet, "allow-internet-access", false, "let sandboxes reach every public address")
+	f.StringSliceVar(&n.allow, "allow-out", nil, "domain (also *.example.com), address or network that sandboxes may reach; private ones only by address")
+	f.BoolVar(&n.closed, "no-public-traffic", false, "the proxy asks for the traffic token of a sandbox, and its guest for its own; -o json shows both")
+	f.StringSliceVar(&n.deny, "deny-out", nil, "domain, address or network that they may not reach, unless --allow-out has it")
+	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "the same as --allow-out")
+	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "the same as --deny-out")
+}
+
+// Config returns the network policy, or nil if no network flag was given.
+func (n *NetworkFlags) Config(a *App, c *cobra.Command) *cubeapi.NetworkConfig {
+	given := c.Flags().Changed("allow-internet-access")
+	allow, deny := slices.Concat(n.allow, n.allowCIDR), slices.Concat(n.deny, n.denyCIDR)
+	if !given && len(allow)+len(deny) == 0 && !n.closed {
+		return nil
+	}
+	for _, entry := range allow {
+		a.warnHostBits("--allow-out", entry)
+	}
+	for _, entry := range deny {
+		a.warnHostBits("--deny-out", entry)
+	}
+	config := &cubeapi.NetworkConfig{AllowOut: allow, DenyOut: deny}
+	if given {
+		config.AllowInternetAccess = &n.internet
+	}
+	if n.closed {
+		public := false
+		config.AllowPublicTraffic = &public
+	}
+	return config
+}
+
+// warnHostBits reports a network such as 192.0.2.7/24, which covers more than the
+// address in it.
+func (a *App) warnHostBits(where, entry string) {
+	if p, err := netip.ParsePrefix(entry); err == nil && p != p.Masked() {
+		a.Warnf("%s: %s means the whole network %s; for that one address write %s", where, entry, p.Masked(), p.Addr())
+	}
+}

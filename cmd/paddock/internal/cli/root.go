@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// WideAnnotation is the annotation of commands that support -o wide.
+const WideAnnotation = "wide"
+
+// ExitStatus is an error that sets the process's exit status and prints nothing.
+type ExitStatus int
+
+func (e ExitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
+
+// Group is a section of the root command's help.
+type Group struct {
+	Title    string
+	Commands []*cobra.Command
+}
+
+// Execute runs a command line, prints any error, and returns the exit status, which
+// is that of the error's fault class.
+func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
+	root.SetArgs(args)
+	root.SetOut(a.Stdout)
+	root.SetErr(a.Stderr)
+	err := root.ExecuteContext(ctx)
+	var status ExitStatus
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &status):
+		return int(status)
+	}
+	a.printError(err)
+	return fault.Of(err).Class.Exit
+}
+
+// Root returns the root command with the global flags and the given subcommands.
+func (a *App) Root(groups ...Group) *cobra.Command {
+	c := &cobra.Command{
+		Use: "paddock", Short: "A self-hosted platform that gives AI agents a place to work",
+		Version: a.Version, SilenceErrors: true, SilenceUsage: true,
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
+			if v := os.Getenv("PADDOCK_OUTPUT"); v != "" && !c.Flags().Changed("output") {
+				a.Output = v
+			}
+			if a.Output == "wide" && c.Annotations[WideAnnotation] != "" {
+				a.Wide, a.Output = true, "table"
+			}
+			if a.Output != "table" && a.Output != "json" && a.Output != "yaml" {
+				return fault.New(fault.InvalidInput, "--output %q: must be table, json or yaml", a.Output)
+			}
+			return nil
+		},
+	}
+	f := c.PersistentFlags()
+	f.StringVar(&a.ConfigFile, "config", "", "configuration file (default: the one that PADDOCK_CONFIG names, if any)")
+	f.StringVar(&a.DataDir, "data-dir", "", "data directory (default: PADDOCK_DATA_DIR, else /var/lib/paddock)")
+	f.StringVar(&a.address, "address", "", "URL of the master (default: PADDOCK_ADDRESS, else what \"paddock up\" left in the data directory)")
+	f.StringVar(&a.apiKey, "api-key", "", "API key (default: PADDOCK_API_KEY, else as for --address)")
+	f.StringVarP(&a.Output, "output", "o", "table", "table, json or yaml; PADDOCK_OUTPUT names another default")
+	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fault.Wrap(fault.InvalidInput, err, "command line") })
+	for _, g := range groups {
+		c.AddGroup(&cobra.Group{ID: g.Title, Title: g.Title + ":"})
+		for _, sub := range g.Commands {
+			sub.GroupID = g.Title
+			c.AddCommand(sub)
+		}
+	}
+	c.InitDefaultCompletionCmd()
+	addUsageErrors(c)
+	normalizeFlags(c)
+	return c
+}
+
+// addUsageErrors gives a fault code to the usage errors that cobra would report itself: unknown
+// commands, and extra arguments to its completion commands.
+func addUsageErrors(c *cobra.Command) {
+	if c.HasSubCommands() && c.RunE == nil {
+		c.Args, c.SuggestionsMinimumDistance = cobra.ArbitraryArgs, 2
+		c.RunE = func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return c.Help()
+			}
+			remedy := "`" + c.CommandPath() + " --help` lists what there is"
+			if near := c.SuggestionsFor(args[0]); len(near) > 0 {
+				remedy = "is it " + strings.Join(near, ", ") + "? " + remedy
+			}
+			return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("%s has no command %q", c.CommandPath(), args[0]), Remedy: remedy}
+		}
+	} else if c.Parent() != nil && c.Parent().Name() == "completion" {
+		c.Args = Args(0, 0)
+	}
+	for _, sub := range c.Commands() {
+		addUsageErrors(sub)
+	}
+}
+
+// Args accepts low to high arguments, and fails with invalid_input otherwise. A negative high means
+// no limit.
+func Args(low, high int) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if len(args) < low || high >= 0 && len(args) > high {
+			return fault.New(fault.InvalidInput, "%s: %d arguments; usage: %s", c.CommandPath(), len(args), c.UseLine())
+		}
+		return nil
+	}
+}
+
+// ForEach calls do for every item, even after a failure, and joins the errors.
+func ForEach(list []string, do func(string) error) error {
+	var errs []error
+	for _, one := range list {
+		errs = append(errs, do(one))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,148 @@
+// Package hostcmd implements `paddock host`.
+package hostcmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/host"
+)
+
+func Command(a *cli.App) *cobra.Command {
+	c := &cobra.Command{Use: "host", Short: "Look at the hosts, and say which may be used"}
+	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List hosts, and why each is in or out", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			all, err := api.Hosts(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.Show(all, func(w io.Writer) { printHosts(a, w, all) })
+		})
+	}, Long: "List hosts, and why each is in or out. -o wide has zone, what was measured, and the quota.", Annotations: map[string]string{cli.WideAnnotation: "true"}}
+	info := &cobra.Command{Use: "info HOST", Short: "Show one host", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			h, err := api.Host(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(h, func(w io.Writer) { printHost(w, h) })
+		})
+	}}
+	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a))
+	return c
+}
+
+func printHosts(a *cli.App, w io.Writer, all []cubeapi.Host) {
+	head := "NODE_ID\tIP\tTYPE\tHEALTH\tCPU\tMEMORY_MIB\tSANDBOXES\tCREATING\tTEMPLATES"
+	if a.Wide {
+		head += "\tZONE\tLOAD\tDISK\tQUOTA\tLABELS"
+	}
+	_, _ = io.WriteString(w, head+"\tREASON\n") // w is an in-memory buffer
+	for _, h := range all {
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%d/%dm\t%d/%d\t%d/%d\t%s\t%d", h.NodeID, h.HostIP, h.InstanceType, h.Health, h.Allocated.MilliCPU, h.Allocatable.MilliCPU,
+			h.Allocated.MemBytes>>20, h.Allocatable.MemBytes>>20, h.Sandboxes, h.Allocatable.Slots, formatCreating(h.Usage), len(h.Artifacts))
+		if a.Wide {
+			cli.Printf(w, "\t%s\t%.1f\t%.0f%%\t%s\t%s", h.Zone, h.Usage.CPULoad, h.Usage.StorageDisk, formatQuotaRevision(h.Quota), cli.FormatLabels(h.Labels))
+		}
+		cli.Printf(w, "\t%s\n", cli.OneLine(h.Reason))
+	}
+}
+
+// formatCreating returns the number of creates in progress, and their limit if there is one.
+func formatCreating(u cubeapi.HostUsage) string {
+	if u.CreateLimit == 0 {
+		return fmt.Sprint(u.Creating)
+	}
+	return fmt.Sprintf("%d/%d", u.Creating, u.CreateLimit)
+}
+
+func formatQuotaRevision(q *cubeapi.HostQuotaState) string {
+	switch {
+	case q == nil:
+		return "-"
+	case q.Drift:
+		return fmt.Sprintf("%d>%d", q.AppliedRevision, q.Desired.Revision)
+	}
+	return fmt.Sprint(q.Desired.Revision)
+}
+
+func printHost(w io.Writer, h *cubeapi.Host) {
+	line := func(name, format string, values ...any) {
+		cli.Printf(w, "%s:\t"+format+"\n", append([]any{name}, values...)...)
+	}
+	optional := func(name, value string) {
+		if value != "" {
+			line(name, "%s", value)
+		}
+	}
+	line("node_id", "%s", h.NodeID)
+	line("address", "%s:%d", h.HostIP, h.GRPCPort)
+	line("instance_type", "%s", h.InstanceType)
+	optional("drivers", strings.Join(h.Drivers, ", "))
+	optional("default_driver", h.DefaultDriver)
+	optional("version", h.Version)
+	line("health", "%s", h.Health)
+	optional("reason", cli.OneLine(h.Reason))
+	line("cordoned", "%v", h.Cordoned)
+	if d := h.Drain; d != nil {
+		line("drain", "%s", formatDrain(d))
+	}
+	optional("zone", h.Zone)
+	optional("cluster_label", h.ClusterLabel)
+	optional("labels", cli.FormatLabels(h.Labels))
+	optional("cpu_type", h.Usage.CPUType)
+	for _, f := range []struct {
+		name  string
+		value host.Resources
+	}{{"capacity", h.Capacity}, {"allocatable", h.Allocatable}, {"allocated", h.Allocated}} {
+		line(f.name, "%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes", f.value.MilliCPU, f.value.MemBytes>>20, f.value.DiskBytes>>20, f.value.Slots)
+	}
+	line("sandboxes", "%d", h.Sandboxes)
+	line("creating", "%s", formatCreating(h.Usage))
+	line("templates", "%d", len(h.Artifacts))
+	line("cpu", "%.0f%%, load %.2f", h.CPUUtil, h.Usage.CPULoad)
+	line("memory_used", "%d MiB", h.Usage.MemUsedMiB)
+	line("disk_used", "%.0f%% data, %.0f%% storage, %.0f%% system", h.Usage.DataDisk, h.Usage.StorageDisk, h.Usage.SysDisk)
+	line("revision", "%d", h.Revision)
+	if q := h.Quota; q != nil {
+		line("quota", "%s", formatQuota(q))
+	}
+	optional("registered_at", h.RegisteredAt)
+	optional("heartbeat_at", h.HeartbeatAt)
+}
+
+func formatDrain(d *cubeapi.HostDrain) string {
+	parts := fmt.Sprintf("%s, %d sandboxes left", d.State, d.Left)
+	if d.DeadlineAt != "" {
+		parts += ", until " + d.DeadlineAt
+	}
+	if d.Force {
+		parts += ", by force"
+	}
+	return parts
+}
+
+// formatQuota describes a quota and whether the host has applied it.
+func formatQuota(q *cubeapi.HostQuotaState) string {
+	parts := []string{fmt.Sprintf("revision %d", q.Desired.Revision)}
+	for _, f := range []struct {
+		value  *int64
+		format string
+		unit   int64
+	}{
+		{q.Desired.MilliCPU, "%dm CPU", 1}, {q.Desired.MemBytes, "%d MiB memory", 1 << 20}, {q.Desired.DiskBytes, "%d MiB disk", 1 << 20}, {q.Desired.Slots, "%d sandboxes", 1}, {q.Desired.CreateLimit, "%d creates at once", 1},
+	} {
+		if f.value != nil {
+			parts = append(parts, fmt.Sprintf(f.format, *f.value/f.unit))
+		}
+	}
+	if q.Drift {
+		parts = append(parts, fmt.Sprintf("the host still follows revision %d", q.AppliedRevision))
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,107 @@
+package hostcmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// quotaFlags are changes to a quota. A flag that is not given leaves its limit unchanged.
+type quotaFlags struct {
+	cpu, memory, disk  string
+	sandboxes, creates int64
+	reset              bool
+	expected           int64
+}
+
+func quotaCommand(a *cli.App) *cobra.Command {
+	var q quotaFlags
+	c := &cobra.Command{
+		Use: "quota HOST", Short: "Show or change what a host lets sandboxes have",
+		Long: "Show or change what a host lets sandboxes have. What is not said stays as it is; --reset first leaves all to the host.\n" +
+			"The host follows it with its next report. Sandboxes that run stay, also when they have more than the quota.",
+		Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				h, err := api.Host(c.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				changed := false
+				for _, name := range []string{"cpu", "memory", "disk", "sandboxes", "creates", "reset"} {
+					changed = changed || c.Flags().Changed(name)
+				}
+				if changed {
+					r, err := q.request(c, h.Quota)
+					if err != nil {
+						return err
+					}
+					if h, err = api.SetQuota(c.Context(), args[0], r); err != nil {
+						return err
+					}
+				}
+				state := h.Quota
+				if state == nil {
+					state = &cubeapi.HostQuotaState{}
+				}
+				return a.Show(state, func(w io.Writer) {
+					cli.Printf(w, "quota:\t%s\nallocatable:\t%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes\n", formatQuota(state), h.Allocatable.MilliCPU, h.Allocatable.MemBytes>>20, h.Allocatable.DiskBytes>>20, h.Allocatable.Slots)
+				})
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&q.cpu, "cpu", "", "cores or thousandths, such as 16 or 1500m")
+	f.StringVar(&q.memory, "memory", "", "such as 64Gi")
+	f.StringVar(&q.disk, "disk", "", "such as 500Gi")
+	f.Int64Var(&q.sandboxes, "sandboxes", 0, "sandboxes at once")
+	f.Int64Var(&q.creates, "creates", 0, "creates at once; 0: any number")
+	f.BoolVar(&q.reset, "reset", false, "leave to the host what no other flag says")
+	f.Int64Var(&q.expected, "expected-revision", 0, "refuse if the quota is at another revision (default: the one that is there when the command begins)")
+	return c
+}
+
+// request applies the flags to the current quota.
+func (q *quotaFlags) request(c *cobra.Command, now *cubeapi.HostQuotaState) (cubeapi.HostQuotaRequest, error) {
+	var current cubeapi.HostQuota
+	if now != nil {
+		current = now.Desired
+	}
+	r := cubeapi.HostQuotaRequest{ExpectedRevision: current.Revision}
+	if !q.reset {
+		r.MilliCPU, r.MemBytes, r.DiskBytes, r.Slots, r.CreateConcurrentNum = current.MilliCPU, current.MemBytes, current.DiskBytes, current.Slots, current.CreateLimit
+	}
+	isSet := c.Flags().Changed
+	if isSet("expected-revision") {
+		r.ExpectedRevision = q.expected
+	}
+	if isSet("sandboxes") {
+		r.Slots = &q.sandboxes
+	}
+	if isSet("creates") {
+		r.CreateConcurrentNum = &q.creates
+	}
+	for _, f := range []struct {
+		name, text string
+		to         **int64
+		read       func(string) (int64, error)
+	}{
+		{"cpu", q.cpu, &r.MilliCPU, sandbox.MilliCPU},
+		{"memory", q.memory, &r.MemBytes, func(s string) (int64, error) { return sandbox.Bytes(s, "Mi") }},
+		{"disk", q.disk, &r.DiskBytes, func(s string) (int64, error) { return sandbox.Bytes(s, "Mi") }},
+	} {
+		if !isSet(f.name) {
+			continue
+		}
+		n, err := f.read(f.text)
+		if err != nil {
+			return r, fmt.Errorf("--%s: %w", f.name, err)
+		}
+		*f.to = &n
+	}
+	return r, nil
+}

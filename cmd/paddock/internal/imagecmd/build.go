@@ -1,0 +1,280 @@
+package imagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/rootfs"
+	"github.com/paddock-dev/paddock/internal/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+type buildOptions struct {
+	request             rootfs.Request
+	out, receipt, cache string
+	passwordIn          bool
+}
+
+func buildCommand(a *cli.App) *cobra.Command {
+	var b buildOptions
+	c := &cobra.Command{
+		Use: "build --image REF --out FILE", Short: "Make an ext4 image of a container image", Args: cli.Args(0, 0),
+		Long: `Makes an ext4 image of a container image, straight from its layers: nothing is
+unpacked, mounted or run, and no root is needed. The same image gives the same
+bytes on every machine.
+
+REF is one of
+  registry.example/name:tag          or name@sha256:...; https, or plain http where listed
+  oci:DIRECTORY[:TAG|@DIGEST]        an OCI layout
+  docker-archive:FILE[:NAME:TAG]     what "docker save" writes
+
+What an image may hold is templatecenter.image_limits and image_policy of the
+configuration, how long it may take templatecenter.build_timeout. Without --registry-username the docker configuration is asked for credentials.
+FILE appears whole or not at all, and nothing else is left behind.`,
+		Example: `  paddock image build --image registry.example/app:1 --out app.ext4 --receipt app.json
+  paddock image build --image oci:layout:app --out app.ext4 --cache ~/.cache/paddock
+  paddock image build --image 127.0.0.1:5000/app --insecure-registry 127.0.0.1:5000 --out app.ext4 -o json`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := b.check(); err != nil {
+				return err
+			}
+			if b.passwordIn {
+				var err error
+				if b.request.Auth.Password, err = a.ReadPassword(); err != nil {
+					return err
+				}
+			}
+			return buildImage(c.Context(), a, b)
+		},
+	}
+	f, r := c.Flags(), &b.request
+	f.StringVar(&r.Reference, "image", "", "`REF` of the image, as above (required)")
+	f.StringVar(&b.out, "out", "", "`FILE` to write; one that exists is replaced (required)")
+	f.StringVar(&b.receipt, "receipt", "", "`FILE` for the receipt: what the image was made of, and its hashes")
+	f.StringVar(&r.Platform, "platform", "", "platform of an index, such as linux/arm64 (default: this machine's)")
+	f.StringVar(&r.Auth.Username, "registry-username", "", "user of the registry")
+	f.BoolVar(&b.passwordIn, "registry-password-stdin", false, "read the password from standard input")
+	f.StringSliceVar(&r.InsecureRegistries, "insecure-registry", nil, "registry that may be reached by plain HTTP, as `HOST:PORT`; may be repeated")
+	f.StringVar(&b.cache, "cache", "", "`DIR` that keeps layers for the next build (default: none are kept)")
+	f.StringVar(&r.GuestPath, "guest", "", "paddock-guest binary to put in as templates have it (default: none)")
+	f.StringVar(&r.EgressCA, "egress-ca", "", "PEM `FILE` of certificates to put into the image's trust stores (default: none)")
+	f.StringVar(&r.WorkDir, "work-dir", "", "`DIR` for scratch, on the file system of the output (default: beside it)")
+	// These calls fail only if the command has no such flag.
+	for flag, kinds := range map[string][]string{"out": {"ext4", "img"}, "receipt": {"json"}} {
+		_ = c.MarkFlagFilename(flag, kinds...)
+	}
+	for _, flag := range []string{"cache", "work-dir"} {
+		_ = c.MarkFlagDirname(flag)
+	}
+	_ = c.RegisterFlagCompletionFunc("platform", cobra.FixedCompletions([]string{"linux/amd64", "linux/arm64"}, cobra.ShellCompDirectiveNoFileComp))
+	return c
+}
+
+func (b *buildOptions) check() error {
+	switch {
+	case b.request.Reference == "":
+		return fault.New(fault.InvalidInput, "--image is missing")
+	case b.out == "":
+		return fault.New(fault.InvalidInput, "--out is missing")
+	case b.passwordIn && b.request.Auth.Username == "":
+		return fault.New(fault.InvalidInput, "--registry-password-stdin needs --registry-username")
+	case b.request.Auth.Username != "" && !b.passwordIn:
+		return fault.New(fault.InvalidInput, "--registry-username needs --registry-password-stdin")
+	}
+	if info, err := os.Stat(b.out); err == nil && !info.Mode().IsRegular() {
+		return fault.New(fault.InvalidInput, "--out %s: it exists and is no file", b.out)
+	}
+	return nil
+}
+
+// buildImage builds the image in a scratch directory, and renames image and receipt into place once
+// both are complete. It applies the configured limits and policy, as the template center does.
+func buildImage(ctx context.Context, a *cli.App, b buildOptions) (err error) {
+	l, err := a.Load()
+	if err != nil {
+		return err
+	}
+	b.request.Limits, b.request.Policy = rootfs.LimitsOf(l.TemplateCenter.ImageLimits), rootfs.PolicyOf(l.TemplateCenter.ImagePolicy)
+	beside := filepath.Dir(b.out)
+	if b.request.WorkDir == "" {
+		b.request.WorkDir = beside
+	} else if err := checkSameFilesystem(b.request.WorkDir, beside); err != nil {
+		return err
+	}
+	scratch, remove, err := makeScratch(b.request.WorkDir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, remove()) }()
+	b.request.WorkDir, b.request.Local = scratch, true
+	if b.cache != "" {
+		cache, err := blobcache.Open(blobcache.Options{Dir: b.cache, Quota: int64(l.TemplateCenter.CacheQuotaMiB) << 20})
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, cache.Close()) }()
+		b.request.Cache = cache
+	}
+	line := buildProgress{line: cli.NewProgressLine(a.Stderr)}
+	b.request.Progress = line.event
+	bounded, cancel := context.WithTimeout(ctx, l.TemplateCenter.BuildTimeout)
+	defer cancel()
+	res, err := b.run(bounded, scratch)
+	line.end(err == nil)
+	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
+		return fault.New(fault.BuildTooLong, "build of %s within templatecenter.build_timeout %s", b.request.Reference, l.TemplateCenter.BuildTimeout)
+	}
+	if err != nil && ctx.Err() != nil {
+		fmt.Fprintln(a.Stderr, "Stopped; nothing was left behind.")
+		return cli.ExitStatus(130)
+	}
+	if err != nil {
+		return err
+	}
+	return a.Show(buildResult{File: b.out, Receipt: res.Receipt}, func(w io.Writer) { printBuildResult(w, b.out, res.Receipt) })
+}
+
+// run writes the image and receipt to temporary files and renames them.
+func (b *buildOptions) run(ctx context.Context, scratch string) (res rootfs.Result, err error) {
+	im, err := rootfs.Resolve(ctx, b.request)
+	if err != nil {
+		return res, err
+	}
+	defer func() { err = errors.Join(err, im.Close()) }()
+	image, receipt := filepath.Join(scratch, "image"), ""
+	if b.receipt != "" {
+		// Create the receipt first, to fail before the build if it cannot be written.
+		f, err := os.CreateTemp(filepath.Dir(b.receipt), ".paddock-receipt-")
+		if err != nil {
+			return res, fault.Wrap(fault.InvalidInput, err, "directory of --receipt")
+		}
+		receipt = f.Name()
+		defer func() { err = errors.Join(err, f.Close(), cli.RemoveIfExists(receipt)) }()
+		if res, err = im.WriteTo(ctx, image); err != nil {
+			return res, err
+		}
+		if err := writeReceipt(f, res.Receipt); err != nil {
+			return res, err
+		}
+	} else if res, err = im.WriteTo(ctx, image); err != nil {
+		return res, err
+	}
+	if err := os.Chmod(image, 0o644); err != nil {
+		return res, err
+	}
+	if err := os.Rename(image, b.out); err != nil {
+		return res, fault.Wrap(fault.InvalidInput, err, "--out")
+	}
+	if receipt == "" {
+		return res, nil
+	}
+	if err := os.Rename(receipt, b.receipt); err != nil {
+		return res, fault.Wrap(fault.InvalidInput, err, "--receipt")
+	}
+	return res, nil
+}
+
+func writeReceipt(f *os.File, r *rootfs.Receipt) error {
+	_, err := r.WriteTo(f)
+	if err == nil {
+		err = errors.Join(f.Chmod(0o644), f.Sync())
+	}
+	if err != nil {
+		return fault.Wrap(fault.DiskFull, err, "--receipt")
+	}
+	return nil
+}
+
+// checkSameFilesystem rejects a scratch directory from which the image cannot be renamed.
+func checkSameFilesystem(work, out string) error {
+	var dev [2]uint64
+	for i, path := range []string{work, out} {
+		var s unix.Stat_t
+		if err := unix.Stat(path, &s); err != nil {
+			return fault.Wrap(fault.InvalidInput, &os.PathError{Op: "stat", Path: path, Err: err}, "directory")
+		}
+		dev[i] = s.Dev
+	}
+	if dev[0] != dev[1] {
+		return fault.New(fault.InvalidInput, "--work-dir %s: it must be on the file system of --out", work)
+	}
+	return nil
+}
+
+// buildResult is the output of `image build`.
+type buildResult struct {
+	File    string          `json:"file"`
+	Receipt *rootfs.Receipt `json:"receipt"`
+}
+
+func printBuildResult(w io.Writer, file string, r *rootfs.Receipt) {
+	cli.Printf(w, "file:\t%s\n", quoteIfNeeded(file))
+	PrintReceipt(w, r)
+}
+
+func PrintReceipt(w io.Writer, r *rootfs.Receipt) {
+	n := r.Counts
+	cli.Printf(w, "sha256:\t%s\nsize:\t%d bytes (%d MiB)\nimage:\t%s\ndigest:\t%s\ncontent_key:\t%s\nuuid:\t%s\n", r.SHA256, r.SizeBytes, r.SizeBytes>>20, quoteIfNeeded(r.Reference), r.Digest, r.ContentKey, r.UUID)
+	cli.Printf(w, "layers:\t%d\nentries:\t%d: %d files, %d directories, %d symlinks, %d devices, %d FIFOs; %d are further hard links\n", len(r.Layers), n.Names, n.Files, n.Directories, n.Symlinks, n.Devices, n.FIFOs, n.HardLinks)
+	cli.Printf(w, "kept:\t%d setuid or setgid, %d with capabilities\n", n.Setuid, n.Capabilities)
+	s := n.Stripped
+	attributes := int64(0)
+	for _, x := range s.Xattrs {
+		attributes += x
+	}
+	cli.Printf(w, "stripped:\t%d devices, %d FIFOs, %d whiteouts of an overlay, %d setuid or setgid, %d capabilities, %d attributes\n", s.Devices, s.FIFOs, s.OverlayWhiteouts, s.Setuid, s.Capabilities, attributes)
+	for _, i := range r.Injected {
+		cli.Printf(w, "put in:\t%s: %s, %s\n", quoteIfNeeded(i.Path), i.What, i.How)
+	}
+	for _, text := range r.NotWritten {
+		cli.Printf(w, "left out:\t%s\n", quoteIfNeeded(text))
+	}
+}
+
+// buildProgress shows the progress of a build.
+type buildProgress struct {
+	mu    sync.Mutex
+	line  cli.ProgressLine
+	drawn time.Time
+}
+
+const (
+	redrawInterval = 50 * time.Millisecond
+	layersPercent  = 90 // share of the progress bar that covers the layers
+)
+
+func (l *buildProgress) event(e rootfs.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	percent := layersPercent
+	if e.Phase != template.PhaseBuildingExt4 && e.Phase != template.PhaseStoring && e.TotalBytes > 0 {
+		percent = int(min(e.DoneBytes, e.TotalBytes) * layersPercent / e.TotalBytes)
+	}
+	// Without a terminal, print one line per phase and per ten percent.
+	key := fmt.Sprint(e.Phase, percent/10)
+	if l.line.Unchanged(key) && time.Since(l.drawn) < redrawInterval {
+		return
+	}
+	l.drawn = time.Now()
+	l.line.Draw(percent, key, fmt.Sprintf("%3d%% %-14s %d/%d MiB, %d/%d layers", percent, e.Phase, e.DoneBytes>>20, e.TotalBytes>>20, e.DoneLayers, e.TotalLayers))
+}
+
+func (l *buildProgress) end(whole bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if whole {
+		l.line.Draw(100, "done", "100% done")
+	}
+	l.line.End()
+}

@@ -1,0 +1,204 @@
+package sandboxcmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+)
+
+func copyCommand(a *cli.App) *cobra.Command {
+	var user string
+	c := &cobra.Command{
+		Use: "cp SOURCE TARGET", Short: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams", Args: cli.Args(2, 2),
+		Long: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams.\n" +
+			"A directory's contents are put into the target, which is made if it is not there; what else is in it stays.\n" +
+			"A file goes into a target that ends in a slash, into \".\", or into an existing directory of the sandbox.\n" +
+			"A new file gets the permission bits of its source; an existing file keeps its own.",
+		RunE: func(c *cobra.Command, args []string) error {
+			into, target, in := remotePath(args[1])
+			from, source, out := remotePath(args[0])
+			if in == out {
+				return fault.New(fault.InvalidInput, "of %q and %q exactly one must be SANDBOX:/path", args[0], args[1])
+			}
+			return a.WithClient(func(api *cubeapi.Client) error {
+				api = api.FilesAs(user)
+				if in {
+					if info, err := os.Stat(args[0]); args[0] != "-" && err == nil && info.IsDir() {
+						return uploadTree(c.Context(), a, api, args[0], into, target)
+					}
+					return upload(c.Context(), a, api, args[0], into, target)
+				}
+				return download(c.Context(), a, api, from, source, args[1])
+			})
+		},
+	}
+	c.Flags().StringVarP(&user, "user", "u", "", "user in the sandbox, as NAME, UID or UID:GID, who owns what is uploaded (default: the user that commands run as)")
+	return c
+}
+
+func remotePath(s string) (id, path string, ok bool) {
+	id, path, ok = strings.Cut(s, ":")
+	return id, path, ok && strings.HasPrefix(path, "/") && !strings.Contains(id, "/")
+}
+
+// upload sends a file, or standard input, into a sandbox.
+func upload(ctx context.Context, a *cli.App, api *cubeapi.Client, source, box, target string) error {
+	in := io.NopCloser(a.Stdin)
+	var o cubeapi.FileOptions
+	if source != "-" {
+		f, err := os.Open(source)
+		if err != nil {
+			return fault.Wrap(fault.InvalidInput, err, "source")
+		}
+		in = f
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			o.Mode = new(info.Mode().Perm())
+		}
+		if name := filepath.Base(source); strings.HasSuffix(target, "/") {
+			target += name
+		} else if utf8.ValidString(name) { // the master rejects an invalid name even when it does not need it
+			o.Name = name
+		}
+	}
+	defer in.Close()
+	local := &localReader{from: in}
+	resp, err := api.WriteFileWith(ctx, box, target, local, o)
+	if own := local.failure(); own != nil {
+		return fault.Wrap(fault.InvalidInput, own, "source")
+	}
+	if err == nil && o.Mode != nil && *o.Mode != 0o644 && !resp.ModeSupported {
+		cli.Printf(a.Stderr, "warning: the file was copied without its mode %04o: the sandbox's guest or the server is too old to set it; use chmod in the sandbox\n", *o.Mode)
+	}
+	return err
+}
+
+// download copies a file or a directory out of a sandbox.
+func download(ctx context.Context, a *cli.App, api *cubeapi.Client, box, source, target string) error {
+	file, err := api.OpenFile(ctx, box, source)
+	if errors.Is(err, fault.FileIsDirectory) && target != "-" {
+		return downloadTree(ctx, api, box, source, target)
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if target == "-" {
+		return file.CopyTo(a.Stdout)
+	}
+	if info, err := os.Stat(target); err == nil && info.IsDir() {
+		if _, last := filepath.Split(target); last != "" && last != "." && last != ".." {
+			return fault.New(fault.InvalidInput, "target %q is a directory, and %s:%s is none: name a file in it, or end it with a slash", target, box, source)
+		}
+		target = strings.TrimSuffix(target, "/") + "/" + filepath.Base(source)
+	}
+	return saveFile(target, file.Mode, file.CopyTo)
+}
+
+// saveFile writes a file atomically, through a temporary file in the same directory. It follows a
+// symlink, preserves an existing file's mode, and writes directly to a pipe or device. A new file
+// gets mode, unless that is nil.
+func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error {
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		path = real
+	}
+	switch info, err := os.Stat(path); {
+	case err == nil && info.IsDir():
+		return fault.New(fault.InvalidInput, "target %q is a directory: name a file in it", path)
+	case err == nil && !info.Mode().IsRegular():
+		return writeFile(path, os.O_WRONLY, 0, fill)
+	case err == nil:
+		mode = new(info.Mode().Perm())
+	}
+	initial := fs.FileMode(0o666) // before umask
+	if mode != nil {
+		initial = 0o600 // a private file is never readable by others
+	}
+	part := filepath.Join(filepath.Dir(path), id.New(".paddock-cp-"))
+	err := writeFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, initial, fill)
+	if err == nil && mode != nil {
+		err = targetError(os.Chmod(part, *mode))
+	}
+	if err == nil {
+		err = targetError(os.Rename(part, path))
+	}
+	if err != nil {
+		return errors.Join(err, cli.RemoveIfExists(part))
+	}
+	return nil
+}
+
+func writeFile(path string, how int, mode fs.FileMode, fill func(io.Writer) error) error {
+	f, err := os.OpenFile(path, how, mode)
+	if err != nil {
+		return targetError(err)
+	}
+	local := &localWriter{to: f}
+	err = fill(local)
+	if late := f.Close(); local.err == nil {
+		local.err = late
+	}
+	if local.err != nil {
+		return targetError(local.err)
+	}
+	return err
+}
+
+// targetError adds a fault code to a local file system error.
+func targetError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT):
+		return fault.Wrap(fault.DiskFull, err, "target")
+	}
+	return fault.Wrap(fault.InvalidInput, err, "target")
+}
+
+// localReader and localWriter record local I/O errors, which the client would otherwise report as
+// connection errors.
+type localReader struct {
+	from io.Reader
+	mu   sync.Mutex // after an early response the transport may still be reading
+	err  error
+}
+
+func (l *localReader) failure() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.err
+}
+
+func (l *localReader) Read(p []byte) (int, error) {
+	n, err := l.from.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrClosed) {
+		l.mu.Lock()
+		l.err = err
+		l.mu.Unlock()
+	}
+	return n, err
+}
+
+type localWriter struct {
+	to  io.Writer
+	err error
+}
+
+func (l *localWriter) Write(p []byte) (int, error) {
+	n, err := l.to.Write(p)
+	l.err = err
+	return n, err
+}

@@ -1,0 +1,77 @@
+package sandboxcmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/treetar"
+)
+
+// uploadTree copies the contents of the directory source to target in the sandbox.
+func uploadTree(ctx context.Context, a *cli.App, api *cubeapi.Client, source, box, target string) error {
+	root, err := os.OpenRoot(source)
+	if err != nil {
+		return fault.Wrap(fault.InvalidInput, err, "source")
+	}
+	defer root.Close()
+	out, in := io.Pipe()
+	packed := make(chan error, 1)
+	left := 0
+	go func() { // exits when the tree is sent or the pipe is closed
+		var err error
+		left, err = treetar.Pack(ctx, in, root, treetar.PackOptions{})
+		in.CloseWithError(err)
+		packed <- err
+	}()
+	err = api.WriteArchive(ctx, box, target, out)
+	out.CloseWithError(err)
+	if own := <-packed; own != nil && !errors.Is(own, err) && !errors.Is(own, io.ErrClosedPipe) {
+		return fault.Wrap(fault.InvalidInput, own, "source")
+	}
+	reportSkipped(a, left)
+	return err
+}
+
+// reportSkipped reports special files, which the archive omits.
+func reportSkipped(a *cli.App, n int) {
+	if n > 0 {
+		cli.Printf(a.Stderr, "%d sockets, pipes or devices were left out\n", n)
+	}
+}
+
+// downloadTree copies the contents of source in the sandbox to the directory target. The archive is
+// untrusted and cannot write outside target.
+func downloadTree(ctx context.Context, api *cubeapi.Client, box, source, target string) error {
+	if err := os.MkdirAll(target, 0o777); err != nil { // before umask
+		return targetError(err)
+	}
+	root, err := os.OpenRoot(target)
+	if err != nil {
+		return targetError(err)
+	}
+	defer root.Close()
+	out, in := io.Pipe()
+	read := make(chan error, 1)
+	go func() { // exits when the archive is received or the pipe is closed
+		err := api.ReadArchive(ctx, box, source, in)
+		in.CloseWithError(err)
+		read <- err
+	}()
+	err = treetar.Unpack(ctx, root, out, treetar.UnpackOptions{Plain: true})
+	out.CloseWithError(errors.Join(io.ErrClosedPipe, err))
+	if remote := <-read; remote != nil && !errors.Is(remote, io.ErrClosedPipe) {
+		return remote
+	}
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil && fault.Of(err) == fault.Bug {
+		return targetError(err)
+	}
+	return err
+}

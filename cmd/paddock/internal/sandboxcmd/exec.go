@@ -1,0 +1,236 @@
+package sandboxcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	// Interactive commands get the longer timeout.
+	execTimeout, inputTimeout = time.Minute, 24 * time.Hour
+	signalTimeout             = 5 * time.Second
+	// brokenPipeGrace is the time between SIGPIPE and SIGKILL for a command whose output is closed.
+	brokenPipeGrace = time.Second
+)
+
+// signalStatus returns the shell's exit status for a process killed by signal n.
+func signalStatus(n int) cli.ExitStatus { return cli.ExitStatus(128 + n) }
+
+func execCommand(a *cli.App) *cobra.Command {
+	var r cubeapi.ExecRequest
+	var timeout time.Duration
+	var interactive, onTerminal, detach bool
+	c := &cobra.Command{
+		Use: "exec SANDBOX -- COMMAND [ARG...]", Short: "Run a command in a sandbox and exit as it does", Args: cli.Args(2, -1),
+		Long: "Run a command in a sandbox and exit as it does: with its status, or with 128 and the number of the signal that ended it.\n" +
+			"Signals that this program gets, Ctrl-C too, are passed on to the command. A reader of the output that goes away ends it.\n" +
+			"With -it the command has a terminal of the size of this one, which is what a shell wants. With -d it goes on by itself, and its process is printed.",
+		RunE: func(c *cobra.Command, args []string) error {
+			r.SandboxID, r.Command = args[0], args[1:]
+			var stdin io.Reader
+			if interactive {
+				stdin = a.Stdin
+				if !c.Flags().Changed("timeout") {
+					timeout = inputTimeout
+				}
+			}
+			if err := cli.RequireUTF8("the command, an argument or --cwd", append([]string{r.Cwd}, r.Command...)...); err != nil {
+				return err
+			}
+			if r.TimeoutMS = timeout.Milliseconds(); timeout > 0 {
+				r.TimeoutMS = max(1, r.TimeoutMS)
+			} else if timeout == 0 && !detach {
+				a.Warnf("--timeout 0 means the default of %s; for a command without a limit use --detach", execTimeout)
+			}
+			switch {
+			case timeout < 0:
+				return fault.New(fault.InvalidInput, "--timeout %s: must not be negative", timeout)
+			case timeout > inputTimeout && !detach:
+				return fault.New(fault.InvalidInput, "--timeout %s: at most 24h; for a command without a limit use --detach", timeout)
+			case onTerminal && !interactive:
+				return fault.New(fault.InvalidInput, "-t goes with -i: a terminal without input is none")
+			case detach && interactive:
+				return fault.New(fault.InvalidInput, "-d has no input: leave -i out")
+			case detach:
+				if c.Flags().Changed("timeout") {
+					a.Warnf("--timeout has no effect with --detach; to limit the command, run it under timeout(1)")
+				}
+				return a.WithClient(func(api *cubeapi.Client) error { return runDetached(c.Context(), a, api, r) })
+			}
+			return a.WithClient(func(api *cubeapi.Client) error { return runAttached(c.Context(), a, api, r, stdin, onTerminal) })
+		},
+	}
+	f := c.Flags()
+	a.PairFlags(f, &r.Envs, "env", "e", "environment variable")
+	f.StringVar(&r.Cwd, "cwd", "", "working directory")
+	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
+	f.DurationVar(&timeout, "timeout", execTimeout, "end the command after this long; with -i the default is 24h")
+	f.BoolVarP(&interactive, "stdin", "i", false, "pass standard input to the command while it runs")
+	f.BoolVarP(&onTerminal, "tty", "t", false, "with -i: the command runs on a terminal")
+	f.BoolVarP(&detach, "detach", "d", false, "print the command's process once it runs, and leave it running")
+	return c
+}
+
+// runDetached starts a command and prints its process ID.
+func runDetached(ctx context.Context, a *cli.App, api *cubeapi.Client, r cubeapi.ExecRequest) error {
+	r.Detach, r.TimeoutMS = true, 0
+	_, err := api.ExecWith(ctx, r, cubeapi.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { cli.Printf(a.Stdout, "%v\n", pid) }})
+	return err
+}
+
+// runAttached runs a command with this process's streams. stdin may be nil.
+func runAttached(outer context.Context, a *cli.App, api *cubeapi.Client, r cubeapi.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
+	if outer.Err() != nil {
+		return signalStatus(int(syscall.SIGINT)) // interrupted before the command started
+	}
+	var t *terminal
+	if onTerminal {
+		if t, err = openTerminal(a); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, t.close()) }()
+		size := t.size()
+		r.Terminal = &size
+	}
+	// From here on, signals are forwarded to the command and must not stop this process.
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer))
+	defer cancel(nil)
+	s := &session{api: api, sandbox: r.SandboxID, stderr: a.Stderr, cancel: cancel, signals: make(chan os.Signal, 16), outputClosed: make(chan struct{})}
+	// With a SIGPIPE handler, a write to a closed pipe returns an error. Without one, it would kill
+	// this process and leave the command running.
+	signal.Notify(s.signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGPIPE)
+	defer signal.Stop(s.signals)
+	var forwarders sync.WaitGroup
+	forwarders.Go(func() { s.forwardSignals(ctx) })
+	if t != nil {
+		forwarders.Go(func() { t.forwardResizes(ctx, s) })
+	}
+	exit, err := api.ExecWith(ctx, r, cubeapi.ExecStreams{
+		Stdin: stdin, Stdout: &outputWriter{s: s, w: a.Stdout}, Stderr: &outputWriter{s: s, w: a.Stderr}, Started: s.pid.Store,
+	})
+	cancel(err)
+	forwarders.Wait()
+	return s.exitError(context.Cause(ctx), exit, err)
+}
+
+// session is one running command.
+type session struct {
+	api     *cubeapi.Client
+	sandbox string
+	stderr  io.Writer
+	cancel  context.CancelCauseFunc
+	signals chan os.Signal
+	pid     atomic.Uint32 // 0 until the command runs
+
+	once         sync.Once
+	outputClosed chan struct{} // closed when the output has no reader
+	outputErr    error         // valid once outputClosed is closed
+}
+
+// outputWriter is one of the command's output streams. After a write fails it discards the rest, so
+// that the session can wait for the command to exit.
+type outputWriter struct {
+	s *session
+	w io.Writer
+}
+
+func (o *outputWriter) Write(b []byte) (int, error) {
+	if len(b) == 0 {
+		return 0, nil
+	}
+	select {
+	case <-o.s.outputClosed:
+	default:
+		if _, err := o.w.Write(b); err != nil {
+			o.s.once.Do(func() { o.s.outputErr = err; close(o.s.outputClosed) })
+		}
+	}
+	return len(b), nil
+}
+
+// forwardSignals forwards signals until ctx is done. If forwarding fails it cancels the session, so
+// that the user can interrupt an unresponsive sandbox.
+func (s *session) forwardSignals(ctx context.Context) {
+	outputClosed, force := s.outputClosed, (<-chan time.Time)(nil)
+	for {
+		n := syscall.SIGKILL
+		select {
+		case <-ctx.Done():
+			return
+		case <-force:
+		case <-outputClosed:
+			outputClosed, force, n = nil, time.After(brokenPipeGrace), syscall.SIGPIPE
+		case got := <-s.signals:
+			var ok bool
+			if n, ok = got.(syscall.Signal); !ok || n == syscall.SIGPIPE {
+				continue // outputWriter handles the failed write
+			}
+		}
+		if err := s.signal(ctx, n); err != nil {
+			s.cancel(errors.Join(signalStatus(int(n)), err))
+			return
+		}
+	}
+}
+
+// signal sends a signal to the command. It succeeds if the command has already exited, or exits
+// during the call.
+func (s *session) signal(ctx context.Context, n syscall.Signal) error {
+	pid := s.pid.Load()
+	if pid == 0 {
+		return errors.New("the command did not run yet")
+	}
+	bound, cancel := context.WithTimeout(ctx, signalTimeout)
+	defer cancel()
+	err := s.api.Signal(bound, s.sandbox, pid, int(n))
+	if err == nil || errors.Is(err, fault.NoSuchThing) || ctx.Err() != nil {
+		return nil
+	}
+	cli.Printf(s.stderr, "The signal could not be passed on, and the command may still run: %v\n", err)
+	return err
+}
+
+// exitError converts the command's result to this process's exit status.
+func (s *session) exitError(cause error, exit cubeapi.ExecExit, err error) error {
+	var own cli.ExitStatus
+	select {
+	case <-s.outputClosed:
+		if !errors.Is(s.outputErr, syscall.EPIPE) && !errors.Is(s.outputErr, io.ErrClosedPipe) {
+			return fmt.Errorf("the command's output cannot be written: %w", s.outputErr)
+		}
+		return signalStatus(int(syscall.SIGPIPE))
+	default:
+	}
+	switch {
+	case err != nil && errors.As(cause, &own):
+		return own
+	case err != nil:
+		return err
+	case exit.Signal != "":
+		cli.Printf(s.stderr, "ended by signal: %s\n", exit.Signal)
+	}
+	if exit.Reason != "" { // a command can succeed although some of its processes were killed
+		cli.Printf(s.stderr, "%v\n", exit.Reason)
+	}
+	switch {
+	case exit.Signal != "":
+		return signalStatus(exit.SignalNumber)
+	case exit.Code != 0:
+		return cli.ExitStatus(exit.Code)
+	}
+	return nil
+}

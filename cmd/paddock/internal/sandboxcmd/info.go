@@ -1,0 +1,106 @@
+package sandboxcmd
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+func printSandbox(w io.Writer, s cubeapi.Sandbox) {
+	cli.Printf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20)
+	if s.ShmBytes > 0 {
+		cli.Printf(w, "shm:\t%s\n", sandbox.FormatBytes(s.ShmBytes))
+	}
+	cli.Printf(w, "created_at:\t%s\ndriver:\t%s\nends_at:\t%s\n", s.CreatedAt, s.Driver, formatExpiry(s))
+	if s.Timeout > 0 {
+		cli.Printf(w, "timeout:\t%s, then %s\n", time.Duration(s.Timeout)*time.Second, s.OnTimeout)
+	}
+	if s.KeptBytes > 0 {
+		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.KeptBytes>>20, s.Memory)
+	}
+	if len(s.Labels) > 0 {
+		cli.Printf(w, "labels:\t%s\n", cli.FormatLabels(s.Labels))
+	}
+	printNetwork(w, s.Network)
+	if len(s.Ports) > 0 {
+		cli.Printf(w, "exposed_ports:\t%s\n", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))
+	}
+	switch e := s.StartExit; {
+	case e == nil:
+	case e.Code < 0:
+		cli.Printf(w, "start_command:\texited (status unknown)\n")
+	case e.Signal != "":
+		cli.Printf(w, "start_command:\texited with status %d (signal: %s)\n", e.Code, e.Signal)
+	default:
+		cli.Printf(w, "start_command:\texited with status %d\n", e.Code)
+	}
+	if s.Reason != "" {
+		cli.Printf(w, "reason:\t%s\n", cli.OneLine(s.Reason))
+	}
+}
+
+func printNetwork(w io.Writer, n *cubeapi.NetworkConfig) {
+	if n == nil {
+		n = &cubeapi.NetworkConfig{}
+	}
+	cli.Printf(w, "internet_access:\t%t\n", n.AllowInternetAccess != nil && *n.AllowInternetAccess)
+	if len(n.AllowOut) > 0 {
+		cli.Printf(w, "allow_out:\t%s\n", cli.JoinOrDash(n.AllowOut))
+	}
+	if len(n.DenyOut) > 0 {
+		cli.Printf(w, "deny_out:\t%s\n", cli.JoinOrDash(n.DenyOut))
+	}
+	cli.Printf(w, "public_traffic:\t%t\n", n.AllowPublicTraffic == nil || *n.AllowPublicTraffic)
+}
+
+// formatSizes describes a sandbox's effective resources.
+func formatSizes(s *cubeapi.Sandbox) string {
+	return fmt.Sprintf("%s, %s memory, %s disk", sandbox.FormatCPU(s.MilliCPU), sandbox.FormatBytes(s.MemBytes), sandbox.FormatBytes(s.DiskBytes))
+}
+
+// warnOverridden reports --cpu and --memory values that the template's or the
+// snapshot's own sizes replaced.
+func warnOverridden(a *cli.App, requested cubeapi.Quantity, s *cubeapi.Sandbox) {
+	if n, err := sandbox.MilliCPU(requested.CPU); err == nil && n != s.MilliCPU {
+		a.Warnf("--cpu %s has no effect: the template or snapshot sets %s", requested.CPU, sandbox.FormatCPU(s.MilliCPU))
+	}
+	if n, err := sandbox.Bytes(requested.Mem, "Mi"); err == nil && n != s.MemBytes {
+		a.Warnf("--memory %s has no effect: the template or snapshot sets %s", requested.Mem, sandbox.FormatBytes(s.MemBytes))
+	}
+}
+
+func logsCommand(a *cli.App) *cobra.Command {
+	var tail int
+	var follow bool
+	c := &cobra.Command{Use: "logs SANDBOX", Short: "Print what a sandbox's first program wrote", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error { return api.Logs(c.Context(), args[0], tail, follow, a.Stdout) })
+	}}
+	c.Flags().IntVar(&tail, "tail", 0, "lines from the end to begin with; 0: all that is kept")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "go on until the sandbox ends")
+	return c
+}
+
+func metricsCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "metrics [SANDBOX...]", Aliases: []string{"stats", "top"}, Short: "Show what sandboxes use", Args: cli.Args(0, -1), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			list, err := api.Usage(c.Context(), args...)
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
+				for _, u := range list {
+					cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUUS)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
+				}
+			})
+		})
+	}}
+}

@@ -1,0 +1,153 @@
+package sandboxcmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+// maxForwarded limits the concurrent connections of one port-forward.
+const maxForwarded = 256
+
+func portForwardCommand(a *cli.App) *cobra.Command {
+	var address string
+	c := &cobra.Command{
+		Use: "port-forward SANDBOX [LOCAL:]PORT...", Short: "Reach TCP ports of a sandbox at ports of this machine", Args: cli.Args(2, -1),
+		Long: "Reach TCP ports of a sandbox at ports of this machine, until it is interrupted. LOCAL is the port here, by default the same;\n" +
+			"0 takes any that is free. The addresses are printed. While a connection is open the sandbox counts as used.",
+		RunE: func(c *cobra.Command, args []string) error {
+			var pairs []portPair
+			for _, s := range args[1:] {
+				p, err := parsePortPair(s)
+				if err != nil {
+					return err
+				}
+				pairs = append(pairs, p)
+			}
+			return a.WithClient(func(api *cubeapi.Client) error { return portForward(c.Context(), a, api, args[0], address, pairs) })
+		},
+	}
+	c.Flags().StringVar(&address, "listen", "127.0.0.1", "address of this machine to listen on; who reaches it reaches the sandbox")
+	return c
+}
+
+// portPair maps a local port to a sandbox port.
+type portPair struct{ local, remote int }
+
+func parsePortPair(s string) (p portPair, err error) {
+	local, remote, two := strings.Cut(s, ":")
+	if !two {
+		remote = local
+	}
+	bad := fault.New(fault.InvalidInput, "port %.40q: write it as PORT or LOCAL:PORT; ports are 1 to 65535, and LOCAL may be 0", s)
+	if p.remote, err = strconv.Atoi(remote); err != nil || p.remote < 1 || p.remote > 65535 {
+		return p, bad
+	}
+	if p.local, err = strconv.Atoi(local); err != nil || p.local < 0 || p.local > 65535 {
+		return p, bad
+	}
+	return p, nil
+}
+
+// portForward serves until ctx ends. Every address is bound before any is
+// served.
+func portForward(ctx context.Context, a *cli.App, api *cubeapi.Client, id, address string, pairs []portPair) (err error) {
+	if _, err := api.Sandbox(ctx, id); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	defer func() { cancel(); work.Wait() }()
+	var listeners []net.Listener
+	defer func() {
+		for _, l := range listeners {
+			_ = l.Close() // shutting down
+		}
+	}()
+	for _, p := range pairs {
+		l, err := serve.Listen(ctx, "", net.JoinHostPort(address, strconv.Itoa(p.local)))
+		if err != nil {
+			return err
+		}
+		listeners = append(listeners, l)
+	}
+	ends := make(chan error, len(pairs))
+	slots := make(chan struct{}, maxForwarded)
+	for i, p := range pairs {
+		cli.Printf(a.Stdout, "%s -> %s:%d\n", listeners[i].Addr(), id, p.remote)
+		work.Go(func() { ends <- acceptLoop(ctx, a, api, id, p.remote, listeners[i], slots, &work) })
+	}
+	select {
+	case <-ctx.Done():
+		return nil
+	case err := <-ends:
+		return err
+	}
+}
+
+// acceptLoop forwards a listener's connections, and closes it when ctx is done.
+func acceptLoop(ctx context.Context, a *cli.App, api *cubeapi.Client, id string, port int, l net.Listener, slots chan struct{}, work *sync.WaitGroup) error {
+	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
+	for {
+		select {
+		case slots <- struct{}{}: // more wait in the listener's queue
+		case <-ctx.Done():
+			return nil
+		}
+		conn, err := l.Accept()
+		if err != nil {
+			<-slots
+			if ctx.Err() != nil {
+				return nil
+			}
+			return fault.Wrap(fault.Bug, err, "port %s", l.Addr())
+		}
+		work.Go(func() {
+			defer func() { <-slots }()
+			if err := forwardConn(ctx, api, id, port, conn); err != nil && ctx.Err() == nil {
+				reportConnError(a, err)
+			}
+		})
+	}
+}
+
+// reportConnError reports a failed connection. The others continue.
+func reportConnError(a *cli.App, err error) { cli.Printf(a.Stderr, "connection: %v\n", err) }
+
+func forwardConn(ctx context.Context, api *cubeapi.Client, id string, port int, conn net.Conn) error {
+	defer conn.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	remote, err := api.Forward(ctx, id, port)
+	if err != nil {
+		return err
+	}
+	defer remote.Close()
+	var up sync.WaitGroup
+	defer up.Wait()
+	up.Go(func() {
+		if _, err := io.Copy(remote, conn); err != nil {
+			cancel() // abort, so that the sandbox does not see a clean EOF
+			return
+		}
+		_ = remote.CloseWrite() // never fails
+	})
+	_, err = io.Copy(conn, remote)
+	cancel() // the sandbox closed the connection
+	if errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled) {
+		return nil
+	}
+	return err
+}

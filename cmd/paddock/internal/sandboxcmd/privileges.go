@@ -1,0 +1,51 @@
+package sandboxcmd
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// privilegeFlags are the flags for a sandbox's security context and host mounts.
+type privilegeFlags struct {
+	add, drop, mounts    []string
+	noNewPrivs, readOnly bool
+}
+
+func (p *privilegeFlags) addTo(c *cobra.Command) {
+	f := c.Flags()
+	f.StringSliceVar(&p.add, "cap-add", nil, "capability, such as NET_ADMIN, that its host's operator allows")
+	f.StringSliceVar(&p.drop, "cap-drop", nil, "capability to go without; ALL drops all, before others are added")
+	f.BoolVar(&p.noNewPrivs, "no-new-privs", false, "no program gains privileges by its file, as setuid")
+	f.BoolVar(&p.readOnly, "read-only", false, "nothing but /tmp, /run and mounts can be written")
+	f.StringSliceVar(&p.mounts, "mount", nil, "directory of the host, as SOURCE:TARGET or SOURCE:TARGET:ro, that its operator offers")
+}
+
+// apply sets the flags' values on the request's first container.
+func (p *privilegeFlags) apply(r *cubeapi.SandboxCreateRequest) error {
+	var c cubeapi.Container
+	if len(p.add)+len(p.drop) > 0 || p.noNewPrivs || p.readOnly {
+		c.Security = &cubeapi.SecurityContext{NoNewPrivs: p.noNewPrivs, ReadonlyRootfs: p.readOnly}
+		if len(p.add)+len(p.drop) > 0 {
+			c.Security.Capabilities = &cubeapi.Capabilities{Add: p.add, Drop: p.drop}
+		}
+	}
+	for _, m := range p.mounts {
+		parts := strings.Split(m, ":")
+		if len(parts) < 2 || len(parts) > 3 || len(parts) == 3 && parts[2] != "ro" && parts[2] != "rw" {
+			return fault.New(fault.InvalidInput, "--mount %.200q: write it as SOURCE:TARGET, or SOURCE:TARGET:ro", m)
+		}
+		c.VolumeMounts = append(c.VolumeMounts, cubeapi.VolumeMount{HostPath: parts[0], ContainerPath: parts[1], ReadOnly: len(parts) == 3 && parts[2] == "ro"})
+	}
+	if c.Security == nil && c.VolumeMounts == nil {
+		return nil
+	}
+	if len(r.Containers) == 0 {
+		r.Containers = []cubeapi.Container{{}}
+	}
+	r.Containers[0].Security, r.Containers[0].VolumeMounts = c.Security, c.VolumeMounts
+	return nil
+}

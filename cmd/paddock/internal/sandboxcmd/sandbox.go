@@ -1,0 +1,82 @@
+// Package sandboxcmd implements `paddock sandbox` and `paddock snapshot`.
+package sandboxcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/templatecmd"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+func Command(a *cli.App) *cobra.Command {
+	c := &cobra.Command{Use: "sandbox", Aliases: []string{"sbx"}, Short: "Make and use sandboxes"}
+	var q cubeapi.SandboxQuery
+	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List sandboxes", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			list, err := listSandboxes(c.Context(), a, api, q)
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				fmt.Fprintln(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
+				for _, s := range list {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+				}
+			})
+		})
+	}}
+	list.Flags().BoolVar(&q.All, "all", false, "also those that ended within a day")
+	list.Flags().StringSliceVar(&q.States, "state", nil, "in one of these states, such as RUNNING or PAUSED")
+	list.Flags().StringVar(&q.HostID, "node", "", "on this host")
+	list.Flags().StringVar(&q.TemplateID, "template", "", "of this template, by id")
+	a.PairFlags(list.Flags(), &q.Labels, "label", "l", "with label")
+	info := &cobra.Command{Use: "info SANDBOX", Short: "Show one sandbox", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			s, err := api.Sandbox(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
+		})
+	}}
+	remove := &cobra.Command{Use: "delete SANDBOX...", Aliases: []string{"kill", "rm"}, Short: "End sandboxes", Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			return cli.ForEach(args, func(id string) error {
+				err := api.DeleteSandbox(c.Context(), id)
+				if err == nil {
+					cli.Printf(a.Stderr, "sandbox deleted: %s\n", id)
+				}
+				return err
+			})
+		})
+	}}
+	c.AddCommand(createCommand(a), list, info, execCommand(a), copyCommand(a), portForwardCommand(a), remove)
+	c.AddCommand(pauseCommand(a), resumeCommand(a), timeoutCommand(a), refreshCommand(a), updateCommand(a))
+	c.AddCommand(takeSnapshotCommand(a), rollbackCommand(a), cloneCommand(a), templatecmd.CommitCommand(a), logsCommand(a), metricsCommand(a))
+	return c
+}
+
+// listSandboxes fetches all pages. It warns about hosts that did not respond, whose sandboxes are
+// listed in their last known state.
+func listSandboxes(ctx context.Context, a *cli.App, api *cubeapi.Client, q cubeapi.SandboxQuery) ([]cubeapi.Sandbox, error) {
+	all := []cubeapi.Sandbox{}
+	for {
+		page, err := api.SandboxesBy(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Data...); page.Next == "" {
+			if len(page.Partial) > 0 {
+				cli.Printf(a.Stderr, "hosts that do not answer: %s\n", strings.Join(page.Partial, ", "))
+			}
+			return all, nil
+		}
+		q.Cursor = page.Next
+	}
+}

@@ -1,0 +1,305 @@
+// Package schedulecmd implements `paddock schedule` and `paddock sim`.
+package schedulecmd
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+)
+
+func Command(a *cli.App) *cobra.Command {
+	var w requestFlags
+	var q cubeapi.ScheduleQuery
+	var dryRun bool
+	c := &cobra.Command{
+		Use: "schedule --dry-run [TEMPLATE]", Short: "Say where a sandbox would go, and why nowhere else", Args: cli.Args(0, 1),
+		Long: "With --dry-run, say where a sandbox of a template would go now: how many hosts each plugin drops, how the others score, and what the\n" +
+			"nearest host lacks if none fits. Nothing is made, charged or kept. The exit status is that of a create: 0 if a host fits.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if !dryRun {
+				return &fault.Error{Code: fault.InvalidInput, Message: "--dry-run is missing", Remedy: "`paddock schedule --dry-run TEMPLATE` makes nothing; `paddock sandbox create TEMPLATE` makes a sandbox"}
+			}
+			request, err := buildRequest(a, args, w)
+			if err != nil {
+				return err
+			}
+			return a.WithClient(func(api *cubeapi.Client) error {
+				resp, err := api.Schedule(c.Context(), request.Fields, q)
+				if err != nil {
+					return request.Locate(err)
+				}
+				if err := a.Show(resp, func(w io.Writer) { printSchedule(w, resp) }); err != nil {
+					return err
+				}
+				cli.Printf(a.Stderr, "decided in %d us, %d us in all; nothing was made\n", resp.Select, resp.All)
+				if !resp.Fits {
+					return cli.ExitStatus(fault.Of(fault.Parse(fault.Detail{Code: resp.Decision.Code}, 0)).Class.Exit)
+				}
+				return nil
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&dryRun, "dry-run", false, "only say it")
+	w.add(a, c)
+	f.IntVar(&q.Limit, "limit", 10, "hosts that are shown of those that fit, and of those that do not")
+	f.StringSliceVar(&q.Hosts, "host", nil, "show this host, wherever it stands")
+	f.StringVar(&q.Seed, "seed", "", "breaks ties; the same seed breaks them alike (default: by chance)")
+	c.AddCommand(showCommand(a), traceCommand(a), fleetCommand(a), configCommand(a))
+	return c
+}
+
+// requestFlags describe the sandbox to place, like the flags of `sandbox create`.
+type requestFlags struct {
+	file, kind          string
+	res                 cubeapi.Quantity
+	labels, annotations map[string]string
+	scope               []string
+}
+
+func (w *requestFlags) add(a *cli.App, c *cobra.Command) {
+	f := c.Flags()
+	f.StringVarP(&w.file, "file", "f", "", "create request in YAML or JSON, - for standard input; the other flags are laid over it")
+	f.StringVar(&w.res.CPU, "cpu", "", "CPU, such as 500m, unless the template says")
+	f.StringVar(&w.res.Mem, "memory", "", "memory, such as 1Gi, unless the template says")
+	a.PairFlags(f, &w.labels, "label", "l", "label")
+	a.PairFlags(f, &w.annotations, "annotation", "", "annotation")
+	f.StringVar(&w.kind, "instance-type", "", "of the host, unless it is the template's")
+	f.StringSliceVar(&w.scope, "node", nil, "host or zone that may be chosen")
+}
+
+// buildRequest merges the arguments and flags into the request file.
+func buildRequest(a *cli.App, args []string, w requestFlags) (*cli.RequestFile, error) {
+	if w.file == "" && len(args) == 0 {
+		return nil, fault.New(fault.InvalidInput, "name a template, or a request with --file")
+	}
+	fromFile, err := cli.ReadRequestFile[cubeapi.SandboxCreateRequest](a, w.file)
+	if err != nil {
+		return nil, err
+	}
+	request := fromFile.Fields
+	if len(args) > 0 {
+		request["template_id"] = args[0]
+	}
+	if w.kind != "" {
+		request["instance_type"] = w.kind
+	}
+	if len(w.scope) > 0 {
+		request["distribution_scope"] = w.scope
+	}
+	for field, flag := range map[string]map[string]string{"labels": w.labels, "annotations": w.annotations} {
+		if len(flag) == 0 {
+			continue
+		}
+		all := map[string]any{}
+		if have, ok := request[field].(map[string]any); ok {
+			maps.Copy(all, have)
+		}
+		for k, v := range flag {
+			all[k] = v
+		}
+		request[field] = all
+	}
+	if w.res != (cubeapi.Quantity{}) {
+		if _, ok := request["containers"]; ok {
+			return nil, fault.New(fault.InvalidInput, "--cpu and --memory: the request of --file has containers, which say it")
+		}
+		request["containers"] = []cubeapi.Container{{Resources: &w.res}}
+	}
+	return fromFile, nil
+}
+
+// printSchedule prints a dry run as a table.
+func printSchedule(w io.Writer, a cubeapi.ScheduleAnswer) {
+	d := a.Decision
+	if a.Fits {
+		cli.Printf(w, "fits:\tyes, on %s (%s)\n", d.HostID, a.HostIP)
+	} else {
+		cli.Printf(w, "fits:\tno: %s\n", d.Code)
+	}
+	printDecision(w, d)
+	if len(a.BreakersOpen) > 0 {
+		cli.Printf(w, "kept away:\t%s, by their breakers\n", strings.Join(a.BreakersOpen, ", "))
+	}
+	if len(a.Hosts) > 0 {
+		fmt.Fprint(w, "\nSCORE\t\tHOST\n")
+		for _, h := range a.Hosts {
+			note := map[string]string{d.HostID: "chosen", d.RunnerUp: "runner-up"}[h.HostID]
+			cli.Printf(w, "%.2f\t%s\t%s\t%s\n", h.Score, scoreBar(h.Score), h.HostID, note)
+		}
+		printMore(w, d.Fit-len(a.Hosts))
+	}
+	if len(a.Parts) > 0 {
+		cli.Printf(w, "\nSCORE OF\tWEIGHT\t%s\t%s\n", d.HostID, d.RunnerUp)
+		for i, p := range a.Parts {
+			second := ""
+			if i < len(a.RunnerUpParts) {
+				second = fmt.Sprintf("%.2f", a.RunnerUpParts[i].Score)
+			}
+			cli.Printf(w, "%s\t%.0f%%\t%.2f\t%s\n", p.Plugin, 100*p.Weight, p.Score, second)
+		}
+	}
+	if len(a.Out) > 0 {
+		fmt.Fprint(w, "\nOUT\tBY\tBECAUSE\n")
+		for _, o := range a.Out {
+			cli.Printf(w, "%s\t%s\t%s\n", o.HostID, o.Plugin, o.Reason)
+		}
+		printMore(w, d.Considered-d.Fit-len(a.Out))
+	}
+	if d.Nearest != nil {
+		cli.Printf(w, "\nnearest:\tit %s\n", d.Nearest.Text)
+	}
+}
+
+func printMore(w io.Writer, n int) {
+	if n > 0 {
+		cli.Printf(w, "and %d more\n", n)
+	}
+}
+
+// printDecision prints the part that real and dry-run decisions share: the request, and how many
+// hosts each plugin left.
+func printDecision(w io.Writer, d cubeapi.Decision) {
+	r := d.Request
+	cli.Printf(w, "asked for:\t%s, of template %s\n", formatResources(r.Resources), cli.OrDash(r.TemplateID))
+	where := []string{}
+	if r.InstanceType != "" {
+		where = append(where, "hosts that serve "+r.InstanceType)
+	}
+	if r.Direct != "" {
+		where = append(where, "host "+r.Direct+" and no other")
+	}
+	if len(r.Scope) > 0 {
+		where = append(where, "in "+strings.Join(r.Scope, ", "))
+	}
+	if len(r.Excluded) > 0 {
+		where = append(where, "not "+strings.Join(r.Excluded, ", ")+" again")
+	}
+	if len(where) > 0 {
+		cli.Printf(w, "where:\t%s\n", strings.Join(where, "; "))
+	}
+	printAffinity(w, r.Affinity)
+	how := "profile " + d.Profile + ", seed " + r.Seed
+	if len(d.Relaxed) > 0 {
+		how += ", without " + strings.Join(d.Relaxed, ", ") + " so that a host was fit"
+	}
+	if d.Blind {
+		how += ", on last known values: too many hosts fell silent at once"
+	}
+	cli.Printf(w, "how:\t%s\n", how)
+	if len(d.Clipped) > 0 {
+		cli.Printf(w, "not kept:\t%s, which was too long\n", strings.Join(d.Clipped, ", "))
+	}
+	cli.Printf(w, "\n\tHOSTS\tLEFT\nconsidered\t\t%d\n", d.Considered)
+	left := d.Considered
+	for _, o := range d.Dropped {
+		left -= o.Hosts
+		cli.Printf(w, "%s\t-%d\t%d\n", o.Plugin, o.Hosts, left)
+	}
+	cli.Printf(w, "fit\t\t%d\n", d.Fit)
+}
+
+func printAffinity(w io.Writer, a *cubeapi.AffinityTerms) {
+	if a == nil {
+		return
+	}
+	term := func(list []cubeapi.Requirement) string {
+		var all []string
+		for _, r := range list {
+			all = append(all, strings.TrimSpace(r.Key+" "+r.Operator+" "+strings.Join(r.Values, "|")))
+		}
+		return strings.Join(all, " and ")
+	}
+	for i, t := range a.Terms {
+		cli.Printf(w, "%s\t%s\n", map[bool]string{true: "needs:", false: "or:"}[i == 0], term(t))
+	}
+	for _, p := range a.Preferred {
+		cli.Printf(w, "prefers:\t%s (weight %d)\n", term(p.Term), p.Weight)
+	}
+	for _, s := range a.Spread {
+		cli.Printf(w, "spreads:\tover %s, skew at most %d\n", s.Key, s.MaxSkew)
+	}
+}
+
+func formatResources(r host.Resources) string {
+	return fmt.Sprintf("%dm CPU, %d MiB memory, %d MiB disk", r.MilliCPU, r.MemBytes>>20, r.DiskBytes>>20)
+}
+
+// scoreBar draws a score of 0 to 100.
+func scoreBar(score float64) string {
+	n := int(math.Round(min(100, max(0, score)) / 5))
+	return strings.Repeat("#", n) + strings.Repeat(".", 20-n)
+}
+
+func showCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "show SANDBOX", Short: "Say why a sandbox is where it is, or nowhere", Args: cli.Args(1, 1),
+		Long: "Print each decision that was taken for a sandbox, the first attempt first. They are kept as long as the sandbox is listed.",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				list, err := api.Decisions(c.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				return a.Show(list, func(w io.Writer) {
+					for i, d := range list {
+						if i > 0 {
+							fmt.Fprintln(w)
+						}
+						printAttempt(w, d)
+					}
+				})
+			})
+		},
+	}
+}
+
+func printAttempt(w io.Writer, d cubeapi.Decision) {
+	cli.Printf(w, "attempt:\t%d, at %s\n", d.Attempt, d.At)
+	if d.After != "" {
+		cli.Printf(w, "after:\t%s\n", d.After)
+	}
+	if d.Kind == cubeapi.DecisionPlaced {
+		cli.Printf(w, "placed on:\t%s, score %.2f\n", d.HostID, d.Score)
+		if d.RunnerUp != "" {
+			cli.Printf(w, "runner-up:\t%s, score %.2f\n", d.RunnerUp, d.RunnerUpScore)
+		}
+	} else {
+		cli.Printf(w, "refused:\t%s\n", d.Reason)
+	}
+	printDecision(w, d)
+}
+
+func traceCommand(a *cli.App) *cobra.Command {
+	var since string
+	var limit int
+	c := &cobra.Command{
+		Use: "trace", Short: "Print the creates that are remembered, for `paddock sim --trace`", Args: cli.Args(0, 0),
+		Long: "Print a line of JSON for each create that is remembered, in the order in which they came, whatever --output says.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error { return api.ScheduleTrace(c.Context(), since, limit, a.Stdout) })
+		},
+	}
+	c.Flags().StringVar(&since, "since", "", "only from this time on, such as 2026-01-02T15:04:05Z")
+	c.Flags().IntVar(&limit, "limit", 0, "lines at most (default: 100000)")
+	return c
+}
+
+func fleetCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "fleet", Short: "Print the hosts, for `paddock sim --fleet`", Args: cli.Args(0, 0),
+		Long: "Print a line of JSON for each host, without its sandboxes, whatever --output says.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error { return api.ScheduleFleet(c.Context(), a.Stdout) })
+		},
+	}
+}

@@ -1,0 +1,106 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/platform/datadir"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+// firstReportTimeout limits how long the banner of `up` waits for the host's first report.
+const firstReportTimeout = 30 * time.Second
+
+// printBannerWhenReady delays the banner of `up` until the master has the host's first report.
+// Before that, the command that the banner suggests would fail.
+func printBannerWhenReady(a *cli.App, dir *datadir.Dir, p *process) serve.Func {
+	return func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.cubelet.Reported():
+		case <-time.After(firstReportTimeout):
+			p.log.WarnContext(ctx, "the master has not heard this host yet; see `paddock host list` and master.addr")
+		}
+		if err := printBanner(a, dir, p, "up"); err != nil {
+			return err
+		}
+		<-ctx.Done() // returning would stop the process
+		return nil
+	}
+}
+
+// printBanner saves the client settings, and prints the listening addresses and the next command to
+// run.
+func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
+	if name == "up" || name == "master" {
+		if err := dir.WriteClient(datadir.Client{Address: p.cfg.Master.Addr, APIKey: p.cfg.Auth.APIKey.Reveal()}); err != nil {
+			return err
+		}
+	}
+	cli.Printf(a.Stderr, "paddock %s %s, data in %s\n", name, a.Version, dir.Path)
+	for _, f := range p.listening {
+		cli.Printf(a.Stderr, "  %s\n", f)
+	}
+	if name == "up" {
+		cli.Printf(a.Stderr, "  API key         %s\n  on stop         %s\n", describeAPIKey(a, dir, p), onStopText[p.cfg.Cubelet.OnStop])
+		cli.Printf(a.Stderr, "\nNext, in another terminal:\n  paddock tpl create-from-image --data-dir %s --image IMAGE --alias first\n", dir.Path)
+	}
+	if p.cfg.Auth.InsecureOpen {
+		p.log.Warn("auth.insecure_open is on: every call is accepted without a token; never use it outside development")
+	}
+	return nil
+}
+
+var onStopText = map[string]string{
+	"keep": "sandboxes keep running (cubelet.on_stop=keep)",
+	"kill": "running sandboxes and their files are DELETED (cubelet.on_stop=kill)",
+}
+
+// describeAPIKey returns the location of the API key. It includes the key itself only on a
+// terminal, because otherwise standard error is a log.
+func describeAPIKey(a *cli.App, dir *datadir.Dir, p *process) string {
+	where := "in " + dir.Path + "/secrets/api-key"
+	if p.keyConfigured {
+		where = "as configured in auth.api_key"
+	}
+	if cli.IsTerminal(a.Stderr) {
+		return fmt.Sprintf("%s (%s)", p.cfg.Auth.APIKey.Reveal(), where)
+	}
+	return where
+}
+
+// reportStop prints what happened to the sandboxes at shutdown, after the roles' last log lines.
+func reportStop(ctx context.Context, a *cli.App, p *process) {
+	r := p.cubelet.Stopped()
+	p.log.InfoContext(ctx, "cubelet stopped", slog.Int("left_running", r.Running), slog.Int("left_paused", r.Paused), slog.Int("deleted", r.Deleted))
+	fmt.Fprint(a.Stderr, describeStop(r))
+}
+
+func describeStop(r cubelet.StopReport) (text string) {
+	if r.Deleted > 0 {
+		text += fmt.Sprintf("Deleted %s with all files, because cubelet.on_stop is kill.\n", sandboxCount(r.Deleted, "running"))
+	}
+	if r.Running > 0 {
+		text += fmt.Sprintf("Kept %s: files and processes stay, and the next start adopts them.\n"+
+			"To free the machine, start again and run `paddock sandbox delete`. Only paused sandboxes survive a reboot.\n", sandboxCount(r.Running, "running"))
+	}
+	if r.Paused > 0 {
+		text += fmt.Sprintf("Kept %s on disk.\n", sandboxCount(r.Paused, "paused"))
+	}
+	if text == "" {
+		return "Stopped; there were no sandboxes.\n"
+	}
+	return text
+}
+
+func sandboxCount(n int, state string) string {
+	if n == 1 {
+		return "1 " + state + " sandbox"
+	}
+	return fmt.Sprintf("%d %s sandboxes", n, state)
+}

@@ -1,0 +1,126 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/artifact"
+	"github.com/paddock-dev/paddock/internal/controlgrpc"
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/core/signals"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/certs"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/workspacehttp"
+)
+
+// openCloud builds the cloud role, with the control contract on one listener
+// and HTTP on the other.
+func (p *process) openCloud(ctx context.Context, control, web net.Listener) error {
+	c, log := p.cfg.Control, p.log.With("role", "cloud")
+	mutual, err := p.controlTLS(log)
+	if err != nil {
+		return err
+	}
+	db, err := p.store(ctx)
+	if err != nil {
+		return err
+	}
+	hub := signals.New(signals.Options{DB: db, Poll: c.PollInterval, Redis: p.cfg.Redis, Log: log, Metrics: p.metrics})
+	s := &core.Store{DB: db, Signals: hub, LeaseTTL: c.LeaseTime, Log: log}
+	if p.cfg.ArtifactStore.Backend == "s3" {
+		if s.Objects, err = artifact.NewS3(p.cfg.ArtifactStore.S3); err != nil {
+			return err
+		}
+	}
+	p.metrics.MustRegister(s.Metrics())
+	contract := controlgrpc.New(controlgrpc.Options{Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics})
+
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", cloudHealth(db.Ping))
+	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
+	if err := workspacehttp.Mount(ctx, mux, workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI}); err != nil {
+		return err
+	}
+	handler := serve.NewMiddleware("cloud", log, p.metrics).Wrap(mux)
+
+	p.parts = append(p.parts,
+		serve.Named{Name: "cloud.signals", Service: hub},
+		serve.Named{Name: "cloud", Service: s},
+		serve.Named{Name: "cloud.servers", Service: drainThenStop(hub, serve.GRPCOn(control, contract), serve.HTTPOn(web, log, handler))},
+	)
+	return nil
+}
+
+// drainThenStop runs servers as one service. At shutdown it drains the hub and then stops all
+// servers at once, so that they share one deadline.
+func drainThenStop(hub *signals.Hub, servers ...serve.Service) serve.Func {
+	return func(ctx context.Context) error {
+		serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+		g, ctx := errgroup.WithContext(ctx)
+		for _, s := range servers {
+			g.Go(func() error { return s.Run(serving) })
+		}
+		<-ctx.Done()
+		hub.Drain()
+		stop()
+		return g.Wait()
+	}
+}
+
+// cloudHealth serves the result of ping. The endpoint is unauthenticated, so concurrent callers
+// share one ping and the response omits the cause.
+func cloudHealth(ping func(context.Context) error) http.HandlerFunc {
+	var shared singleflight.Group
+	return func(w http.ResponseWriter, r *http.Request) {
+		_, err, _ := shared.Do("", func() (any, error) {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 5*time.Second)
+			defer cancel()
+			return nil, ping(ctx)
+		})
+		if err != nil {
+			serve.WriteError(w, r, fault.New(fault.StoreUnavailable, "database"))
+			return
+		}
+		serve.WriteJSON(w, http.StatusOK, map[string]string{"status": "ok"})
+	}
+}
+
+// controlTLS loads the configured certificates. If there are none, it generates a set in the data
+// directory and adds a service that renews it.
+func (p *process) controlTLS(log *slog.Logger) (*tls.Config, error) {
+	c := p.cfg.Control
+	if c.CertificateFile != "" {
+		return certs.Files{Cert: c.CertificateFile, Key: c.PrivateKeyFile, CA: c.ClientCAFile}.ServerTLS()
+	}
+	host, _, err := net.SplitHostPort(c.DialAddr())
+	if err != nil {
+		return nil, err
+	}
+	dir, o := cli.CertsDir(p.cfg), certs.Options{Hosts: []string{host}, Identity: c.ControllerIdentity}
+	if err := dir.Ensure(o); err != nil {
+		return nil, err
+	}
+	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", "certificates", dir))
+	p.parts = append(p.parts, serve.Named{Name: "cloud.certs", Service: serve.Func(func(ctx context.Context) error {
+		for backoff.Sleep(ctx, time.Hour) == nil {
+			if err := dir.Ensure(o); err != nil {
+				log.WarnContext(ctx, "renewal of certificates", logs.Err(err))
+			}
+		}
+		return nil
+	})})
+	return dir.Server().ServerTLS()
+}

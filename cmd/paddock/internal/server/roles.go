@@ -1,0 +1,340 @@
+// Package server implements `paddock up` and the commands that run a single role. It
+// wires the roles to their listeners and to the database.
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/datadir"
+	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/progress"
+	"github.com/paddock-dev/paddock/internal/proxy"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/templatecenter"
+)
+
+// allRoles is in start order: each role may use the ones before it.
+var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud"}
+
+// UpCommand returns `paddock up`.
+func UpCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "up", Short: "Run everything in one process", Args: cli.Args(0, 0),
+		Long: "Run master, template centre, cubelet, proxy and cloud in one process. They still talk over HTTP and gRPC.\nSandboxes keep running when it stops, and the next start adopts them; with cubelet.on_stop=kill they are deleted.",
+		RunE: func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, "up", allRoles) },
+	}
+}
+
+// RoleCommands returns a command for each role.
+func RoleCommands(a *cli.App) []*cobra.Command {
+	var list []*cobra.Command
+	for role, short := range map[string]string{
+		"master":         "Run the control plane of templates and sandboxes",
+		"templatecenter": "Run the build service",
+		"cubelet":        "Run the sandboxes of this host",
+		"proxy":          "Bring requests to the ports of sandboxes",
+		"cloud":          "Serve the control contract and the Workspace API",
+	} {
+		list = append(list, &cobra.Command{Use: role, Short: short, Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+			return runRoles(c.Context(), a, role, []string{role})
+		}})
+	}
+	return list
+}
+
+// process holds the state that the roles of one process share.
+type process struct {
+	version   string
+	cfg       config.Config
+	log       *slog.Logger
+	metrics   *prometheus.Registry
+	db        *store.Store
+	progress  *progress.Memory // build progress cache; nil if Redis holds it or each role has its own
+	parts     []serve.Named
+	listening []string
+
+	keyConfigured bool             // the API key comes from the configuration, not from the data directory
+	cubelet       *cubelet.Cubelet // nil if the process does not run that role
+}
+
+func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err error) {
+	if err := fail.Check(); err != nil {
+		return err
+	}
+	loaded, err := a.Load()
+	if err != nil {
+		return err
+	}
+	cfg := loaded.Config
+	dir, err := datadir.Open(cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	for _, role := range roles {
+		release, err := dir.Lock(role)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = release() }() // process exit also releases the lock
+	}
+	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
+		return err
+	}
+	p := &process{version: a.Version, cfg: cfg, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.Stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
+	for _, n := range loaded.Notices {
+		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))
+	}
+	if armed := fail.Armed(); len(armed) > 0 {
+		p.log.WarnContext(ctx, "this process will break by itself: failpoints are armed", slog.Any("places", armed))
+	}
+	telemetry.LogErrors(p.log)
+	flush, err := telemetry.Setup(ctx, cfg.Telemetry, "paddock-"+name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stopWithTimeout(flush)) }()
+	if err := p.open(ctx, roles); err != nil {
+		return err
+	}
+	if p.db != nil {
+		defer func() { err = errors.Join(err, p.db.Close()) }()
+	}
+	if name == "up" {
+		p.parts = append(p.parts, serve.Named{Name: "banner", Service: printBannerWhenReady(a, dir, p)})
+	} else if err := printBanner(a, dir, p, name); err != nil {
+		return err
+	}
+	err = serve.Group(ctx, p.log, p.parts...)
+	if p.cubelet != nil {
+		reportStop(ctx, a, p)
+	}
+	return err
+}
+
+func stopWithTimeout(stop func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return stop(ctx)
+}
+
+// endpoint is an address that a role listens on, with its configuration key.
+type endpoint struct{ role, name, key, address string }
+
+func endpoints(c config.Config) []endpoint {
+	return []endpoint{
+		{"master", "master", "master.listen", c.Master.Listen},
+		{"templatecenter", "templatecenter", "templatecenter.listen", c.TemplateCenter.Listen},
+		{"cubelet", "cubelet", "cubelet.listen", c.Cubelet.Listen},
+		{"proxy", "proxy", "proxy.listen", c.Proxy.Listen},
+		{"cloud", "cloud", "control.http_addr", c.Control.HTTPAddr},
+		{"cloud", "control", "control.grpc_addr", c.Control.GRPCAddr},
+	}
+}
+
+// open binds every address before it builds the roles, so that a port conflict is reported before
+// anything is created.
+func (p *process) open(ctx context.Context, roles []string) error {
+	listeners := map[string]net.Listener{}
+	for _, e := range endpoints(p.cfg) {
+		if !slices.Contains(roles, e.role) {
+			continue
+		}
+		l, err := serve.Listen(ctx, e.key, e.address)
+		if err != nil {
+			return err
+		}
+		listeners[e.name] = l
+		p.listening = append(p.listening, fmt.Sprintf("%-15s %s", e.name, l.Addr()))
+	}
+	if len(roles) == 1 && roles[0] == "cubelet" {
+		if err := p.openCubeletMetrics(ctx); err != nil {
+			return err
+		}
+	}
+	if len(roles) > 1 && p.cfg.Redis.Addr == "" {
+		p.progress = &progress.Memory{}
+	}
+	for _, role := range roles {
+		var err error
+		switch role {
+		case "master":
+			err = p.openMaster(ctx, listeners[role])
+		case "templatecenter":
+			err = p.openCenter(ctx, listeners[role])
+		case "cubelet":
+			err = p.openCubelet(ctx, listeners[role])
+		case "proxy":
+			err = p.openProxy(listeners[role])
+		case "cloud":
+			err = p.openCloud(ctx, listeners["control"], listeners[role])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *process) store(ctx context.Context) (_ *store.Store, err error) {
+	if p.db == nil {
+		p.db, err = store.Open(ctx, store.Options{DSN: p.cfg.Database.DSN.Reveal(), AutoMigrate: p.cfg.Database.AutoMigrate, Log: p.log})
+	}
+	return p.db, err
+}
+
+func (p *process) openMaster(ctx context.Context, l net.Listener) error {
+	db, err := p.store(ctx)
+	if err != nil {
+		return err
+	}
+	if err := p.resolveOpenGuests(ctx, db); err != nil {
+		return err
+	}
+	d := master.Deps{Config: p.cfg, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
+	if p.progress != nil {
+		d.Board = p.progress
+	}
+	m, err := master.New(d)
+	if err != nil {
+		return err
+	}
+	if p.cfg.Master.SchedulerConfig != "" {
+		p.parts = append(p.parts, serve.Named{Name: "master.reload", Service: serve.Func(func(ctx context.Context) error {
+			reloadOnHangup(ctx, m)
+			return nil
+		})})
+	}
+	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(l, p.log, m.Handler())})
+	return nil
+}
+
+// resolveOpenGuests replaces auth.open_guests: auto with the value that this database
+// calls for, and warns if guests are open.
+func (p *process) resolveOpenGuests(ctx context.Context, db *store.Store) error {
+	why := "it is set in the configuration"
+	if p.cfg.Auth.GuestsAuto() {
+		upgraded, err := db.UpgradedFrom(ctx, 1)
+		if err != nil {
+			return err
+		}
+		p.cfg.Auth.OpenGuests, why = strconv.FormatBool(upgraded), "this installation was upgraded from a release whose guests needed no token"
+	}
+	if p.cfg.Auth.GuestsOpen() {
+		p.log.WarnContext(ctx, "auth.open_guests is on: anyone who reaches the proxy and knows a sandbox's id is root in it. "+
+			"To turn it off, set auth.open_guests: false or PADDOCK_OPEN_GUESTS=false", slog.String("reason", why))
+	}
+	return nil
+}
+
+// reloadOnHangup reloads the master's scheduler rules on each SIGHUP.
+func reloadOnHangup(ctx context.Context, m *master.Master) {
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	defer signal.Stop(hangup)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-hangup:
+			m.ReloadRules()
+		}
+	}
+}
+
+func (p *process) openCenter(ctx context.Context, l net.Listener) error {
+	db, err := p.store(ctx)
+	if err != nil {
+		return err
+	}
+	d := templatecenter.Deps{Config: p.cfg, Store: db, Log: p.log.With("role", "templatecenter"), Metrics: p.metrics}
+	if p.progress != nil {
+		d.Board = p.progress
+	}
+	c, err := templatecenter.Open(d)
+	if err != nil {
+		return err
+	}
+	p.parts = append(p.parts, serve.Named{Name: "templatecenter", Service: c}, serve.Named{Name: "templatecenter.http", Service: serve.HTTPOn(l, p.log, c.Handler())})
+	return nil
+}
+
+func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
+	_, port, err := net.SplitHostPort(l.Addr().String())
+	if err != nil {
+		return err
+	}
+	number, err := strconv.Atoi(port)
+	if err != nil {
+		return err
+	}
+	c, err := cubelet.Open(ctx, cubelet.Deps{Config: p.cfg, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: number})
+	if err != nil {
+		return err
+	}
+	p.cubelet = c
+	a := p.cfg.Auth
+	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics,
+		grpc.ChainUnaryInterceptor(auth.UnaryServer(a.HostToken, a.InsecureOpen)),
+		grpc.ChainStreamInterceptor(auth.StreamServer(a.HostToken, a.InsecureOpen)),
+	)
+	hostpb.RegisterHostServiceServer(s, cubelet.NewServer(c))
+	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: c, StopTime: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
+	return nil
+}
+
+func (p *process) openProxy(l net.Listener) error {
+	log := p.log.With("role", "proxy")
+	x := proxy.New(proxy.Deps{Config: p.cfg, Log: log, Metrics: p.metrics, Source: cubeapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal())})
+	server := serve.HTTPOn(l, log, x).WithHTTP2()
+	if c := p.cfg.Proxy; c.TLSCert != "" {
+		if err := server.WithTLS(c.TLSCert, c.TLSKey); err != nil {
+			return fault.Wrap(fault.BadConfig, err, "proxy.tls_cert and proxy.tls_key")
+		}
+	}
+	p.parts = append(p.parts, serve.Named{Name: "proxy", Service: x}, serve.Named{Name: "proxy.http", Service: server})
+	return nil
+}
+
+// openCubeletMetrics serves health and metrics for a cubelet whose process has no other HTTP
+// listener.
+func (p *process) openCubeletMetrics(ctx context.Context) error {
+	l, err := serve.Listen(ctx, "cubelet.metrics_listen", p.cfg.Cubelet.MetricsListen)
+	if err != nil {
+		return err
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET "+cubeapi.PathMasterHealth, func(w http.ResponseWriter, r *http.Request) {
+		serve.WriteJSON(w, http.StatusOK, cubeapi.OK(logs.RequestID(r.Context())))
+	})
+	mux.Handle("GET "+cubeapi.PathMetrics, telemetry.Handler(p.metrics))
+	h := serve.NewMiddleware("cubelet", p.log, p.metrics).Wrap(mux)
+	p.parts = append(p.parts, serve.Named{Name: "cubelet.http", Service: serve.HTTPOn(l, p.log, h)})
+	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", "cubelet metrics", l.Addr()))
+	return nil
+}

@@ -1,0 +1,67 @@
+package templatecmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+)
+
+func deleteCommand(a *cli.App) *cobra.Command {
+	var r cubeapi.TemplateDeleteRequest
+	c := &cobra.Command{
+		Use: "delete TEMPLATE...", Short: "Delete templates", Args: cli.Args(1, -1),
+		Long: "Delete templates, by id or alias. All are tried. A template is out of use at once; hosts that are away are cleaned\n" +
+			"when they are back, or when `paddock host remove` says that they will not be. One that sandboxes run from is refused.",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				var plans []cubeapi.TemplateDeleteAnswer
+				err := cli.ForEach(args, func(name string) error {
+					one := r
+					one.TemplateID = name
+					resp, err := api.Delete(c.Context(), one)
+					if err != nil {
+						return err
+					}
+					plans = append(plans, resp)
+					reportDeleted(a, name, resp)
+					return nil
+				})
+				if r.DryRun && len(plans) > 0 {
+					if failed := a.Show(plans, func(w io.Writer) { printDeletePlans(w, plans) }); failed != nil {
+						return failed
+					}
+				}
+				return err
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&r.Force, "force", false, "end a job that works on the template; sandboxes that run from it are still not touched")
+	f.BoolVar(&r.DryRun, "dry-run", false, "only print what would be done")
+	f.BoolVar(&r.Sync, "sync", false, "wait up to a minute for the hosts")
+	return c
+}
+
+func reportDeleted(a *cli.App, name string, resp cubeapi.TemplateDeleteAnswer) {
+	switch resp.Outcome {
+	case cubeapi.DeletePlanned:
+	case cubeapi.DeletePending:
+		cli.Printf(a.Stderr, "template %s is out of use; what is left to be cleaned:\n", name)
+		for _, h := range resp.PendingHosts {
+			cli.Printf(a.Stderr, "  %s %s\n", h.NodeID, h.Reason)
+		}
+	default:
+		cli.Printf(a.Stderr, "template deleted: %s\n", name)
+	}
+}
+
+func printDeletePlans(w io.Writer, plans []cubeapi.TemplateDeleteAnswer) {
+	fmt.Fprintln(w, "TEMPLATE_ID\tARTIFACT_ID\tFREED_BYTES\tHOSTS\tJOBS\tUSERS\tBLOCKED_BY")
+	for _, p := range plans {
+		cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", p.TemplateID, cli.OrDash(p.ArtifactID), p.FreedBytes, cli.JoinOrDash(p.Hosts), cli.JoinOrDash(p.Jobs), cli.JoinOrDash(p.Users), cli.OrDash(p.BlockedBy))
+	}
+}

@@ -1,0 +1,204 @@
+package templatecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+)
+
+const pollInterval = 150 * time.Millisecond
+
+func jobCommand(a *cli.App, use, short string, follow bool) *cobra.Command {
+	var jobID string
+	c := &cobra.Command{Use: use + " [JOB]", Short: short, Args: cli.Args(0, 1), RunE: func(c *cobra.Command, args []string) error {
+		if len(args) == 1 && jobID == "" {
+			jobID = args[0]
+		}
+		if jobID == "" {
+			return fault.New(fault.InvalidInput, "--job-id is missing")
+		}
+		return a.WithClient(func(api *cubeapi.Client) error {
+			if follow {
+				return watchJob(c.Context(), a, api, jobID)
+			}
+			j, err := api.Job(c.Context(), jobID)
+			if err != nil {
+				return err
+			}
+			a.Warn(j.Warnings)
+			return a.Show(j, func(w io.Writer) { printJob(w, j) })
+		})
+	}}
+	c.Flags().StringVar(&jobID, "job-id", "", "id of the job")
+	return c
+}
+
+// jobError returns the error of a failed job, whose message may already end with its code.
+func jobError(j *cubeapi.Job) error {
+	return fault.FromName(j.ErrorCode, 0, "job "+j.JobID+": "+strings.TrimSuffix(j.ErrorMessage, ": "+j.ErrorCode))
+}
+
+// watchJob follows a job until it finishes. Ctrl-C stops watching, but not the job.
+func watchJob(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string) error {
+	line := cli.NewProgressLine(a.Stderr)
+	reconnect := reconnector{w: a.Stderr}
+	api = api.OnWarnings(func(list []string) {
+		if len(list) > 0 {
+			line.End()
+			a.Warn(list)
+		}
+	})
+	for {
+		j, err := api.Job(ctx, jobID)
+		if errors.Is(err, fault.PeerUnavailable) {
+			line.End()
+		}
+		if reconnect.wait(ctx, err) {
+			continue
+		}
+		if ctx.Err() != nil {
+			line.End()
+			cli.Printf(a.Stderr, "The job goes on; follow it with: paddock tpl watch --job-id %s\n", jobID)
+			return cli.ExitStatus(130)
+		}
+		if err != nil {
+			line.End()
+			return err
+		}
+		drawJob(&line, j)
+		switch j.Status {
+		case cubeapi.StatusReady:
+			line.End()
+			a.Warn(j.Warnings)
+			if j.ErrorMessage != "" {
+				a.Warnf("%s", j.ErrorMessage)
+			}
+			return a.Show(j, func(w io.Writer) { printJob(w, j) })
+		case cubeapi.StatusFailed:
+			line.End()
+			if a.Output != "table" {
+				if err := a.Show(j, nil); err != nil {
+					return err
+				}
+			}
+			return jobError(j)
+		}
+		_ = backoff.Sleep(ctx, pollInterval) // the next poll sees the cancellation
+	}
+}
+
+func drawJob(p *cli.ProgressLine, j *cubeapi.Job) {
+	text := fmt.Sprintf("%3d%% %-14s", j.Progress, strings.ToLower(j.Phase))
+	pull := ""
+	if j.PullTotalBytes > 0 {
+		pull = fmt.Sprintf(" pulled %d/%d MiB, %d/%d layers", j.PullDoneBytes>>20, j.PullTotalBytes>>20, j.PullDoneLayers, j.PullTotalLayers)
+	}
+	if j.ExpectedNodeCount > 0 {
+		pull = fmt.Sprintf(" hosts %d/%d ready, %d failed", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
+	}
+	if j.QueuePosition > 0 {
+		text = fmt.Sprintf("%3d%% waits for a builder", j.Progress)
+		pull = fmt.Sprintf(", %d of %d in the queue", j.QueuePosition, j.QueueLength)
+	}
+	p.Draw(j.Progress, text, text+pull)
+}
+
+func printJob(w io.Writer, j *cubeapi.Job) {
+	cli.Printf(w, "job_id:\t%s\ntemplate_id:\t%s\nalias:\t%s\nstatus:\t%s\nphase:\t%s\nprogress:\t%d%%\n", j.JobID, j.TemplateID, j.Alias, j.Status, j.Phase, j.Progress)
+	if j.QueuePosition > 0 {
+		cli.Printf(w, "queue:\t%d of %d\n", j.QueuePosition, j.QueueLength)
+	}
+	if j.RedoMode != "" {
+		cli.Printf(w, "redo_mode:\t%s\nretry_of_job_id:\t%s\n", j.RedoMode, j.RetryOfJobID)
+	}
+	if j.ExpectedNodeCount > 0 {
+		cli.Printf(w, "distribution:\t%d/%d ready, %d failed\n", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
+	}
+	if j.ArtifactID != "" {
+		cli.Printf(w, "artifact_id:\t%s\n", j.ArtifactID)
+	}
+	printSizes(w, j.Resources)
+	if j.ErrorMessage != "" {
+		cli.Printf(w, "error:\t%s\n", j.ErrorMessage)
+	}
+	for _, p := range phaseSeconds(j) {
+		cli.Printf(w, "%s:\t%.2f s\n", strings.ToLower(p.name), p.seconds)
+	}
+}
+
+type phaseTime struct {
+	name    string
+	seconds float64
+}
+
+// phaseSeconds returns the duration of each completed phase, in order.
+func phaseSeconds(j *cubeapi.Job) []phaseTime {
+	names := make([]string, 0, len(j.PhaseStartedMS))
+	for name := range j.PhaseStartedMS {
+		names = append(names, name)
+	}
+	slices.SortFunc(names, func(x, y string) int { return int(j.PhaseStartedMS[x] - j.PhaseStartedMS[y]) })
+	var list []phaseTime
+	for i := 0; i+1 < len(names); i++ {
+		list = append(list, phaseTime{names[i], float64(j.PhaseStartedMS[names[i+1]]-j.PhaseStartedMS[names[i]]) / 1000})
+	}
+	return list
+}
+
+func cancelCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "cancel JOB", Short: "End a job that has not ended; nothing of it is left", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			j, err := api.CancelJob(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			cli.Printf(a.Stderr, "job cancelled: %s\n", j.JobID)
+			if a.Output == "table" {
+				return nil
+			}
+			return a.Show(j, func(w io.Writer) { printJob(w, j) })
+		})
+	}}
+}
+
+// reconnectTimeout is how long commands that follow a job wait for an unreachable master, for
+// example during a restart.
+const reconnectTimeout = time.Minute
+
+// reconnector retries polls while the master is unreachable.
+type reconnector struct {
+	w     io.Writer
+	known bool      // the master has responded once, so its address is right
+	since time.Time // start of the outage; zero while the master responds
+}
+
+// wait reports whether a poll that returned err should be retried. If so, it first sleeps for
+// pollInterval.
+func (o *reconnector) wait(ctx context.Context, err error) bool {
+	if !errors.Is(err, fault.PeerUnavailable) {
+		o.known, o.since = true, time.Time{}
+		return false
+	}
+	switch {
+	case !o.known || ctx.Err() != nil:
+		return false
+	case o.since.IsZero():
+		o.since = time.Now()
+		fmt.Fprintln(o.w, "The master went away; waiting for it")
+	case time.Since(o.since) > reconnectTimeout:
+		return false
+	}
+	_ = backoff.Sleep(ctx, pollInterval) // the next poll sees the cancellation
+	return true
+}

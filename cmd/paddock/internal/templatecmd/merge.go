@@ -1,0 +1,46 @@
+package templatecmd
+
+import (
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+)
+
+func mergeCommand(a *cli.App) *cobra.Command {
+	var r cubeapi.MigrateRequest
+	var detach bool
+	c := &cobra.Command{
+		Use: "merge TEMPLATE", Short: "Move a template's bytes to the artifact store of the configuration", Args: cli.Args(1, 1),
+		RunE: func(c *cobra.Command, args []string) error {
+			r.RequestID, r.TemplateID = id.New("cli-"), args[0]
+			return a.WithClient(func(api *cubeapi.Client) error {
+				resp, err := api.Migrate(c.Context(), r)
+				switch {
+				case err != nil:
+					return err
+				case resp.Plan != nil:
+					return a.Show(resp.Plan, func(w io.Writer) { printMigratePlan(w, resp.Plan) })
+				case !detach:
+					return watchJob(c.Context(), a, api, resp.Job.JobID)
+				}
+				return a.Show(resp.Job, func(w io.Writer) { printJob(w, resp.Job) })
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be moved, and move nothing")
+	f.BoolVar(&detach, "detach", false, "return as soon as the job is accepted")
+	return c
+}
+
+func printMigratePlan(w io.Writer, p *cubeapi.MigratePlan) {
+	cli.Printf(w, "template_id:\t%s\nartifact_id:\t%s\nfrom:\t%s\nto:\t%s\nbytes_to_move:\t%d\n", p.TemplateID, p.ArtifactID, p.From, p.To, p.BytesToMove)
+	if len(p.Templates) > 0 {
+		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
+	}
+}

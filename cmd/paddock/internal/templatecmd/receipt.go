@@ -1,0 +1,63 @@
+package templatecmd
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/imagecmd"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/rootfs"
+)
+
+func receiptCommand(a *cli.App) *cobra.Command {
+	var out string
+	c := &cobra.Command{
+		Use: "receipt TEMPLATE", Short: "Show what a template's image was made of", Args: cli.Args(1, 1),
+		Long: `Shows what a template's image was made of: its layers, what was kept out of it
+and put into it, and the sums of its bytes. With --out the receipt is written to
+a file, which "paddock image inspect --verify" takes.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				var b bytes.Buffer
+				if err := api.Receipt(c.Context(), args[0], &b); err != nil {
+					return err
+				}
+				r, err := rootfs.ReadReceipt(bytes.NewReader(b.Bytes()))
+				if err != nil {
+					return fault.Wrap(fault.PeerUnavailable, err, "receipt of template %s", args[0])
+				}
+				if out != "" {
+					return saveReceipt(out, b.Bytes())
+				}
+				return a.Show(r, func(w io.Writer) { imagecmd.PrintReceipt(w, r) })
+			})
+		},
+	}
+	c.Flags().StringVar(&out, "out", "", "`FILE` to write the receipt to instead; one that exists is replaced")
+	_ = c.MarkFlagFilename("out", "json") // the flag exists
+	return c
+}
+
+// saveReceipt writes a file atomically.
+func saveReceipt(path string, body []byte) (err error) {
+	f, err := os.CreateTemp(filepath.Dir(path), ".paddock-receipt-")
+	if err != nil {
+		return fault.Wrap(fault.InvalidInput, err, "directory of --out")
+	}
+	defer func() { err = errors.Join(err, cli.RemoveIfExists(f.Name())) }()
+	_, err = f.Write(body)
+	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
+		return fault.Wrap(fault.DiskFull, err, "--out")
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return fault.Wrap(fault.InvalidInput, err, "--out")
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+// Package templatecmd implements `paddock tpl`.
+package templatecmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+func Command(a *cli.App) *cobra.Command {
+	c := &cobra.Command{Use: "tpl", Aliases: []string{"template"}, Short: "Make and manage templates"}
+	alias := &cobra.Command{Use: "alias TEMPLATE [ALIAS]", Short: "Set, move or clear a template's alias", Args: cli.Args(1, 2), RunE: func(c *cobra.Command, args []string) error {
+		return a.WithClient(func(api *cubeapi.Client) error {
+			t, err := api.SetAlias(c.Context(), args[0], strings.Join(args[1:], ""))
+			if err != nil {
+				return err
+			}
+			return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
+		})
+	}}
+	c.AddCommand(fromImageCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job as it stands", false), jobCommand(a, "watch", "Follow a job until it ends", true), listCommand(a), infoCommand(a), receiptCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
+		buildStatusCommand(a, "build-status", "Show a build in the form of E2B clients", false), buildStatusCommand(a, "build-watch", "Follow a build until it ends, in the form of E2B clients", true))
+	return c
+}
+
+func printTemplate(w io.Writer, t cubeapi.Template) {
+	cli.Printf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
+	if t.Driver != "" {
+		cli.Printf(w, "driver:\t%s\n", t.Driver)
+	}
+	printSizes(w, t.Resources)
+	if t.LastError != "" {
+		cli.Printf(w, "error:\t%s\n", t.LastError)
+	}
+	for _, h := range t.PendingHosts {
+		cli.Printf(w, "waits for:\t%s\n", h.NodeID)
+	}
+	if len(t.Replicas) > 0 {
+		fmt.Fprintln(w, "\nNODE_ID\tNODE_IP\tSTATUS\tPHASE\tERROR")
+		for _, r := range t.Replicas {
+			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", r.NodeID, r.NodeIP, r.Status, r.Phase, cli.OneLine(r.ErrorMessage))
+		}
+	}
+}
+
+func printSizes(w io.Writer, r *cubeapi.TemplateResources) {
+	if r != nil {
+		cli.Printf(w, "cpu:\t%s\nmemory:\t%s\nwritable_layer:\t%s\nshm:\t%s\n", sandbox.FormatCPU(r.MilliCPU), sandbox.FormatBytes(r.MemBytes), sandbox.FormatBytes(r.DiskBytes), sandbox.FormatBytes(r.ShmBytes))
+	}
+}
+
+func listCommand(a *cli.App) *cobra.Command {
+	var q cubeapi.TemplateQuery
+	c := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List templates, newest first; -o wide shows more", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				q.Status = strings.Trim(strings.ReplaceAll(q.Status, " ", ""), ",")
+				q.Limit = 1000 // page size; all pages are fetched
+				all, err := api.TemplatesBy(c.Context(), q)
+				if err != nil {
+					return err
+				}
+				if all == nil {
+					all = []cubeapi.Template{} // encode as [], not null
+				}
+				return a.Show(all, func(w io.Writer) { printTemplates(a, w, all) })
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&q.Status, "status", "", "only those: READY, PARTIALLY_READY, CREATING, FAILED, DELETING; several with commas")
+	f.StringVar(&q.InstanceType, "instance-type", "", "only those of this kind of host")
+	f.StringVar(&q.AliasPrefix, "alias", "", "only those whose alias begins so")
+	f.StringVar(&q.Image, "image", "", "only those whose image's name or digest has this in it")
+	return c
+}
+
+func printTemplates(a *cli.App, w io.Writer, all []cubeapi.Template) {
+	if !a.Wide {
+		fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tSTATUS\tCREATED_AT\tIMAGE_INFO")
+		for _, t := range all {
+			cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.Status, t.CreatedAt, t.ImageInfo)
+		}
+		return
+	}
+	fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tINSTANCE_TYPE\tVERSION\tSTATUS\tCREATED_AT\tARTIFACT_ID\tBACKEND\tJOB_ID\tIMAGE_INFO\tLAST_ERROR")
+	for _, t := range all {
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.TemplateID, t.Alias, t.InstanceType, t.Version, t.Status, t.CreatedAt, t.ArtifactID, t.Backend, t.JobID, t.ImageInfo, cli.OneLine(t.LastError))
+	}
+}
+
+// flagOrArg returns the flag's value if set, and otherwise the first argument.
+func flagOrArg(c *cobra.Command, what, flag string, args []string) (string, error) {
+	if flag != "" {
+		return flag, nil
+	}
+	if len(args) > 0 && args[0] != "" {
+		return args[0], nil
+	}
+	return "", fault.New(fault.InvalidInput, "%s: %s is missing; usage: %s", c.CommandPath(), what, c.UseLine())
+}
+
+func infoCommand(a *cli.App) *cobra.Command {
+	var request bool
+	var id string
+	c := &cobra.Command{Use: "info [TEMPLATE]", Short: "Show one template and where it is ready", Args: cli.Args(0, 1), RunE: func(c *cobra.Command, args []string) error {
+		name, err := flagOrArg(c, "a template", id, args)
+		if err != nil {
+			return err
+		}
+		return a.WithClient(func(api *cubeapi.Client) error {
+			get := api.Template
+			if request {
+				get = api.TemplateWithRequest
+			}
+			t, err := get(c.Context(), name)
+			if err != nil {
+				return err
+			}
+			return a.Show(t, func(w io.Writer) {
+				printTemplate(w, t)
+				if request {
+					printRequest(w, t.CreateRequest)
+				}
+			})
+		})
+	}}
+	c.Flags().BoolVar(&request, "include-request", false, "show the request it was made with")
+	c.Flags().StringVar(&id, "template-id", "", "id or alias, as the argument")
+	return c
+}
+
+func printRequest(w io.Writer, v any) {
+	fmt.Fprintln(w, "\nrequest:")
+	_ = cli.WriteJSON(w, v, "  ") // v was decoded from JSON
+}
