@@ -32,7 +32,7 @@ func main() {
 	defer stop()
 	log := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 	if err := run(ctx, os.Args[1:], log); err != nil && !errors.Is(err, flag.ErrHelp) {
-		log.Error("paddock-guest ends", slog.String("error", err.Error()))
+		log.Error("paddock-guest failed", slog.String("error", err.Error()))
 		stop()
 		os.Exit(1)
 	}
@@ -41,11 +41,11 @@ func main() {
 // run serves until ctx ends. What follows -- in args is started beside the API.
 func run(ctx context.Context, args []string, log *slog.Logger) error {
 	flags := flag.NewFlagSet("paddock-guest", flag.ContinueOnError)
-	port := flags.Int("port", guest.Port, "port of the API")
-	user := flags.String("user", "", "who runs what names no user; name, uid, or either with :group (default root)")
-	workdir := flags.String("workdir", "", "where processes start (default the user's home)")
-	ownClock := flags.Bool("own-clock", false, "the machine's clock is this sandbox's alone: set it when /init tells the time")
-	version := flags.Bool("version", false, "print the envd version that this guest speaks, and exit")
+	port := flags.Int("port", guest.Port, "port to serve the API on")
+	user := flags.String("user", "", "default user of processes: a name or uid, optionally with :group (default root)")
+	workdir := flags.String("workdir", "", "default working directory of processes (default the user's home)")
+	ownClock := flags.Bool("own-clock", false, "the sandbox has its own system clock: set it to the time sent with /init")
+	version := flags.Bool("version", false, "print the envd version that this guest implements, and exit")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -56,14 +56,14 @@ func run(ctx context.Context, args []string, log *slog.Logger) error {
 	// What this process holds in memory is for no process of the sandbox, not
 	// even for those of its user.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("hide the guest's memory: %w", err)
+		return fmt.Errorf("make the guest's memory non-dumpable: %w", err)
 	}
 	bounding := os.Getenv(boundingEnv)
 	if err := os.Unsetenv(boundingEnv); err != nil { // no program needs to see it
 		return err
 	}
 	if err := guest.Confine(bounding); err != nil {
-		return fmt.Errorf("bound the capabilities: %w", err)
+		return fmt.Errorf("set the capability bounding set: %w", err)
 	}
 	deps := guest.Deps{Log: log, DefaultUser: *user, DefaultWorkdir: *workdir, Environ: guest.Environ(), Init: os.Getpid() == 1, Output: os.Stdout}
 	if *ownClock {

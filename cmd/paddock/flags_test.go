@@ -67,8 +67,10 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 		{args: create("--secure=no", "--count", "010"), sent: `"secure":false,"count":10`},
 		{args: create("--timeout", "5min"), sent: `"timeout":300`},
 		{args: create("--timeout", "0"), sent: `"template_id":"t"}`, warning: "never times out"},
-		{args: []string{"sandbox", "timeout", "s", "400ms"}, sent: `"timeout":1`, warning: "400ms is taken as 1s"},
+		{args: []string{"sandbox", "timeout", "s", "400ms"}, sent: `"timeout":1`, warning: "400ms is rounded to 1s"},
 		{args: []string{"sandbox", "resume", "s", "--files-only", "--timeout", "-1s"}, sent: `"timeout":-1,"files_only":true`},
+		{args: []string{"sandbox", "refresh", "s", "--for", "5min"}, sent: `"duration":300`},
+		{args: []string{"sandbox", "refresh", "s", "--duration", "5min"}, sent: `"duration":300`},
 		{args: []string{"sandbox", "cp", "--user", "app:app", "-", "s:/f"}, sent: "user=app%3Aapp"},
 		{args: []string{"sandbox", "cp", "--user", "app", "s:/f", "-"}, sent: "user=app"},
 		{args: []string{"sandbox", "cp", "--user", "app", t.TempDir(), "s:/d"}, sent: "user=app&archive=true"},
@@ -85,11 +87,45 @@ func TestFlagsReachTheMasterAsTyped(t *testing.T) {
 func TestBadFlagsAreRejectedInPlainWords(t *testing.T) {
 	for flag, want := range map[string]string{
 		"--timeout=-5m": "must not be negative", "--timeout=300": "the units are ms, s, m, h, d and w", "--count=many": "must be a whole number",
-		"--port=http": "must be whole numbers", "--port=99999999999": "out of range", "--deny-out=,": "the list has no item", "--secure=maybe": "must be true or false",
+		"--port=http": "must be whole numbers", "--port=99999999999": "out of range", "--deny-out=,": "the list is empty", "--secure=maybe": "must be true or false",
 		"--env==x": "must be NAME=VALUE", "--env=A=caf\xe9": "must be UTF-8", "--api-key=a\nb": "the API key contains a line break", "--address=127.0.0.1:8089": "must begin with http://",
 	} {
 		if x := against(t, http.StatusOK, anySuccess, "", "sandbox", "create", "t", flag); x.code != 2 || x.sent != "" || !strings.Contains(x.stderr, want) {
 			t.Errorf("%q: %+v; want %s", flag, x, want)
+		}
+	}
+}
+
+func TestReleasedFlagsAreAliases(t *testing.T) {
+	for _, c := range []struct{ command, name, released, value string }{
+		{"certs issue", "validity", "life", "2d"},
+		{"ctl renew", "interval", "every", "5s"},
+		{"host quota", "concurrent-creates", "creates", "010"},
+		{"sandbox commit", "detach", "no-watch", ""},
+		{"sandbox refresh", "duration", "for", "30min"},
+		{"sim", "create-time", "create", "7s"},
+		{"sim", "lifetime", "life", "1d"},
+		{"sim", "loss-rate", "lost", "0.25"},
+		{"sim", "report-interval", "report", "7s"},
+		{"sim", "template-coverage", "holding", "0.75"},
+		{"tpl delete", "wait", "sync", ""},
+		{"tpl list", "alias-prefix", "alias", "web"},
+	} {
+		values := map[string]string{}
+		for _, spelling := range []string{c.name, c.released} {
+			command, _, err := tree().Find(strings.Fields(c.command))
+			check(t, err)
+			check(t, command.ParseFlags(strings.Fields("--"+spelling+" "+c.value)))
+			flag := command.Flag(c.name)
+			if values[spelling] = flag.Value.String(); !command.Flags().Changed(c.name) || values[spelling] == flag.DefValue {
+				t.Errorf("%s --%s did not set --%s", c.command, spelling, c.name)
+			}
+			if text := help(t, command); !strings.Contains(text, "  --"+c.name+" ") || !strings.Contains(text, "(alias: --"+c.released+")") {
+				t.Errorf("the help of %s lacks --%s or its alias:\n%s", c.command, c.name, text)
+			}
+		}
+		if values[c.name] != values[c.released] {
+			t.Errorf("%s: the spellings differ: %v", c.command, values)
 		}
 	}
 }

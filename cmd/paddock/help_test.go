@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -59,9 +61,9 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 func TestReference(t *testing.T) {
 	const path = "../../docs/cli.md"
 	var b bytes.Buffer
-	b.WriteString("# The command line\n\nPrinted from the code; do not edit. `UPDATE=1 go test ./cmd/paddock -run TestReference` writes it anew.\n\n" +
-		"Data goes to standard output, talk and failures to standard error. A failure has a code, whose class is the exit\n" +
-		"status: see [faults.md](faults.md). `sandbox exec` exits as its command does.\n")
+	b.WriteString("# The command line\n\nGenerated from the code; do not edit. `UPDATE=1 go test ./cmd/paddock -run TestReference` regenerates it.\n\n" +
+		"Data goes to standard output; progress and errors go to standard error. An error has a code, whose class sets the exit\n" +
+		"status: see [faults.md](faults.md). `sandbox exec` exits with the status of its command.\n")
 	for _, c := range every(tree()) {
 		if strings.Contains(c.CommandPath(), " completion ") || c.Name() == "help" {
 			continue // of the library
@@ -75,5 +77,88 @@ func TestReference(t *testing.T) {
 	check(t, err)
 	if !bytes.Equal(now, b.Bytes()) {
 		t.Errorf("%s does not show the commands as they are: run UPDATE=1 go test ./cmd/paddock", path)
+	}
+}
+
+// commonCommands must have an example.
+var commonCommands = []string{
+	"", "up", "doctor", "config show", "audit", "schedule", "sim", "ctl", "certs issue", "image build", "image inspect",
+	"sandbox create", "sandbox list", "sandbox info", "sandbox exec", "sandbox cp", "sandbox port-forward", "sandbox logs", "sandbox delete",
+	"sandbox pause", "sandbox resume", "sandbox timeout", "sandbox update", "sandbox snapshot", "sandbox rollback", "sandbox clone", "sandbox commit",
+	"snapshot list", "snapshot delete", "tpl create-from-image", "tpl list", "tpl info", "tpl logs", "tpl delete",
+	"host list", "host info", "host cordon", "host uncordon", "host drain", "host label", "host quota",
+}
+
+func TestCommonCommandsHaveExamples(t *testing.T) {
+	for _, path := range commonCommands {
+		c, rest, err := tree().Find(strings.Fields(path))
+		if err != nil || len(rest) > 0 || !strings.Contains(c.Example, c.CommandPath()) {
+			t.Errorf("paddock %s has no example of itself: %v", path, err)
+		}
+	}
+}
+
+var (
+	// invocation matches the arguments of paddock in a shell line, up to an unquoted operator.
+	invocation = regexp.MustCompile(`(?:^|[ (])paddock((?: +(?:'[^']*'|[^ '|;&<>()]+))+)`)
+	shellWord  = regexp.MustCompile(`'[^']*'|[^ ]+`)
+)
+
+// checkExample parses each paddock invocation in a shell line without running it.
+func checkExample(line string) error {
+	matches := invocation.FindAllStringSubmatch(line, -1)
+	if matches == nil {
+		return errors.New("the line does not run paddock")
+	}
+	for _, m := range matches {
+		args := shellWord.FindAllString(m[1], -1)
+		for i := range args {
+			args[i] = strings.Trim(args[i], "'")
+		}
+		c, args, err := tree().Find(args)
+		if err == nil {
+			err = c.ParseFlags(args)
+		}
+		if err == nil {
+			err = c.ValidateArgs(c.Flags().Args())
+		}
+		if err != nil {
+			return err
+		}
+		// A command that only groups others accepts any arguments, to suggest a subcommand.
+		if c.HasSubCommands() && c.Use == c.Name() {
+			return fmt.Errorf("%s needs a subcommand", c.CommandPath())
+		}
+	}
+	return nil
+}
+
+func TestExamplesParse(t *testing.T) {
+	for _, c := range every(tree()) {
+		for line := range strings.Lines(c.Example) {
+			if err := checkExample(strings.TrimSpace(line)); err != nil {
+				t.Errorf("%s: example %q: %v", c.CommandPath(), line, err)
+			}
+		}
+	}
+	for _, bad := range []string{
+		"ls", "paddock nosuch", "paddock sandbox nosuch", "paddock sandbox list --nosuch", "paddock sandbox info",
+		"id=$(paddock sandbox create a b)", "paddock sandbox create a --count many", "paddock host list | paddock sim extra",
+	} {
+		if checkExample(bad) == nil {
+			t.Errorf("%q passes as an example", bad)
+		}
+	}
+}
+
+func TestRootHelpGroupsCommands(t *testing.T) {
+	root := tree()
+	for _, c := range root.Commands() {
+		if c.GroupID == "" && c.Name() != "help" && c.Name() != "completion" {
+			t.Errorf("%s is in no group", c.CommandPath())
+		}
+	}
+	if text := help(t, root); !strings.Contains(text, "Work with sandboxes:\n  sandbox ") {
+		t.Errorf("the root help does not start with the sandbox group:\n%s", text)
 	}
 }

@@ -37,7 +37,7 @@ func TestRequestMistakesNameFileLineAndField(t *testing.T) {
 		"containers:\n- name: a\n  resources: {mem: lots}":           `:3: containers.resources.mem: size "lots"`,
 		"containers:\n- r_limit: {no_file: -1}":                      `:2: containers.r_limit.no_file: "-1": the number is out of range`,
 		"{\n\"timeout\": \"soon\"}":                                  `:2: timeout: "soon": must be a whole number`,
-		`{"cube_network_config": {"denyOut": ["a"], "denyout": []}}`: ":1: cube_network_config.denyout: is given twice",
+		`{"cube_network_config": {"denyOut": ["a"], "denyout": []}}`: ":1: cube_network_config.denyout: duplicate field",
 		"cube_network_config:\n  deny_out: [a.example]":              ":2: cube_network_config.deny_out: a network policy has no such field; the nearest is denyOut",
 		"cube_netwrok_config: {denyOut: [a.example]}":                ":1: cube_netwrok_config: no such field",
 		"allow_public_traffic: false":                                ":1: allow_public_traffic: no such field",

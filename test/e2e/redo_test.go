@@ -35,7 +35,7 @@ func TestBytesAreBuiltAgainAndMoved(t *testing.T) {
 		}
 		return list
 	}
-	if out := c.must("tpl", "redo", "box", "--dry-run"); !strings.Contains(out, "reuse the bytes") {
+	if out := c.must("tpl", "redo", "box", "--dry-run"); !strings.Contains(out, "reuse the artifact: ") {
 		t.Errorf("plan: %s", out)
 	}
 	if _, errs, code := c.run("", "tpl", "redo", "box", "--failed-only"); code != 5 || !strings.Contains(errs, "no failed replicas matched") {
@@ -46,7 +46,7 @@ func TestBytesAreBuiltAgainAndMoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out := c.must("tpl", "redo", "box", "--dry-run"); !strings.Contains(out, "build again") {
+	if out := c.must("tpl", "redo", "box", "--dry-run"); !strings.Contains(out, "rebuild: ") {
 		t.Errorf("plan: %s", out)
 	}
 	if out := c.must("tpl", "redo", "box"); !strings.Contains(out, "READY") || len(images()) != 1 {

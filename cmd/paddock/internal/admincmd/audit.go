@@ -15,32 +15,36 @@ import (
 func AuditCommand(a *cli.App) *cobra.Command {
 	var subject string
 	var limit int
-	c := &cobra.Command{Use: "audit", Short: "Show who changed what, newest first", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-		if limit < 1 {
-			return fault.New(fault.InvalidInput, "--limit %d: must be at least 1", limit)
-		}
-		return a.WithClient(func(api *cubeapi.Client) error {
-			all := []cubeapi.AuditEntry{}
-			for cursor := ""; len(all) < limit; {
-				page, next, err := api.Audit(c.Context(), subject, min(limit-len(all), 1000), cursor)
-				if err != nil {
-					return err
-				}
-				all = append(all, page...)
-				if cursor = next; next == "" {
-					break
-				}
+	c := &cobra.Command{
+		Use: "audit", Short: "Show the audit log, newest first", Args: cli.Args(0, 0),
+		Example: "  paddock audit --limit 20",
+		RunE: func(c *cobra.Command, _ []string) error {
+			if limit < 1 {
+				return fault.New(fault.InvalidInput, "--limit %d: must be at least 1", limit)
 			}
-			return a.Show(all, func(w io.Writer) {
-				fmt.Fprintln(w, "AT\tACTOR\tACTION\tSUBJECT\tDETAIL")
-				for _, e := range all {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", e.At, e.Actor, e.Action, e.Subject, cli.JoinOrDash(sortedPairs(e.Detail)))
+			return a.WithClient(func(api *cubeapi.Client) error {
+				all := []cubeapi.AuditEntry{}
+				for cursor := ""; len(all) < limit; {
+					page, next, err := api.Audit(c.Context(), subject, min(limit-len(all), 1000), cursor)
+					if err != nil {
+						return err
+					}
+					all = append(all, page...)
+					if cursor = next; next == "" {
+						break
+					}
 				}
+				return a.Show(all, func(w io.Writer) {
+					fmt.Fprintln(w, "AT\tACTOR\tACTION\tSUBJECT\tDETAIL")
+					for _, e := range all {
+						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", e.At, e.Actor, e.Action, e.Subject, cli.JoinOrDash(sortedPairs(e.Detail)))
+					}
+				})
 			})
-		})
-	}}
-	c.Flags().StringVar(&subject, "subject", "", "only of this template, artifact or host, by its id")
-	c.Flags().IntVar(&limit, "limit", 100, "entries to show")
+		},
+	}
+	c.Flags().StringVar(&subject, "subject", "", "show only entries for this template, artifact or host ID")
+	c.Flags().IntVar(&limit, "limit", 100, "maximum number of entries to show")
 	return c
 }
 

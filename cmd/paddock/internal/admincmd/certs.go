@@ -21,11 +21,11 @@ func CertsCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "certs", Short: "Issue and list the certificates of the control listener"}
 	c.PersistentFlags().StringVar(&dir, "dir", "", "directory of the certificates (default: secrets/control in the data directory)")
 	issue := &cobra.Command{
-		Use: "issue", Short: "Make a certificate authority, a server and a controller certificate", Args: cli.Args(0, 0),
-		Long: "Make a certificate authority, a server and a controller certificate. Existing ones are kept, unless they\n" +
-			"lack a name or are in the last third of their life. The authority is never replaced. A running server\n" +
-			"uses new files for its next connection.",
+		Use: "issue", Short: "Create a certificate authority and server and controller certificates", Args: cli.Args(0, 0),
 		Example: "  paddock certs issue --host cloud.example.com\n  paddock certs issue --controller east-1",
+		Long: `Create a certificate authority, a server certificate and a controller certificate. Existing
+certificates are kept unless they lack a name or are in the last third of their validity period.
+The authority is never replaced. A running server uses the new files for its next connection.`,
 		RunE: func(*cobra.Command, []string) error {
 			l, err := a.Load()
 			if err != nil {
@@ -42,7 +42,8 @@ func CertsCommand(a *cli.App) *cobra.Command {
 	f.StringSliceVar(&o.Hosts, "host", nil, "DNS name or IP address to add to the server certificate")
 	f.StringVar(&o.Identity, "identity", "", "SPIFFE ID of the controller (default: control.controller_identity)")
 	f.StringVar(&o.Holder, "controller", "", "bind the controller certificate to this controller id")
-	f.DurationVar(&o.Life, "life", certs.DefaultLife, "validity of new certificates")
+	f.DurationVar(&o.Life, "validity", certs.DefaultLife, "validity period of new certificates")
+	cli.AliasFlag(f, "validity", "life")
 	c.AddCommand(issue, &cobra.Command{
 		Use: "list", Short: "Show the names and expiry of the certificates", Args: cli.Args(0, 0),
 		RunE: func(*cobra.Command, []string) error {

@@ -13,12 +13,15 @@ import (
 )
 
 func ConfigCommand(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Look at the configuration"}
+	c := &cobra.Command{Use: "config", Short: "Inspect the configuration"}
 	c.AddCommand(&cobra.Command{
-		Use: "show", Short: "Print every setting, who gave its value, and what is wrong with it", Args: cli.Args(0, 0),
-		Long: "Print every setting and who gave its value: the default, a line of the file, a variable of the environment, the\n" +
-			"command line, or derived from others. Secrets are hidden. With -o yaml the output is a configuration file.\n" +
-			"Every fault is listed, and the exit status is then not 0.",
+		Use: "show", Short: "Print every setting with its source, and any errors", Args: cli.Args(0, 0),
+		Long: `Print every setting with the source of its value: the default, a line of the file, an
+environment variable, the command line, or other settings. Secrets are hidden. With -o yaml the
+output is a configuration file. If the configuration has errors, all are listed and the exit
+status is nonzero.`,
+		Example: `  paddock config show
+  paddock config show -o yaml > paddock.yaml`,
 		RunE: func(*cobra.Command, []string) error {
 			l, err := a.Load()
 			for _, n := range l.Notices {

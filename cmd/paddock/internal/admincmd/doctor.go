@@ -67,9 +67,12 @@ func (f finding) status() string {
 
 func DoctorCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor", Short: "Check whether this machine can run Paddock as it is configured", Args: cli.Args(0, 0),
-		Long: "Check whether this machine can run Paddock as it is configured, all roles on it. What the kernel must do is tried,\n" +
-			"in namespaces that end with the check; nothing is left behind. The exit status is 0 when nothing that is needed failed.",
+		Use: "doctor", Short: "Check that this machine can run Paddock", Args: cli.Args(0, 0),
+		Long: `Check that this machine can run all roles with the current configuration. Kernel features are
+tested in temporary namespaces, and nothing is left behind. The exit status is 0 if every
+required check passes.`,
+		Example: `  paddock doctor
+  paddock doctor --config paddock.yaml -o json`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			list := runChecks(c.Context(), a)
 			bad := 0
@@ -101,8 +104,8 @@ func runChecks(ctx context.Context, a *cli.App) []finding {
 		why = fault.Describe(err).Cause
 	}
 	list := []finding{
-		newFinding("configuration", err == nil, cmp.Or(why, "no faults"), "correct what is named; `paddock config show` prints every setting and who gave it"),
-		newFinding("root", os.Geteuid() == 0, fmt.Sprintf("uid %d", os.Geteuid()), "run it as root: the cubelet mounts images and makes namespaces"),
+		newFinding("configuration", err == nil, cmp.Or(why, "no errors"), "correct the listed errors; `paddock config show` prints every setting and its source"),
+		newFinding("root", os.Geteuid() == 0, fmt.Sprintf("uid %d", os.Geteuid()), "run as root: the cubelet mounts images and creates namespaces"),
 	}
 	list = append(list, checkKernel(ctx, l.Config)...)
 	list = append(list, checkPrograms(ctx, l.Config)...)
@@ -135,14 +138,14 @@ const inContainer = "; in a container, run it privileged"
 
 func checkKernel(ctx context.Context, c config.Config) []finding {
 	kind, groups := cgroup.Check()
-	overlay := findingFromError("overlay", probe.Overlay(), "overlay filesystems can be mounted", "gVisor does without; other runtimes need CONFIG_OVERLAY_FS")
+	overlay := findingFromError("overlay", probe.Overlay(), "overlay filesystems can be mounted", "gVisor does not need it; other runtimes need CONFIG_OVERLAY_FS")
 	overlay.Needed = slices.Contains(c.Cubelet.Drivers, host.DriverOCI)
 	return []finding{
-		findingFromError("namespaces", probe.Namespaces(), "mount, network, pid, ipc and uts can be made", "the kernel needs CONFIG_NAMESPACES and its kinds"+inContainer),
+		findingFromError("namespaces", probe.Namespaces(), "mount, network, pid, ipc and uts namespaces can be created", "the kernel needs CONFIG_NAMESPACES and each namespace type"+inContainer),
 		findingFromError("cgroups", groups, kind+" with memory, cpu, pids", "mount cgroup v2, or the v1 controllers memory, cpu and pids, writable"+inContainer),
 		findingFromError("loop devices, ext4", probe.Image(os.TempDir()), "an image can be mounted read-only", "modprobe loop ext4; the kernel needs CONFIG_BLK_DEV_LOOP and CONFIG_EXT4_FS"+inContainer),
-		findingFromError("network pairs", probe.Veth(), "a veth pair can be made", "modprobe veth; the kernel needs CONFIG_VETH"),
-		findingFromError("packet filter", probe.Rules(ctx), "the rules that shut sandboxes in can be laid", "apt-get install nftables; the kernel needs CONFIG_NF_TABLES_INET, CONFIG_NFT_REJECT_INET and CONFIG_NFT_CT"),
+		findingFromError("network pairs", probe.Veth(), "a veth pair can be created", "modprobe veth; the kernel needs CONFIG_VETH"),
+		findingFromError("packet filter", probe.Rules(ctx), "the rules that isolate sandboxes can be installed", "apt-get install nftables; the kernel needs CONFIG_NF_TABLES_INET, CONFIG_NFT_REJECT_INET and CONFIG_NFT_CT"),
 		findingFromError("network barrier", probe.Barrier(), "sandboxes stay isolated when the nftables rules are flushed", "modprobe -a sch_ingress cls_bpf; the kernel needs CONFIG_BPF_SYSCALL, CONFIG_NET_SCH_INGRESS and CONFIG_NET_CLS_BPF"+inContainer),
 		overlay,
 	}
@@ -154,17 +157,17 @@ func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
 		switch driver {
 		case host.DriverRunsc:
 			version, err := probe.Runtime(ctx, c.Cubelet.Runsc)
-			list = append(list, findingFromError("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` makes bin/runsc; or name one by cubelet.runsc"))
+			list = append(list, findingFromError("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` builds bin/runsc; or set cubelet.runsc"))
 		case host.DriverOCI:
 			version, err := probe.Runc(ctx, c.Cubelet.Runc)
-			list = append(list, findingFromError("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or name one by cubelet.runc"))
+			list = append(list, findingFromError("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or set cubelet.runc"))
 		case host.DriverMicroVM:
 			vm := c.Cubelet.MicroVM
 			list = append(list, findingFromError("driver microvm", microvm.Installed(vm), vm.QEMU+", "+vm.KernelDir, "scripts/setup.sh microvm; see cubelet.microvm"))
 		}
 	}
 	guest := c.TemplateCenter.GuestBinary
-	return append(list, findingFromError("guest", probe.Guest(guest), guest, "`make build` makes bin/paddock-guest; or name one by templatecenter.guest_binary"))
+	return append(list, findingFromError("guest", probe.Guest(guest), guest, "`make build` builds bin/paddock-guest; or set templatecenter.guest_binary"))
 }
 
 func checkAddresses(ctx context.Context, c config.Config) []finding {
@@ -182,7 +185,7 @@ func checkAddresses(ctx context.Context, c config.Config) []finding {
 		list = append(list, checkFirewall(ctx, pool))
 		_, err = pool.Reserve("doctor")
 	}
-	return append(list, findingFromError("cubelet.subnet", err, c.Cubelet.Subnet+" has addresses that this machine does not use", "choose another network by cubelet.subnet"))
+	return append(list, findingFromError("cubelet.subnet", err, c.Cubelet.Subnet+" has addresses that this machine does not use", "set cubelet.subnet to another network"))
 }
 
 // checkFirewall looks for other programs' chains that drop sandbox traffic. Most such chains do not
@@ -191,7 +194,7 @@ func checkFirewall(ctx context.Context, pool *network.Pool) finding {
 	const check = "host firewall"
 	blocks, err := probe.Firewall(ctx, pool)
 	if len(blocks) == 0 {
-		f := findingFromError(check, err, "no chain of another program drops sandbox traffic", "run it as root, with nft installed")
+		f := findingFromError(check, err, "no chain of another program drops sandbox traffic", "run as root, with nft installed")
 		f.Needed = f.OK
 		return f
 	}
@@ -214,7 +217,7 @@ func checkPort(ctx context.Context, dir, role, key, address string) finding {
 	pid, name := portOwner(address)
 	switch {
 	case pid == 0:
-		return newFinding(key, false, address+" is taken", "stop who listens there, or choose another address for "+key)
+		return newFinding(key, false, address+" is in use", "stop the process that listens there, or choose another address for "+key)
 	case pid == datadir.Holder(dir, role):
 		return newFinding(key, true, fmt.Sprintf("%s is held by paddock itself, process %d", address, pid), "")
 	}
@@ -234,20 +237,20 @@ func portOwner(address string) (pid int, name string) {
 }
 
 func checkResources(c config.Config) []finding {
-	can := c.DataDir + " can be written"
+	can := c.DataDir + " is writable"
 	if _, err := os.Stat(c.DataDir); err != nil {
-		can = c.DataDir + " can be made"
+		can = c.DataDir + " can be created"
 	}
-	list := []finding{findingFromError("data directory", datadir.Look(c.DataDir), can, "choose a writable directory of its own with --data-dir")}
+	list := []finding{findingFromError("data directory", datadir.Look(c.DataDir), can, "choose a writable directory that only Paddock uses, with --data-dir")}
 	for _, d := range []struct{ key, path string }{{"templatecenter.work_dir", c.TemplateCenter.WorkDir}, {"artifact_store.dir", c.ArtifactStore.Dir}} {
 		if inside, err := filepath.Rel(c.DataDir, d.path); err != nil || !filepath.IsLocal(inside) {
-			list = append(list, findingFromError(d.key, unix.Access(datadir.Existing(d.path), unix.W_OK), d.path+" can be written", "choose a writable directory by "+d.key))
+			list = append(list, findingFromError(d.key, unix.Access(datadir.Existing(d.path), unix.W_OK), d.path+" is writable", "choose a writable directory for "+d.key))
 		}
 	}
 	disk, err := rootfs.FreeBytes(datadir.Existing(c.DataDir))
-	list = append(list, checkAmount("disk", "free for "+c.DataDir, disk, err, minDisk, recommendedDisk, "free space there, or choose another --data-dir"))
+	list = append(list, checkAmount("disk", "free for "+c.DataDir, disk, err, minDisk, recommendedDisk, "free up disk space, or choose another --data-dir"))
 	memory, err := availableMemory()
-	return append(list, checkAmount("memory", "available", memory, err, minMemory, recommendedMemory, "stop something, or take a larger machine"))
+	return append(list, checkAmount("memory", "available", memory, err, minMemory, recommendedMemory, "stop other programs, or use a machine with more memory"))
 }
 
 // checkAmount fails below least, and adds a note below good.
@@ -255,7 +258,7 @@ func checkAmount(check, what string, have int64, err error, least, good int64, r
 	if err != nil {
 		return newFinding(check, false, err.Error(), remedy)
 	}
-	f := newFinding(check, have >= good, fmt.Sprintf("%d MiB %s; at least %d are needed, %d are good", have>>20, what, least>>20, good>>20), remedy)
+	f := newFinding(check, have >= good, fmt.Sprintf("%d MiB %s; %d MiB required, %d MiB recommended", have>>20, what, least>>20, good>>20), remedy)
 	f.Needed = f.OK || have < least
 	return f
 }

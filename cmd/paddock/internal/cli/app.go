@@ -52,7 +52,7 @@ func (a *App) newClient() (*cubeapi.Client, error) {
 	trim := func(s string) string { return strings.TrimSpace(strings.TrimPrefix(s, "\ufeff")) }
 	address, key := trim(cmp.Or(a.address, os.Getenv("PADDOCK_ADDRESS"))), trim(cmp.Or(a.apiKey, os.Getenv("PADDOCK_API_KEY")))
 	if strings.ContainsFunc(key, unsafeRune) {
-		return nil, &fault.Error{Code: fault.InvalidInput, Message: "the API key contains a line break or another control character", Remedy: "give --api-key or PADDOCK_API_KEY the key alone, on one line"}
+		return nil, &fault.Error{Code: fault.InvalidInput, Message: "the API key contains a line break or another control character", Remedy: "set --api-key or PADDOCK_API_KEY to the key alone, on one line"}
 	}
 	if address != "" && !strings.Contains(address, "://") {
 		return nil, fault.New(fault.InvalidInput, "address of the master: must begin with http:// or https://, such as http://127.0.0.1:8089")
@@ -61,7 +61,7 @@ func (a *App) newClient() (*cubeapi.Client, error) {
 		dir := cmp.Or(a.DataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
 		left, err := datadir.ReadClient(dir)
 		if err != nil && address == "" {
-			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master is known", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
+			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
 		}
 		address, key = cmp.Or(address, left.Address), cmp.Or(key, left.APIKey)
 	}

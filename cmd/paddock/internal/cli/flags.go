@@ -117,7 +117,7 @@ func (f *listFlag) Set(s string) error {
 		}
 	}
 	if len(items) == before && (s != "" || numbers) {
-		return errors.New("the list has no item")
+		return errors.New("the list is empty")
 	}
 	f.given = true
 	if f.Replace(items) != nil {
@@ -168,7 +168,7 @@ func (f *TimeoutFlag) Set(s string) (err error) {
 		return fmt.Errorf("%w; or write never", err)
 	}
 	if f.Duration < 0 && f.Duration != never {
-		return errors.New("must not be negative; for no timeout write never")
+		return errors.New("must not be negative; write never to disable the timeout")
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (a *App) Seconds(d time.Duration) int64 {
 	n := cubeapi.Seconds(d)
 	if d > 0 && d%time.Second != 0 {
 		n = max(n, 1)
-		a.Warnf("timeouts are whole seconds: %s is taken as %ds", d, n)
+		a.Warnf("timeouts are whole seconds: %s is rounded to %ds", d, n)
 	}
 	return n
 }
@@ -199,6 +199,26 @@ func (a *App) ReadPassword() (string, error) {
 // WarnUnitlessShm reports a --shm-size without a unit, which Docker counts in bytes.
 func (a *App) WarnUnitlessShm(size string) {
 	if n, err := sandbox.Bytes(size, "Mi"); err == nil && !sandbox.HasUnit(size) {
-		a.Warnf("--shm-size %s has no unit and counts in MiB: it means %s", size, sandbox.FormatBytes(n))
+		a.Warnf("--shm-size %s has no unit and is read as MiB: it means %s", size, sandbox.FormatBytes(n))
 	}
+}
+
+// AliasFlag makes --alias another spelling of the flag --name. Help lists the alias
+// in the usage of --name.
+func AliasFlag(flags *pflag.FlagSet, name, alias string) {
+	target := flags.Lookup(name)
+	target.Usage += " (alias: --" + alias + ")"
+	flags.AddFlag(&pflag.Flag{Name: alias, Value: aliasFlag{target}, NoOptDefVal: target.NoOptDefVal, Hidden: true})
+}
+
+type aliasFlag struct{ target *pflag.Flag }
+
+func (f aliasFlag) String() string { return f.target.Value.String() }
+
+// Type is not the target's, so that normalizeFlags leaves parsing to the target.
+func (f aliasFlag) Type() string { return "alias" }
+
+func (f aliasFlag) Set(s string) error {
+	f.target.Changed = true
+	return f.target.Value.Set(s)
 }

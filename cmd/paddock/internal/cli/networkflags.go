@@ -20,12 +20,12 @@ type NetworkFlags struct {
 
 func (n *NetworkFlags) AddTo(c *cobra.Command) {
 	f := c.Flags()
-	f.BoolVar(&n.internet, "allow-internet-access", false, "let sandboxes reach every public address")
-	f.StringSliceVar(&n.allow, "allow-out", nil, "domain (also *.example.com), address or network that sandboxes may reach; private ones only by address")
-	f.BoolVar(&n.closed, "no-public-traffic", false, "the proxy asks for the traffic token of a sandbox, and its guest for its own; -o json shows both")
-	f.StringSliceVar(&n.deny, "deny-out", nil, "domain, address or network that they may not reach, unless --allow-out has it")
-	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "the same as --allow-out")
-	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "the same as --deny-out")
+	f.BoolVar(&n.internet, "allow-internet-access", false, "allow connections to all public addresses")
+	f.StringSliceVar(&n.allow, "allow-out", nil, "allow connections to a domain (also *.example.com), address or CIDR network; private destinations must be given by address")
+	f.BoolVar(&n.closed, "no-public-traffic", false, "require the sandbox's traffic token at the proxy and its guest token at the guest API; -o json shows both")
+	f.StringSliceVar(&n.deny, "deny-out", nil, "deny connections to a domain, address or CIDR network, unless --allow-out allows it")
+	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "same as --allow-out")
+	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "same as --deny-out")
 }
 
 // Config returns the network policy, or nil if no network flag was given.

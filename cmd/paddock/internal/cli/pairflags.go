@@ -19,7 +19,7 @@ func (a *App) PairFlags(f *pflag.FlagSet, into *map[string]string, name, short, 
 	}
 	f.Var(&pairFlag{into: into, split: func(names []string) {
 		a.Warnf("--%s was split at its commas into %s; to keep the commas in one value use %s NAME=VALUE, and for several pairs repeat the flag", name, strings.Join(names, ", "), literal)
-	}}, name, what+" NAME=VALUE; A=1,B=2 is two of them, with a warning")
+	}}, name, what+" NAME=VALUE; A=1,B=2 is split into two pairs, with a warning")
 	f.VarP(&pairFlag{into: into}, name+"-literal", short, what+" NAME=VALUE, with the value exactly as written")
 }
 

@@ -65,7 +65,7 @@ func ReadRequestFile[T any](a *App, name string) (*RequestFile, error) {
 	case tree.Form == input.Null:
 		f.addError(tree.Line, "", "the file is empty")
 	case tree.Form != input.Map:
-		f.addError(tree.Line, "", "must be an object, as docs/api.md has it")
+		f.addError(tree.Line, "", "must be an object; see docs/api.md")
 	default:
 		f.Fields = f.object(tree, "", f.root)
 	}
@@ -182,7 +182,7 @@ func (f *RequestFile) object(n *input.Node, path string, t reflect.Type) map[str
 			}
 		}
 		if _, twice := out[key]; twice {
-			f.addError(entry.Line, at, "is given twice")
+			f.addError(entry.Line, at, "duplicate field")
 			continue
 		}
 		switch field := fields[key]; {

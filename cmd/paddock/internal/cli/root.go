@@ -47,8 +47,13 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 // Root returns the root command with the global flags and the given subcommands.
 func (a *App) Root(groups ...Group) *cobra.Command {
 	c := &cobra.Command{
-		Use: "paddock", Short: "A self-hosted platform that gives AI agents a place to work",
+		Use: "paddock", Short: "Self-hosted sandboxes for AI agents",
 		Version: a.Version, SilenceErrors: true, SilenceUsage: true,
+		Example: `  paddock up
+  paddock tpl create-from-image --image registry.example/app:1 --alias app
+  id=$(paddock sandbox create app)
+  paddock sandbox exec $id -- uname -a
+  paddock sandbox delete $id`,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			if v := os.Getenv("PADDOCK_OUTPUT"); v != "" && !c.Flags().Changed("output") {
 				a.Output = v
@@ -63,11 +68,11 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 		},
 	}
 	f := c.PersistentFlags()
-	f.StringVar(&a.ConfigFile, "config", "", "configuration file (default: the one that PADDOCK_CONFIG names, if any)")
+	f.StringVar(&a.ConfigFile, "config", "", "configuration file (default: PADDOCK_CONFIG, if set)")
 	f.StringVar(&a.DataDir, "data-dir", "", "data directory (default: PADDOCK_DATA_DIR, else /var/lib/paddock)")
-	f.StringVar(&a.address, "address", "", "URL of the master (default: PADDOCK_ADDRESS, else what \"paddock up\" left in the data directory)")
-	f.StringVar(&a.apiKey, "api-key", "", "API key (default: PADDOCK_API_KEY, else as for --address)")
-	f.StringVarP(&a.Output, "output", "o", "table", "table, json or yaml; PADDOCK_OUTPUT names another default")
+	f.StringVar(&a.address, "address", "", "URL of the master (default: PADDOCK_ADDRESS, else the one that \"paddock up\" saved in the data directory)")
+	f.StringVar(&a.apiKey, "api-key", "", "API key (default: PADDOCK_API_KEY, else the one that \"paddock up\" saved in the data directory)")
+	f.StringVarP(&a.Output, "output", "o", "table", "output format: table, json or yaml; PADDOCK_OUTPUT overrides the default")
 	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fault.Wrap(fault.InvalidInput, err, "command line") })
 	for _, g := range groups {
@@ -92,9 +97,9 @@ func addUsageErrors(c *cobra.Command) {
 			if len(args) == 0 {
 				return c.Help()
 			}
-			remedy := "`" + c.CommandPath() + " --help` lists what there is"
+			remedy := "`" + c.CommandPath() + " --help` lists the available commands"
 			if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-				remedy = "is it " + strings.Join(near, ", ") + "? " + remedy
+				remedy = "did you mean " + strings.Join(near, ", ") + "? " + remedy
 			}
 			return &fault.Error{Code: fault.InvalidInput, Message: fmt.Sprintf("%s has no command %q", c.CommandPath(), args[0]), Remedy: remedy}
 		}
@@ -111,7 +116,7 @@ func addUsageErrors(c *cobra.Command) {
 func Args(low, high int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < low || high >= 0 && len(args) > high {
-			return fault.New(fault.InvalidInput, "%s: %d arguments; usage: %s", c.CommandPath(), len(args), c.UseLine())
+			return fault.New(fault.InvalidInput, "%s: wrong number of arguments (%d); usage: %s", c.CommandPath(), len(args), c.UseLine())
 		}
 		return nil
 	}

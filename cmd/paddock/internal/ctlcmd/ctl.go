@@ -28,9 +28,9 @@ import (
 // ctlVerbs names a command for each RPC. Flags come from the request's
 // descriptor, so a new field needs no change here.
 var ctlVerbs = map[protoreflect.Name]struct{ use, short string }{
-	"AcquireLease":                 {"acquire", "Take the lease and show its epoch"},
+	"AcquireLease":                 {"acquire", "Acquire the lease and show its epoch"},
 	"RenewLease":                   {"renew", "Extend the lease"},
-	"ReleaseLease":                 {"release", "Give up the lease"},
+	"ReleaseLease":                 {"release", "Release the lease"},
 	"ClaimOperation":               {"claim", "Claim an operation and show its snapshot"},
 	"PlanEffect":                   {"plan", "Plan an effect of an operation"},
 	"RecordEffectResult":           {"record", "Record the result of an effect"},
@@ -74,23 +74,24 @@ func Command(a *cli.App) *cobra.Command {
 	t := &ctl{App: a}
 	c := &cobra.Command{
 		Use: "ctl", Short: "Call the control contract as a controller",
-		Long: "Call the control contract as a controller. Each RPC is a command, also under its own name, and each field\n" +
-			"of its request is a flag. Nested messages are protobuf JSON. Nothing is retried. On the machine of the\n" +
-			"cloud role, address and certificates are found in the configuration and the data directory.",
 		Example: `  export PADDOCK_EPOCH=$(paddock ctl acquire -o json | jq -r .lease.epoch)
   paddock ctl claim
   paddock ctl plan --operation $OP --version 2 --kind sandbox_ensure --workspace $WS
   paddock ctl dispatch --operation $OP --execution e1 --node $NODE --input @clone.json
   paddock ctl release`,
+		Long: `Call the control contract as a controller. Each RPC is a command, also available under the RPC's
+name, and each request field is a flag. Nested messages are protobuf JSON. Calls are not
+retried. On the machine that runs the cloud role, the address and certificates are read from the
+configuration and the data directory.`,
 	}
 	f := c.PersistentFlags()
 	f.StringVar(&t.options.Address, "server", "", "host:port of the control listener (default: control.grpc_addr)")
 	f.StringVar(&t.options.Controller, "controller", "", "controller id (default: PADDOCK_CONTROLLER_ID, else that of the certificate, else ctl)")
-	f.StringVar(&t.options.Instance, "instance", "", "process id under the controller id; acquiring with a new one fences the old")
+	f.StringVar(&t.options.Instance, "instance", "", "instance id of the controller process; acquiring with a new id fences the old instance")
 	f.StringVar(&t.files.Cert, "cert", "", "controller certificate (default: the one in the data directory)")
-	f.StringVar(&t.files.Key, "key", "", "its private key (default: as for --cert)")
-	f.StringVar(&t.files.CA, "ca", "", "certificate authority of the server (default: as for --cert)")
-	f.DurationVar(&t.timeout, "timeout", 10*time.Second, "deadline of one call")
+	f.StringVar(&t.files.Key, "key", "", "private key of the controller certificate (default: the one in the data directory)")
+	f.StringVar(&t.files.CA, "ca", "", "certificate authority of the server (default: the one in the data directory)")
+	f.DurationVar(&t.timeout, "timeout", 10*time.Second, "timeout of each call")
 	for _, name := range []string{"ControllerLease", "WorkspaceOperation", "NodeReport", "Execution", "AgentRun", "RuntimeControl", "ControlSignal"} {
 		d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName("ora.cloud.internal.v1." + name + "Service"))
 		if err != nil {
@@ -111,7 +112,8 @@ func (t *ctl) command(m protoreflect.MethodDescriptor) *cobra.Command {
 	addRequestFlags(c, m.Input())
 	var every time.Duration
 	if m.Name() == "RenewLease" {
-		c.Flags().DurationVar(&every, "every", 0, "keep renewing at this interval until interrupted")
+		c.Flags().DurationVar(&every, "interval", 0, "keep renewing at this interval until interrupted")
+		cli.AliasFlag(c.Flags(), "interval", "every")
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		request, err := t.readRequest(c.Flags(), m.Input())

@@ -30,10 +30,10 @@ import (
 // fieldHelp explains the request fields whose name does not say enough.
 var fieldHelp = map[protoreflect.Name]string{
 	"epoch":            "epoch of the lease (default: PADDOCK_EPOCH)",
-	"submission_id":    "id under which the write can be repeated safely (default: a new one)",
+	"submission_id":    "idempotency key that makes the write safe to repeat (default: generated)",
 	"version":          "version of the object, as last seen",
-	"limit":            "the most commands to return (default: 100)",
-	"page_size":        "the most entries to return (default: 10000)",
+	"limit":            "maximum number of commands to return (default: 100)",
+	"page_size":        "maximum number of entries to return (default: 10000)",
 	"page_token":       "next_page_token of the previous page",
 	"retry_seconds":    "delay before the next claim, 1 to 3600",
 	"protocol_version": "version of the Node protocol (default: 1)",
@@ -92,7 +92,7 @@ func (t *ctl) readRequest(flags *pflag.FlagSet, m protoreflect.MessageDescriptor
 	whole := cmp.Or(flags.Lookup("request").Value.String(), "{}")
 	text, err := t.readJSON(whole)
 	if err == nil && !json.Valid(text) {
-		err = fmt.Errorf("it is not JSON%s", syntaxErrorPosition(text))
+		err = fmt.Errorf("not JSON%s", syntaxErrorPosition(text))
 	}
 	if err == nil {
 		err = protojson.Unmarshal(text, request)
@@ -221,7 +221,7 @@ func (t *ctl) readArgument(s string) ([]byte, error) {
 	const limit = 2 * controlclient.MaxMessage // JSON is longer than the wire form
 	text, err := io.ReadAll(io.LimitReader(from, limit+1))
 	if len(text) > limit {
-		return nil, fmt.Errorf("%s is over %d bytes", s, limit)
+		return nil, fmt.Errorf("%s is larger than %d bytes", s, limit)
 	}
 	return text, err
 }

@@ -10,12 +10,13 @@ import (
 // cordonCommand returns `host cordon` or `host uncordon`.
 func cordonCommand(a *cli.App, cordoned bool) *cobra.Command {
 	c := &cobra.Command{
-		Use: "cordon HOST...", Short: "Keep new sandboxes and templates away from hosts",
-		Long: "Keep new sandboxes and templates away from hosts, for maintenance. What is there stays and can be used.\nIt lasts until `paddock host uncordon`, also when the cubelet starts again.",
-		Args: cli.Args(1, -1),
+		Use: "cordon HOST...", Short: "Stop placing new sandboxes and templates on hosts", Args: cli.Args(1, -1),
+		Long: `Stop placing new sandboxes and templates on hosts, for maintenance. Existing ones remain usable.
+The cordon survives cubelet restarts and lasts until "paddock host uncordon".`,
+		Example: "  paddock host cordon $host",
 	}
 	if !cordoned {
-		c.Use, c.Short, c.Long = "uncordon HOST...", "Let hosts have new sandboxes and templates again", ""
+		c.Use, c.Short, c.Long, c.Example = "uncordon HOST...", "Allow new sandboxes and templates on hosts again", "", "  paddock host uncordon $host"
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.WithClient(func(api *cubeapi.Client) error {

@@ -17,11 +17,14 @@ func drainCommand(a *cli.App) *cobra.Command {
 	var timeout time.Duration
 	var force, wait bool
 	c := &cobra.Command{
-		Use: "drain HOST...", Short: "Have hosts become empty, for maintenance",
-		Long: "Have hosts become empty: nothing new comes to them, and their sandboxes are left to end by themselves. With --force,\n" +
-			"those that are left after --timeout are ended by the master, also when this command has ended.\n" +
-			"`paddock host info` shows how far it is; `paddock host uncordon` calls it off.",
-		Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
+		Use: "drain HOST...", Short: "Empty hosts for maintenance", Args: cli.Args(1, -1),
+		Long: `Empty hosts for maintenance: place nothing new on them, and wait for their sandboxes to
+terminate. With --force, the master deletes the sandboxes that remain after --timeout, even if
+this command has exited.
+
+"paddock host info" shows the progress, and "paddock host uncordon" cancels the drain.`,
+		Example: "  paddock host drain $host --timeout 10m --force --wait",
+		RunE: func(c *cobra.Command, args []string) error {
 			if timeout < 0 || timeout%time.Second != 0 {
 				return fault.New(fault.InvalidInput, "--timeout %s: must be whole seconds, such as 10m", timeout)
 			}
@@ -40,9 +43,9 @@ func drainCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&timeout, "timeout", 0, "how long sandboxes may take to end by themselves; 0: any time, with --force none")
-	c.Flags().BoolVar(&force, "force", false, "end what is left after --timeout")
-	c.Flags().BoolVar(&wait, "wait", false, "return when the hosts are empty, or when it is sure that they will not be")
+	c.Flags().DurationVar(&timeout, "timeout", 0, "how long to wait for sandboxes to terminate; 0 means no limit, or no wait with --force")
+	c.Flags().BoolVar(&force, "force", false, "delete the sandboxes that remain after --timeout")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until the hosts are empty, or the drain is overdue or canceled")
 	return c
 }
 
@@ -58,9 +61,9 @@ func waitForDrain(ctx context.Context, a *cli.App, api *cubeapi.Client, id strin
 			cli.Printf(a.Stderr, "host drained: %s\n", id)
 			return nil
 		case d.State == string(host.Overdue):
-			return fault.New(fault.StateConflict, "host %s has %d sandboxes left, and nobody may end them: give them more time, or use --force", id, d.Left)
+			return fault.New(fault.StateConflict, "host %s still has %d sandboxes after the drain timeout: allow more time, or use --force", id, d.Left)
 		case d.State == string(host.NoDrain):
-			return fault.New(fault.StateConflict, "the drain of host %s was called off", id)
+			return fault.New(fault.StateConflict, "the drain of host %s was canceled", id)
 		}
 		if err := backoff.Sleep(ctx, drainPollInterval); err != nil {
 			return err

@@ -14,25 +14,35 @@ import (
 )
 
 func Command(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "host", Short: "Look at the hosts, and say which may be used"}
-	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List hosts, and why each is in or out", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			all, err := api.Hosts(c.Context())
-			if err != nil {
-				return err
-			}
-			return a.Show(all, func(w io.Writer) { printHosts(a, w, all) })
-		})
-	}, Long: "List hosts, and why each is in or out. -o wide has zone, what was measured, and the quota.", Annotations: map[string]string{cli.WideAnnotation: "true"}}
-	info := &cobra.Command{Use: "info HOST", Short: "Show one host", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			h, err := api.Host(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(h, func(w io.Writer) { printHost(w, h) })
-		})
-	}}
+	c := &cobra.Command{Use: "host", Short: "Inspect and manage hosts"}
+	list := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List hosts and their health", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
+		Long: `List hosts, their health, and the reason why any is unavailable. -o wide adds the zone, measured
+usage, quota and labels.`,
+		Example: "  paddock host list -o wide",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				all, err := api.Hosts(c.Context())
+				if err != nil {
+					return err
+				}
+				return a.Show(all, func(w io.Writer) { printHosts(a, w, all) })
+			})
+		},
+	}
+	info := &cobra.Command{
+		Use: "info HOST", Short: "Show a host's details", Args: cli.Args(1, 1),
+		Example: "  paddock host info $host",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				h, err := api.Host(c.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				return a.Show(h, func(w io.Writer) { printHost(w, h) })
+			})
+		},
+	}
 	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a))
 	return c
 }
@@ -122,7 +132,7 @@ func formatDrain(d *cubeapi.HostDrain) string {
 		parts += ", until " + d.DeadlineAt
 	}
 	if d.Force {
-		parts += ", by force"
+		parts += ", forced"
 	}
 	return parts
 }
@@ -135,14 +145,14 @@ func formatQuota(q *cubeapi.HostQuotaState) string {
 		format string
 		unit   int64
 	}{
-		{q.Desired.MilliCPU, "%dm CPU", 1}, {q.Desired.MemBytes, "%d MiB memory", 1 << 20}, {q.Desired.DiskBytes, "%d MiB disk", 1 << 20}, {q.Desired.Slots, "%d sandboxes", 1}, {q.Desired.CreateLimit, "%d creates at once", 1},
+		{q.Desired.MilliCPU, "%dm CPU", 1}, {q.Desired.MemBytes, "%d MiB memory", 1 << 20}, {q.Desired.DiskBytes, "%d MiB disk", 1 << 20}, {q.Desired.Slots, "%d sandboxes", 1}, {q.Desired.CreateLimit, "%d concurrent creates", 1},
 	} {
 		if f.value != nil {
 			parts = append(parts, fmt.Sprintf(f.format, *f.value/f.unit))
 		}
 	}
 	if q.Drift {
-		parts = append(parts, fmt.Sprintf("the host still follows revision %d", q.AppliedRevision))
+		parts = append(parts, fmt.Sprintf("the host still uses revision %d", q.AppliedRevision))
 	}
 	return strings.Join(parts, ", ")
 }

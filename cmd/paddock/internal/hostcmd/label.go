@@ -13,9 +13,11 @@ import (
 
 func labelCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "label HOST KEY=VALUE... KEY-...", Short: "Give a host labels, or take them away",
-		Long: "Give a host labels, for the selectors of sandboxes, or take them away (KEY-). They stand over those of\ncubelet.labels, and stay when the host registers anew.",
-		Args: cli.Args(2, -1), RunE: func(c *cobra.Command, args []string) error {
+		Use: "label HOST KEY=VALUE... KEY-...", Short: "Set or remove a host's labels", Args: cli.Args(2, -1),
+		Long: `Set (KEY=VALUE) or remove (KEY-) a host's labels, which sandbox selectors match. These labels
+override cubelet.labels and persist when the host registers again.`,
+		Example: "  paddock host label $host gpu=a100 rack-",
+		RunE: func(c *cobra.Command, args []string) error {
 			r := cubeapi.HostLabelsRequest{Set: map[string]string{}}
 			for _, arg := range args[1:] {
 				key, value, set := strings.Cut(arg, "=")
@@ -25,7 +27,7 @@ func labelCommand(a *cli.App) *cobra.Command {
 				case strings.HasSuffix(arg, "-"):
 					r.Remove = append(r.Remove, strings.TrimSuffix(arg, "-"))
 				default:
-					return fault.New(fault.InvalidInput, "label %q: write key=value to set it, or key- to take it away", arg)
+					return fault.New(fault.InvalidInput, "label %q: write key=value to set it, or key- to remove it", arg)
 				}
 			}
 			return a.WithClient(func(api *cubeapi.Client) error {

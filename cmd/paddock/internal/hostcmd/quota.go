@@ -22,17 +22,20 @@ type quotaFlags struct {
 func quotaCommand(a *cli.App) *cobra.Command {
 	var q quotaFlags
 	c := &cobra.Command{
-		Use: "quota HOST", Short: "Show or change what a host lets sandboxes have",
-		Long: "Show or change what a host lets sandboxes have. What is not said stays as it is; --reset first leaves all to the host.\n" +
-			"The host follows it with its next report. Sandboxes that run stay, also when they have more than the quota.",
-		Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+		Use: "quota HOST", Short: "Show or change a host's resource quota", Args: cli.Args(1, 1),
+		Long: `Show or change the resources that a host offers to sandboxes. Limits without a flag are
+unchanged, unless --reset restores the host's own values first. The host applies the quota with
+its next report. Running sandboxes are kept even if they exceed it.`,
+		Example: `  paddock host quota $host --cpu 16 --memory 64Gi
+  paddock host quota $host --reset`,
+		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				h, err := api.Host(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
 				changed := false
-				for _, name := range []string{"cpu", "memory", "disk", "sandboxes", "creates", "reset"} {
+				for _, name := range []string{"cpu", "memory", "disk", "sandboxes", "concurrent-creates", "reset"} {
 					changed = changed || c.Flags().Changed(name)
 				}
 				if changed {
@@ -55,13 +58,14 @@ func quotaCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&q.cpu, "cpu", "", "cores or thousandths, such as 16 or 1500m")
-	f.StringVar(&q.memory, "memory", "", "such as 64Gi")
-	f.StringVar(&q.disk, "disk", "", "such as 500Gi")
-	f.Int64Var(&q.sandboxes, "sandboxes", 0, "sandboxes at once")
-	f.Int64Var(&q.creates, "creates", 0, "creates at once; 0: any number")
-	f.BoolVar(&q.reset, "reset", false, "leave to the host what no other flag says")
-	f.Int64Var(&q.expected, "expected-revision", 0, "refuse if the quota is at another revision (default: the one that is there when the command begins)")
+	f.StringVar(&q.cpu, "cpu", "", "CPU limit in cores or millicores, such as 16 or 1500m")
+	f.StringVar(&q.memory, "memory", "", "memory limit, such as 64Gi")
+	f.StringVar(&q.disk, "disk", "", "disk limit, such as 500Gi")
+	f.Int64Var(&q.sandboxes, "sandboxes", 0, "maximum number of sandboxes")
+	f.Int64Var(&q.creates, "concurrent-creates", 0, "maximum number of concurrent creates; 0 means no limit")
+	cli.AliasFlag(f, "concurrent-creates", "creates")
+	f.BoolVar(&q.reset, "reset", false, "restore the host's own value of every limit that no other flag sets")
+	f.Int64Var(&q.expected, "expected-revision", 0, "fail unless the quota is at this revision (default: the revision when the command starts)")
 	return c
 }
 
@@ -82,7 +86,7 @@ func (q *quotaFlags) request(c *cobra.Command, now *cubeapi.HostQuotaState) (cub
 	if isSet("sandboxes") {
 		r.Slots = &q.sandboxes
 	}
-	if isSet("creates") {
+	if isSet("concurrent-creates") {
 		r.CreateConcurrentNum = &q.creates
 	}
 	for _, f := range []struct {

@@ -10,11 +10,15 @@ import (
 func removeCommand(a *cli.App) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "remove HOST...", Aliases: []string{"rm"}, Short: "Take hosts out of the books",
-		Long: "Take hosts out of the books that are cordoned and empty (`paddock host drain`). With --force a host may be neither, but\n" +
-			"it must not report any more: it will not return, its sandboxes are lost, and it holds no template. Stop its cubelet first.\n" +
-			"A cubelet that still runs, or returns, registers by itself, without cordon, labels and quota.",
-		Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
+		Use: "remove HOST...", Aliases: []string{"rm"}, Short: "Deregister hosts", Args: cli.Args(1, -1),
+		Long: `Deregister hosts. A host must be cordoned and empty (see "paddock host drain").
+
+--force removes any host that has stopped reporting, so stop its cubelet first. Its sandboxes
+are marked lost and its template replicas are dropped.
+
+A cubelet that is still running, or restarts, registers again without its cordon, labels and
+quota.`,
+		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				return cli.ForEach(args, func(id string) error {
 					err := api.RemoveHost(c.Context(), id, force)
@@ -26,6 +30,6 @@ func removeCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "the host will not return: its sandboxes are lost")
+	c.Flags().BoolVar(&force, "force", false, "remove a host that is permanently gone; its sandboxes are lost")
 	return c
 }

@@ -29,22 +29,21 @@ type buildOptions struct {
 func buildCommand(a *cli.App) *cobra.Command {
 	var b buildOptions
 	c := &cobra.Command{
-		Use: "build --image REF --out FILE", Short: "Make an ext4 image of a container image", Args: cli.Args(0, 0),
-		Long: `Makes an ext4 image of a container image, straight from its layers: nothing is
-unpacked, mounted or run, and no root is needed. The same image gives the same
-bytes on every machine.
-
-REF is one of
-  registry.example/name:tag          or name@sha256:...; https, or plain http where listed
-  oci:DIRECTORY[:TAG|@DIGEST]        an OCI layout
-  docker-archive:FILE[:NAME:TAG]     what "docker save" writes
-
-What an image may hold is templatecenter.image_limits and image_policy of the
-configuration, how long it may take templatecenter.build_timeout. Without --registry-username the docker configuration is asked for credentials.
-FILE appears whole or not at all, and nothing else is left behind.`,
+		Use: "build --image REF --out FILE", Short: "Build an ext4 image from a container image", Args: cli.Args(0, 0),
 		Example: `  paddock image build --image registry.example/app:1 --out app.ext4 --receipt app.json
   paddock image build --image oci:layout:app --out app.ext4 --cache ~/.cache/paddock
   paddock image build --image 127.0.0.1:5000/app --insecure-registry 127.0.0.1:5000 --out app.ext4 -o json`,
+		Long: `Build an ext4 image directly from a container image's layers. Nothing is unpacked, mounted or
+run, and root is not required. The same input produces the same bytes on every machine.
+
+REF is one of:
+  registry.example/name:tag        or name@sha256:...; HTTPS, unless listed as insecure
+  oci:DIRECTORY[:TAG|@DIGEST]      an OCI layout
+  docker-archive:FILE[:NAME:TAG]   the output of "docker save"
+
+The settings templatecenter.image_limits, image_policy and build_timeout apply. Without
+--registry-username, credentials come from the Docker configuration. FILE is written atomically,
+and no temporary files are left behind.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := b.check(); err != nil {
 				return err
@@ -59,17 +58,17 @@ FILE appears whole or not at all, and nothing else is left behind.`,
 		},
 	}
 	f, r := c.Flags(), &b.request
-	f.StringVar(&r.Reference, "image", "", "`REF` of the image, as above (required)")
-	f.StringVar(&b.out, "out", "", "`FILE` to write; one that exists is replaced (required)")
-	f.StringVar(&b.receipt, "receipt", "", "`FILE` for the receipt: what the image was made of, and its hashes")
-	f.StringVar(&r.Platform, "platform", "", "platform of an index, such as linux/arm64 (default: this machine's)")
-	f.StringVar(&r.Auth.Username, "registry-username", "", "user of the registry")
-	f.BoolVar(&b.passwordIn, "registry-password-stdin", false, "read the password from standard input")
-	f.StringSliceVar(&r.InsecureRegistries, "insecure-registry", nil, "registry that may be reached by plain HTTP, as `HOST:PORT`; may be repeated")
-	f.StringVar(&b.cache, "cache", "", "`DIR` that keeps layers for the next build (default: none are kept)")
-	f.StringVar(&r.GuestPath, "guest", "", "paddock-guest binary to put in as templates have it (default: none)")
-	f.StringVar(&r.EgressCA, "egress-ca", "", "PEM `FILE` of certificates to put into the image's trust stores (default: none)")
-	f.StringVar(&r.WorkDir, "work-dir", "", "`DIR` for scratch, on the file system of the output (default: beside it)")
+	f.StringVar(&r.Reference, "image", "", "image `REF`, in one of the forms above (required)")
+	f.StringVar(&b.out, "out", "", "`FILE` to write, replacing any existing file (required)")
+	f.StringVar(&b.receipt, "receipt", "", "`FILE` to write the receipt to: the image's inputs and checksums")
+	f.StringVar(&r.Platform, "platform", "", "platform to select from a multi-platform image, such as linux/arm64 (default: this machine's)")
+	f.StringVar(&r.Auth.Username, "registry-username", "", "registry user name")
+	f.BoolVar(&b.passwordIn, "registry-password-stdin", false, "read the registry password from standard input")
+	f.StringSliceVar(&r.InsecureRegistries, "insecure-registry", nil, "allow plain HTTP to the registry at `HOST:PORT`; may be repeated")
+	f.StringVar(&b.cache, "cache", "", "`DIR` in which to cache layers for later builds (default: no cache)")
+	f.StringVar(&r.GuestPath, "guest", "", "paddock-guest binary to add to the image, as template builds do (default: none)")
+	f.StringVar(&r.EgressCA, "egress-ca", "", "PEM `FILE` of certificates to add to the image's trust stores (default: none)")
+	f.StringVar(&r.WorkDir, "work-dir", "", "`DIR` for temporary files, on the same file system as --out (default: the directory of --out)")
 	// These calls fail only if the command has no such flag.
 	for flag, kinds := range map[string][]string{"out": {"ext4", "img"}, "receipt": {"json"}} {
 		_ = c.MarkFlagFilename(flag, kinds...)
@@ -93,7 +92,7 @@ func (b *buildOptions) check() error {
 		return fault.New(fault.InvalidInput, "--registry-username needs --registry-password-stdin")
 	}
 	if info, err := os.Stat(b.out); err == nil && !info.Mode().IsRegular() {
-		return fault.New(fault.InvalidInput, "--out %s: it exists and is no file", b.out)
+		return fault.New(fault.InvalidInput, "--out %s: exists and is not a regular file", b.out)
 	}
 	return nil
 }
@@ -133,7 +132,7 @@ func buildImage(ctx context.Context, a *cli.App, b buildOptions) (err error) {
 	res, err := b.run(bounded, scratch)
 	line.end(err == nil)
 	if err != nil && ctx.Err() == nil && bounded.Err() != nil {
-		return fault.New(fault.BuildTooLong, "build of %s within templatecenter.build_timeout %s", b.request.Reference, l.TemplateCenter.BuildTimeout)
+		return fault.New(fault.BuildTooLong, "build of %s exceeded templatecenter.build_timeout (%s)", b.request.Reference, l.TemplateCenter.BuildTimeout)
 	}
 	if err != nil && ctx.Err() != nil {
 		fmt.Fprintln(a.Stderr, "Stopped; nothing was left behind.")
@@ -207,7 +206,7 @@ func checkSameFilesystem(work, out string) error {
 		dev[i] = s.Dev
 	}
 	if dev[0] != dev[1] {
-		return fault.New(fault.InvalidInput, "--work-dir %s: it must be on the file system of --out", work)
+		return fault.New(fault.InvalidInput, "--work-dir %s: must be on the same file system as --out", work)
 	}
 	return nil
 }

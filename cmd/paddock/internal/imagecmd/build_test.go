@@ -304,7 +304,7 @@ func TestAFailedBuildLeavesNothingAndSpoilsNothing(t *testing.T) {
 	}{
 		{fault.InvalidInput, "--image", []string{"--out", out}},
 		{fault.InvalidInput, "--out", []string{"--image", good}},
-		{fault.InvalidInput, "is no file", []string{"--image", good, "--out", dir}},
+		{fault.InvalidInput, "is not a regular file", []string{"--image", good, "--out", dir}},
 		{fault.InvalidInput, "directory of --out", []string{"--image", good, "--out", filepath.Join(dir, "none", "app.ext4")}},
 		{fault.InvalidInput, "directory of --receipt", []string{"--image", good, "--out", out, "--receipt", filepath.Join(dir, "none", "app.json")}},
 		{fault.InvalidInput, "file system", []string{"--image", good, "--out", out, "--work-dir", "/dev/shm"}},

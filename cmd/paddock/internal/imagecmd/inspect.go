@@ -21,7 +21,7 @@ import (
 )
 
 func Command(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "image", Short: "Make ext4 images of container images, and look into them; needs no server"}
+	c := &cobra.Command{Use: "image", Short: "Build and inspect ext4 images, without a server"}
 	c.AddCommand(buildCommand(a), inspectCommand(a))
 	return c
 }
@@ -37,20 +37,20 @@ const wholeTree = "/"
 func inspectCommand(a *cli.App) *cobra.Command {
 	var in inspectOptions
 	c := &cobra.Command{
-		Use: "inspect FILE [PATH]", Short: "Show what an ext4 image holds, or verify it", Args: cli.Args(1, 2),
-		Long: `Shows what an ext4 image is and counts what it holds. It only reads the file:
-nothing is mounted, and no root is needed.
-
-  --tree             lists every entry as ls -l does, --tree=PATH those at and below PATH
-  --cat PATH         writes one file's content to standard output
-  --verify RECEIPT   checks the format, every chunk, and the whole file against a receipt
-  --check            checks the format alone: every checksum, bitmap, count and link
-
-Symlinks in a PATH are followed as they would be inside the image.`,
+		Use: "inspect FILE [PATH]", Short: "Show or verify the contents of an ext4 image", Args: cli.Args(1, 2),
 		Example: `  paddock image inspect base.ext4
   paddock image inspect base.ext4 --tree /etc
   paddock image inspect base.ext4 --cat /etc/os-release
   paddock image inspect base.ext4 --verify base.json -o json`,
+		Long: `Show an ext4 image's properties and count its entries. The file is only read: nothing is
+mounted, and root is not required.
+
+  --tree             list every entry like ls -l; --tree=PATH lists those at and below PATH
+  --cat PATH         write a file's content to standard output
+  --verify RECEIPT   check the file system, and every chunk and the whole file against a receipt
+  --check            check only the file system: every checksum, bitmap, count and link
+
+Symlinks in PATH are resolved inside the image.`,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
@@ -60,12 +60,12 @@ Symlinks in a PATH are followed as they would be inside the image.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			in.file = args[0]
 			if n := countChanged(c, "tree", "cat", "verify", "check"); n > 1 {
-				return fault.New(fault.InvalidInput, "%d of --tree, --cat, --verify and --check are given: one at a time", n)
+				return fault.New(fault.InvalidInput, "%d of --tree, --cat, --verify and --check were given: use one at a time", n)
 			}
 			if len(args) == 2 {
 				// A flag with an optional value leaves "--tree PATH" as an argument.
 				if in.tree != wholeTree {
-					return fault.New(fault.InvalidInput, "%q: a PATH belongs to --tree; usage: %s", args[1], c.UseLine())
+					return fault.New(fault.InvalidInput, "%q: a PATH argument requires --tree; usage: %s", args[1], c.UseLine())
 				}
 				in.tree = args[1]
 			}
@@ -76,8 +76,8 @@ Symlinks in a PATH are followed as they would be inside the image.`,
 	f.StringVar(&in.tree, "tree", "", "list the entries at and below `PATH`")
 	f.Lookup("tree").NoOptDefVal = wholeTree
 	f.StringVar(&in.cat, "cat", "", "write the content of the file at `PATH` to standard output")
-	f.StringVar(&in.receipt, "verify", "", "check the format, and the bytes against the `RECEIPT`")
-	f.BoolVar(&in.check, "check", false, "check the format")
+	f.StringVar(&in.receipt, "verify", "", "check the file system, and the file's checksums against `RECEIPT`")
+	f.BoolVar(&in.check, "check", false, "check the file system's consistency")
 	_ = c.MarkFlagFilename("verify", "json") // the flag exists
 	return c
 }

@@ -177,7 +177,7 @@ func TestInspectRefusesWithACode(t *testing.T) {
 		{fault.InvalidInput, "names", []string{file, "--cat", strings.Repeat("./", 5000)}},
 		{fault.InvalidInput, "character device", []string{file, "--cat", "/null"}},
 		{fault.InvalidInput, "one at a time", []string{file, "--cat", "/null", "--tree"}},
-		{fault.InvalidInput, "belongs to --tree", []string{file, "/etc"}},
+		{fault.InvalidInput, "requires --tree", []string{file, "/etc"}},
 		{fault.InvalidInput, "arguments", nil},
 		{fault.InvalidInput, "no such file", []string{filepath.Join(dir, "none")}},
 		{fault.InvalidInput, "is a directory", []string{dir}},
@@ -264,7 +264,7 @@ func TestVerifySaysWhereTheFirstDamageIs(t *testing.T) {
 			clitest.Must(t, err)
 			clitest.Must(t, f.Truncate(end+chunk))
 		}, says: []string{"the receipt says"}},
-		{name: "another sum", edit: func(r *rootfs.Receipt) { r.SHA256 = strings.Repeat("0", 64) }, says: []string{"of another file"}},
+		{name: "another sum", edit: func(r *rootfs.Receipt) { r.SHA256 = strings.Repeat("0", 64) }, says: []string{"the file's sha256 does not"}},
 		{name: "another size", edit: func(r *rootfs.Receipt) { r.SizeBytes++ }, says: []string{"the receipt says"}},
 		{name: "other chunks", edit: func(r *rootfs.Receipt) { r.ChunkBytes = 4096 }, code: fault.InvalidInput},
 		{name: "chunks of nothing", edit: func(r *rootfs.Receipt) { r.Chunks = []string{"zeros*0"} }, code: fault.InvalidInput},

@@ -30,7 +30,7 @@ func makeScratch(dir string) (path string, remove func() error, err error) {
 	}
 	lock, err := lockScratch(path)
 	if err != nil {
-		return "", nil, errors.Join(fault.Wrap(fault.InvalidInput, err, "scratch %s", path), os.RemoveAll(path))
+		return "", nil, errors.Join(fault.Wrap(fault.InvalidInput, err, "temporary directory %s", path), os.RemoveAll(path))
 	}
 	return path, func() error { return errors.Join(os.RemoveAll(path), lock.Close()) }, nil
 }

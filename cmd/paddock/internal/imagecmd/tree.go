@@ -34,7 +34,7 @@ func resolvePath(im *ext4.Image, path string) (string, ext4.Stat, error) {
 		var one string
 		one, rest, _ = strings.Cut(rest, "/")
 		if steps++; steps > maxPathComponents {
-			return "", s, fault.New(fault.InvalidInput, "%.200q: over %d names lead to it", path, maxPathComponents)
+			return "", s, fault.New(fault.InvalidInput, "%.200q: the path has more than %d names", path, maxPathComponents)
 		}
 		switch one {
 		case "", ".":
@@ -53,7 +53,7 @@ func resolvePath(im *ext4.Image, path string) (string, ext4.Stat, error) {
 			continue
 		}
 		if followed++; followed > maxSymlinks {
-			return "", s, fault.New(fault.InvalidInput, "%.200q: over %d symlinks lead to it", path, maxSymlinks)
+			return "", s, fault.New(fault.InvalidInput, "%.200q: the path goes through more than %d symlinks", path, maxSymlinks)
 		}
 		target, err := im.Target(s)
 		if err != nil {
@@ -75,7 +75,7 @@ func lookupError(err error, path string) error {
 	}
 	return &fault.Error{
 		Code: fault.FileNotFound, Message: fmt.Sprintf("%.200q", path), Cause: errors.New("the image has no such entry"),
-		Remedy: "list what it has with `paddock image inspect FILE --tree`",
+		Remedy: "list the image's files with `paddock image inspect FILE --tree`",
 	}
 }
 
@@ -88,7 +88,7 @@ func catFile(ctx context.Context, a *cli.App, im *ext4.Image, path string) error
 	case s.IsDir():
 		return fault.New(fault.FileIsDirectory, "%.200q", path)
 	case !s.IsRegular():
-		return fault.New(fault.InvalidInput, "%.200q: it is a %s, which has no content", path, fileType(s.Mode))
+		return fault.New(fault.InvalidInput, "%.200q: a %s has no content", path, fileType(s.Mode))
 	}
 	c, err := im.Contents(s)
 	if err != nil {

@@ -76,7 +76,7 @@ func readReceipt(path string) (_ *rootfs.Receipt, err error) {
 	defer func() { err = errors.Join(err, f.Close()) }()
 	r, err := rootfs.ReadReceipt(input.NewReader(f))
 	if err == nil && r.ChunkBytes != rootfs.ChunkSize {
-		err = fault.New(fault.InvalidInput, "receipt: its chunks have %d bytes, this program's %d", r.ChunkBytes, rootfs.ChunkSize)
+		err = fault.New(fault.InvalidInput, "receipt: the chunk size is %d bytes, but this program uses %d", r.ChunkBytes, rootfs.ChunkSize)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -104,7 +104,7 @@ func compareSums(have rootfs.Sums, want *rootfs.Receipt) (chunks int64, err erro
 	}
 	total, differ, first := differences(got, meant)
 	damaged := func(format string, args ...any) error {
-		return &fault.Error{Code: fault.ArtifactCorrupt, Message: fmt.Sprintf(format, args...), Remedy: "build the image again, or copy it again from where it was whole"}
+		return &fault.Error{Code: fault.ArtifactCorrupt, Message: fmt.Sprintf(format, args...), Remedy: "rebuild the image, or copy it again from an intact source"}
 	}
 	switch {
 	case have.Size != want.SizeBytes && differ > 0:
@@ -114,7 +114,7 @@ func compareSums(have rootfs.Sums, want *rootfs.Receipt) (chunks int64, err erro
 	case differ > 0:
 		return 0, damaged("%d of %d chunks are damaged; the first begins at byte %d", differ, total, first*rootfs.ChunkSize)
 	case have.SHA256 != want.SHA256:
-		return 0, damaged("the chunks are as the receipt says, but its sha256 is of another file")
+		return 0, damaged("the chunks match the receipt, but the file's sha256 does not")
 	}
 	return total, nil
 }
@@ -135,7 +135,7 @@ func chunkRuns(list []string) ([]chunkRun, error) {
 		}
 		n, err := strconv.ParseInt(count, 10, 40)
 		if err != nil || n < 1 {
-			return nil, fault.New(fault.InvalidInput, "receipt: chunk %.80q is none", s)
+			return nil, fault.New(fault.InvalidInput, "receipt: invalid chunk %.80q", s)
 		}
 		runs = append(runs, chunkRun{"", n})
 	}

@@ -23,16 +23,22 @@ import (
 func copyCommand(a *cli.App) *cobra.Command {
 	var user string
 	c := &cobra.Command{
-		Use: "cp SOURCE TARGET", Short: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams", Args: cli.Args(2, 2),
-		Long: "Copy a file or a directory: one side is SANDBOX:/path, the other a path, or - for the standard streams.\n" +
-			"A directory's contents are put into the target, which is made if it is not there; what else is in it stays.\n" +
-			"A file goes into a target that ends in a slash, into \".\", or into an existing directory of the sandbox.\n" +
-			"A new file gets the permission bits of its source; an existing file keeps its own.",
+		Use: "cp SOURCE TARGET", Short: "Copy a file or directory to or from a sandbox", Args: cli.Args(2, 2),
+		Long: `Copy a file or directory to or from a sandbox. One side is SANDBOX:/path; the other is a local
+path, or - for standard input or output.
+
+A directory's contents are copied into the target, which is created if needed; other files there
+are kept. A file is copied into the target if that ends in a slash, is ".", or is an existing
+directory in the sandbox. A new file gets the permission bits of its source; an existing file
+keeps its own.`,
+		Example: `  paddock sandbox cp ./src $id:/work
+  paddock sandbox cp $id:/etc/passwd .
+  echo hello | paddock sandbox cp - $id:/tmp/hello.txt`,
 		RunE: func(c *cobra.Command, args []string) error {
 			into, target, in := remotePath(args[1])
 			from, source, out := remotePath(args[0])
 			if in == out {
-				return fault.New(fault.InvalidInput, "of %q and %q exactly one must be SANDBOX:/path", args[0], args[1])
+				return fault.New(fault.InvalidInput, "exactly one of %q and %q must be SANDBOX:/path", args[0], args[1])
 			}
 			return a.WithClient(func(api *cubeapi.Client) error {
 				api = api.FilesAs(user)
@@ -46,7 +52,7 @@ func copyCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVarP(&user, "user", "u", "", "user in the sandbox, as NAME, UID or UID:GID, who owns what is uploaded (default: the user that commands run as)")
+	c.Flags().StringVarP(&user, "user", "u", "", "user in the sandbox who owns uploaded files, as NAME, UID or UID:GID (default: the user that commands run as)")
 	return c
 }
 
@@ -101,7 +107,7 @@ func download(ctx context.Context, a *cli.App, api *cubeapi.Client, box, source,
 	}
 	if info, err := os.Stat(target); err == nil && info.IsDir() {
 		if _, last := filepath.Split(target); last != "" && last != "." && last != ".." {
-			return fault.New(fault.InvalidInput, "target %q is a directory, and %s:%s is none: name a file in it, or end it with a slash", target, box, source)
+			return fault.New(fault.InvalidInput, "target %q is a directory, but %s:%s is not: name a file in it, or end it with a slash", target, box, source)
 		}
 		target = strings.TrimSuffix(target, "/") + "/" + filepath.Base(source)
 	}

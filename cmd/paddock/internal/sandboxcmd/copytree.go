@@ -40,7 +40,7 @@ func uploadTree(ctx context.Context, a *cli.App, api *cubeapi.Client, source, bo
 // reportSkipped reports special files, which the archive omits.
 func reportSkipped(a *cli.App, n int) {
 	if n > 0 {
-		cli.Printf(a.Stderr, "%d sockets, pipes or devices were left out\n", n)
+		cli.Printf(a.Stderr, "skipped %d sockets, pipes or devices\n", n)
 	}
 }
 

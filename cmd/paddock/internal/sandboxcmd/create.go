@@ -22,63 +22,70 @@ func createCommand(a *cli.App) *cobra.Command {
 	var batch batchFlags
 	var timeout cli.TimeoutFlag
 	var secure bool
-	c := &cobra.Command{Use: "create TEMPLATE|SNAPSHOT", Short: "Make a sandbox of a template, by id or alias, or of a snapshot", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		r.TemplateID, r.Envs, r.Labels, r.Network = args[0], envs, labels, network.Config(a, c)
-		if strings.HasPrefix(args[0], sandbox.SnapshotPrefix) {
-			r.TemplateID, r.SnapshotID = "", args[0]
-		}
-		if c.Flags().Changed("secure") {
-			r.Secure = &secure
-		}
-		if timeout.Duration > 0 {
-			n := a.Seconds(timeout.Duration)
-			r.Timeout = &n
-		} else if timeout.Given && timeout.Duration == 0 {
-			a.Warnf("--timeout 0 means that the sandbox never times out")
-		}
-		a.WarnUnitlessShm(res.Shm)
-		if res != (cubeapi.Quantity{}) {
-			r.Containers = []cubeapi.Container{{Resources: &res}}
-		}
-		if err := privileges.apply(&r); err != nil {
-			return err
-		}
-		if c.Flags().Changed("count") {
-			return createBatch(a, c, r, res, batch)
-		}
-		return a.WithClient(func(api *cubeapi.Client) error {
-			resp, err := api.CreateSandbox(c.Context(), r)
-			if err != nil {
+	c := &cobra.Command{
+		Use: "create TEMPLATE|SNAPSHOT", Short: "Create a sandbox from a template or snapshot", Args: cli.Args(1, 1),
+		Long: "Create a sandbox from a template (by ID or alias) or a snapshot, and print its ID.",
+		Example: `  id=$(paddock sandbox create app)
+  paddock sandbox create app --timeout 15m --on-timeout pause --auto-resume
+  paddock sandbox create app --count 3 -e MODE=test -l team=ml`,
+		RunE: func(c *cobra.Command, args []string) error {
+			r.TemplateID, r.Envs, r.Labels, r.Network = args[0], envs, labels, network.Config(a, c)
+			if strings.HasPrefix(args[0], sandbox.SnapshotPrefix) {
+				r.TemplateID, r.SnapshotID = "", args[0]
+			}
+			if c.Flags().Changed("secure") {
+				r.Secure = &secure
+			}
+			if timeout.Duration > 0 {
+				n := a.Seconds(timeout.Duration)
+				r.Timeout = &n
+			} else if timeout.Given && timeout.Duration == 0 {
+				a.Warnf("--timeout 0 means that the sandbox never times out")
+			}
+			a.WarnUnitlessShm(res.Shm)
+			if res != (cubeapi.Quantity{}) {
+				r.Containers = []cubeapi.Container{{Resources: &res}}
+			}
+			if err := privileges.apply(&r); err != nil {
 				return err
 			}
-			if resp.Sandbox != nil {
-				warnOverridden(a, res, resp.Sandbox)
+			if c.Flags().Changed("count") {
+				return createBatch(a, c, r, res, batch)
 			}
-			return a.Show(resp, func(w io.Writer) {
-				cli.Printf(w, "%v\n", resp.SandboxID)
-				cli.Printf(a.Stderr, "created on %s in %s ms\n", resp.HostID, resp.ExtInfo["cube-e2e"])
-				if resp.Sandbox != nil && res != (cubeapi.Quantity{}) {
-					cli.Printf(a.Stderr, "it has %s\n", formatSizes(resp.Sandbox))
+			return a.WithClient(func(api *cubeapi.Client) error {
+				resp, err := api.CreateSandbox(c.Context(), r)
+				if err != nil {
+					return err
 				}
+				if resp.Sandbox != nil {
+					warnOverridden(a, res, resp.Sandbox)
+				}
+				return a.Show(resp, func(w io.Writer) {
+					cli.Printf(w, "%v\n", resp.SandboxID)
+					cli.Printf(a.Stderr, "created on %s in %s ms\n", resp.HostID, resp.ExtInfo["cube-e2e"])
+					if resp.Sandbox != nil && res != (cubeapi.Quantity{}) {
+						cli.Printf(a.Stderr, "resources: %s\n", formatSizes(resp.Sandbox))
+					}
+				})
 			})
-		})
-	}}
+		},
+	}
 	f := c.Flags()
 	a.PairFlags(f, &envs, "env", "e", "environment variable")
 	a.PairFlags(f, &labels, "label", "l", "label")
 	f.Int32SliceVar(&r.Ports, "port", nil, "port to expose, in addition to the template's; the proxy then also reaches a server on 127.0.0.1")
-	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm, such as 256Mi or 1g; files there count as memory (default: the template's, else 64Mi)")
-	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template says")
-	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it; a bare number counts in Mi")
-	f.StringSliceVar(&r.Scope, "node", nil, "host that may be chosen")
-	f.IntVar(&batch.count, "count", 1, "how many, in one step")
-	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: none, unless all of them come to be")
-	f.Var(&timeout, "timeout", "how long it may be idle, such as 15m or 1d; never, 0 or unset: no timeout")
-	f.StringVar(&r.OnTimeout, "on-timeout", "", "what becomes of it then: kill (the default) or pause")
-	f.BoolVar(&r.AutoResume, "auto-resume", false, "traffic wakes it when it is paused")
-	f.StringVar(&r.Driver, "driver", "", "the runtime: runsc, oci or microvm (default: the template's, else the host's)")
+	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm, such as 256Mi or 1g; its files count toward the memory limit (default: the template's, else 64Mi)")
+	f.StringVar(&res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it")
+	f.StringVar(&res.Mem, "memory", "", "memory, such as 1Gi or 512m, unless the template sets it; the default unit is Mi")
+	f.StringSliceVar(&r.Scope, "node", nil, "restrict placement to these hosts")
+	f.IntVar(&batch.count, "count", 1, "number of sandboxes to create in one batch")
+	f.BoolVar(&batch.all, "all-or-nothing", false, "with --count: if any sandbox fails, create none")
+	f.Var(&timeout, "timeout", "idle timeout, such as 15m or 1d; never, 0 or unset means no timeout")
+	f.StringVar(&r.OnTimeout, "on-timeout", "", "action when the idle timeout expires: kill (the default) or pause")
+	f.BoolVar(&r.AutoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic")
+	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
 	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
-	f.StringVar(&r.RequestID, "request-id", "", "with the same id again, the same sandboxes are answered")
+	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")
 	network.AddTo(c)
 	privileges.addTo(c)
 	return c
@@ -126,5 +133,5 @@ func showBatch(a *cli.App, resp cubeapi.SandboxBatchAnswer) error {
 	if err != nil || first == nil {
 		return err
 	}
-	return fmt.Errorf("%d of %d were not made: %w", resp.Failed, len(resp.Data), fault.Parse(*first, 0))
+	return fmt.Errorf("failed to create %d of %d sandboxes: %w", resp.Failed, len(resp.Data), fault.Parse(*first, 0))
 }

@@ -35,10 +35,17 @@ func execCommand(a *cli.App) *cobra.Command {
 	var timeout time.Duration
 	var interactive, onTerminal, detach bool
 	c := &cobra.Command{
-		Use: "exec SANDBOX -- COMMAND [ARG...]", Short: "Run a command in a sandbox and exit as it does", Args: cli.Args(2, -1),
-		Long: "Run a command in a sandbox and exit as it does: with its status, or with 128 and the number of the signal that ended it.\n" +
-			"Signals that this program gets, Ctrl-C too, are passed on to the command. A reader of the output that goes away ends it.\n" +
-			"With -it the command has a terminal of the size of this one, which is what a shell wants. With -d it goes on by itself, and its process is printed.",
+		Use: "exec SANDBOX -- COMMAND [ARG...]", Short: "Run a command in a sandbox", Args: cli.Args(2, -1),
+		Long: `Run a command in a sandbox and exit with its status, or with 128 plus the number of the signal
+that killed it. Signals, including Ctrl-C, are forwarded to the command. The command is
+terminated if its output pipe is closed.
+
+With -it the command runs on a terminal of the same size as yours, as a shell needs. With -d it
+runs in the background and its process ID is printed.`,
+		Example: `  paddock sandbox exec $id -- sh -c 'echo $HOME'
+  paddock sandbox exec -it $id -- sh
+  echo hello | paddock sandbox exec -i $id -- wc -c
+  paddock sandbox exec -d $id -- sleep 600`,
 		RunE: func(c *cobra.Command, args []string) error {
 			r.SandboxID, r.Command = args[0], args[1:]
 			var stdin io.Reader
@@ -62,9 +69,9 @@ func execCommand(a *cli.App) *cobra.Command {
 			case timeout > inputTimeout && !detach:
 				return fault.New(fault.InvalidInput, "--timeout %s: at most 24h; for a command without a limit use --detach", timeout)
 			case onTerminal && !interactive:
-				return fault.New(fault.InvalidInput, "-t goes with -i: a terminal without input is none")
+				return fault.New(fault.InvalidInput, "-t requires -i")
 			case detach && interactive:
-				return fault.New(fault.InvalidInput, "-d has no input: leave -i out")
+				return fault.New(fault.InvalidInput, "-d cannot be combined with -i")
 			case detach:
 				if c.Flags().Changed("timeout") {
 					a.Warnf("--timeout has no effect with --detach; to limit the command, run it under timeout(1)")
@@ -78,10 +85,10 @@ func execCommand(a *cli.App) *cobra.Command {
 	a.PairFlags(f, &r.Envs, "env", "e", "environment variable")
 	f.StringVar(&r.Cwd, "cwd", "", "working directory")
 	f.StringVarP(&r.User, "user", "u", "", "user, as NAME, UID or UID:GID (default: the image's USER, else root)")
-	f.DurationVar(&timeout, "timeout", execTimeout, "end the command after this long; with -i the default is 24h")
+	f.DurationVar(&timeout, "timeout", execTimeout, "kill the command after this time; with -i the default is 24h")
 	f.BoolVarP(&interactive, "stdin", "i", false, "pass standard input to the command while it runs")
-	f.BoolVarP(&onTerminal, "tty", "t", false, "with -i: the command runs on a terminal")
-	f.BoolVarP(&detach, "detach", "d", false, "print the command's process once it runs, and leave it running")
+	f.BoolVarP(&onTerminal, "tty", "t", false, "run the command on a terminal; requires -i")
+	f.BoolVarP(&detach, "detach", "d", false, "run the command in the background and print its process ID")
 	return c
 }
 
@@ -192,7 +199,7 @@ func (s *session) forwardSignals(ctx context.Context) {
 func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 	pid := s.pid.Load()
 	if pid == 0 {
-		return errors.New("the command did not run yet")
+		return errors.New("the command has not started yet")
 	}
 	bound, cancel := context.WithTimeout(ctx, signalTimeout)
 	defer cancel()
@@ -200,7 +207,7 @@ func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 	if err == nil || errors.Is(err, fault.NoSuchThing) || ctx.Err() != nil {
 		return nil
 	}
-	cli.Printf(s.stderr, "The signal could not be passed on, and the command may still run: %v\n", err)
+	cli.Printf(s.stderr, "Failed to forward the signal; the command may still be running: %v\n", err)
 	return err
 }
 
@@ -210,7 +217,7 @@ func (s *session) exitError(cause error, exit cubeapi.ExecExit, err error) error
 	select {
 	case <-s.outputClosed:
 		if !errors.Is(s.outputErr, syscall.EPIPE) && !errors.Is(s.outputErr, io.ErrClosedPipe) {
-			return fmt.Errorf("the command's output cannot be written: %w", s.outputErr)
+			return fmt.Errorf("write the command's output: %w", s.outputErr)
 		}
 		return signalStatus(int(syscall.SIGPIPE))
 	default:
@@ -221,7 +228,7 @@ func (s *session) exitError(cause error, exit cubeapi.ExecExit, err error) error
 	case err != nil:
 		return err
 	case exit.Signal != "":
-		cli.Printf(s.stderr, "ended by signal: %s\n", exit.Signal)
+		cli.Printf(s.stderr, "terminated by signal: %s\n", exit.Signal)
 	}
 	if exit.Reason != "" { // a command can succeed although some of its processes were killed
 		cli.Printf(s.stderr, "%v\n", exit.Reason)

@@ -80,27 +80,35 @@ func warnOverridden(a *cli.App, requested cubeapi.Quantity, s *cubeapi.Sandbox) 
 func logsCommand(a *cli.App) *cobra.Command {
 	var tail int
 	var follow bool
-	c := &cobra.Command{Use: "logs SANDBOX", Short: "Print what a sandbox's first program wrote", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error { return api.Logs(c.Context(), args[0], tail, follow, a.Stdout) })
-	}}
-	c.Flags().IntVar(&tail, "tail", 0, "lines from the end to begin with; 0: all that is kept")
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "go on until the sandbox ends")
+	c := &cobra.Command{
+		Use: "logs SANDBOX", Short: "Print the output of a sandbox's first process", Args: cli.Args(1, 1),
+		Example: "  paddock sandbox logs $id --tail 100",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error { return api.Logs(c.Context(), args[0], tail, follow, a.Stdout) })
+		},
+	}
+	c.Flags().IntVar(&tail, "tail", 0, "start this many lines from the end; 0 prints all retained output")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "stream new output until the sandbox terminates")
 	return c
 }
 
 func metricsCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "metrics [SANDBOX...]", Aliases: []string{"stats", "top"}, Short: "Show what sandboxes use", Args: cli.Args(0, -1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			list, err := api.Usage(c.Context(), args...)
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
-				for _, u := range list {
-					cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUUS)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
+	return &cobra.Command{
+		Use: "metrics [SANDBOX...]", Aliases: []string{"stats", "top"}, Short: "Show the resource usage of sandboxes", Args: cli.Args(0, -1),
+		Example: "  paddock sandbox metrics $id",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				list, err := api.Usage(c.Context(), args...)
+				if err != nil {
+					return err
 				}
+				return a.Show(list, func(w io.Writer) {
+					fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
+					for _, u := range list {
+						cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUUS)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
+					}
+				})
 			})
-		})
-	}}
+		},
+	}
 }

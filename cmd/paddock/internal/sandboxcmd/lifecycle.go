@@ -14,7 +14,7 @@ import (
 // server decide.
 func memoryFlag(c *cobra.Command) func() *bool {
 	var memory bool
-	c.Flags().BoolVar(&memory, "memory", true, "keep the memory, too, so that programs go on where they were; unset: where the runtime can")
+	c.Flags().BoolVar(&memory, "memory", true, "also save memory, so that processes continue where they left off; if unset, memory is saved when the runtime supports it")
 	return func() *bool {
 		if !c.Flags().Changed("memory") {
 			return nil
@@ -25,21 +25,25 @@ func memoryFlag(c *cobra.Command) func() *bool {
 
 func pauseCommand(a *cli.App) *cobra.Command {
 	var memory func() *bool
-	c := &cobra.Command{Use: "pause SANDBOX...", Short: "Keep sandboxes on disk and free their CPU and memory", Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			return cli.ForEach(args, func(id string) error {
-				s, err := api.Pause(c.Context(), cubeapi.PauseRequest{SandboxID: id, Memory: memory()})
-				if err != nil {
-					return err
-				}
-				cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB kept\n", id, s.KeptBytes>>20)
-				if !s.Memory && memory() == nil {
-					a.Warnf("only the files of %s are saved; its processes have ended", id)
-				}
-				return nil
+	c := &cobra.Command{
+		Use: "pause SANDBOX...", Short: "Save sandboxes to disk and free their CPU and memory", Args: cli.Args(1, -1),
+		Example: "  paddock sandbox pause $id",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				return cli.ForEach(args, func(id string) error {
+					s, err := api.Pause(c.Context(), cubeapi.PauseRequest{SandboxID: id, Memory: memory()})
+					if err != nil {
+						return err
+					}
+					cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved\n", id, s.KeptBytes>>20)
+					if !s.Memory && memory() == nil {
+						a.Warnf("only the files of %s were saved; its processes were terminated", id)
+					}
+					return nil
+				})
 			})
-		})
-	}}
+		},
+	}
 	memory = memoryFlag(c)
 	return c
 }
@@ -47,24 +51,28 @@ func pauseCommand(a *cli.App) *cobra.Command {
 func resumeCommand(a *cli.App) *cobra.Command {
 	var timeout cli.TimeoutFlag
 	var filesOnly bool
-	c := &cobra.Command{Use: "resume SANDBOX...", Short: "Bring paused sandboxes back", Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			return cli.ForEach(args, func(id string) error {
-				r := cubeapi.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
-				if c.Flags().Changed("timeout") {
-					n := a.Seconds(timeout.Duration)
-					r.Timeout = &n
-				}
-				s, err := api.Resume(c.Context(), r)
-				if err == nil {
-					cli.Printf(a.Stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
-				}
-				return err
+	c := &cobra.Command{
+		Use: "resume SANDBOX...", Short: "Resume paused sandboxes", Args: cli.Args(1, -1),
+		Example: "  paddock sandbox resume $id --timeout 1h",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				return cli.ForEach(args, func(id string) error {
+					r := cubeapi.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
+					if c.Flags().Changed("timeout") {
+						n := a.Seconds(timeout.Duration)
+						r.Timeout = &n
+					}
+					s, err := api.Resume(c.Context(), r)
+					if err == nil {
+						cli.Printf(a.Stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
+					}
+					return err
+				})
 			})
-		})
-	}}
-	c.Flags().Var(&timeout, "timeout", "how long it may be idle from now on, such as 15m or 1d; never: no timeout; unset: as before")
-	c.Flags().BoolVar(&filesOnly, "files-only", false, "start from the saved files and discard the saved memory, so that programs start again; for a memory image that cannot be restored")
+		},
+	}
+	c.Flags().Var(&timeout, "timeout", "new idle timeout, such as 15m or 1d, or never (default: unchanged)")
+	c.Flags().BoolVar(&filesOnly, "files-only", false, "start from the saved files and discard the saved memory, so that programs restart; use it when the memory image cannot be restored")
 	return c
 }
 
@@ -72,8 +80,11 @@ func timeoutCommand(a *cli.App) *cobra.Command {
 	var onTimeout string
 	var autoResume bool
 	c := &cobra.Command{
-		Use: "timeout SANDBOX DURATION", Short: "Say how long nobody may use a sandbox", Args: cli.Args(2, 2),
-		Long: "Say how long nobody may use a sandbox, such as 15m: each use begins it anew. never ends it, 0 is over at once.",
+		Use: "timeout SANDBOX DURATION", Short: "Set a sandbox's idle timeout", Args: cli.Args(2, 2),
+		Long: `Set a sandbox's idle timeout, such as 15m, and print when it expires. Each use of the sandbox
+restarts the timer. "never" disables the timeout, and 0 expires it immediately.`,
+		Example: `  paddock sandbox timeout $id 15m --on-timeout pause
+  paddock sandbox timeout $id never`,
 		RunE: func(c *cobra.Command, args []string) error {
 			var timeout cli.TimeoutFlag
 			if err := timeout.Set(args[1]); err != nil {
@@ -92,8 +103,8 @@ func timeoutCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&onTimeout, "on-timeout", "", "what becomes of it then: kill or pause; unset: as before")
-	c.Flags().BoolVar(&autoResume, "auto-resume", false, "traffic wakes it when it is paused; unset: as before")
+	c.Flags().StringVar(&onTimeout, "on-timeout", "", "action when the idle timeout expires: kill or pause (default: unchanged)")
+	c.Flags().BoolVar(&autoResume, "auto-resume", false, "resume the paused sandbox when it receives traffic (default: unchanged)")
 	return c
 }
 
@@ -107,16 +118,21 @@ func formatExpiry(s cubeapi.Sandbox) string {
 
 func refreshCommand(a *cli.App) *cobra.Command {
 	var d cli.TimeoutFlag
-	c := &cobra.Command{Use: "refresh SANDBOX", Short: "Count as a use of a sandbox", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			s, err := api.Refresh(c.Context(), cubeapi.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
-			if err != nil {
-				return err
-			}
-			return a.Show(s, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
-		})
-	}}
-	c.Flags().Var(&d, "for", "it does not end before so long from now, 1h at most; unset: its timeout")
+	c := &cobra.Command{
+		Use: "refresh SANDBOX", Short: "Restart a sandbox's idle timer", Args: cli.Args(1, 1),
+		Example: "  paddock sandbox refresh $id --duration 30m",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				s, err := api.Refresh(c.Context(), cubeapi.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
+				if err != nil {
+					return err
+				}
+				return a.Show(s, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
+			})
+		},
+	}
+	c.Flags().Var(&d, "duration", "keep the sandbox running for at least this long from now, up to 1h (default: its idle timeout)")
+	cli.AliasFlag(c.Flags(), "duration", "for")
 	return c
 }
 
@@ -125,8 +141,11 @@ func updateCommand(a *cli.App) *cobra.Command {
 	var ports []int32
 	var labels map[string]string
 	c := &cobra.Command{
-		Use: "update SANDBOX", Short: "Change what a sandbox may reach, its ports, or its labels", Args: cli.Args(1, 1),
-		Long: "Change what a sandbox may reach, its ports, or its labels. What is given takes the place of all that was said of it before.",
+		Use: "update SANDBOX", Short: "Change a sandbox's network policy, ports or labels", Args: cli.Args(1, 1),
+		Long: `Change a sandbox's network policy, exposed ports or labels. Each of the three, if given,
+replaces its previous value entirely.`,
+		Example: `  paddock sandbox update $id --port 8080 -l team=ml
+  paddock sandbox update $id --allow-out '*.example.com'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			r := cubeapi.SandboxUpdateRequest{SandboxID: args[0], Network: network.Config(a, c)}
 			if c.Flags().Changed("port") {
@@ -136,7 +155,7 @@ func updateCommand(a *cli.App) *cobra.Command {
 				r.Labels = &labels
 			}
 			if r.Network == nil && r.Ports == nil && r.Labels == nil {
-				return fault.New(fault.InvalidInput, "nothing to change: name a flag")
+				return fault.New(fault.InvalidInput, "nothing to change: pass at least one flag")
 			}
 			return a.WithClient(func(api *cubeapi.Client) error {
 				s, err := api.Update(c.Context(), r)
@@ -147,7 +166,7 @@ func updateCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Int32SliceVar(&ports, "port", nil, "port that others may reach")
+	c.Flags().Int32SliceVar(&ports, "port", nil, "port to expose")
 	a.PairFlags(c.Flags(), &labels, "label", "l", "label")
 	network.AddTo(c)
 	return c

@@ -23,9 +23,10 @@ const maxForwarded = 256
 func portForwardCommand(a *cli.App) *cobra.Command {
 	var address string
 	c := &cobra.Command{
-		Use: "port-forward SANDBOX [LOCAL:]PORT...", Short: "Reach TCP ports of a sandbox at ports of this machine", Args: cli.Args(2, -1),
-		Long: "Reach TCP ports of a sandbox at ports of this machine, until it is interrupted. LOCAL is the port here, by default the same;\n" +
-			"0 takes any that is free. The addresses are printed. While a connection is open the sandbox counts as used.",
+		Use: "port-forward SANDBOX [LOCAL:]PORT...", Short: "Forward local TCP ports to a sandbox", Args: cli.Args(2, -1),
+		Long: `Forward local TCP ports to a sandbox until interrupted, and print the local addresses. LOCAL
+defaults to PORT; 0 picks a free port. The sandbox is not idle while a connection is open.`,
+		Example: "  paddock sandbox port-forward $id 8080 15432:5432",
 		RunE: func(c *cobra.Command, args []string) error {
 			var pairs []portPair
 			for _, s := range args[1:] {
@@ -38,7 +39,7 @@ func portForwardCommand(a *cli.App) *cobra.Command {
 			return a.WithClient(func(api *cubeapi.Client) error { return portForward(c.Context(), a, api, args[0], address, pairs) })
 		},
 	}
-	c.Flags().StringVar(&address, "listen", "127.0.0.1", "address of this machine to listen on; who reaches it reaches the sandbox")
+	c.Flags().StringVar(&address, "listen", "127.0.0.1", "local address to listen on; anyone who can reach it can reach the sandbox's ports")
 	return c
 }
 

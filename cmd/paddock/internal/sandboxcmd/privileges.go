@@ -17,11 +17,11 @@ type privilegeFlags struct {
 
 func (p *privilegeFlags) addTo(c *cobra.Command) {
 	f := c.Flags()
-	f.StringSliceVar(&p.add, "cap-add", nil, "capability, such as NET_ADMIN, that its host's operator allows")
-	f.StringSliceVar(&p.drop, "cap-drop", nil, "capability to go without; ALL drops all, before others are added")
-	f.BoolVar(&p.noNewPrivs, "no-new-privs", false, "no program gains privileges by its file, as setuid")
-	f.BoolVar(&p.readOnly, "read-only", false, "nothing but /tmp, /run and mounts can be written")
-	f.StringSliceVar(&p.mounts, "mount", nil, "directory of the host, as SOURCE:TARGET or SOURCE:TARGET:ro, that its operator offers")
+	f.StringSliceVar(&p.add, "cap-add", nil, "add a capability, such as NET_ADMIN; the host's operator must allow it")
+	f.StringSliceVar(&p.drop, "cap-drop", nil, "drop a capability; ALL drops all of them before --cap-add applies")
+	f.BoolVar(&p.noNewPrivs, "no-new-privs", false, "prevent programs from gaining privileges through setuid bits or file capabilities")
+	f.BoolVar(&p.readOnly, "read-only", false, "make everything read-only except /tmp, /run and mounts")
+	f.StringSliceVar(&p.mounts, "mount", nil, "mount a host directory, as SOURCE:TARGET or SOURCE:TARGET:ro; the host's operator must allow it")
 }
 
 // apply sets the flags' values on the request's first container.

@@ -15,47 +15,60 @@ import (
 )
 
 func Command(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "sandbox", Aliases: []string{"sbx"}, Short: "Make and use sandboxes"}
+	c := &cobra.Command{Use: "sandbox", Aliases: []string{"sbx"}, Short: "Create, use and manage sandboxes"}
 	var q cubeapi.SandboxQuery
-	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List sandboxes", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			list, err := listSandboxes(c.Context(), a, api, q)
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
-				for _, s := range list {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+	list := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List sandboxes", Args: cli.Args(0, 0),
+		Example: `  paddock sandbox list
+  paddock sandbox list --state PAUSED -l team=ml -o json`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				list, err := listSandboxes(c.Context(), a, api, q)
+				if err != nil {
+					return err
 				}
+				return a.Show(list, func(w io.Writer) {
+					fmt.Fprintln(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
+					for _, s := range list {
+						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+					}
+				})
 			})
-		})
-	}}
-	list.Flags().BoolVar(&q.All, "all", false, "also those that ended within a day")
-	list.Flags().StringSliceVar(&q.States, "state", nil, "in one of these states, such as RUNNING or PAUSED")
-	list.Flags().StringVar(&q.HostID, "node", "", "on this host")
-	list.Flags().StringVar(&q.TemplateID, "template", "", "of this template, by id")
-	a.PairFlags(list.Flags(), &q.Labels, "label", "l", "with label")
-	info := &cobra.Command{Use: "info SANDBOX", Short: "Show one sandbox", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			s, err := api.Sandbox(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
-		})
-	}}
-	remove := &cobra.Command{Use: "delete SANDBOX...", Aliases: []string{"kill", "rm"}, Short: "End sandboxes", Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			return cli.ForEach(args, func(id string) error {
-				err := api.DeleteSandbox(c.Context(), id)
-				if err == nil {
-					cli.Printf(a.Stderr, "sandbox deleted: %s\n", id)
+		},
+	}
+	list.Flags().BoolVar(&q.All, "all", false, "include sandboxes that terminated within the last day")
+	list.Flags().StringSliceVar(&q.States, "state", nil, "filter by state, such as RUNNING or PAUSED")
+	list.Flags().StringVar(&q.HostID, "node", "", "filter by host ID")
+	list.Flags().StringVar(&q.TemplateID, "template", "", "filter by template ID")
+	a.PairFlags(list.Flags(), &q.Labels, "label", "l", "filter by label")
+	info := &cobra.Command{
+		Use: "info SANDBOX", Short: "Show a sandbox's details", Args: cli.Args(1, 1),
+		Example: "  paddock sandbox info $id",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				s, err := api.Sandbox(c.Context(), args[0])
+				if err != nil {
+					return err
 				}
-				return err
+				return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
 			})
-		})
-	}}
+		},
+	}
+	remove := &cobra.Command{
+		Use: "delete SANDBOX...", Aliases: []string{"kill", "rm"}, Short: "Delete sandboxes", Args: cli.Args(1, -1),
+		Example: "  paddock sandbox delete $id",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				return cli.ForEach(args, func(id string) error {
+					err := api.DeleteSandbox(c.Context(), id)
+					if err == nil {
+						cli.Printf(a.Stderr, "sandbox deleted: %s\n", id)
+					}
+					return err
+				})
+			})
+		},
+	}
 	c.AddCommand(createCommand(a), list, info, execCommand(a), copyCommand(a), portForwardCommand(a), remove)
 	c.AddCommand(pauseCommand(a), resumeCommand(a), timeoutCommand(a), refreshCommand(a), updateCommand(a))
 	c.AddCommand(takeSnapshotCommand(a), rollbackCommand(a), cloneCommand(a), templatecmd.CommitCommand(a), logsCommand(a), metricsCommand(a))
@@ -73,7 +86,7 @@ func listSandboxes(ctx context.Context, a *cli.App, api *cubeapi.Client, q cubea
 		}
 		if all = append(all, page.Data...); page.Next == "" {
 			if len(page.Partial) > 0 {
-				cli.Printf(a.Stderr, "hosts that do not answer: %s\n", strings.Join(page.Partial, ", "))
+				cli.Printf(a.Stderr, "hosts that did not respond: %s\n", strings.Join(page.Partial, ", "))
 			}
 			return all, nil
 		}

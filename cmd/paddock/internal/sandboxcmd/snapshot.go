@@ -13,100 +13,125 @@ import (
 func takeSnapshotCommand(a *cli.App) *cobra.Command {
 	var memory func() *bool
 	r := cubeapi.SnapshotRequest{}
-	c := &cobra.Command{Use: "snapshot SANDBOX", Short: "Keep the state of a sandbox, which goes on", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		r.SandboxID, r.Memory = args[0], memory()
-		if err := cli.RequireUTF8("--name", r.Name); err != nil {
-			return err
-		}
-		return a.WithClient(func(api *cubeapi.Client) error {
-			s, err := api.Snapshot(c.Context(), r)
-			if err != nil {
+	c := &cobra.Command{
+		Use: "snapshot SANDBOX", Short: "Take a snapshot of a sandbox, which keeps running", Args: cli.Args(1, 1),
+		Example: "  snapshot=$(paddock sandbox snapshot $id --name before-upgrade)",
+		RunE: func(c *cobra.Command, args []string) error {
+			r.SandboxID, r.Memory = args[0], memory()
+			if err := cli.RequireUTF8("--name", r.Name); err != nil {
 				return err
 			}
-			return a.Show(s, func(w io.Writer) {
-				cli.Printf(w, "%v\n", s.SnapshotID)
-				cli.Printf(a.Stderr, "kept on %s, %d MiB\n", s.HostID, s.SizeBytes>>20)
+			return a.WithClient(func(api *cubeapi.Client) error {
+				s, err := api.Snapshot(c.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Show(s, func(w io.Writer) {
+					cli.Printf(w, "%v\n", s.SnapshotID)
+					cli.Printf(a.Stderr, "saved on %s, %d MiB\n", s.HostID, s.SizeBytes>>20)
+				})
 			})
-		})
-	}}
-	c.Flags().StringVar(&r.Name, "name", "", "a name for people")
+		},
+	}
+	c.Flags().StringVar(&r.Name, "name", "", "display name of the snapshot")
 	memory = memoryFlag(c)
 	return c
 }
 
 func rollbackCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "rollback SANDBOX SNAPSHOT", Short: "Give a sandbox the state of one of its snapshots", Args: cli.Args(2, 2), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			if _, err := api.Rollback(c.Context(), cubeapi.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]}); err != nil {
-				return err
-			}
-			cli.Printf(a.Stderr, "sandbox rolled back: %s\n", args[0])
-			return nil
-		})
-	}}
+	return &cobra.Command{
+		Use: "rollback SANDBOX SNAPSHOT", Short: "Restore a sandbox to one of its snapshots", Args: cli.Args(2, 2),
+		Example: "  paddock sandbox rollback $id $snapshot",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				if _, err := api.Rollback(c.Context(), cubeapi.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]}); err != nil {
+					return err
+				}
+				cli.Printf(a.Stderr, "sandbox rolled back: %s\n", args[0])
+				return nil
+			})
+		},
+	}
 }
 
 func cloneCommand(a *cli.App) *cobra.Command {
 	var memory func() *bool
 	var count int
-	c := &cobra.Command{Use: "clone SANDBOX", Short: "Make sandboxes that begin as another is", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			resp, err := api.Clone(c.Context(), cubeapi.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
-			if err != nil {
-				return err
-			}
-			return showBatch(a, resp)
-		})
-	}}
-	c.Flags().IntVar(&count, "count", 1, "how many")
+	c := &cobra.Command{
+		Use: "clone SANDBOX", Short: "Create copies of a sandbox in its current state", Args: cli.Args(1, 1),
+		Example: "  paddock sandbox clone $id --count 2",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				resp, err := api.Clone(c.Context(), cubeapi.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
+				if err != nil {
+					return err
+				}
+				return showBatch(a, resp)
+			})
+		},
+	}
+	c.Flags().IntVar(&count, "count", 1, "number of clones")
 	memory = memoryFlag(c)
 	return c
 }
 
 // SnapshotCommand returns `paddock snapshot`, which manages existing snapshots.
 func SnapshotCommand(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "snapshot", Short: "Look at and delete snapshots of sandboxes"}
+	c := &cobra.Command{Use: "snapshot", Short: "List and delete snapshots"}
 	var of string
-	list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List snapshots", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			list, err := api.Snapshots(c.Context(), of)
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tMEMORY\tMIB\tCREATED_AT\tERROR")
-				for _, s := range list {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\n", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
+	list := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List snapshots", Args: cli.Args(0, 0),
+		Example: "  paddock snapshot list --sandbox $id",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				list, err := api.Snapshots(c.Context(), of)
+				if err != nil {
+					return err
 				}
+				return a.Show(list, func(w io.Writer) {
+					fmt.Fprintln(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tMEMORY\tMIB\tCREATED_AT\tERROR")
+					for _, s := range list {
+						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s\n", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
+					}
+				})
 			})
-		})
-	}}
-	list.Flags().StringVar(&of, "sandbox", "", "of this sandbox")
-	info := &cobra.Command{Use: "info SNAPSHOT", Short: "Show one snapshot", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			s, err := api.GetSnapshot(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(s, func(w io.Writer) {
-				cli.Printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
-				if s.Error != "" {
-					cli.Printf(w, "error:\t%s\n", cli.OneLine(s.Error))
+		},
+	}
+	list.Flags().StringVar(&of, "sandbox", "", "filter by sandbox ID")
+	info := &cobra.Command{
+		Use: "info SNAPSHOT", Short: "Show a snapshot's details", Args: cli.Args(1, 1),
+		Example: "  paddock snapshot info $snapshot",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				s, err := api.GetSnapshot(c.Context(), args[0])
+				if err != nil {
+					return err
 				}
+				return a.Show(s, func(w io.Writer) {
+					cli.Printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
+					if s.Error != "" {
+						cli.Printf(w, "error:\t%s\n", cli.OneLine(s.Error))
+					}
+				})
 			})
-		})
-	}}
-	remove := &cobra.Command{Use: "delete SNAPSHOT...", Aliases: []string{"rm"}, Short: "Delete snapshots; sandboxes made of them do not need them", Args: cli.Args(1, -1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			return cli.ForEach(args, func(id string) error {
-				err := api.DeleteSnapshot(c.Context(), id)
-				if err == nil {
-					cli.Printf(a.Stderr, "snapshot deleted: %s\n", id)
-				}
-				return err
+		},
+	}
+	remove := &cobra.Command{
+		Use: "delete SNAPSHOT...", Aliases: []string{"rm"}, Short: "Delete snapshots", Args: cli.Args(1, -1),
+		Long:    "Delete snapshots. Sandboxes created from them are not affected.",
+		Example: "  paddock snapshot delete $snapshot",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				return cli.ForEach(args, func(id string) error {
+					err := api.DeleteSnapshot(c.Context(), id)
+					if err == nil {
+						cli.Printf(a.Stderr, "snapshot deleted: %s\n", id)
+					}
+					return err
+				})
 			})
-		})
-	}}
+		},
+	}
 	c.AddCommand(list, info, remove)
 	return c
 }

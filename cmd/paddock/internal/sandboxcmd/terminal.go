@@ -26,7 +26,7 @@ type terminal struct {
 func openTerminal(a *cli.App) (*terminal, error) {
 	f, ok := a.Stdin.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
-		return nil, fault.New(fault.InvalidInput, "-t: standard input is no terminal; leave -t out to pass on what it holds")
+		return nil, fault.New(fault.InvalidInput, "-t: standard input is not a terminal; omit -t to pipe it to the command")
 	}
 	t := &terminal{fd: int(f.Fd()), resized: make(chan os.Signal, 1)}
 	before, err := term.MakeRaw(t.fd)

@@ -16,11 +16,14 @@ import (
 func configCommand(a *cli.App) *cobra.Command {
 	var file string
 	c := &cobra.Command{
-		Use: "config", Short: "Print the scheduler's rules that hold, or check a file of rules", Args: cli.Args(0, 0),
-		Long: "Print the rules by which the master places sandboxes, whole, as a file of rules would say them; beside them, on\n" +
-			"stderr, since when they hold and why a newer file is not taken.\n" +
-			"With --check no master is asked: every fault of the file is listed with its line, and the exit status is then not 0.\n" +
-			"Of a good file the rules are printed whole, with what it leaves out.",
+		Use: "config", Short: "Print the active scheduler rules, or validate a rules file", Args: cli.Args(0, 0),
+		Long: `Print the master's active scheduler rules as a complete rules file. Standard error shows when
+they took effect, and why a newer file was rejected, if one was.
+
+--check validates a file without contacting the master. Every error is listed with its line, and
+the exit status is then nonzero. A valid file is printed with its defaults filled in.`,
+		Example: `  paddock schedule config > rules.yaml
+  paddock schedule config --check rules.yaml`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if c.Flags().Changed("check") {
 				return checkRules(a, file)
@@ -34,7 +37,7 @@ func configCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&file, "check", "", "file of rules to check; - is the standard input")
+	c.Flags().StringVar(&file, "check", "", "rules file to validate; - reads standard input")
 	return c
 }
 
@@ -42,13 +45,13 @@ func showRules(a *cli.App, s *cubeapi.SchedulerConfig) error {
 	if a.Output == "json" {
 		return a.Show(s, nil)
 	}
-	from := "the defaults hold"
+	from := "defaults"
 	if s.Path != "" {
 		from = fmt.Sprintf("%s, hash %s", s.Path, s.Hash)
 	}
 	cli.Printf(a.Stderr, "Rules: %s, since %s\n", from, s.Since)
 	if !s.Good {
-		cli.Printf(a.Stderr, "The file as it stands is not taken since %s: %s\n", s.ErrorAt, cli.OneLine(s.Error))
+		cli.Printf(a.Stderr, "The current file has been rejected since %s: %s\n", s.ErrorAt, cli.OneLine(s.Error))
 	}
 	a.Warn(s.Warnings)
 	_, err := io.WriteString(a.Stdout, cli.Escape(s.Rules, "\n"))

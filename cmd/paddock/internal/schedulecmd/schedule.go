@@ -21,12 +21,15 @@ func Command(a *cli.App) *cobra.Command {
 	var q cubeapi.ScheduleQuery
 	var dryRun bool
 	c := &cobra.Command{
-		Use: "schedule --dry-run [TEMPLATE]", Short: "Say where a sandbox would go, and why nowhere else", Args: cli.Args(0, 1),
-		Long: "With --dry-run, say where a sandbox of a template would go now: how many hosts each plugin drops, how the others score, and what the\n" +
-			"nearest host lacks if none fits. Nothing is made, charged or kept. The exit status is that of a create: 0 if a host fits.",
+		Use: "schedule --dry-run [TEMPLATE]", Short: "Preview and explain sandbox placement", Args: cli.Args(0, 1),
+		Long: `With --dry-run, show where a sandbox of a template would be placed now: how many hosts each
+plugin rejects, how the remaining hosts score, and what the closest host lacks if none fits.
+Nothing is created, reserved or recorded. The exit status is the one that a create would have: 0
+if a host fits.`,
+		Example: "  paddock schedule --dry-run app --cpu 500m --memory 1Gi",
 		RunE: func(c *cobra.Command, args []string) error {
 			if !dryRun {
-				return &fault.Error{Code: fault.InvalidInput, Message: "--dry-run is missing", Remedy: "`paddock schedule --dry-run TEMPLATE` makes nothing; `paddock sandbox create TEMPLATE` makes a sandbox"}
+				return &fault.Error{Code: fault.InvalidInput, Message: "--dry-run is missing", Remedy: "`paddock schedule --dry-run TEMPLATE` previews a placement; `paddock sandbox create TEMPLATE` creates a sandbox"}
 			}
 			request, err := buildRequest(a, args, w)
 			if err != nil {
@@ -40,7 +43,7 @@ func Command(a *cli.App) *cobra.Command {
 				if err := a.Show(resp, func(w io.Writer) { printSchedule(w, resp) }); err != nil {
 					return err
 				}
-				cli.Printf(a.Stderr, "decided in %d us, %d us in all; nothing was made\n", resp.Select, resp.All)
+				cli.Printf(a.Stderr, "decided in %d us, %d us in total; nothing was created\n", resp.Select, resp.All)
 				if !resp.Fits {
 					return cli.ExitStatus(fault.Of(fault.Parse(fault.Detail{Code: resp.Decision.Code}, 0)).Class.Exit)
 				}
@@ -49,11 +52,11 @@ func Command(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.BoolVar(&dryRun, "dry-run", false, "only say it")
+	f.BoolVar(&dryRun, "dry-run", false, "show the placement without creating a sandbox (required)")
 	w.add(a, c)
-	f.IntVar(&q.Limit, "limit", 10, "hosts that are shown of those that fit, and of those that do not")
-	f.StringSliceVar(&q.Hosts, "host", nil, "show this host, wherever it stands")
-	f.StringVar(&q.Seed, "seed", "", "breaks ties; the same seed breaks them alike (default: by chance)")
+	f.IntVar(&q.Limit, "limit", 10, "maximum number of eligible hosts, and of rejected hosts, to show")
+	f.StringSliceVar(&q.Hosts, "host", nil, "show this host regardless of its rank")
+	f.StringVar(&q.Seed, "seed", "", "seed for breaking ties reproducibly (default: random)")
 	c.AddCommand(showCommand(a), traceCommand(a), fleetCommand(a), configCommand(a))
 	return c
 }
@@ -68,19 +71,19 @@ type requestFlags struct {
 
 func (w *requestFlags) add(a *cli.App, c *cobra.Command) {
 	f := c.Flags()
-	f.StringVarP(&w.file, "file", "f", "", "create request in YAML or JSON, - for standard input; the other flags are laid over it")
-	f.StringVar(&w.res.CPU, "cpu", "", "CPU, such as 500m, unless the template says")
-	f.StringVar(&w.res.Mem, "memory", "", "memory, such as 1Gi, unless the template says")
+	f.StringVarP(&w.file, "file", "f", "", "create request in YAML or JSON; - reads standard input; other flags override its fields")
+	f.StringVar(&w.res.CPU, "cpu", "", "CPU, such as 500m, unless the template sets it")
+	f.StringVar(&w.res.Mem, "memory", "", "memory, such as 1Gi, unless the template sets it")
 	a.PairFlags(f, &w.labels, "label", "l", "label")
 	a.PairFlags(f, &w.annotations, "annotation", "", "annotation")
-	f.StringVar(&w.kind, "instance-type", "", "of the host, unless it is the template's")
-	f.StringSliceVar(&w.scope, "node", nil, "host or zone that may be chosen")
+	f.StringVar(&w.kind, "instance-type", "", "instance type of the host (default: the template's)")
+	f.StringSliceVar(&w.scope, "node", nil, "restrict placement to these hosts or zones")
 }
 
 // buildRequest merges the arguments and flags into the request file.
 func buildRequest(a *cli.App, args []string, w requestFlags) (*cli.RequestFile, error) {
 	if w.file == "" && len(args) == 0 {
-		return nil, fault.New(fault.InvalidInput, "name a template, or a request with --file")
+		return nil, fault.New(fault.InvalidInput, "name a template, or pass a request with --file")
 	}
 	fromFile, err := cli.ReadRequestFile[cubeapi.SandboxCreateRequest](a, w.file)
 	if err != nil {
@@ -111,7 +114,7 @@ func buildRequest(a *cli.App, args []string, w requestFlags) (*cli.RequestFile, 
 	}
 	if w.res != (cubeapi.Quantity{}) {
 		if _, ok := request["containers"]; ok {
-			return nil, fault.New(fault.InvalidInput, "--cpu and --memory: the request of --file has containers, which say it")
+			return nil, fault.New(fault.InvalidInput, "--cpu and --memory cannot be combined with a --file request that has containers")
 		}
 		request["containers"] = []cubeapi.Container{{Resources: &w.res}}
 	}
@@ -128,7 +131,7 @@ func printSchedule(w io.Writer, a cubeapi.ScheduleAnswer) {
 	}
 	printDecision(w, d)
 	if len(a.BreakersOpen) > 0 {
-		cli.Printf(w, "kept away:\t%s, by their breakers\n", strings.Join(a.BreakersOpen, ", "))
+		cli.Printf(w, "kept away:\t%s, circuit breaker open\n", strings.Join(a.BreakersOpen, ", "))
 	}
 	if len(a.Hosts) > 0 {
 		fmt.Fprint(w, "\nSCORE\t\tHOST\n")
@@ -176,7 +179,7 @@ func printDecision(w io.Writer, d cubeapi.Decision) {
 		where = append(where, "hosts that serve "+r.InstanceType)
 	}
 	if r.Direct != "" {
-		where = append(where, "host "+r.Direct+" and no other")
+		where = append(where, "host "+r.Direct+" only")
 	}
 	if len(r.Scope) > 0 {
 		where = append(where, "in "+strings.Join(r.Scope, ", "))
@@ -190,10 +193,10 @@ func printDecision(w io.Writer, d cubeapi.Decision) {
 	printAffinity(w, r.Affinity)
 	how := "profile " + d.Profile + ", seed " + r.Seed
 	if len(d.Relaxed) > 0 {
-		how += ", without " + strings.Join(d.Relaxed, ", ") + " so that a host was fit"
+		how += ", without " + strings.Join(d.Relaxed, ", ") + " so that a host would fit"
 	}
 	if d.Blind {
-		how += ", on last known values: too many hosts fell silent at once"
+		how += ", using last known values: too many hosts stopped reporting at once"
 	}
 	cli.Printf(w, "how:\t%s\n", how)
 	if len(d.Clipped) > 0 {
@@ -242,8 +245,10 @@ func scoreBar(score float64) string {
 
 func showCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "show SANDBOX", Short: "Say why a sandbox is where it is, or nowhere", Args: cli.Args(1, 1),
-		Long: "Print each decision that was taken for a sandbox, the first attempt first. They are kept as long as the sandbox is listed.",
+		Use: "show SANDBOX", Short: "Explain a sandbox's placement", Args: cli.Args(1, 1),
+		Long: `Print each scheduling decision for a sandbox, starting with the first attempt. Decisions are
+retained for as long as the sandbox is listed.`,
+		Example: "  paddock schedule show $id",
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				list, err := api.Decisions(c.Context(), args[0])
@@ -283,21 +288,21 @@ func traceCommand(a *cli.App) *cobra.Command {
 	var since string
 	var limit int
 	c := &cobra.Command{
-		Use: "trace", Short: "Print the creates that are remembered, for `paddock sim --trace`", Args: cli.Args(0, 0),
-		Long: "Print a line of JSON for each create that is remembered, in the order in which they came, whatever --output says.",
+		Use: "trace", Short: "Export recorded create requests for \"paddock sim --trace\"", Args: cli.Args(0, 0),
+		Long: "Print one line of JSON for each recorded create request, in arrival order. --output is ignored.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error { return api.ScheduleTrace(c.Context(), since, limit, a.Stdout) })
 		},
 	}
-	c.Flags().StringVar(&since, "since", "", "only from this time on, such as 2026-01-02T15:04:05Z")
-	c.Flags().IntVar(&limit, "limit", 0, "lines at most (default: 100000)")
+	c.Flags().StringVar(&since, "since", "", "print only requests from this time on, such as 2026-01-02T15:04:05Z")
+	c.Flags().IntVar(&limit, "limit", 0, "maximum number of lines (default: 100000)")
 	return c
 }
 
 func fleetCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "fleet", Short: "Print the hosts, for `paddock sim --fleet`", Args: cli.Args(0, 0),
-		Long: "Print a line of JSON for each host, without its sandboxes, whatever --output says.",
+		Use: "fleet", Short: "Export the hosts for \"paddock sim --fleet\"", Args: cli.Args(0, 0),
+		Long: "Print one line of JSON for each host, without its sandboxes. --output is ignored.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error { return api.ScheduleFleet(c.Context(), a.Stdout) })
 		},

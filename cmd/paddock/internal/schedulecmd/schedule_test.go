@@ -120,7 +120,7 @@ func TestADryRunReadsWell(t *testing.T) {
 		{"host.txt", "", []string{"app", "--cpu", "1", "--memory", "4Gi", "--host", "host-07,host-02"}, 0},
 	} {
 		code, stdout, stderr := dry(c.stdin, c.words...)
-		if code != c.code || !strings.Contains(stderr, "nothing was made") {
+		if code != c.code || !strings.Contains(stderr, "nothing was created") {
 			t.Errorf("%s: exit status %d, want %d: %s", c.name, code, c.code, stderr)
 		}
 		golden(t, c.name, stdout)
@@ -137,7 +137,7 @@ func TestADryRunReadsWell(t *testing.T) {
 	} {
 		stdin := ""
 		if strings.HasPrefix(want, "have") {
-			stdin, words, want = "containers: [{}]\n", []string{"app", "-f", "-", "--cpu", "1"}, "has containers, which"
+			stdin, words, want = "containers: [{}]\n", []string{"app", "-f", "-", "--cpu", "1"}, "--file request that has containers"
 		}
 		if code, _, stderr := dry(stdin, words...); code == 0 || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit status %d: %s", words, code, stderr)

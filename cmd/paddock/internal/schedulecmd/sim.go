@@ -44,11 +44,17 @@ type simResult struct {
 func SimCommand(a *cli.App) *cobra.Command {
 	s := simFlags{run: sim.Defaults()}
 	c := &cobra.Command{
-		Use: "sim", Short: "Run a recorded or drawn load on the scheduler, in virtual time", Args: cli.Args(0, 0),
-		Long: "Run the creates of --trace on the hosts of --fleet, or drawn ones, through the scheduler that masters run: each master knows only what\n" +
-			"it did and what hosts report, and hosts admit by their own truth. The same input and seed give the same decisions, bit for bit; with\n" +
-			"--no-timing the same output. `paddock schedule trace` and `paddock schedule fleet` record what is simulated. The exit status is 1 if a\n" +
-			"host was oversold, a sandbox doubled, or room leaked.",
+		Use: "sim", Short: "Simulate the scheduler on a recorded or synthetic load", Args: cli.Args(0, 0),
+		Long: `Run create requests through the real scheduler in virtual time. Each simulated master knows only
+its own decisions and the hosts' reports, and each host admits sandboxes by its actual usage.
+
+The load and fleet are synthetic, unless --trace and --fleet name recordings from "paddock
+schedule trace" and "paddock schedule fleet". The same input and seed give exactly the same
+decisions, and with --no-timing the same output. The exit status is 1 if a host was oversold, a
+sandbox was duplicated, or capacity leaked.`,
+		Example: `  paddock sim --hosts 50 --creates 1000 --lifetime 1m
+  paddock schedule fleet > fleet.jsonl
+  paddock schedule trace | paddock sim --trace - --fleet fleet.jsonl`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s.run.Stop = func() bool { return cmd.Context().Err() != nil }
 			out, err := simulate(a, s)
@@ -70,32 +76,37 @@ func SimCommand(a *cli.App) *cobra.Command {
 
 func (s *simFlags) add(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&s.trace, "trace", "", "`FILE` of creates, as \"paddock schedule trace\" prints them; - for standard input (default: drawn)")
-	f.StringVar(&s.rules, "rules", "", "`FILE` of rules that the masters decide by (default: those of a master without one); external scorers are not asked")
-	f.StringVar(&s.fleet, "fleet", "", "`FILE` of hosts, as \"paddock schedule fleet\" prints them (default: drawn)")
-	f.Uint64Var(&s.run.Seed, "seed", 1, "of all chance")
-	f.IntVar(&s.run.Masters, "masters", s.run.Masters, "masters that share the load")
-	f.IntVar(&s.run.InFlight, "in-flight", s.run.InFlight, "creates that a master has under way at once")
-	f.DurationVar(&s.run.Report, "report", s.run.Report, "how often a host reports")
-	f.DurationVar(&s.run.Create, "create", s.run.Create, "how long a host takes to make a sandbox, on average")
-	f.Float64Var(&s.run.Lost, "lost", 0, "share of the answers of hosts that get lost, 0 to 1")
-	f.BoolVar(&s.noTiming, "no-timing", false, "leave out what is measured by a clock")
+	f.StringVar(&s.trace, "trace", "", "`FILE` of create requests from \"paddock schedule trace\"; - reads standard input (default: a synthetic load)")
+	f.StringVar(&s.rules, "rules", "", "`FILE` of scheduler rules; external scorers are not called (default: the built-in rules)")
+	f.StringVar(&s.fleet, "fleet", "", "`FILE` of hosts from \"paddock schedule fleet\" (default: a synthetic fleet)")
+	f.Uint64Var(&s.run.Seed, "seed", 1, "random seed")
+	f.IntVar(&s.run.Masters, "masters", s.run.Masters, "number of masters that share the load")
+	f.IntVar(&s.run.InFlight, "in-flight", s.run.InFlight, "maximum number of concurrent creates per master")
+	f.DurationVar(&s.run.Report, "report-interval", s.run.Report, "interval between a host's reports")
+	cli.AliasFlag(f, "report-interval", "report")
+	f.DurationVar(&s.run.Create, "create-time", s.run.Create, "mean time that a host takes to create a sandbox")
+	cli.AliasFlag(f, "create-time", "create")
+	f.Float64Var(&s.run.Lost, "loss-rate", 0, "fraction of host responses that are lost, 0 to 1")
+	cli.AliasFlag(f, "loss-rate", "lost")
+	f.BoolVar(&s.noTiming, "no-timing", false, "omit wall-clock measurements")
 
-	f.IntVar(&s.load.Creates, "creates", 10_000, "drawn: how many")
-	f.Float64Var(&s.load.PerSecond, "rate", 40, "drawn: creates a second")
-	f.DurationVar(&s.load.Life, "life", 20*time.Second, "drawn: how long a sandbox lives on average; 0: for ever")
-	f.DurationVar(&s.load.Deadline, "deadline", 0, "drawn: after which a create is given up; 0: never")
-	f.IntVar(&s.load.Templates, "templates", 20, "drawn: how many templates there are; 0: none")
-	f.Float64Var(&s.load.Skew, "skew", 1, "drawn: how much more the first templates are used: 0 is even, 1 is Zipf's law")
-	f.StringSliceVar(&s.tenants, "tenant", nil, "drawn: NAME=WEIGHT of who sends creates")
-	f.StringSliceVar(&s.sizes, "size", []string{"1:1Gi:3", "2:8Gi:1", "8:4Gi:1"}, "drawn: CPU:MEMORY:WEIGHT of sandboxes")
+	f.IntVar(&s.load.Creates, "creates", 10_000, "synthetic load: number of creates")
+	f.Float64Var(&s.load.PerSecond, "rate", 40, "synthetic load: creates per second")
+	f.DurationVar(&s.load.Life, "lifetime", 20*time.Second, "synthetic load: mean lifetime of a sandbox; 0 means forever")
+	cli.AliasFlag(f, "lifetime", "life")
+	f.DurationVar(&s.load.Deadline, "deadline", 0, "synthetic load: time after which a create is abandoned; 0 means never")
+	f.IntVar(&s.load.Templates, "templates", 20, "synthetic load: number of templates; 0 means none")
+	f.Float64Var(&s.load.Skew, "skew", 1, "synthetic load: skew of template popularity; 0 is uniform, 1 is Zipf's law")
+	f.StringSliceVar(&s.tenants, "tenant", nil, "synthetic load: a tenant and its share of creates, as NAME=WEIGHT")
+	f.StringSliceVar(&s.sizes, "size", []string{"1:1Gi:3", "2:8Gi:1", "8:4Gi:1"}, "synthetic load: a sandbox size and its share of creates, as CPU:MEMORY:WEIGHT")
 
-	f.IntVar(&s.hosts.Hosts, "hosts", 100, "drawn: how many hosts")
-	f.StringVar(&s.cpu, "host-cpu", "32", "drawn: CPU of a host")
-	f.StringVar(&s.mem, "host-memory", "64Gi", "drawn: memory of a host")
-	f.Int64Var(&s.hosts.Has.Slots, "host-slots", 100, "drawn: sandboxes that a host takes")
-	f.IntVar(&s.hosts.Zones, "zones", 3, "drawn: zones that the hosts are in")
-	f.Float64Var(&s.hosts.Holding, "holding", 0.3, "drawn: share of the hosts that hold a template")
+	f.IntVar(&s.hosts.Hosts, "hosts", 100, "synthetic fleet: number of hosts")
+	f.StringVar(&s.cpu, "host-cpu", "32", "synthetic fleet: CPU per host")
+	f.StringVar(&s.mem, "host-memory", "64Gi", "synthetic fleet: memory per host")
+	f.Int64Var(&s.hosts.Has.Slots, "host-slots", 100, "synthetic fleet: maximum number of sandboxes per host")
+	f.IntVar(&s.hosts.Zones, "zones", 3, "synthetic fleet: number of zones")
+	f.Float64Var(&s.hosts.Holding, "template-coverage", 0.3, "synthetic fleet: fraction of hosts that have each template")
+	cli.AliasFlag(f, "template-coverage", "holding")
 }
 
 // These limits bound the memory and time of a synthetic run.
@@ -158,7 +169,7 @@ func readFile[T any](a *cli.App, name string, read func(io.Reader) ([]T, error))
 
 func (s *simFlags) generateHosts() ([]host.Facts, error) {
 	if s.hosts.Hosts < 1 || s.hosts.Hosts > maxHosts || s.hosts.Zones < 0 || !(s.hosts.Holding >= 0 && s.hosts.Holding <= 1) || s.hosts.Has.Slots < 0 {
-		return nil, fault.New(fault.InvalidInput, "--hosts must be 1 to %d, --zones and --host-slots at least 0, --holding 0 to 1", maxHosts)
+		return nil, fault.New(fault.InvalidInput, "--hosts must be 1 to %d, --zones and --host-slots at least 0, --template-coverage 0 to 1", maxHosts)
 	}
 	var err error
 	if s.hosts.Has.MilliCPU, err = sandbox.MilliCPU(s.cpu); err != nil {
@@ -174,11 +185,11 @@ func (s *simFlags) generateHosts() ([]host.Facts, error) {
 func (s *simFlags) generateLoad() ([]sim.Event, error) {
 	l := &s.load
 	if l.Creates < 0 || l.Creates > maxCreates || !(l.PerSecond > 0 && l.PerSecond <= 1e9) || l.Life < 0 || l.Deadline < 0 || l.Templates < 0 || l.Templates > maxHosts || !(l.Skew >= 0 && l.Skew <= 100) {
-		return nil, fault.New(fault.InvalidInput, "--creates must be 0 to %d, --rate over 0, --life and --deadline at least 0, --templates 0 to %d, --skew 0 to 100", maxCreates, maxHosts)
+		return nil, fault.New(fault.InvalidInput, "--creates must be 0 to %d, --rate over 0, --lifetime and --deadline at least 0, --templates 0 to %d, --skew 0 to 100", maxCreates, maxHosts)
 	}
 	const longest = 31 * 24 * time.Hour
 	if took := float64(l.Creates) / l.PerSecond; took > longest.Seconds() || l.Life > longest || l.Deadline > longest {
-		return nil, fault.New(fault.InvalidInput, "--creates %d at --rate %g take too long, or --life or --deadline does: at most %s each", l.Creates, l.PerSecond, longest)
+		return nil, fault.New(fault.InvalidInput, "the duration of --creates %d at --rate %g, --lifetime and --deadline must each be at most %s", l.Creates, l.PerSecond, longest)
 	}
 	for _, text := range s.sizes {
 		one := strings.Split(text, ":")
@@ -230,10 +241,10 @@ func printSimResult(w io.Writer, s simResult) {
 		n          int
 		name, note string
 	}{
-		{s.Refused, "refused", "no host was fit"},
+		{s.Refused, "refused", "no host was eligible"},
 		{s.TurnedAway, "turned away", "the queue was full"},
-		{s.Late, "late", "its turn came after its deadline"},
-		{s.GivenUp, "given up", "after attempts"},
+		{s.Late, "late", "the deadline passed in the queue"},
+		{s.GivenUp, "given up", "after retries"},
 	} {
 		if one.n > 0 {
 			cli.Printf(w, "%s:\t%d, %s\n", one.name, one.n, one.note)
@@ -243,7 +254,7 @@ func printSimResult(w io.Writer, s simResult) {
 	if s.PerSecond > 0 {
 		cli.Printf(w, "decisions/s:\t%.0f, p50 %s, p99 %s\n", s.PerSecond, s.Result.P50.Round(time.Microsecond/10), s.Result.P99.Round(time.Microsecond/10))
 	}
-	cli.Printf(w, "retries:\t%d, a host had no room after all %d times, %d answers lost\n", s.Retries, s.HostSaidFull, s.RepliesLost)
+	cli.Printf(w, "retries:\t%d, %d rejections by full hosts, %d responses lost\n", s.Retries, s.HostSaidFull, s.RepliesLost)
 	for _, tenant := range slices.Sorted(maps.Keys(s.Latency)) {
 		l := s.Latency[tenant]
 		cli.Printf(w, "latency%s:\tp50 %s, p99 %s of %d\n", map[bool]string{true: "", false: " of " + tenant}[tenant == ""], l.P50.Round(time.Microsecond), l.P99.Round(time.Microsecond), l.N)

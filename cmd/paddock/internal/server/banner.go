@@ -24,7 +24,7 @@ func printBannerWhenReady(a *cli.App, dir *datadir.Dir, p *process) serve.Func {
 			return nil
 		case <-p.cubelet.Reported():
 		case <-time.After(firstReportTimeout):
-			p.log.WarnContext(ctx, "the master has not heard this host yet; see `paddock host list` and master.addr")
+			p.log.WarnContext(ctx, "the master has not received a report from this host yet; check `paddock host list` and master.addr")
 		}
 		if err := printBanner(a, dir, p, "up"); err != nil {
 			return err

@@ -117,7 +117,7 @@ func (p *process) controlTLS(log *slog.Logger) (*tls.Config, error) {
 	p.parts = append(p.parts, serve.Named{Name: "cloud.certs", Service: serve.Func(func(ctx context.Context) error {
 		for backoff.Sleep(ctx, time.Hour) == nil {
 			if err := dir.Ensure(o); err != nil {
-				log.WarnContext(ctx, "renewal of certificates", logs.Err(err))
+				log.WarnContext(ctx, "failed to renew certificates", logs.Err(err))
 			}
 		}
 		return nil

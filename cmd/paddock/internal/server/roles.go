@@ -45,8 +45,12 @@ var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud"}
 // UpCommand returns `paddock up`.
 func UpCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "up", Short: "Run everything in one process", Args: cli.Args(0, 0),
-		Long: "Run master, template centre, cubelet, proxy and cloud in one process. They still talk over HTTP and gRPC.\nSandboxes keep running when it stops, and the next start adopts them; with cubelet.on_stop=kill they are deleted.",
+		Use: "up", Short: "Run all roles in one process", Args: cli.Args(0, 0),
+		Long: `Run the master, template center, cubelet, proxy and cloud roles in one process. They still
+communicate over HTTP and gRPC. Sandboxes keep running when the process stops, and the next
+start adopts them; with cubelet.on_stop=kill they are deleted.`,
+		Example: `  paddock up
+  paddock up --data-dir /srv/paddock --config paddock.yaml`,
 		RunE: func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, "up", allRoles) },
 	}
 }
@@ -55,11 +59,11 @@ func UpCommand(a *cli.App) *cobra.Command {
 func RoleCommands(a *cli.App) []*cobra.Command {
 	var list []*cobra.Command
 	for role, short := range map[string]string{
-		"master":         "Run the control plane of templates and sandboxes",
-		"templatecenter": "Run the build service",
-		"cubelet":        "Run the sandboxes of this host",
-		"proxy":          "Bring requests to the ports of sandboxes",
-		"cloud":          "Serve the control contract and the Workspace API",
+		"master":         "Run the master, the control plane for templates and sandboxes",
+		"templatecenter": "Run the template center, which builds templates",
+		"cubelet":        "Run the cubelet, which manages this host's sandboxes",
+		"proxy":          "Run the proxy, which routes requests to sandbox ports",
+		"cloud":          "Run the server of the control contract and the Workspace API",
 	} {
 		list = append(list, &cobra.Command{Use: role, Short: short, Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 			return runRoles(c.Context(), a, role, []string{role})
@@ -111,7 +115,7 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))
 	}
 	if armed := fail.Armed(); len(armed) > 0 {
-		p.log.WarnContext(ctx, "this process will break by itself: failpoints are armed", slog.Any("places", armed))
+		p.log.WarnContext(ctx, "failpoints are armed: this process will fail on purpose", slog.Any("places", armed))
 	}
 	telemetry.LogErrors(p.log)
 	flush, err := telemetry.Setup(ctx, cfg.Telemetry, "paddock-"+name)

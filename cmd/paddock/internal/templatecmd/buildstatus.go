@@ -28,9 +28,9 @@ func buildStatusCommand(a *cli.App, use, short string, follow bool) *cobra.Comma
 		}
 		return a.WithClient(func(api *cubeapi.Client) error { return showBuildStatus(c.Context(), a, api, name, follow, interval) })
 	}}
-	c.Flags().StringVar(&id, "build-id", "", "id of the build, as the argument")
+	c.Flags().StringVar(&id, "build-id", "", "build ID, instead of the argument")
 	if follow {
-		c.Flags().DurationVar(&interval, "interval", 2*time.Second, "pause between two looks")
+		c.Flags().DurationVar(&interval, "interval", 2*time.Second, "polling interval")
 	}
 	return c
 }
@@ -49,7 +49,7 @@ func showBuildStatus(ctx context.Context, a *cli.App, api *cubeapi.Client, name 
 			continue
 		}
 		if ctx.Err() != nil {
-			cli.Printf(a.Stderr, "The build goes on; follow it with: paddock tpl build-watch --build-id %s\n", name)
+			cli.Printf(a.Stderr, "The build continues; follow it with: paddock tpl build-watch --build-id %s\n", name)
 			return cli.ExitStatus(130)
 		}
 		if err != nil {

@@ -13,9 +13,10 @@ import (
 func compatCommand(a *cli.App) *cobra.Command {
 	var adopt string
 	c := &cobra.Command{
-		Use: "compat", Short: "Show which templates have an older guest inside than builds put in today", Args: cli.Args(0, 0),
-		Long: "Show which templates have an older guest inside than builds put in today: OK, STALE, UNKNOWN (nobody noted it) or\n" +
-			"MISSING (a host lacks the template). With --adopt, today's guest is taken for that of a template whose own nobody noted.",
+		Use: "compat", Short: "Find templates with an outdated guest agent", Args: cli.Args(0, 0),
+		Long: `Compare each template's guest agent with the version that new builds install. The status is OK,
+STALE, UNKNOWN (no version was recorded) or MISSING (a host lacks the template). --adopt records
+the current version for a template whose version is unknown.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				if adopt != "" {
@@ -33,7 +34,7 @@ func compatCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&adopt, "adopt", "", "id or alias of a template to take today's guest for")
+	c.Flags().StringVar(&adopt, "adopt", "", "record the current guest version for this template (ID or alias), whose version is unknown")
 	return c
 }
 

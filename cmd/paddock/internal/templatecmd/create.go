@@ -16,7 +16,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	var file, alias, instanceType string
 	var nodes []string
 	var network cli.NetworkFlags
-	c := &cobra.Command{Use: "create", Short: "Make a template of an artifact that is there, from a whole create request", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+	c := &cobra.Command{Use: "create", Short: "Create a template from an existing artifact and a request file", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 		if file == "" {
 			return fault.New(fault.InvalidInput, "--file is missing")
 		}
@@ -52,50 +52,54 @@ func createCommand(a *cli.App) *cobra.Command {
 		})
 	}}
 	f := c.Flags()
-	f.StringVarP(&file, "file", "f", "", "request in YAML or JSON; - reads standard input (required)")
-	f.StringVar(&alias, "alias", "", "stable name of the template")
-	f.StringVar(&instanceType, "instance-type", "", "kind of host")
-	f.StringSliceVar(&nodes, "node", nil, "host to distribute to (default: all healthy ones)")
+	f.StringVarP(&file, "file", "f", "", "create request in YAML or JSON; - reads standard input (required)")
+	f.StringVar(&alias, "alias", "", "alias: a stable name for the template")
+	f.StringVar(&instanceType, "instance-type", "", "instance type of the hosts")
+	f.StringSliceVar(&nodes, "node", nil, "host to distribute the template to (default: all healthy hosts)")
 	network.AddTo(c)
 	return c
 }
 
 func renderCommand(a *cli.App) *cobra.Command {
 	var file, name string
-	c := &cobra.Command{Use: "render [TEMPLATE]", Short: "Show what a create of a sandbox would do, without making one", Args: cli.Args(0, 1), RunE: func(c *cobra.Command, args []string) error {
-		fromFile, err := cli.ReadRequestFile[cubeapi.SandboxCreateRequest](a, file)
-		if err != nil {
-			return err
-		}
-		request := fromFile.Fields
-		if name == "" && len(args) > 0 {
-			name = args[0]
-		}
-		if name != "" {
-			request["template_id"] = name
-		}
-		if len(request) == 0 {
-			return fault.New(fault.InvalidInput, "--file or --template-id is missing")
-		}
-		return a.WithClient(func(api *cubeapi.Client) error {
-			p, err := api.Preview(c.Context(), request)
+	c := &cobra.Command{
+		Use: "render [TEMPLATE]", Aliases: []string{"preview"}, Short: "Show the request that creating a sandbox would send to a host", Args: cli.Args(0, 1),
+		Example: "  paddock tpl render app",
+		RunE: func(c *cobra.Command, args []string) error {
+			fromFile, err := cli.ReadRequestFile[cubeapi.SandboxCreateRequest](a, file)
 			if err != nil {
-				return fromFile.Locate(err)
+				return err
 			}
-			var failed error
-			err = a.Show(p, func(w io.Writer) {
-				for _, part := range []struct {
-					name string
-					v    any
-				}{{"api_request", p.APIRequest}, {"merged_request", p.MergedRequest}, {"cubelet_request", p.CubeletRequest}} {
-					cli.Printf(w, "%s:\n", part.name)
-					failed = errors.Join(failed, cli.WriteJSON(w, part.v, "  "))
+			request := fromFile.Fields
+			if name == "" && len(args) > 0 {
+				name = args[0]
+			}
+			if name != "" {
+				request["template_id"] = name
+			}
+			if len(request) == 0 {
+				return fault.New(fault.InvalidInput, "--file or --template-id is missing")
+			}
+			return a.WithClient(func(api *cubeapi.Client) error {
+				p, err := api.Preview(c.Context(), request)
+				if err != nil {
+					return fromFile.Locate(err)
 				}
+				var failed error
+				err = a.Show(p, func(w io.Writer) {
+					for _, part := range []struct {
+						name string
+						v    any
+					}{{"api_request", p.APIRequest}, {"merged_request", p.MergedRequest}, {"cubelet_request", p.CubeletRequest}} {
+						cli.Printf(w, "%s:\n", part.name)
+						failed = errors.Join(failed, cli.WriteJSON(w, part.v, "  "))
+					}
+				})
+				return errors.Join(err, failed)
 			})
-			return errors.Join(err, failed)
-		})
-	}}
-	c.Flags().StringVarP(&file, "file", "f", "", "request of a sandbox in YAML or JSON; - reads standard input")
-	c.Flags().StringVar(&name, "template-id", "", "template, by id or alias, as the argument")
+		},
+	}
+	c.Flags().StringVarP(&file, "file", "f", "", "sandbox create request in YAML or JSON; - reads standard input")
+	c.Flags().StringVar(&name, "template-id", "", "template ID or alias, instead of the argument")
 	return c
 }

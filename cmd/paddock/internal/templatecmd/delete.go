@@ -14,8 +14,11 @@ func deleteCommand(a *cli.App) *cobra.Command {
 	var r cubeapi.TemplateDeleteRequest
 	c := &cobra.Command{
 		Use: "delete TEMPLATE...", Short: "Delete templates", Args: cli.Args(1, -1),
-		Long: "Delete templates, by id or alias. All are tried. A template is out of use at once; hosts that are away are cleaned\n" +
-			"when they are back, or when `paddock host remove` says that they will not be. One that sandboxes run from is refused.",
+		Long: `Delete templates by ID or alias, continuing after errors. A template becomes unavailable
+immediately. Unreachable hosts are cleaned up when they return, or when "paddock host remove"
+deregisters them. A template that sandboxes use cannot be deleted.`,
+		Example: `  paddock tpl delete app --dry-run
+  paddock tpl delete app`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				var plans []cubeapi.TemplateDeleteAnswer
@@ -40,9 +43,10 @@ func deleteCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.BoolVar(&r.Force, "force", false, "end a job that works on the template; sandboxes that run from it are still not touched")
-	f.BoolVar(&r.DryRun, "dry-run", false, "only print what would be done")
-	f.BoolVar(&r.Sync, "sync", false, "wait up to a minute for the hosts")
+	f.BoolVar(&r.Force, "force", false, "cancel any running job of the template; sandboxes that use it are never affected")
+	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be deleted, without deleting it")
+	f.BoolVar(&r.Sync, "wait", false, "wait up to a minute for hosts to remove their replicas")
+	cli.AliasFlag(f, "wait", "sync")
 	return c
 }
 
@@ -50,7 +54,7 @@ func reportDeleted(a *cli.App, name string, resp cubeapi.TemplateDeleteAnswer) {
 	switch resp.Outcome {
 	case cubeapi.DeletePlanned:
 	case cubeapi.DeletePending:
-		cli.Printf(a.Stderr, "template %s is out of use; what is left to be cleaned:\n", name)
+		cli.Printf(a.Stderr, "template %s is no longer available; cleanup is pending on:\n", name)
 		for _, h := range resp.PendingHosts {
 			cli.Printf(a.Stderr, "  %s %s\n", h.NodeID, h.Reason)
 		}

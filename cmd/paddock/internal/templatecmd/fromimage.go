@@ -24,89 +24,94 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 	var network cli.NetworkFlags
 	var probe func() (*cubeapi.Probe, error)
 	var envd string
-	c := &cobra.Command{Use: "create-from-image", Short: "Make a template of a container image", Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-		if r.SourceImageRef == "" {
-			return fault.New(fault.InvalidInput, "--image is missing")
-		}
-		var err error
-		if passwordIn {
-			if r.RegistryPassword, err = a.ReadPassword(); err != nil {
+	c := &cobra.Command{
+		Use: "create-from-image", Short: "Build a template from a container image", Args: cli.Args(0, 0),
+		Example: `  paddock tpl create-from-image --image registry.example/app:1 --alias app
+  paddock tpl create-from-image --image registry.example/app:1 --cpu 2 --memory 1Gi --detach`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if r.SourceImageRef == "" {
+				return fault.New(fault.InvalidInput, "--image is missing")
+			}
+			var err error
+			if passwordIn {
+				if r.RegistryPassword, err = a.ReadPassword(); err != nil {
+					return err
+				}
+			}
+			if err := errors.Join(cli.RequireUTF8("the registry password", r.RegistryPassword), cli.RequireUTF8("--cmd or --arg", slices.Concat(command, commandArgs)...)); err != nil {
 				return err
 			}
-		}
-		if err := errors.Join(cli.RequireUTF8("the registry password", r.RegistryPassword), cli.RequireUTF8("--cmd or --arg", slices.Concat(command, commandArgs)...)); err != nil {
-			return err
-		}
-		o := cubeapi.ContainerOverride{Command: command, Args: commandArgs}
-		for _, kv := range envs {
-			k, v, err := cli.CutPair(kv)
-			if err != nil {
-				return fault.New(fault.InvalidInput, "--env %q: %v", kv, err)
+			o := cubeapi.ContainerOverride{Command: command, Args: commandArgs}
+			for _, kv := range envs {
+				k, v, err := cli.CutPair(kv)
+				if err != nil {
+					return fault.New(fault.InvalidInput, "--env %q: %v", kv, err)
+				}
+				o.Envs = append(o.Envs, cubeapi.KeyValue{Key: k, Value: v})
 			}
-			o.Envs = append(o.Envs, cubeapi.KeyValue{Key: k, Value: v})
-		}
-		a.WarnUnitlessShm(res.Shm)
-		if res != (cubeapi.Quantity{}) {
-			o.Resources = &res
-		}
-		if o.Probe, err = probe(); err != nil {
-			return err
-		}
-		if len(dns) > 0 {
-			o.DNS = &cubeapi.DNSConfig{Servers: dns}
-		}
-		r.Network = network.Config(a, c)
-		if o.Resources != nil || o.DNS != nil || o.Probe != nil || len(o.Envs)+len(command)+len(commandArgs) > 0 {
-			r.Overrides = &o
-		}
-		if c.Flags().Changed("with-cube-ca") {
-			r.WithCubeCA = &withCA
-		}
-		if envd != "" {
-			b, err := os.ReadFile(envd)
-			if err != nil {
-				return fault.Wrap(fault.InvalidInput, err, "--envd")
+			a.WarnUnitlessShm(res.Shm)
+			if res != (cubeapi.Quantity{}) {
+				o.Resources = &res
 			}
-			r.Envd = string(b)
-		}
-		r.RequestID = id.New("cli-")
-		return a.WithClient(func(api *cubeapi.Client) error {
-			j, err := api.FromImage(c.Context(), r)
-			if err != nil {
+			if o.Probe, err = probe(); err != nil {
 				return err
 			}
-			if !detach {
-				return watchJob(c.Context(), a, api, j.JobID)
+			if len(dns) > 0 {
+				o.DNS = &cubeapi.DNSConfig{Servers: dns}
 			}
-			return a.Show(j, func(w io.Writer) { printJob(w, j) })
-		})
-	}}
+			r.Network = network.Config(a, c)
+			if o.Resources != nil || o.DNS != nil || o.Probe != nil || len(o.Envs)+len(command)+len(commandArgs) > 0 {
+				r.Overrides = &o
+			}
+			if c.Flags().Changed("with-cube-ca") {
+				r.WithCubeCA = &withCA
+			}
+			if envd != "" {
+				b, err := os.ReadFile(envd)
+				if err != nil {
+					return fault.Wrap(fault.InvalidInput, err, "--envd")
+				}
+				r.Envd = string(b)
+			}
+			r.RequestID = id.New("cli-")
+			return a.WithClient(func(api *cubeapi.Client) error {
+				j, err := api.FromImage(c.Context(), r)
+				if err != nil {
+					return err
+				}
+				if !detach {
+					return watchJob(c.Context(), a, api, j.JobID)
+				}
+				return a.Show(j, func(w io.Writer) { printJob(w, j) })
+			})
+		},
+	}
 	f := c.Flags()
 	f.StringVar(&r.SourceImageRef, "image", "", "image reference (required)")
-	f.StringVar(&r.Alias, "alias", "", "stable name of the template")
-	f.StringVar(&r.DisplayName, "name", "", "as --alias")
-	f.StringVar(&r.WritableLayerSize, "writable-layer-size", "1Gi", "disk that each sandbox can write, such as 512Mi or 2g; a bare number counts in Gi")
-	f.StringVar(&r.Driver, "driver", "", "runtime of its sandboxes: runsc, oci or microvm (default: the host's)")
-	f.StringVar(&r.InstanceType, "instance-type", "", "kind of host (default cubebox)")
-	f.StringVar(&r.NetworkType, "network-type", "", "kind of network: tap, the default, is the only one")
-	f.StringVar(&r.Backend, "backend", "", "where hosts keep what sandboxes write: xfs, the default, is the only one")
-	f.StringSliceVar(&dns, "dns", nil, "name server of each sandbox, which the network flags must let it reach")
+	f.StringVar(&r.Alias, "alias", "", "alias: a stable name for the template")
+	f.StringVar(&r.DisplayName, "name", "", "same as --alias")
+	f.StringVar(&r.WritableLayerSize, "writable-layer-size", "1Gi", "writable disk space of each sandbox, such as 512Mi or 2g; the default unit is Gi")
+	f.StringVar(&r.Driver, "driver", "", "runtime of the template's sandboxes: runsc, oci or microvm (default: the host's)")
+	f.StringVar(&r.InstanceType, "instance-type", "", "instance type of the hosts (default cubebox)")
+	f.StringVar(&r.NetworkType, "network-type", "", "network type; only tap, the default, is supported")
+	f.StringVar(&r.Backend, "backend", "", "storage backend of writable layers; only xfs, the default, is supported")
+	f.StringSliceVar(&dns, "dns", nil, "DNS server of each sandbox; the network flags must allow connections to it")
 	network.AddTo(c)
 	f.IntSliceVar(&r.ExposedPorts, "expose-port", nil, "port that sandboxes expose")
-	f.StringSliceVar(&r.DistributionScope, "node", nil, "host to distribute to (default: all healthy ones)")
+	f.StringSliceVar(&r.DistributionScope, "node", nil, "host to distribute the template to (default: all healthy hosts)")
 	f.StringArrayVarP(&envs, "env", "e", nil, "environment variable NAME=VALUE, with the value exactly as written")
-	f.StringArrayVar(&command, "cmd", nil, "program that every sandbox starts by itself")
-	f.StringArrayVar(&commandArgs, "arg", nil, "argument of that program")
+	f.StringArrayVar(&command, "cmd", nil, "start command that each sandbox runs")
+	f.StringArrayVar(&commandArgs, "arg", nil, "argument of the start command")
 	f.StringVar(&res.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
-	f.StringVar(&res.Mem, "memory", "", "memory of each sandbox, such as 1Gi; a bare number counts in Mi (default 512Mi)")
-	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm in each sandbox, such as 256Mi or 1g; files there count as memory (default 64Mi)")
-	f.StringVar(&r.RegistryUsername, "registry-username", "", "user of the registry")
-	f.StringVar(&r.RegistryPassword, "registry-password", "", "password of the registry; other users of this machine can see it: prefer --registry-password-stdin")
-	f.BoolVar(&passwordIn, "registry-password-stdin", false, "read the password from standard input")
-	f.BoolVar(&withCA, "with-cube-ca", true, "put the certificates of the egress proxy, if there are any, into the image")
+	f.StringVar(&res.Mem, "memory", "", "memory of each sandbox, such as 1Gi; the default unit is Mi (default 512Mi)")
+	f.StringVar(&res.Shm, "shm-size", "", "size of /dev/shm in each sandbox, such as 256Mi or 1g; its files count toward the memory limit (default 64Mi)")
+	f.StringVar(&r.RegistryUsername, "registry-username", "", "registry user name")
+	f.StringVar(&r.RegistryPassword, "registry-password", "", "registry password; other users of this machine can see it, so prefer --registry-password-stdin")
+	f.BoolVar(&passwordIn, "registry-password-stdin", false, "read the registry password from standard input")
+	f.BoolVar(&withCA, "with-cube-ca", true, "add the egress proxy's certificates, if any, to the image")
 	probe = probeFlags(f)
-	f.StringVar(&envd, "envd", "", "program that is put in as the agent of sandboxes, in place of the usual one; it is not kept, so that a redo cannot build the image again")
-	f.IntVar(&r.Priority, "priority", 0, "of the jobs that wait, the higher is built first: -100 to 100")
+	f.StringVar(&envd, "envd", "", "binary to install as the guest agent instead of the default; it is not stored, so a redo cannot rebuild the image")
+	f.IntVar(&r.Priority, "priority", 0, "queue priority, -100 to 100; higher priorities are built first")
 	f.BoolVar(&detach, "detach", false, "return as soon as the job is accepted")
 	return c
 }
@@ -115,14 +120,14 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 // nil if none was given. Timing uses the server's defaults: a 30 s timeout, a 500 ms interval, one
 // success.
 func probeFlags(f *pflag.FlagSet) func() (*cubeapi.Probe, error) {
-	port := f.Int("probe", 0, "port that answers HTTP once a sandbox's program serves: sandboxes, and the template, are ready then and not before")
-	path := f.String("probe-path", "/health", "path that is asked on that port; the status must be 200 to 399")
+	port := f.Int("probe", 0, "port of an HTTP readiness probe; sandboxes and the template become ready only once it succeeds")
+	path := f.String("probe-path", "/health", "path of the readiness probe; it must return a status from 200 to 399")
 	return func() (*cubeapi.Probe, error) {
 		switch {
 		case f.Changed("probe"):
 			return &cubeapi.Probe{Handler: cubeapi.ProbeHandler{HTTPGet: &cubeapi.HTTPGetProbe{Port: *port, Path: *path}}}, nil
 		case f.Changed("probe-path"):
-			return nil, fault.New(fault.InvalidInput, "--probe-path without --probe: name the port, too")
+			return nil, fault.New(fault.InvalidInput, "--probe-path requires --probe")
 		}
 		return nil, nil
 	}

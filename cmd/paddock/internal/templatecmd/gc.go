@@ -13,9 +13,10 @@ import (
 func gcCommand(a *cli.App) *cobra.Command {
 	var r cubeapi.GCRequest
 	c := &cobra.Command{
-		Use: "gc", Short: "Remove artifacts that nothing has needed for long", Args: cli.Args(0, 0),
-		Long: "Remove from hosts and store the artifacts that no template and no job has needed for master.artifact_gc_after.\n" +
-			"The master does so by itself; this does it now, and with --dry-run says what would go.",
+		Use: "gc", Short: "Garbage-collect unused artifacts", Args: cli.Args(0, 0),
+		Long: `Remove artifacts that no template or job has used for master.artifact_gc_after from the hosts
+and the artifact store. The master does this periodically; this command does it now.`,
+		Example: "  paddock tpl gc --dry-run",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				resp, err := api.GC(c.Context(), r)
@@ -32,6 +33,6 @@ func gcCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "only print what would be removed")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be removed, without removing it")
 	return c
 }

@@ -40,7 +40,7 @@ func jobCommand(a *cli.App, use, short string, follow bool) *cobra.Command {
 			return a.Show(j, func(w io.Writer) { printJob(w, j) })
 		})
 	}}
-	c.Flags().StringVar(&jobID, "job-id", "", "id of the job")
+	c.Flags().StringVar(&jobID, "job-id", "", "job ID, instead of the argument")
 	return c
 }
 
@@ -69,7 +69,7 @@ func watchJob(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string
 		}
 		if ctx.Err() != nil {
 			line.End()
-			cli.Printf(a.Stderr, "The job goes on; follow it with: paddock tpl watch --job-id %s\n", jobID)
+			cli.Printf(a.Stderr, "The job continues; follow it with: paddock tpl watch --job-id %s\n", jobID)
 			return cli.ExitStatus(130)
 		}
 		if err != nil {
@@ -108,7 +108,7 @@ func drawJob(p *cli.ProgressLine, j *cubeapi.Job) {
 		pull = fmt.Sprintf(" hosts %d/%d ready, %d failed", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
 	}
 	if j.QueuePosition > 0 {
-		text = fmt.Sprintf("%3d%% waits for a builder", j.Progress)
+		text = fmt.Sprintf("%3d%% waiting for a builder", j.Progress)
 		pull = fmt.Sprintf(", %d of %d in the queue", j.QueuePosition, j.QueueLength)
 	}
 	p.Draw(j.Progress, text, text+pull)
@@ -157,7 +157,7 @@ func phaseSeconds(j *cubeapi.Job) []phaseTime {
 }
 
 func cancelCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "cancel JOB", Short: "End a job that has not ended; nothing of it is left", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+	return &cobra.Command{Use: "cancel JOB", Short: "Cancel an unfinished job and discard its work", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
 		return a.WithClient(func(api *cubeapi.Client) error {
 			j, err := api.CancelJob(c.Context(), args[0])
 			if err != nil {
@@ -195,7 +195,7 @@ func (o *reconnector) wait(ctx context.Context, err error) bool {
 		return false
 	case o.since.IsZero():
 		o.since = time.Now()
-		fmt.Fprintln(o.w, "The master went away; waiting for it")
+		fmt.Fprintln(o.w, "Lost the connection to the master; retrying")
 	case time.Since(o.since) > reconnectTimeout:
 		return false
 	}

@@ -18,10 +18,14 @@ const logPollTimeout = 20 * time.Second
 
 func logsCommand(a *cli.App) *cobra.Command {
 	var follow bool
-	c := &cobra.Command{Use: "logs JOB", Short: "Show what was said of a job", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error { return printJobLogs(c.Context(), a, api, args[0], follow) })
-	}}
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "go on until the job ends")
+	c := &cobra.Command{
+		Use: "logs JOB", Short: "Print a job's log", Args: cli.Args(1, 1),
+		Example: "  paddock tpl logs -f $job",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error { return printJobLogs(c.Context(), a, api, args[0], follow) })
+		},
+	}
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "stream new lines until the job finishes")
 	return c
 }
 
@@ -36,7 +40,7 @@ func printJobLogs(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID st
 			continue
 		}
 		if ctx.Err() != nil {
-			cli.Printf(a.Stderr, "The job goes on; follow it with: paddock tpl logs -f %s\n", jobID)
+			cli.Printf(a.Stderr, "The job continues; follow it with: paddock tpl logs -f %s\n", jobID)
 			return cli.ExitStatus(130)
 		}
 		if err != nil {
@@ -75,7 +79,7 @@ func fetchJobError(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID s
 		return err
 	}
 	if j.Status != cubeapi.StatusFailed {
-		return fault.New(fault.StateConflict, "job %s is %s now", jobID, j.Status)
+		return fault.New(fault.StateConflict, "job %s is now %s", jobID, j.Status)
 	}
 	return jobError(j)
 }

@@ -49,7 +49,7 @@ func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
 		if err := follow(a, cubeapi.NewClient(server.URL, "key")); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if n := strings.Count(ok.String(), "went away"); n != 1 {
+		if n := strings.Count(ok.String(), "Lost the connection"); n != 1 {
 			t.Errorf("%s: %d notices: %q", name, n, ok.String())
 		}
 		server.Close()

@@ -15,7 +15,7 @@ func mergeCommand(a *cli.App) *cobra.Command {
 	var r cubeapi.MigrateRequest
 	var detach bool
 	c := &cobra.Command{
-		Use: "merge TEMPLATE", Short: "Move a template's bytes to the artifact store of the configuration", Args: cli.Args(1, 1),
+		Use: "merge TEMPLATE", Aliases: []string{"migrate"}, Short: "Move a template's artifact to the configured artifact store", Args: cli.Args(1, 1),
 		RunE: func(c *cobra.Command, args []string) error {
 			r.RequestID, r.TemplateID = id.New("cli-"), args[0]
 			return a.WithClient(func(api *cubeapi.Client) error {
@@ -33,7 +33,7 @@ func mergeCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be moved, and move nothing")
+	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be moved, without moving it")
 	f.BoolVar(&detach, "detach", false, "return as soon as the job is accepted")
 	return c
 }

@@ -19,10 +19,9 @@ import (
 func receiptCommand(a *cli.App) *cobra.Command {
 	var out string
 	c := &cobra.Command{
-		Use: "receipt TEMPLATE", Short: "Show what a template's image was made of", Args: cli.Args(1, 1),
-		Long: `Shows what a template's image was made of: its layers, what was kept out of it
-and put into it, and the sums of its bytes. With --out the receipt is written to
-a file, which "paddock image inspect --verify" takes.`,
+		Use: "receipt TEMPLATE", Short: "Show how a template's image was built", Args: cli.Args(1, 1),
+		Long: `Show how a template's image was built: its layers, the files that were stripped or added, and
+its checksums. --out writes the receipt to a file for "paddock image inspect --verify".`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				var b bytes.Buffer
@@ -40,7 +39,7 @@ a file, which "paddock image inspect --verify" takes.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "`FILE` to write the receipt to instead; one that exists is replaced")
+	c.Flags().StringVar(&out, "out", "", "write the receipt to `FILE` instead, replacing any existing file")
 	_ = c.MarkFlagFilename("out", "json") // the flag exists
 	return c
 }

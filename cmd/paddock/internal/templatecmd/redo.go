@@ -17,7 +17,8 @@ func redoCommand(a *cli.App) *cobra.Command {
 	var r cubeapi.RedoRequest
 	var detach, passwordIn bool
 	c := &cobra.Command{
-		Use: "redo TEMPLATE", Short: "Bring a template to hosts again, and build it again if its bytes are gone", Args: cli.Args(1, 1),
+		Use: "redo TEMPLATE", Short: "Redistribute a template, rebuilding it if its artifact is missing", Args: cli.Args(1, 1),
+		Example: "  paddock tpl redo app --dry-run",
 		RunE: func(c *cobra.Command, args []string) error {
 			r.RequestID, r.TemplateID = id.New("cli-"), args[0]
 			if passwordIn {
@@ -42,21 +43,21 @@ func redoCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringSliceVar(&r.DistributionScope, "node", nil, "host to serve (default: all that the template is meant for)")
-	f.BoolVar(&r.FailedOnly, "failed-only", false, "only hosts on which the template is not ready")
-	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be done, and do nothing")
-	f.StringVar(&r.RegistryUsername, "registry-username", "", "user of the registry, if the image must be pulled again")
-	f.BoolVar(&passwordIn, "registry-password-stdin", false, "read the password of the registry from standard input")
+	f.StringSliceVar(&r.DistributionScope, "node", nil, "host to distribute the template to (default: all hosts in its scope)")
+	f.BoolVar(&r.FailedOnly, "failed-only", false, "distribute only to hosts on which the template is not ready")
+	f.BoolVar(&r.DryRun, "dry-run", false, "show what would be done, without doing it")
+	f.StringVar(&r.RegistryUsername, "registry-username", "", "registry user name, in case the image must be pulled again")
+	f.BoolVar(&passwordIn, "registry-password-stdin", false, "read the registry password from standard input")
 	f.BoolVar(&detach, "detach", false, "return as soon as the job is accepted")
 	return c
 }
 
 func printRedoPlan(w io.Writer, p *cubeapi.RedoPlan) {
-	does := "reuse the bytes: "
+	does := "reuse the artifact: "
 	if p.Rebuild {
-		does = "build again: "
+		does = "rebuild: "
 	}
-	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d go on\n", p.TemplateID, p.TemplateState, p.RedoMode, does, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
+	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d keep running\n", p.TemplateID, p.TemplateState, p.RedoMode, does, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
 	if len(p.Templates) > 0 {
 		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
 	}

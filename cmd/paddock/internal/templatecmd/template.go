@@ -15,18 +15,22 @@ import (
 )
 
 func Command(a *cli.App) *cobra.Command {
-	c := &cobra.Command{Use: "tpl", Aliases: []string{"template"}, Short: "Make and manage templates"}
-	alias := &cobra.Command{Use: "alias TEMPLATE [ALIAS]", Short: "Set, move or clear a template's alias", Args: cli.Args(1, 2), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
-			t, err := api.SetAlias(c.Context(), args[0], strings.Join(args[1:], ""))
-			if err != nil {
-				return err
-			}
-			return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
-		})
-	}}
-	c.AddCommand(fromImageCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job as it stands", false), jobCommand(a, "watch", "Follow a job until it ends", true), listCommand(a), infoCommand(a), receiptCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
-		buildStatusCommand(a, "build-status", "Show a build in the form of E2B clients", false), buildStatusCommand(a, "build-watch", "Follow a build until it ends, in the form of E2B clients", true))
+	c := &cobra.Command{Use: "tpl", Aliases: []string{"template"}, Short: "Build and manage templates"}
+	alias := &cobra.Command{
+		Use: "alias TEMPLATE [ALIAS]", Short: "Set, move or clear a template's alias", Args: cli.Args(1, 2),
+		Example: "  paddock tpl alias $template stable",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *cubeapi.Client) error {
+				t, err := api.SetAlias(c.Context(), args[0], strings.Join(args[1:], ""))
+				if err != nil {
+					return err
+				}
+				return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
+			})
+		},
+	}
+	c.AddCommand(fromImageCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job's status", false), jobCommand(a, "watch", "Follow a job until it finishes", true), listCommand(a), infoCommand(a), receiptCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
+		buildStatusCommand(a, "build-status", "Show a build's status in E2B's format", false), buildStatusCommand(a, "build-watch", "Follow a build until it finishes, in E2B's format", true))
 	return c
 }
 
@@ -59,7 +63,9 @@ func printSizes(w io.Writer, r *cubeapi.TemplateResources) {
 func listCommand(a *cli.App) *cobra.Command {
 	var q cubeapi.TemplateQuery
 	c := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List templates, newest first; -o wide shows more", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
+		Use: "list", Aliases: []string{"ls"}, Short: "List templates, newest first", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
+		Long:    "List templates, newest first. -o wide adds more columns.",
+		Example: "  paddock tpl list --status READY -o wide",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithClient(func(api *cubeapi.Client) error {
 				q.Status = strings.Trim(strings.ReplaceAll(q.Status, " ", ""), ",")
@@ -76,10 +82,11 @@ func listCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&q.Status, "status", "", "only those: READY, PARTIALLY_READY, CREATING, FAILED, DELETING; several with commas")
-	f.StringVar(&q.InstanceType, "instance-type", "", "only those of this kind of host")
-	f.StringVar(&q.AliasPrefix, "alias", "", "only those whose alias begins so")
-	f.StringVar(&q.Image, "image", "", "only those whose image's name or digest has this in it")
+	f.StringVar(&q.Status, "status", "", "filter by status, comma-separated: READY, PARTIALLY_READY, CREATING, FAILED, DELETING")
+	f.StringVar(&q.InstanceType, "instance-type", "", "filter by instance type")
+	f.StringVar(&q.AliasPrefix, "alias-prefix", "", "filter by alias prefix")
+	cli.AliasFlag(f, "alias-prefix", "alias")
+	f.StringVar(&q.Image, "image", "", "filter by a substring of the image's name or digest")
 	return c
 }
 
@@ -111,30 +118,34 @@ func flagOrArg(c *cobra.Command, what, flag string, args []string) (string, erro
 func infoCommand(a *cli.App) *cobra.Command {
 	var request bool
 	var id string
-	c := &cobra.Command{Use: "info [TEMPLATE]", Short: "Show one template and where it is ready", Args: cli.Args(0, 1), RunE: func(c *cobra.Command, args []string) error {
-		name, err := flagOrArg(c, "a template", id, args)
-		if err != nil {
-			return err
-		}
-		return a.WithClient(func(api *cubeapi.Client) error {
-			get := api.Template
-			if request {
-				get = api.TemplateWithRequest
-			}
-			t, err := get(c.Context(), name)
+	c := &cobra.Command{
+		Use: "info [TEMPLATE]", Short: "Show a template and the status of its replicas", Args: cli.Args(0, 1),
+		Example: "  paddock tpl info app",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := flagOrArg(c, "a template", id, args)
 			if err != nil {
 				return err
 			}
-			return a.Show(t, func(w io.Writer) {
-				printTemplate(w, t)
+			return a.WithClient(func(api *cubeapi.Client) error {
+				get := api.Template
 				if request {
-					printRequest(w, t.CreateRequest)
+					get = api.TemplateWithRequest
 				}
+				t, err := get(c.Context(), name)
+				if err != nil {
+					return err
+				}
+				return a.Show(t, func(w io.Writer) {
+					printTemplate(w, t)
+					if request {
+						printRequest(w, t.CreateRequest)
+					}
+				})
 			})
-		})
-	}}
-	c.Flags().BoolVar(&request, "include-request", false, "show the request it was made with")
-	c.Flags().StringVar(&id, "template-id", "", "id or alias, as the argument")
+		},
+	}
+	c.Flags().BoolVar(&request, "include-request", false, "also show the request that created the template")
+	c.Flags().StringVar(&id, "template-id", "", "template ID or alias, instead of the argument")
 	return c
 }
 
