@@ -203,6 +203,7 @@ func TestBadStartCommandLeavesTheAPI(t *testing.T) {
 }
 
 func TestPortInUseAndFlags(t *testing.T) {
+	tier.Integration(t)
 	l, err := net.Listen("tcp", ":0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,9 +11,11 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
+	tier.Slice(t)
 	const size = 256 << 10
 	send := func(h http.Handler, name, path, kind string, body []byte) *httptest.ResponseRecorder {
 		req, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, bytes.NewReader(body)), httptest.NewRecorder()

@@ -3,6 +3,7 @@ package guest
 import (
 	"context"
 	"encoding/base64"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func basic(user string) string {
@@ -378,7 +380,18 @@ func TestKillEndsTheJobsOfATerminal(t *testing.T) {
 
 // A reader that stops reading stops the process; memory stays as it is.
 func TestMuchOutputNeedsLittleMemory(t *testing.T) {
-	b := newBox(t)
+	t.Run("proto", func(t *testing.T) {
+		b := newBox(t)
+		b.proc = envdpb.NewProcessClient(http.DefaultClient, b.url)
+		streamMuchOutput(t, b)
+	})
+	t.Run("json", func(t *testing.T) {
+		tier.Slice(t) // base64 is slow under the race detector
+		streamMuchOutput(t, newBox(t))
+	})
+}
+
+func streamMuchOutput(t *testing.T, b *box) {
 	size := 1 << 28
 	s, _ := b.start(t.Context(), shell("head -c "+strconv.Itoa(size)+" /dev/zero"))
 	sum, most := 0, uint64(0)

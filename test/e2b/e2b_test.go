@@ -30,7 +30,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/test/service"
-	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const (
@@ -69,7 +68,6 @@ type box struct {
 
 func newBox(t *testing.T) box {
 	t.Helper()
-	tier.Integration(t)
 	path := image(t)
 	bytes, err := os.ReadFile(path)
 	check(t, err)

@@ -22,13 +22,11 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/service"
-	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // The tests mostly wait, often for a dead process's lease to expire, so more of them
 // run at once than a small machine has cores. -parallel overrides this.
 func TestMain(m *testing.M) {
-	tier.IntegrationPackage()
 	if err := flag.Set("test.parallel", "7"); err != nil {
 		panic(err)
 	}

@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/service"
-	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const projects = "/api/v1/tenants/default/projects"
@@ -31,7 +30,6 @@ type stored struct {
 }
 
 func TestUpgrade(t *testing.T) {
-	tier.Integration(t)
 	image := busybox(t)
 	for i, database := range []string{"sqlite", "mariadb"} {
 		t.Run(database, func(t *testing.T) {
