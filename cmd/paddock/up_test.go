@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
@@ -35,7 +36,7 @@ type up struct {
 	master, centre, cubelet, proxy string // host:port
 	apiKey                         string
 	log                            *output
-	api                            *cubeapi.Client
+	api                            *client.Client
 }
 
 // output is what several goroutines write and a test reads.
@@ -85,8 +86,8 @@ func (u *up) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u.apiKey, u.api = left.APIKey, cubeapi.NewClient(left.Address, left.APIKey)
-	list, err := u.api.Hosts(ctx)
+	u.apiKey, u.api = left.APIKey, client.New(left.Address, left.APIKey)
+	list, err := u.api.ListHosts(ctx)
 	if err == nil && (len(list) != 1 || list[0].Health != "healthy") {
 		err = fmt.Errorf("want one healthy host, got %+v", list)
 	}

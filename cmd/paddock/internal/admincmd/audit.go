@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -22,10 +22,10 @@ func AuditCommand(a *cli.App) *cobra.Command {
 			if limit < 1 {
 				return fault.New(fault.InvalidInput, "--limit %d: must be at least 1", limit)
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				all := []cubeapi.AuditEntry{}
+			return a.WithClient(func(api *client.Client) error {
+				all := []client.AuditEntry{}
 				for cursor := ""; len(all) < limit; {
-					page, next, err := api.Audit(c.Context(), subject, min(limit-len(all), 1000), cursor)
+					page, next, err := api.ListAuditPage(c.Context(), client.AuditQuery{Subject: subject, Limit: min(limit-len(all), 1000), Cursor: cursor})
 					if err != nil {
 						return err
 					}

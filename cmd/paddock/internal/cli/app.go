@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -47,7 +47,7 @@ func (a *App) Load() (*config.Loaded, error) {
 
 // newClient returns a master client configured from flags, the environment, or the file that
 // `paddock up` wrote, in that order.
-func (a *App) newClient() (*cubeapi.Client, error) {
+func (a *App) newClient() (*client.Client, error) {
 	// Both are often read from a file, with a byte order mark and a trailing newline.
 	trim := func(s string) string { return strings.TrimSpace(strings.TrimPrefix(s, "\ufeff")) }
 	address, key := trim(cmp.Or(a.address, os.Getenv("PADDOCK_ADDRESS"))), trim(cmp.Or(a.apiKey, os.Getenv("PADDOCK_API_KEY")))
@@ -65,10 +65,10 @@ func (a *App) newClient() (*cubeapi.Client, error) {
 		}
 		address, key = cmp.Or(address, left.Address), cmp.Or(key, left.APIKey)
 	}
-	return cubeapi.NewClient(address, key).OnWarnings(a.Warn), nil
+	return client.New(address, key, client.WithWarningHandler(a.Warn)), nil
 }
 
-func (a *App) WithClient(do func(*cubeapi.Client) error) error {
+func (a *App) WithClient(do func(*client.Client) error) error {
 	api, err := a.newClient()
 	if err != nil {
 		return err

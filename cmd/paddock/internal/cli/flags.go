@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -176,7 +176,7 @@ func (f *TimeoutFlag) Set(s string) (err error) {
 // Seconds returns d in the API's whole seconds. A duration over zero stays over
 // zero, because 0 has a meaning of its own.
 func (a *App) Seconds(d time.Duration) int64 {
-	n := cubeapi.Seconds(d)
+	n := client.Seconds(d)
 	if d > 0 && d%time.Second != 0 {
 		n = max(n, 1)
 		a.Warnf("timeouts are whole seconds: %s is rounded to %ds", d, n)

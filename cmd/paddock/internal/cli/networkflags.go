@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 // NetworkFlags are the flags of a sandbox's network policy.
@@ -29,7 +29,7 @@ func (n *NetworkFlags) AddTo(c *cobra.Command) {
 }
 
 // Config returns the network policy, or nil if no network flag was given.
-func (n *NetworkFlags) Config(a *App, c *cobra.Command) *cubeapi.NetworkConfig {
+func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 	given := c.Flags().Changed("allow-internet-access")
 	allow, deny := slices.Concat(n.allow, n.allowCIDR), slices.Concat(n.deny, n.denyCIDR)
 	if !given && len(allow)+len(deny) == 0 && !n.closed {
@@ -41,7 +41,7 @@ func (n *NetworkFlags) Config(a *App, c *cobra.Command) *cubeapi.NetworkConfig {
 	for _, entry := range deny {
 		a.warnHostBits("--deny-out", entry)
 	}
-	config := &cubeapi.NetworkConfig{AllowOut: allow, DenyOut: deny}
+	config := &client.NetworkConfig{AllowOut: allow, DenyOut: deny}
 	if given {
 		config.AllowInternetAccess = &n.internet
 	}

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -107,7 +107,7 @@ func (f *RequestFile) value(n *input.Node, path string, t reflect.Type) any {
 		t = t.Elem()
 	}
 	if t == reflect.TypeFor[json.RawMessage]() && n.Key == "empty_dir" {
-		t = reflect.TypeFor[cubeapi.EmptyDir]()
+		t = reflect.TypeFor[client.EmptyDir]()
 	}
 	kind := t.Kind()
 	switch {
@@ -191,7 +191,7 @@ func (f *RequestFile) object(n *input.Node, path string, t reflect.Type) map[str
 		case field == nil:
 			out[key] = nil // so that the response lists it in its warnings
 			f.unknown(entry, at, t)
-		case t == reflect.TypeFor[cubeapi.KeyValue]():
+		case t == reflect.TypeFor[client.KeyValue]():
 			out[key] = f.item(entry, at, field)
 		default:
 			out[key] = f.value(entry, at, field)
@@ -239,9 +239,9 @@ func (f *RequestFile) check(n *input.Node, path, field string) {
 func (f *RequestFile) unknown(n *input.Node, path string, t reflect.Type) {
 	name, _ := nearestField(n.Key, t)
 	switch {
-	case f.root == reflect.TypeFor[cubeapi.TemplateCreateRequest]():
+	case f.root == reflect.TypeFor[client.TemplateCreateRequest]():
 		f.addError(n.Line, path, "a template has no such field; the nearest is %s", name)
-	case t == reflect.TypeFor[cubeapi.NetworkConfig]():
+	case t == reflect.TypeFor[client.NetworkConfig]():
 		f.addError(n.Line, path, "a network policy has no such field; the nearest is %s", name)
 	case looksLikePolicy(n):
 		f.addError(n.Line, path, "no such field; a network policy goes under cube_network_config, at the top level")
@@ -254,7 +254,7 @@ func (f *RequestFile) unknown(n *input.Node, path string, t reflect.Type) {
 // looksLikePolicy reports whether n, or anything in it, is named like a network
 // policy or one of its restrictions.
 func looksLikePolicy(n *input.Node) bool {
-	name, distance := nearestField(n.Key, reflect.TypeFor[cubeapi.NetworkConfig]())
+	name, distance := nearestField(n.Key, reflect.TypeFor[client.NetworkConfig]())
 	key := foldName(n.Key)
 	return distance <= 2 && name != "rules" || strings.Contains(key, "network") && key != "networktype" || strings.HasPrefix(key, "cubevs") ||
 		slices.ContainsFunc(n.Items, looksLikePolicy)

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	"github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	"github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
@@ -170,7 +170,7 @@ func (t *ctl) call(ctx context.Context, client *controlclient.Client, m protoref
 		request.Set(submission, protoreflect.ValueOfString(id.New("ctl-")))
 	}
 	response := dynamicpb.NewMessage(m.Output())
-	err := controlclient.Fault(client.Invoke(ctx, fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()), request, response))
+	err := controlclient.DecodeError(client.Invoke(ctx, fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()), request, response))
 	if err == nil {
 		return t.showMessage(response)
 	}
@@ -188,14 +188,14 @@ func (t *ctl) watchSignals(ctx context.Context, client *controlclient.Client, re
 	proto.Merge(&r, request)
 	stream, err := client.Watch(ctx, &r)
 	if err != nil {
-		return controlclient.Fault(err)
+		return controlclient.DecodeError(err)
 	}
 	if header, _ := stream.Header(); header != nil && t.Output == "table" { // Recv reports a rejection
 		cli.Printf(t.Stderr, "Watching at epoch %d. This does not renew the lease.\n", r.GetEpoch())
 	}
 	for {
 		signal, err := stream.Recv()
-		switch err = controlclient.Fault(err); {
+		switch err = controlclient.DecodeError(err); {
 		case errors.Is(err, io.EOF), errors.Is(err, fault.CallCancelled):
 			return nil
 		case err != nil:

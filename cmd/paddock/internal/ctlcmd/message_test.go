@@ -9,8 +9,8 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
-	"github.com/paddock-dev/paddock/internal/controlpb"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlpb"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 )
 
 func TestCtlFlagsBecomeRequests(t *testing.T) {

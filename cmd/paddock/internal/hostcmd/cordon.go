@@ -3,8 +3,8 @@ package hostcmd
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 // cordonCommand returns `host cordon` or `host uncordon`.
@@ -19,7 +19,7 @@ The cordon survives cubelet restarts and lasts until "paddock host uncordon".`,
 		c.Use, c.Short, c.Long, c.Example = "uncordon HOST...", "Allow new sandboxes and templates on hosts again", "", "  paddock host uncordon $host"
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
+		return a.WithClient(func(api *client.Client) error {
 			return cli.ForEach(args, func(id string) error {
 				_, err := api.CordonHost(c.Context(), id, cordoned)
 				if err == nil {

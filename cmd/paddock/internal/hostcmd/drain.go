@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -28,9 +28,9 @@ this command has exited.
 			if timeout < 0 || timeout%time.Second != 0 {
 				return fault.New(fault.InvalidInput, "--timeout %s: must be whole seconds, such as 10m", timeout)
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				err := cli.ForEach(args, func(id string) error {
-					d, err := api.DrainHost(c.Context(), id, cubeapi.HostDrainRequest{DeadlineSeconds: int64(timeout / time.Second), Force: force})
+					d, err := api.DrainHost(c.Context(), id, client.HostDrainRequest{DeadlineSeconds: int64(timeout / time.Second), Force: force})
 					if err == nil {
 						cli.Printf(a.Stderr, "host %s: %s\n", id, formatDrain(d))
 					}
@@ -51,9 +51,9 @@ this command has exited.
 
 const drainPollInterval = time.Second
 
-func waitForDrain(ctx context.Context, a *cli.App, api *cubeapi.Client, id string) error {
+func waitForDrain(ctx context.Context, a *cli.App, api *client.Client, id string) error {
 	for {
-		d, err := api.Drain(ctx, id)
+		d, err := api.GetHostDrain(ctx, id)
 		switch {
 		case err != nil:
 			return err

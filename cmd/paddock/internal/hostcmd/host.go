@@ -8,9 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
-	"github.com/paddock-dev/paddock/internal/host"
 )
 
 func Command(a *cli.App) *cobra.Command {
@@ -21,8 +20,8 @@ func Command(a *cli.App) *cobra.Command {
 usage, quota and labels.`,
 		Example: "  paddock host list -o wide",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				all, err := api.Hosts(c.Context())
+			return a.WithClient(func(api *client.Client) error {
+				all, err := api.ListHosts(c.Context())
 				if err != nil {
 					return err
 				}
@@ -34,8 +33,8 @@ usage, quota and labels.`,
 		Use: "info HOST", Short: "Show a host's details", Args: cli.Args(1, 1),
 		Example: "  paddock host info $host",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				h, err := api.Host(c.Context(), args[0])
+			return a.WithClient(func(api *client.Client) error {
+				h, err := api.GetHost(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -47,7 +46,7 @@ usage, quota and labels.`,
 	return c
 }
 
-func printHosts(a *cli.App, w io.Writer, all []cubeapi.Host) {
+func printHosts(a *cli.App, w io.Writer, all []client.Host) {
 	head := "NODE_ID\tIP\tTYPE\tHEALTH\tCPU\tMEMORY_MIB\tSANDBOXES\tCREATING\tTEMPLATES"
 	if a.Wide {
 		head += "\tZONE\tLOAD\tDISK\tQUOTA\tLABELS"
@@ -64,14 +63,14 @@ func printHosts(a *cli.App, w io.Writer, all []cubeapi.Host) {
 }
 
 // formatCreating returns the number of creates in progress, and their limit if there is one.
-func formatCreating(u cubeapi.HostUsage) string {
+func formatCreating(u client.HostUsage) string {
 	if u.CreateLimit == 0 {
 		return fmt.Sprint(u.Creating)
 	}
 	return fmt.Sprintf("%d/%d", u.Creating, u.CreateLimit)
 }
 
-func formatQuotaRevision(q *cubeapi.HostQuotaState) string {
+func formatQuotaRevision(q *client.HostQuotaState) string {
 	switch {
 	case q == nil:
 		return "-"
@@ -81,7 +80,7 @@ func formatQuotaRevision(q *cubeapi.HostQuotaState) string {
 	return fmt.Sprint(q.Desired.Revision)
 }
 
-func printHost(w io.Writer, h *cubeapi.Host) {
+func printHost(w io.Writer, h *client.Host) {
 	line := func(name, format string, values ...any) {
 		cli.Printf(w, "%s:\t"+format+"\n", append([]any{name}, values...)...)
 	}
@@ -108,7 +107,7 @@ func printHost(w io.Writer, h *cubeapi.Host) {
 	optional("cpu_type", h.Usage.CPUType)
 	for _, f := range []struct {
 		name  string
-		value host.Resources
+		value client.Resources
 	}{{"capacity", h.Capacity}, {"allocatable", h.Allocatable}, {"allocated", h.Allocated}} {
 		line(f.name, "%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes", f.value.MilliCPU, f.value.MemBytes>>20, f.value.DiskBytes>>20, f.value.Slots)
 	}
@@ -126,7 +125,7 @@ func printHost(w io.Writer, h *cubeapi.Host) {
 	optional("heartbeat_at", h.HeartbeatAt)
 }
 
-func formatDrain(d *cubeapi.HostDrain) string {
+func formatDrain(d *client.HostDrain) string {
 	parts := fmt.Sprintf("%s, %d sandboxes left", d.State, d.Left)
 	if d.DeadlineAt != "" {
 		parts += ", until " + d.DeadlineAt
@@ -138,7 +137,7 @@ func formatDrain(d *cubeapi.HostDrain) string {
 }
 
 // formatQuota describes a quota and whether the host has applied it.
-func formatQuota(q *cubeapi.HostQuotaState) string {
+func formatQuota(q *client.HostQuotaState) string {
 	parts := []string{fmt.Sprintf("revision %d", q.Desired.Revision)}
 	for _, f := range []struct {
 		value  *int64

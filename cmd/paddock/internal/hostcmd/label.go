@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -18,7 +18,7 @@ func labelCommand(a *cli.App) *cobra.Command {
 override cubelet.labels and persist when the host registers again.`,
 		Example: "  paddock host label $host gpu=a100 rack-",
 		RunE: func(c *cobra.Command, args []string) error {
-			r := cubeapi.HostLabelsRequest{Set: map[string]string{}}
+			r := client.HostLabelsRequest{Set: map[string]string{}}
 			for _, arg := range args[1:] {
 				key, value, set := strings.Cut(arg, "=")
 				switch {
@@ -30,7 +30,7 @@ override cubelet.labels and persist when the host registers again.`,
 					return fault.New(fault.InvalidInput, "label %q: write key=value to set it, or key- to remove it", arg)
 				}
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				h, err := api.LabelHost(c.Context(), args[0], r)
 				if err != nil {
 					return err

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -29,8 +29,8 @@ its next report. Running sandboxes are kept even if they exceed it.`,
 		Example: `  paddock host quota $host --cpu 16 --memory 64Gi
   paddock host quota $host --reset`,
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				h, err := api.Host(c.Context(), args[0])
+			return a.WithClient(func(api *client.Client) error {
+				h, err := api.GetHost(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -43,13 +43,13 @@ its next report. Running sandboxes are kept even if they exceed it.`,
 					if err != nil {
 						return err
 					}
-					if h, err = api.SetQuota(c.Context(), args[0], r); err != nil {
+					if h, err = api.SetHostQuota(c.Context(), args[0], r); err != nil {
 						return err
 					}
 				}
 				state := h.Quota
 				if state == nil {
-					state = &cubeapi.HostQuotaState{}
+					state = &client.HostQuotaState{}
 				}
 				return a.Show(state, func(w io.Writer) {
 					cli.Printf(w, "quota:\t%s\nallocatable:\t%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes\n", formatQuota(state), h.Allocatable.MilliCPU, h.Allocatable.MemBytes>>20, h.Allocatable.DiskBytes>>20, h.Allocatable.Slots)
@@ -70,12 +70,12 @@ its next report. Running sandboxes are kept even if they exceed it.`,
 }
 
 // request applies the flags to the current quota.
-func (q *quotaFlags) request(c *cobra.Command, now *cubeapi.HostQuotaState) (cubeapi.HostQuotaRequest, error) {
-	var current cubeapi.HostQuota
+func (q *quotaFlags) request(c *cobra.Command, now *client.HostQuotaState) (client.HostQuotaRequest, error) {
+	var current client.HostQuota
 	if now != nil {
 		current = now.Desired
 	}
-	r := cubeapi.HostQuotaRequest{ExpectedRevision: current.Revision}
+	r := client.HostQuotaRequest{ExpectedRevision: current.Revision}
 	if !q.reset {
 		r.MilliCPU, r.MemBytes, r.DiskBytes, r.Slots, r.CreateConcurrentNum = current.MilliCPU, current.MemBytes, current.DiskBytes, current.Slots, current.CreateLimit
 	}

@@ -3,8 +3,8 @@ package hostcmd
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 func removeCommand(a *cli.App) *cobra.Command {
@@ -19,7 +19,7 @@ are marked lost and its template replicas are dropped.
 A cubelet that is still running, or restarts, registers again without its cordon, labels and
 quota.`,
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				return cli.ForEach(args, func(id string) error {
 					err := api.RemoveHost(c.Context(), id, force)
 					if err == nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
@@ -40,7 +40,7 @@ keeps its own.`,
 			if in == out {
 				return fault.New(fault.InvalidInput, "exactly one of %q and %q must be SANDBOX:/path", args[0], args[1])
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				api = api.FilesAs(user)
 				if in {
 					if info, err := os.Stat(args[0]); args[0] != "-" && err == nil && info.IsDir() {
@@ -62,9 +62,9 @@ func remotePath(s string) (id, path string, ok bool) {
 }
 
 // upload sends a file, or standard input, into a sandbox.
-func upload(ctx context.Context, a *cli.App, api *cubeapi.Client, source, box, target string) error {
+func upload(ctx context.Context, a *cli.App, api *client.Client, source, box, target string) error {
 	in := io.NopCloser(a.Stdin)
-	var o cubeapi.FileOptions
+	var o client.FileOptions
 	if source != "-" {
 		f, err := os.Open(source)
 		if err != nil {
@@ -82,7 +82,7 @@ func upload(ctx context.Context, a *cli.App, api *cubeapi.Client, source, box, t
 	}
 	defer in.Close()
 	local := &localReader{from: in}
-	resp, err := api.WriteFileWith(ctx, box, target, local, o)
+	resp, err := api.WriteFileWithOptions(ctx, box, target, local, o)
 	if own := local.failure(); own != nil {
 		return fault.Wrap(fault.InvalidInput, own, "source")
 	}
@@ -93,7 +93,7 @@ func upload(ctx context.Context, a *cli.App, api *cubeapi.Client, source, box, t
 }
 
 // download copies a file or a directory out of a sandbox.
-func download(ctx context.Context, a *cli.App, api *cubeapi.Client, box, source, target string) error {
+func download(ctx context.Context, a *cli.App, api *client.Client, box, source, target string) error {
 	file, err := api.OpenFile(ctx, box, source)
 	if errors.Is(err, fault.FileIsDirectory) && target != "-" {
 		return downloadTree(ctx, api, box, source, target)

@@ -6,14 +6,14 @@ import (
 	"io"
 	"os"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
 // uploadTree copies the contents of the directory source to target in the sandbox.
-func uploadTree(ctx context.Context, a *cli.App, api *cubeapi.Client, source, box, target string) error {
+func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, box, target string) error {
 	root, err := os.OpenRoot(source)
 	if err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "source")
@@ -46,7 +46,7 @@ func reportSkipped(a *cli.App, n int) {
 
 // downloadTree copies the contents of source in the sandbox to the directory target. The archive is
 // untrusted and cannot write outside target.
-func downloadTree(ctx context.Context, api *cubeapi.Client, box, source, target string) error {
+func downloadTree(ctx context.Context, api *client.Client, box, source, target string) error {
 	if err := os.MkdirAll(target, 0o777); err != nil { // before umask
 		return targetError(err)
 	}

@@ -7,15 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 func createCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.SandboxCreateRequest
-	var res cubeapi.Quantity
+	var r client.SandboxCreateRequest
+	var res client.ResourceSpec
 	var envs, labels map[string]string
 	var network cli.NetworkFlags
 	var privileges privilegeFlags
@@ -43,8 +42,8 @@ func createCommand(a *cli.App) *cobra.Command {
 				a.Warnf("--timeout 0 means that the sandbox never times out")
 			}
 			a.WarnUnitlessShm(res.Shm)
-			if res != (cubeapi.Quantity{}) {
-				r.Containers = []cubeapi.Container{{Resources: &res}}
+			if res != (client.ResourceSpec{}) {
+				r.Containers = []client.Container{{Resources: &res}}
 			}
 			if err := privileges.apply(&r); err != nil {
 				return err
@@ -52,7 +51,7 @@ func createCommand(a *cli.App) *cobra.Command {
 			if c.Flags().Changed("count") {
 				return createBatch(a, c, r, res, batch)
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				resp, err := api.CreateSandbox(c.Context(), r)
 				if err != nil {
 					return err
@@ -63,7 +62,7 @@ func createCommand(a *cli.App) *cobra.Command {
 				return a.Show(resp, func(w io.Writer) {
 					cli.Printf(w, "%v\n", resp.SandboxID)
 					cli.Printf(a.Stderr, "created on %s in %s ms\n", resp.HostID, resp.ExtInfo["cube-e2e"])
-					if resp.Sandbox != nil && res != (cubeapi.Quantity{}) {
+					if resp.Sandbox != nil && res != (client.ResourceSpec{}) {
 						cli.Printf(a.Stderr, "resources: %s\n", formatSizes(resp.Sandbox))
 					}
 				})
@@ -96,18 +95,18 @@ type batchFlags struct {
 	all   bool
 }
 
-func createBatch(a *cli.App, c *cobra.Command, r cubeapi.SandboxCreateRequest, requested cubeapi.Quantity, batch batchFlags) error {
-	q := cubeapi.SandboxBatchRequest{SandboxCreateRequest: r, Count: batch.count, Mode: cubeapi.BatchBestEffort}
+func createBatch(a *cli.App, c *cobra.Command, r client.SandboxCreateRequest, requested client.ResourceSpec, batch batchFlags) error {
+	q := client.SandboxBatchRequest{SandboxCreateRequest: r, Count: batch.count, Mode: client.BatchBestEffort}
 	if batch.all {
-		q.Mode = cubeapi.BatchAll
+		q.Mode = client.BatchAll
 	}
-	return a.WithClient(func(api *cubeapi.Client) error {
+	return a.WithClient(func(api *client.Client) error {
 		resp, err := api.CreateSandboxes(c.Context(), q)
 		if err != nil {
 			return err
 		}
 		if (requested.CPU != "" || requested.Mem != "") && len(resp.Data) > 0 && resp.Data[0].Error == nil {
-			if s, err := api.Sandbox(c.Context(), resp.Data[0].SandboxID); err == nil && s != nil { // the ids matter more than the warning
+			if s, err := api.GetSandbox(c.Context(), resp.Data[0].SandboxID); err == nil && s != nil { // the ids matter more than the warning
 				warnOverridden(a, requested, s)
 			}
 		}
@@ -116,7 +115,7 @@ func createBatch(a *cli.App, c *cobra.Command, r cubeapi.SandboxCreateRequest, r
 }
 
 // showBatch prints the IDs of the created sandboxes and returns the first failure.
-func showBatch(a *cli.App, resp cubeapi.SandboxBatchAnswer) error {
+func showBatch(a *cli.App, resp client.SandboxBatchResponse) error {
 	err := a.Show(resp, func(w io.Writer) {
 		for _, s := range resp.Data {
 			if s.Error == nil {
@@ -124,14 +123,13 @@ func showBatch(a *cli.App, resp cubeapi.SandboxBatchAnswer) error {
 			}
 		}
 	})
-	var first *fault.Detail
-	for _, s := range resp.Data {
-		if s.Error != nil && first == nil {
-			first = s.Error
-		}
-	}
-	if err != nil || first == nil {
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("failed to create %d of %d sandboxes: %w", resp.Failed, len(resp.Data), fault.Parse(*first, 0))
+	for _, s := range resp.Data {
+		if err := s.Err(); err != nil {
+			return fmt.Errorf("failed to create %d of %d sandboxes: %w", resp.Failed, len(resp.Data), err)
+		}
+	}
+	return nil
 }

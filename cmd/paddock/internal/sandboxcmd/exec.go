@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -31,7 +31,7 @@ const (
 func signalStatus(n int) cli.ExitStatus { return cli.ExitStatus(128 + n) }
 
 func execCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.ExecRequest
+	var r client.ExecRequest
 	var timeout time.Duration
 	var interactive, onTerminal, detach bool
 	c := &cobra.Command{
@@ -76,9 +76,9 @@ runs in the background and its process ID is printed.`,
 				if c.Flags().Changed("timeout") {
 					a.Warnf("--timeout has no effect with --detach; to limit the command, run it under timeout(1)")
 				}
-				return a.WithClient(func(api *cubeapi.Client) error { return runDetached(c.Context(), a, api, r) })
+				return a.WithClient(func(api *client.Client) error { return runDetached(c.Context(), a, api, r) })
 			}
-			return a.WithClient(func(api *cubeapi.Client) error { return runAttached(c.Context(), a, api, r, stdin, onTerminal) })
+			return a.WithClient(func(api *client.Client) error { return runAttached(c.Context(), a, api, r, stdin, onTerminal) })
 		},
 	}
 	f := c.Flags()
@@ -93,14 +93,14 @@ runs in the background and its process ID is printed.`,
 }
 
 // runDetached starts a command and prints its process ID.
-func runDetached(ctx context.Context, a *cli.App, api *cubeapi.Client, r cubeapi.ExecRequest) error {
+func runDetached(ctx context.Context, a *cli.App, api *client.Client, r client.ExecRequest) error {
 	r.Detach, r.TimeoutMS = true, 0
-	_, err := api.ExecWith(ctx, r, cubeapi.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { cli.Printf(a.Stdout, "%v\n", pid) }})
+	_, err := api.ExecWithStreams(ctx, r, client.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { cli.Printf(a.Stdout, "%v\n", pid) }})
 	return err
 }
 
 // runAttached runs a command with this process's streams. stdin may be nil.
-func runAttached(outer context.Context, a *cli.App, api *cubeapi.Client, r cubeapi.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
+func runAttached(outer context.Context, a *cli.App, api *client.Client, r client.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
 	if outer.Err() != nil {
 		return signalStatus(int(syscall.SIGINT)) // interrupted before the command started
 	}
@@ -126,7 +126,7 @@ func runAttached(outer context.Context, a *cli.App, api *cubeapi.Client, r cubea
 	if t != nil {
 		forwarders.Go(func() { t.forwardResizes(ctx, s) })
 	}
-	exit, err := api.ExecWith(ctx, r, cubeapi.ExecStreams{
+	exit, err := api.ExecWithStreams(ctx, r, client.ExecStreams{
 		Stdin: stdin, Stdout: &outputWriter{s: s, w: a.Stdout}, Stderr: &outputWriter{s: s, w: a.Stderr}, Started: s.pid.Store,
 	})
 	cancel(err)
@@ -136,7 +136,7 @@ func runAttached(outer context.Context, a *cli.App, api *cubeapi.Client, r cubea
 
 // session is one running command.
 type session struct {
-	api     *cubeapi.Client
+	api     *client.Client
 	sandbox string
 	stderr  io.Writer
 	cancel  context.CancelCauseFunc
@@ -203,7 +203,7 @@ func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 	}
 	bound, cancel := context.WithTimeout(ctx, signalTimeout)
 	defer cancel()
-	err := s.api.Signal(bound, s.sandbox, pid, int(n))
+	err := s.api.SignalProcess(bound, s.sandbox, pid, int(n))
 	if err == nil || errors.Is(err, fault.NoSuchThing) || ctx.Err() != nil {
 		return nil
 	}
@@ -212,7 +212,7 @@ func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 }
 
 // exitError converts the command's result to this process's exit status.
-func (s *session) exitError(cause error, exit cubeapi.ExecExit, err error) error {
+func (s *session) exitError(cause error, exit client.ExecExit, err error) error {
 	var own cli.ExitStatus
 	select {
 	case <-s.outputClosed:

@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-func printSandbox(w io.Writer, s cubeapi.Sandbox) {
+func printSandbox(w io.Writer, s client.Sandbox) {
 	cli.Printf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20)
 	if s.ShmBytes > 0 {
 		cli.Printf(w, "shm:\t%s\n", sandbox.FormatBytes(s.ShmBytes))
@@ -47,9 +47,9 @@ func printSandbox(w io.Writer, s cubeapi.Sandbox) {
 	}
 }
 
-func printNetwork(w io.Writer, n *cubeapi.NetworkConfig) {
+func printNetwork(w io.Writer, n *client.NetworkConfig) {
 	if n == nil {
-		n = &cubeapi.NetworkConfig{}
+		n = &client.NetworkConfig{}
 	}
 	cli.Printf(w, "internet_access:\t%t\n", n.AllowInternetAccess != nil && *n.AllowInternetAccess)
 	if len(n.AllowOut) > 0 {
@@ -62,13 +62,13 @@ func printNetwork(w io.Writer, n *cubeapi.NetworkConfig) {
 }
 
 // formatSizes describes a sandbox's effective resources.
-func formatSizes(s *cubeapi.Sandbox) string {
+func formatSizes(s *client.Sandbox) string {
 	return fmt.Sprintf("%s, %s memory, %s disk", sandbox.FormatCPU(s.MilliCPU), sandbox.FormatBytes(s.MemBytes), sandbox.FormatBytes(s.DiskBytes))
 }
 
 // warnOverridden reports --cpu and --memory values that the template's or the
 // snapshot's own sizes replaced.
-func warnOverridden(a *cli.App, requested cubeapi.Quantity, s *cubeapi.Sandbox) {
+func warnOverridden(a *cli.App, requested client.ResourceSpec, s *client.Sandbox) {
 	if n, err := sandbox.MilliCPU(requested.CPU); err == nil && n != s.MilliCPU {
 		a.Warnf("--cpu %s has no effect: the template or snapshot sets %s", requested.CPU, sandbox.FormatCPU(s.MilliCPU))
 	}
@@ -84,7 +84,9 @@ func logsCommand(a *cli.App) *cobra.Command {
 		Use: "logs SANDBOX", Short: "Print the output of a sandbox's first process", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox logs $id --tail 100",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error { return api.Logs(c.Context(), args[0], tail, follow, a.Stdout) })
+			return a.WithClient(func(api *client.Client) error {
+				return api.SandboxLogs(c.Context(), args[0], a.Stdout, client.LogOptions{Tail: tail, Follow: follow})
+			})
 		},
 	}
 	c.Flags().IntVar(&tail, "tail", 0, "start this many lines from the end; 0 prints all retained output")
@@ -97,8 +99,8 @@ func metricsCommand(a *cli.App) *cobra.Command {
 		Use: "metrics [SANDBOX...]", Aliases: []string{"stats", "top"}, Short: "Show the resource usage of sandboxes", Args: cli.Args(0, -1),
 		Example: "  paddock sandbox metrics $id",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				list, err := api.Usage(c.Context(), args...)
+			return a.WithClient(func(api *client.Client) error {
+				list, err := api.GetSandboxUsage(c.Context(), args...)
 				if err != nil {
 					return err
 				}

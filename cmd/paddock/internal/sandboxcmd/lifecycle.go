@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -29,9 +29,9 @@ func pauseCommand(a *cli.App) *cobra.Command {
 		Use: "pause SANDBOX...", Short: "Save sandboxes to disk and free their CPU and memory", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox pause $id",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				return cli.ForEach(args, func(id string) error {
-					s, err := api.Pause(c.Context(), cubeapi.PauseRequest{SandboxID: id, Memory: memory()})
+					s, err := api.PauseSandbox(c.Context(), client.PauseRequest{SandboxID: id, Memory: memory()})
 					if err != nil {
 						return err
 					}
@@ -55,14 +55,14 @@ func resumeCommand(a *cli.App) *cobra.Command {
 		Use: "resume SANDBOX...", Short: "Resume paused sandboxes", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox resume $id --timeout 1h",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				return cli.ForEach(args, func(id string) error {
-					r := cubeapi.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
+					r := client.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
 					if c.Flags().Changed("timeout") {
 						n := a.Seconds(timeout.Duration)
 						r.Timeout = &n
 					}
-					s, err := api.Resume(c.Context(), r)
+					s, err := api.ResumeSandbox(c.Context(), r)
 					if err == nil {
 						cli.Printf(a.Stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
 					}
@@ -90,12 +90,12 @@ restarts the timer. "never" disables the timeout, and 0 expires it immediately.`
 			if err := timeout.Set(args[1]); err != nil {
 				return fault.New(fault.InvalidInput, "duration %q: %v", args[1], err)
 			}
-			r := cubeapi.TimeoutRequest{SandboxID: args[0], OnTimeout: onTimeout, Timeout: a.Seconds(timeout.Duration)}
+			r := client.TimeoutRequest{SandboxID: args[0], OnTimeout: onTimeout, Timeout: a.Seconds(timeout.Duration)}
 			if c.Flags().Changed("auto-resume") {
 				r.AutoResume = &autoResume
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				s, err := api.SetTimeout(c.Context(), r)
+			return a.WithClient(func(api *client.Client) error {
+				s, err := api.SetSandboxTimeout(c.Context(), r)
 				if err != nil {
 					return err
 				}
@@ -109,7 +109,7 @@ restarts the timer. "never" disables the timeout, and 0 expires it immediately.`
 }
 
 // formatExpiry returns the time at which a sandbox's idle timeout expires.
-func formatExpiry(s cubeapi.Sandbox) string {
+func formatExpiry(s client.Sandbox) string {
 	if s.EndAt == "" {
 		return "never"
 	}
@@ -122,8 +122,8 @@ func refreshCommand(a *cli.App) *cobra.Command {
 		Use: "refresh SANDBOX", Short: "Restart a sandbox's idle timer", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox refresh $id --duration 30m",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				s, err := api.Refresh(c.Context(), cubeapi.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
+			return a.WithClient(func(api *client.Client) error {
+				s, err := api.RefreshSandbox(c.Context(), client.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
 				if err != nil {
 					return err
 				}
@@ -147,7 +147,7 @@ replaces its previous value entirely.`,
 		Example: `  paddock sandbox update $id --port 8080 -l team=ml
   paddock sandbox update $id --allow-out '*.example.com'`,
 		RunE: func(c *cobra.Command, args []string) error {
-			r := cubeapi.SandboxUpdateRequest{SandboxID: args[0], Network: network.Config(a, c)}
+			r := client.SandboxUpdateRequest{SandboxID: args[0], Network: network.Config(a, c)}
 			if c.Flags().Changed("port") {
 				r.Ports = &ports
 			}
@@ -157,8 +157,8 @@ replaces its previous value entirely.`,
 			if r.Network == nil && r.Ports == nil && r.Labels == nil {
 				return fault.New(fault.InvalidInput, "nothing to change: pass at least one flag")
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				s, err := api.Update(c.Context(), r)
+			return a.WithClient(func(api *client.Client) error {
+				s, err := api.UpdateSandbox(c.Context(), r)
 				if err != nil {
 					return err
 				}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
@@ -36,7 +36,7 @@ defaults to PORT; 0 picks a free port. The sandbox is not idle while a connectio
 				}
 				pairs = append(pairs, p)
 			}
-			return a.WithClient(func(api *cubeapi.Client) error { return portForward(c.Context(), a, api, args[0], address, pairs) })
+			return a.WithClient(func(api *client.Client) error { return portForward(c.Context(), a, api, args[0], address, pairs) })
 		},
 	}
 	c.Flags().StringVar(&address, "listen", "127.0.0.1", "local address to listen on; anyone who can reach it can reach the sandbox's ports")
@@ -63,8 +63,8 @@ func parsePortPair(s string) (p portPair, err error) {
 
 // portForward serves until ctx ends. Every address is bound before any is
 // served.
-func portForward(ctx context.Context, a *cli.App, api *cubeapi.Client, id, address string, pairs []portPair) (err error) {
-	if _, err := api.Sandbox(ctx, id); err != nil {
+func portForward(ctx context.Context, a *cli.App, api *client.Client, id, address string, pairs []portPair) (err error) {
+	if _, err := api.GetSandbox(ctx, id); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -98,7 +98,7 @@ func portForward(ctx context.Context, a *cli.App, api *cubeapi.Client, id, addre
 }
 
 // acceptLoop forwards a listener's connections, and closes it when ctx is done.
-func acceptLoop(ctx context.Context, a *cli.App, api *cubeapi.Client, id string, port int, l net.Listener, slots chan struct{}, work *sync.WaitGroup) error {
+func acceptLoop(ctx context.Context, a *cli.App, api *client.Client, id string, port int, l net.Listener, slots chan struct{}, work *sync.WaitGroup) error {
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 	for {
 		select {
@@ -126,12 +126,12 @@ func acceptLoop(ctx context.Context, a *cli.App, api *cubeapi.Client, id string,
 // reportConnError reports a failed connection. The others continue.
 func reportConnError(a *cli.App, err error) { cli.Printf(a.Stderr, "connection: %v\n", err) }
 
-func forwardConn(ctx context.Context, api *cubeapi.Client, id string, port int, conn net.Conn) error {
+func forwardConn(ctx context.Context, api *client.Client, id string, port int, conn net.Conn) error {
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	remote, err := api.Forward(ctx, id, port)
+	remote, err := api.DialPort(ctx, id, port)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -25,12 +25,12 @@ func (p *privilegeFlags) addTo(c *cobra.Command) {
 }
 
 // apply sets the flags' values on the request's first container.
-func (p *privilegeFlags) apply(r *cubeapi.SandboxCreateRequest) error {
-	var c cubeapi.Container
+func (p *privilegeFlags) apply(r *client.SandboxCreateRequest) error {
+	var c client.Container
 	if len(p.add)+len(p.drop) > 0 || p.noNewPrivs || p.readOnly {
-		c.Security = &cubeapi.SecurityContext{NoNewPrivs: p.noNewPrivs, ReadonlyRootfs: p.readOnly}
+		c.Security = &client.SecurityContext{NoNewPrivs: p.noNewPrivs, ReadonlyRootfs: p.readOnly}
 		if len(p.add)+len(p.drop) > 0 {
-			c.Security.Capabilities = &cubeapi.Capabilities{Add: p.add, Drop: p.drop}
+			c.Security.Capabilities = &client.Capabilities{Add: p.add, Drop: p.drop}
 		}
 	}
 	for _, m := range p.mounts {
@@ -38,13 +38,13 @@ func (p *privilegeFlags) apply(r *cubeapi.SandboxCreateRequest) error {
 		if len(parts) < 2 || len(parts) > 3 || len(parts) == 3 && parts[2] != "ro" && parts[2] != "rw" {
 			return fault.New(fault.InvalidInput, "--mount %.200q: write it as SOURCE:TARGET, or SOURCE:TARGET:ro", m)
 		}
-		c.VolumeMounts = append(c.VolumeMounts, cubeapi.VolumeMount{HostPath: parts[0], ContainerPath: parts[1], ReadOnly: len(parts) == 3 && parts[2] == "ro"})
+		c.VolumeMounts = append(c.VolumeMounts, client.VolumeMount{HostPath: parts[0], ContainerPath: parts[1], ReadOnly: len(parts) == 3 && parts[2] == "ro"})
 	}
 	if c.Security == nil && c.VolumeMounts == nil {
 		return nil
 	}
 	if len(r.Containers) == 0 {
-		r.Containers = []cubeapi.Container{{}}
+		r.Containers = []client.Container{{}}
 	}
 	r.Containers[0].Security, r.Containers[0].VolumeMounts = c.Security, c.VolumeMounts
 	return nil

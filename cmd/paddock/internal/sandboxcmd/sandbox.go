@@ -9,20 +9,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/templatecmd"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "sandbox", Aliases: []string{"sbx"}, Short: "Create, use and manage sandboxes"}
-	var q cubeapi.SandboxQuery
+	var q client.SandboxQuery
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List sandboxes", Args: cli.Args(0, 0),
 		Example: `  paddock sandbox list
   paddock sandbox list --state PAUSED -l team=ml -o json`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				list, err := listSandboxes(c.Context(), a, api, q)
 				if err != nil {
 					return err
@@ -45,8 +45,8 @@ func Command(a *cli.App) *cobra.Command {
 		Use: "info SANDBOX", Short: "Show a sandbox's details", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox info $id",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				s, err := api.Sandbox(c.Context(), args[0])
+			return a.WithClient(func(api *client.Client) error {
+				s, err := api.GetSandbox(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -58,7 +58,7 @@ func Command(a *cli.App) *cobra.Command {
 		Use: "delete SANDBOX...", Aliases: []string{"kill", "rm"}, Short: "Delete sandboxes", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox delete $id",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				return cli.ForEach(args, func(id string) error {
 					err := api.DeleteSandbox(c.Context(), id)
 					if err == nil {
@@ -77,10 +77,10 @@ func Command(a *cli.App) *cobra.Command {
 
 // listSandboxes fetches all pages. It warns about hosts that did not respond, whose sandboxes are
 // listed in their last known state.
-func listSandboxes(ctx context.Context, a *cli.App, api *cubeapi.Client, q cubeapi.SandboxQuery) ([]cubeapi.Sandbox, error) {
-	all := []cubeapi.Sandbox{}
+func listSandboxes(ctx context.Context, a *cli.App, api *client.Client, q client.SandboxQuery) ([]client.Sandbox, error) {
+	all := []client.Sandbox{}
 	for {
-		page, err := api.SandboxesBy(ctx, q)
+		page, err := api.ListSandboxesPage(ctx, q)
 		if err != nil {
 			return nil, err
 		}

@@ -6,13 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 func takeSnapshotCommand(a *cli.App) *cobra.Command {
 	var memory func() *bool
-	r := cubeapi.SnapshotRequest{}
+	r := client.SnapshotRequest{}
 	c := &cobra.Command{
 		Use: "snapshot SANDBOX", Short: "Take a snapshot of a sandbox, which keeps running", Args: cli.Args(1, 1),
 		Example: "  snapshot=$(paddock sandbox snapshot $id --name before-upgrade)",
@@ -21,8 +21,8 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 			if err := cli.RequireUTF8("--name", r.Name); err != nil {
 				return err
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				s, err := api.Snapshot(c.Context(), r)
+			return a.WithClient(func(api *client.Client) error {
+				s, err := api.CreateSnapshot(c.Context(), r)
 				if err != nil {
 					return err
 				}
@@ -43,8 +43,8 @@ func rollbackCommand(a *cli.App) *cobra.Command {
 		Use: "rollback SANDBOX SNAPSHOT", Short: "Restore a sandbox to one of its snapshots", Args: cli.Args(2, 2),
 		Example: "  paddock sandbox rollback $id $snapshot",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				if _, err := api.Rollback(c.Context(), cubeapi.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]}); err != nil {
+			return a.WithClient(func(api *client.Client) error {
+				if _, err := api.RollbackSandbox(c.Context(), client.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]}); err != nil {
 					return err
 				}
 				cli.Printf(a.Stderr, "sandbox rolled back: %s\n", args[0])
@@ -61,8 +61,8 @@ func cloneCommand(a *cli.App) *cobra.Command {
 		Use: "clone SANDBOX", Short: "Create copies of a sandbox in its current state", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox clone $id --count 2",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				resp, err := api.Clone(c.Context(), cubeapi.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
+			return a.WithClient(func(api *client.Client) error {
+				resp, err := api.CloneSandbox(c.Context(), client.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
 				if err != nil {
 					return err
 				}
@@ -83,8 +83,8 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List snapshots", Args: cli.Args(0, 0),
 		Example: "  paddock snapshot list --sandbox $id",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				list, err := api.Snapshots(c.Context(), of)
+			return a.WithClient(func(api *client.Client) error {
+				list, err := api.ListSnapshots(c.Context(), of)
 				if err != nil {
 					return err
 				}
@@ -102,7 +102,7 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 		Use: "info SNAPSHOT", Short: "Show a snapshot's details", Args: cli.Args(1, 1),
 		Example: "  paddock snapshot info $snapshot",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				s, err := api.GetSnapshot(c.Context(), args[0])
 				if err != nil {
 					return err
@@ -121,7 +121,7 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 		Long:    "Delete snapshots. Sandboxes created from them are not affected.",
 		Example: "  paddock snapshot delete $snapshot",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				return cli.ForEach(args, func(id string) error {
 					err := api.DeleteSnapshot(c.Context(), id)
 					if err == nil {

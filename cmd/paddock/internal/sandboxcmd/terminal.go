@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -45,12 +45,12 @@ func (t *terminal) close() error {
 }
 
 // size returns the window size, or 80x24 if it is unknown.
-func (t *terminal) size() cubeapi.TerminalSize {
+func (t *terminal) size() client.TerminalSize {
 	columns, rows, err := term.GetSize(t.fd)
 	if err != nil || columns < 1 || rows < 1 {
-		return cubeapi.TerminalSize{Columns: 80, Rows: 24}
+		return client.TerminalSize{Columns: 80, Rows: 24}
 	}
-	return cubeapi.TerminalSize{Columns: uint32(columns), Rows: uint32(rows)} //nolint:gosec // they are over 0
+	return client.TerminalSize{Columns: uint32(columns), Rows: uint32(rows)} //nolint:gosec // they are over 0
 }
 
 // forwardResizes sends window size changes to the command until ctx is done.
@@ -62,7 +62,7 @@ func (t *terminal) forwardResizes(ctx context.Context, s *session) {
 		case <-t.resized:
 			if pid := s.pid.Load(); pid != 0 {
 				bound, cancel := context.WithTimeout(ctx, signalTimeout)
-				_ = s.api.Resize(bound, s.sandbox, pid, t.size()) // the next resize may succeed
+				_ = s.api.ResizeTerminal(bound, s.sandbox, pid, t.size()) // the next resize may succeed
 				cancel()
 			}
 		}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/scheduler"
@@ -28,8 +28,8 @@ the exit status is then nonzero. A valid file is printed with its defaults fille
 			if c.Flags().Changed("check") {
 				return checkRules(a, file)
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				s, err := api.SchedulerConfig(c.Context())
+			return a.WithClient(func(api *client.Client) error {
+				s, err := api.GetSchedulerConfig(c.Context())
 				if err != nil {
 					return err
 				}
@@ -41,7 +41,7 @@ the exit status is then nonzero. A valid file is printed with its defaults fille
 	return c
 }
 
-func showRules(a *cli.App, s *cubeapi.SchedulerConfig) error {
+func showRules(a *cli.App, s *client.SchedulerConfig) error {
 	if a.Output == "json" {
 		return a.Show(s, nil)
 	}

@@ -10,15 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/host"
 )
 
 func Command(a *cli.App) *cobra.Command {
 	var w requestFlags
-	var q cubeapi.ScheduleQuery
+	var q client.ScheduleQuery
 	var dryRun bool
 	c := &cobra.Command{
 		Use: "schedule --dry-run [TEMPLATE]", Short: "Preview and explain sandbox placement", Args: cli.Args(0, 1),
@@ -35,8 +34,8 @@ if a host fits.`,
 			if err != nil {
 				return err
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				resp, err := api.Schedule(c.Context(), request.Fields, q)
+			return a.WithClient(func(api *client.Client) error {
+				resp, err := api.ScheduleDryRun(c.Context(), request.Fields, q)
 				if err != nil {
 					return request.Locate(err)
 				}
@@ -64,7 +63,7 @@ if a host fits.`,
 // requestFlags describe the sandbox to place, like the flags of `sandbox create`.
 type requestFlags struct {
 	file, kind          string
-	res                 cubeapi.Quantity
+	res                 client.ResourceSpec
 	labels, annotations map[string]string
 	scope               []string
 }
@@ -85,7 +84,7 @@ func buildRequest(a *cli.App, args []string, w requestFlags) (*cli.RequestFile, 
 	if w.file == "" && len(args) == 0 {
 		return nil, fault.New(fault.InvalidInput, "name a template, or pass a request with --file")
 	}
-	fromFile, err := cli.ReadRequestFile[cubeapi.SandboxCreateRequest](a, w.file)
+	fromFile, err := cli.ReadRequestFile[client.SandboxCreateRequest](a, w.file)
 	if err != nil {
 		return nil, err
 	}
@@ -112,17 +111,17 @@ func buildRequest(a *cli.App, args []string, w requestFlags) (*cli.RequestFile, 
 		}
 		request[field] = all
 	}
-	if w.res != (cubeapi.Quantity{}) {
+	if w.res != (client.ResourceSpec{}) {
 		if _, ok := request["containers"]; ok {
 			return nil, fault.New(fault.InvalidInput, "--cpu and --memory cannot be combined with a --file request that has containers")
 		}
-		request["containers"] = []cubeapi.Container{{Resources: &w.res}}
+		request["containers"] = []client.Container{{Resources: &w.res}}
 	}
 	return fromFile, nil
 }
 
 // printSchedule prints a dry run as a table.
-func printSchedule(w io.Writer, a cubeapi.ScheduleAnswer) {
+func printSchedule(w io.Writer, a client.ScheduleResponse) {
 	d := a.Decision
 	if a.Fits {
 		cli.Printf(w, "fits:\tyes, on %s (%s)\n", d.HostID, a.HostIP)
@@ -171,7 +170,7 @@ func printMore(w io.Writer, n int) {
 
 // printDecision prints the part that real and dry-run decisions share: the request, and how many
 // hosts each plugin left.
-func printDecision(w io.Writer, d cubeapi.Decision) {
+func printDecision(w io.Writer, d client.Decision) {
 	r := d.Request
 	cli.Printf(w, "asked for:\t%s, of template %s\n", formatResources(r.Resources), cli.OrDash(r.TemplateID))
 	where := []string{}
@@ -211,11 +210,11 @@ func printDecision(w io.Writer, d cubeapi.Decision) {
 	cli.Printf(w, "fit\t\t%d\n", d.Fit)
 }
 
-func printAffinity(w io.Writer, a *cubeapi.AffinityTerms) {
+func printAffinity(w io.Writer, a *client.AffinityTerms) {
 	if a == nil {
 		return
 	}
-	term := func(list []cubeapi.Requirement) string {
+	term := func(list []client.LabelRequirement) string {
 		var all []string
 		for _, r := range list {
 			all = append(all, strings.TrimSpace(r.Key+" "+r.Operator+" "+strings.Join(r.Values, "|")))
@@ -233,7 +232,7 @@ func printAffinity(w io.Writer, a *cubeapi.AffinityTerms) {
 	}
 }
 
-func formatResources(r host.Resources) string {
+func formatResources(r client.Resources) string {
 	return fmt.Sprintf("%dm CPU, %d MiB memory, %d MiB disk", r.MilliCPU, r.MemBytes>>20, r.DiskBytes>>20)
 }
 
@@ -250,8 +249,8 @@ func showCommand(a *cli.App) *cobra.Command {
 retained for as long as the sandbox is listed.`,
 		Example: "  paddock schedule show $id",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				list, err := api.Decisions(c.Context(), args[0])
+			return a.WithClient(func(api *client.Client) error {
+				list, err := api.ListDecisions(c.Context(), args[0])
 				if err != nil {
 					return err
 				}
@@ -268,12 +267,12 @@ retained for as long as the sandbox is listed.`,
 	}
 }
 
-func printAttempt(w io.Writer, d cubeapi.Decision) {
+func printAttempt(w io.Writer, d client.Decision) {
 	cli.Printf(w, "attempt:\t%d, at %s\n", d.Attempt, d.At)
 	if d.After != "" {
 		cli.Printf(w, "after:\t%s\n", d.After)
 	}
-	if d.Kind == cubeapi.DecisionPlaced {
+	if d.Kind == client.DecisionPlaced {
 		cli.Printf(w, "placed on:\t%s, score %.2f\n", d.HostID, d.Score)
 		if d.RunnerUp != "" {
 			cli.Printf(w, "runner-up:\t%s, score %.2f\n", d.RunnerUp, d.RunnerUpScore)
@@ -291,7 +290,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 		Use: "trace", Short: "Export recorded create requests for \"paddock sim --trace\"", Args: cli.Args(0, 0),
 		Long: "Print one line of JSON for each recorded create request, in arrival order. --output is ignored.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error { return api.ScheduleTrace(c.Context(), since, limit, a.Stdout) })
+			return a.WithClient(func(api *client.Client) error { return api.ScheduleTrace(c.Context(), since, limit, a.Stdout) })
 		},
 	}
 	c.Flags().StringVar(&since, "since", "", "print only requests from this time on, such as 2026-01-02T15:04:05Z")
@@ -304,7 +303,7 @@ func fleetCommand(a *cli.App) *cobra.Command {
 		Use: "fleet", Short: "Export the hosts for \"paddock sim --fleet\"", Args: cli.Args(0, 0),
 		Long: "Print one line of JSON for each host, without its sandboxes. --output is ignored.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error { return api.ScheduleFleet(c.Context(), a.Stdout) })
+			return a.WithClient(func(api *client.Client) error { return api.ScheduleFleet(c.Context(), a.Stdout) })
 		},
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -55,7 +56,7 @@ func startMaster(t *testing.T) (address string) {
 		}
 		return err
 	}))
-	hostAPI, api := cubeapi.NewHostClient(server.URL, "host"), cubeapi.NewClient(server.URL, "key")
+	hostAPI, api := cubeapi.NewHostClient(server.URL, "host"), client.New(server.URL, "key")
 	room := host.Resources{MilliCPU: 16_000, MemBytes: 32 << 30, DiskBytes: 500 << 30, Slots: 50}
 	for n, how := range []string{"", "busy", "far", "cordoned", "sick", "empty", "gpu", "full", "other"} {
 		q := cubeapi.HostRegisterRequest{NodeID: fmt.Sprintf("host-%02d", n), HostIP: fmt.Sprintf("10.0.0.%d", n+1), GRPCPort: 9999, InstanceType: "cubebox", Zone: "near", Capacity: room, Allocatable: room}

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -89,11 +89,11 @@ func TestRolesOfOneProcessShareTheBoard(t *testing.T) {
 	go func() { ended <- serve.Group(ctx, p.log, p.parts...) }()
 	t.Cleanup(func() { cancel(); clitest.Must(t, <-ended) })
 
-	api := cubeapi.NewClient("http://"+cfg.Master.Listen, "key")
-	job, err := api.FromImage(t.Context(), cubeapi.FromImageRequest{SourceImageRef: image})
+	api := client.New("http://"+cfg.Master.Listen, "key")
+	job, err := api.CreateTemplateFromImage(t.Context(), client.FromImageRequest{SourceImageRef: image})
 	clitest.Must(t, err)
 	runtimetest.Eventually(t, "half of the pull is shown", func() bool {
-		j, err := api.Job(t.Context(), job.JobID)
+		j, err := api.GetJob(t.Context(), job.JobID)
 		clitest.Must(t, err)
 		return j.PullDoneBytes > 0 && j.PullDoneBytes < j.PullTotalBytes
 	})

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
@@ -26,7 +26,7 @@ func buildStatusCommand(a *cli.App, use, short string, follow bool) *cobra.Comma
 		if follow && interval < pollInterval {
 			return fault.New(fault.InvalidInput, "--interval %s: must be at least %s", interval, pollInterval)
 		}
-		return a.WithClient(func(api *cubeapi.Client) error { return showBuildStatus(c.Context(), a, api, name, follow, interval) })
+		return a.WithClient(func(api *client.Client) error { return showBuildStatus(c.Context(), a, api, name, follow, interval) })
 	}}
 	c.Flags().StringVar(&id, "build-id", "", "build ID, instead of the argument")
 	if follow {
@@ -35,16 +35,16 @@ func buildStatusCommand(a *cli.App, use, short string, follow bool) *cobra.Comma
 	return c
 }
 
-func printBuild(w io.Writer, s cubeapi.BuildStatusAnswer) {
+func printBuild(w io.Writer, s client.BuildStatusResponse) {
 	cli.Printf(w, "build_id:\t%s\ntemplate_id:\t%s\nattempt_no:\t%d\nstatus:\t%s\nprogress:\t%d%%\nmessage:\t%s\n", s.BuildID, s.TemplateID, s.AttemptNo, s.Status, s.Progress, s.Message)
 }
 
 // showBuildStatus prints a build's status once, or with follow on each change until the build
 // finishes.
-func showBuildStatus(ctx context.Context, a *cli.App, api *cubeapi.Client, name string, follow bool, interval time.Duration) error {
+func showBuildStatus(ctx context.Context, a *cli.App, api *client.Client, name string, follow bool, interval time.Duration) error {
 	reconnect := reconnector{w: a.Stderr}
 	for last := ""; ; {
-		s, err := api.BuildStatus(ctx, name)
+		s, err := api.GetBuildStatus(ctx, name)
 		if follow && reconnect.wait(ctx, err) {
 			continue
 		}

@@ -6,13 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 func CommitCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.CommitRequest
+	var r client.CommitRequest
 	var background bool
 	c := &cobra.Command{
 		Use: "commit SANDBOX|SNAPSHOT", Short: "Create a template from the files of a sandbox or snapshot", Args: cli.Args(1, 1),
@@ -23,7 +23,7 @@ func CommitCommand(a *cli.App) *cobra.Command {
 			} else {
 				r.SandboxID = args[0]
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				j, err := api.Commit(c.Context(), r)
 				if err != nil {
 					return err

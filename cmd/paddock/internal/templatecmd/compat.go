@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 func compatCommand(a *cli.App) *cobra.Command {
@@ -18,15 +18,15 @@ func compatCommand(a *cli.App) *cobra.Command {
 STALE, UNKNOWN (no version was recorded) or MISSING (a host lacks the template). --adopt records
 the current version for a template whose version is unknown.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				if adopt != "" {
-					n, err := api.CompatDo(c.Context(), cubeapi.CompatRequest{Action: cubeapi.CompatAdopt, TemplateID: adopt})
+					n, err := api.UpdateCompat(c.Context(), client.CompatRequest{Action: client.CompatAdopt, TemplateID: adopt})
 					if err == nil {
 						cli.Printf(a.Stderr, "replicas changed: %d\n", n)
 					}
 					return err
 				}
-				report, err := api.Compat(c.Context())
+				report, err := api.GetCompatReport(c.Context())
 				if err != nil {
 					return err
 				}
@@ -38,7 +38,7 @@ the current version for a template whose version is unknown.`,
 	return c
 }
 
-func printCompat(w io.Writer, report cubeapi.CompatReport) {
+func printCompat(w io.Writer, report client.CompatReport) {
 	fmt.Fprintln(w, "TEMPLATE_ID\tOVERALL\tNODE_ID\tSTATUS\tGUEST\tGUEST_OF_TODAY\tAGENT")
 	short := func(s string) string { return cli.OrDash(s[:min(len(s), 12)]) }
 	for _, t := range report.Templates {

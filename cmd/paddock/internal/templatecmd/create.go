@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
@@ -20,7 +20,7 @@ func createCommand(a *cli.App) *cobra.Command {
 		if file == "" {
 			return fault.New(fault.InvalidInput, "--file is missing")
 		}
-		fromFile, err := cli.ReadRequestFile[cubeapi.TemplateCreateRequest](a, file)
+		fromFile, err := cli.ReadRequestFile[client.TemplateCreateRequest](a, file)
 		if err != nil {
 			return err
 		}
@@ -43,7 +43,7 @@ func createCommand(a *cli.App) *cobra.Command {
 		if _, ok := request["requestID"]; !ok {
 			request["requestID"] = id.New("cli-")
 		}
-		return a.WithClient(func(api *cubeapi.Client) error {
+		return a.WithClient(func(api *client.Client) error {
 			t, err := api.CreateTemplate(c.Context(), request)
 			if err != nil {
 				return fromFile.Locate(err)
@@ -66,7 +66,7 @@ func renderCommand(a *cli.App) *cobra.Command {
 		Use: "render [TEMPLATE]", Aliases: []string{"preview"}, Short: "Show the request that creating a sandbox would send to a host", Args: cli.Args(0, 1),
 		Example: "  paddock tpl render app",
 		RunE: func(c *cobra.Command, args []string) error {
-			fromFile, err := cli.ReadRequestFile[cubeapi.SandboxCreateRequest](a, file)
+			fromFile, err := cli.ReadRequestFile[client.SandboxCreateRequest](a, file)
 			if err != nil {
 				return err
 			}
@@ -80,8 +80,8 @@ func renderCommand(a *cli.App) *cobra.Command {
 			if len(request) == 0 {
 				return fault.New(fault.InvalidInput, "--file or --template-id is missing")
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				p, err := api.Preview(c.Context(), request)
+			return a.WithClient(func(api *client.Client) error {
+				p, err := api.PreviewSandbox(c.Context(), request)
 				if err != nil {
 					return fromFile.Locate(err)
 				}

@@ -6,12 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 func deleteCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.TemplateDeleteRequest
+	var r client.TemplateDeleteRequest
 	c := &cobra.Command{
 		Use: "delete TEMPLATE...", Short: "Delete templates", Args: cli.Args(1, -1),
 		Long: `Delete templates by ID or alias, continuing after errors. A template becomes unavailable
@@ -20,12 +20,12 @@ deregisters them. A template that sandboxes use cannot be deleted.`,
 		Example: `  paddock tpl delete app --dry-run
   paddock tpl delete app`,
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				var plans []cubeapi.TemplateDeleteAnswer
+			return a.WithClient(func(api *client.Client) error {
+				var plans []client.TemplateDeleteResponse
 				err := cli.ForEach(args, func(name string) error {
 					one := r
 					one.TemplateID = name
-					resp, err := api.Delete(c.Context(), one)
+					resp, err := api.DeleteTemplateWithOptions(c.Context(), one)
 					if err != nil {
 						return err
 					}
@@ -50,10 +50,10 @@ deregisters them. A template that sandboxes use cannot be deleted.`,
 	return c
 }
 
-func reportDeleted(a *cli.App, name string, resp cubeapi.TemplateDeleteAnswer) {
+func reportDeleted(a *cli.App, name string, resp client.TemplateDeleteResponse) {
 	switch resp.Outcome {
-	case cubeapi.DeletePlanned:
-	case cubeapi.DeletePending:
+	case client.DeletePlanned:
+	case client.DeletePending:
 		cli.Printf(a.Stderr, "template %s is no longer available; cleanup is pending on:\n", name)
 		for _, h := range resp.PendingHosts {
 			cli.Printf(a.Stderr, "  %s %s\n", h.NodeID, h.Reason)
@@ -63,7 +63,7 @@ func reportDeleted(a *cli.App, name string, resp cubeapi.TemplateDeleteAnswer) {
 	}
 }
 
-func printDeletePlans(w io.Writer, plans []cubeapi.TemplateDeleteAnswer) {
+func printDeletePlans(w io.Writer, plans []client.TemplateDeleteResponse) {
 	fmt.Fprintln(w, "TEMPLATE_ID\tARTIFACT_ID\tFREED_BYTES\tHOSTS\tJOBS\tUSERS\tBLOCKED_BY")
 	for _, p := range plans {
 		cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", p.TemplateID, cli.OrDash(p.ArtifactID), p.FreedBytes, cli.JoinOrDash(p.Hosts), cli.JoinOrDash(p.Jobs), cli.JoinOrDash(p.Users), cli.OrDash(p.BlockedBy))

@@ -9,20 +9,20 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
 
 func fromImageCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.FromImageRequest
+	var r client.FromImageRequest
 	var envs, command, commandArgs []string
-	var res cubeapi.Quantity
+	var res client.ResourceSpec
 	var detach, passwordIn, withCA bool
 	var dns []string
 	var network cli.NetworkFlags
-	var probe func() (*cubeapi.Probe, error)
+	var probe func() (*client.Probe, error)
 	var envd string
 	c := &cobra.Command{
 		Use: "create-from-image", Short: "Build a template from a container image", Args: cli.Args(0, 0),
@@ -41,23 +41,23 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 			if err := errors.Join(cli.RequireUTF8("the registry password", r.RegistryPassword), cli.RequireUTF8("--cmd or --arg", slices.Concat(command, commandArgs)...)); err != nil {
 				return err
 			}
-			o := cubeapi.ContainerOverride{Command: command, Args: commandArgs}
+			o := client.ContainerOverride{Command: command, Args: commandArgs}
 			for _, kv := range envs {
 				k, v, err := cli.CutPair(kv)
 				if err != nil {
 					return fault.New(fault.InvalidInput, "--env %q: %v", kv, err)
 				}
-				o.Envs = append(o.Envs, cubeapi.KeyValue{Key: k, Value: v})
+				o.Envs = append(o.Envs, client.KeyValue{Key: k, Value: v})
 			}
 			a.WarnUnitlessShm(res.Shm)
-			if res != (cubeapi.Quantity{}) {
+			if res != (client.ResourceSpec{}) {
 				o.Resources = &res
 			}
 			if o.Probe, err = probe(); err != nil {
 				return err
 			}
 			if len(dns) > 0 {
-				o.DNS = &cubeapi.DNSConfig{Servers: dns}
+				o.DNS = &client.DNSConfig{Servers: dns}
 			}
 			r.Network = network.Config(a, c)
 			if o.Resources != nil || o.DNS != nil || o.Probe != nil || len(o.Envs)+len(command)+len(commandArgs) > 0 {
@@ -74,8 +74,8 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 				r.Envd = string(b)
 			}
 			r.RequestID = id.New("cli-")
-			return a.WithClient(func(api *cubeapi.Client) error {
-				j, err := api.FromImage(c.Context(), r)
+			return a.WithClient(func(api *client.Client) error {
+				j, err := api.CreateTemplateFromImage(c.Context(), r)
 				if err != nil {
 					return err
 				}
@@ -119,13 +119,13 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 // probeFlags adds the flags of an HTTP readiness probe. The returned function yields the probe, or
 // nil if none was given. Timing uses the server's defaults: a 30 s timeout, a 500 ms interval, one
 // success.
-func probeFlags(f *pflag.FlagSet) func() (*cubeapi.Probe, error) {
+func probeFlags(f *pflag.FlagSet) func() (*client.Probe, error) {
 	port := f.Int("probe", 0, "port of an HTTP readiness probe; sandboxes and the template become ready only once it succeeds")
 	path := f.String("probe-path", "/health", "path of the readiness probe; it must return a status from 200 to 399")
-	return func() (*cubeapi.Probe, error) {
+	return func() (*client.Probe, error) {
 		switch {
 		case f.Changed("probe"):
-			return &cubeapi.Probe{Handler: cubeapi.ProbeHandler{HTTPGet: &cubeapi.HTTPGetProbe{Port: *port, Path: *path}}}, nil
+			return &client.Probe{Handler: client.ProbeHandler{HTTPGet: &client.HTTPGetProbe{Port: *port, Path: *path}}}, nil
 		case f.Changed("probe-path"):
 			return nil, fault.New(fault.InvalidInput, "--probe-path requires --probe")
 		}

@@ -6,19 +6,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 func gcCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.GCRequest
+	var r client.GCRequest
 	c := &cobra.Command{
 		Use: "gc", Short: "Garbage-collect unused artifacts", Args: cli.Args(0, 0),
 		Long: `Remove artifacts that no template or job has used for master.artifact_gc_after from the hosts
 and the artifact store. The master does this periodically; this command does it now.`,
 		Example: "  paddock tpl gc --dry-run",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				resp, err := api.GC(c.Context(), r)
 				if err != nil {
 					return err

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
@@ -28,11 +28,11 @@ func jobCommand(a *cli.App, use, short string, follow bool) *cobra.Command {
 		if jobID == "" {
 			return fault.New(fault.InvalidInput, "--job-id is missing")
 		}
-		return a.WithClient(func(api *cubeapi.Client) error {
+		return a.WithClient(func(api *client.Client) error {
 			if follow {
 				return watchJob(c.Context(), a, api, jobID)
 			}
-			j, err := api.Job(c.Context(), jobID)
+			j, err := api.GetJob(c.Context(), jobID)
 			if err != nil {
 				return err
 			}
@@ -45,22 +45,22 @@ func jobCommand(a *cli.App, use, short string, follow bool) *cobra.Command {
 }
 
 // jobError returns the error of a failed job, whose message may already end with its code.
-func jobError(j *cubeapi.Job) error {
+func jobError(j *client.Job) error {
 	return fault.FromName(j.ErrorCode, 0, "job "+j.JobID+": "+strings.TrimSuffix(j.ErrorMessage, ": "+j.ErrorCode))
 }
 
 // watchJob follows a job until it finishes. Ctrl-C stops watching, but not the job.
-func watchJob(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string) error {
+func watchJob(ctx context.Context, a *cli.App, api *client.Client, jobID string) error {
 	line := cli.NewProgressLine(a.Stderr)
 	reconnect := reconnector{w: a.Stderr}
-	api = api.OnWarnings(func(list []string) {
+	api = api.With(client.WithWarningHandler(func(list []string) {
 		if len(list) > 0 {
 			line.End()
 			a.Warn(list)
 		}
-	})
+	}))
 	for {
-		j, err := api.Job(ctx, jobID)
+		j, err := api.GetJob(ctx, jobID)
 		if errors.Is(err, fault.PeerUnavailable) {
 			line.End()
 		}
@@ -78,14 +78,14 @@ func watchJob(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string
 		}
 		drawJob(&line, j)
 		switch j.Status {
-		case cubeapi.StatusReady:
+		case client.StatusReady:
 			line.End()
 			a.Warn(j.Warnings)
 			if j.ErrorMessage != "" {
 				a.Warnf("%s", j.ErrorMessage)
 			}
 			return a.Show(j, func(w io.Writer) { printJob(w, j) })
-		case cubeapi.StatusFailed:
+		case client.StatusFailed:
 			line.End()
 			if a.Output != "table" {
 				if err := a.Show(j, nil); err != nil {
@@ -98,7 +98,7 @@ func watchJob(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string
 	}
 }
 
-func drawJob(p *cli.ProgressLine, j *cubeapi.Job) {
+func drawJob(p *cli.ProgressLine, j *client.Job) {
 	text := fmt.Sprintf("%3d%% %-14s", j.Progress, strings.ToLower(j.Phase))
 	pull := ""
 	if j.PullTotalBytes > 0 {
@@ -114,7 +114,7 @@ func drawJob(p *cli.ProgressLine, j *cubeapi.Job) {
 	p.Draw(j.Progress, text, text+pull)
 }
 
-func printJob(w io.Writer, j *cubeapi.Job) {
+func printJob(w io.Writer, j *client.Job) {
 	cli.Printf(w, "job_id:\t%s\ntemplate_id:\t%s\nalias:\t%s\nstatus:\t%s\nphase:\t%s\nprogress:\t%d%%\n", j.JobID, j.TemplateID, j.Alias, j.Status, j.Phase, j.Progress)
 	if j.QueuePosition > 0 {
 		cli.Printf(w, "queue:\t%d of %d\n", j.QueuePosition, j.QueueLength)
@@ -143,7 +143,7 @@ type phaseTime struct {
 }
 
 // phaseSeconds returns the duration of each completed phase, in order.
-func phaseSeconds(j *cubeapi.Job) []phaseTime {
+func phaseSeconds(j *client.Job) []phaseTime {
 	names := make([]string, 0, len(j.PhaseStartedMS))
 	for name := range j.PhaseStartedMS {
 		names = append(names, name)
@@ -158,7 +158,7 @@ func phaseSeconds(j *cubeapi.Job) []phaseTime {
 
 func cancelCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "cancel JOB", Short: "Cancel an unfinished job and discard its work", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *cubeapi.Client) error {
+		return a.WithClient(func(api *client.Client) error {
 			j, err := api.CancelJob(c.Context(), args[0])
 			if err != nil {
 				return err

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -22,7 +22,7 @@ func logsCommand(a *cli.App) *cobra.Command {
 		Use: "logs JOB", Short: "Print a job's log", Args: cli.Args(1, 1),
 		Example: "  paddock tpl logs -f $job",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error { return printJobLogs(c.Context(), a, api, args[0], follow) })
+			return a.WithClient(func(api *client.Client) error { return printJobLogs(c.Context(), a, api, args[0], follow) })
 		},
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "stream new lines until the job finishes")
@@ -31,7 +31,7 @@ func logsCommand(a *cli.App) *cobra.Command {
 
 // printJobLogs prints a job's log as text, or as one JSON object per line. Ctrl-C stops reading,
 // but not the job.
-func printJobLogs(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string, follow bool) error {
+func printJobLogs(ctx context.Context, a *cli.App, api *client.Client, jobID string, follow bool) error {
 	var wait time.Duration
 	reconnect := reconnector{w: a.Stderr}
 	for after := int64(0); ; {
@@ -54,7 +54,7 @@ func printJobLogs(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID st
 		after = resp.Next
 		switch {
 		case resp.Ended, !follow && len(resp.Lines) == 0:
-			if follow && resp.Status == cubeapi.StatusFailed {
+			if follow && resp.Status == client.StatusFailed {
 				return fetchJobError(ctx, a, api, jobID)
 			}
 			return nil
@@ -64,7 +64,7 @@ func printJobLogs(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID st
 	}
 }
 
-func printLine(a *cli.App, l cubeapi.JobLogLine) error {
+func printLine(a *cli.App, l client.JobLogLine) error {
 	if a.Output == "table" {
 		_, err := io.WriteString(a.Stdout, cli.Escape(fmt.Sprintf("%s %-14s %s", l.At, l.Source, l.Line), "")+"\n")
 		return err
@@ -73,12 +73,12 @@ func printLine(a *cli.App, l cubeapi.JobLogLine) error {
 }
 
 // fetchJobError returns the error of a failed job.
-func fetchJobError(ctx context.Context, a *cli.App, api *cubeapi.Client, jobID string) error {
-	j, err := api.Job(ctx, jobID)
+func fetchJobError(ctx context.Context, a *cli.App, api *client.Client, jobID string) error {
+	j, err := api.GetJob(ctx, jobID)
 	if err != nil {
 		return err
 	}
-	if j.Status != cubeapi.StatusFailed {
+	if j.Status != client.StatusFailed {
 		return fault.New(fault.StateConflict, "job %s is now %s", jobID, j.Status)
 	}
 	return jobError(j)

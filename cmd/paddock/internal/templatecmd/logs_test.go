@@ -9,19 +9,19 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
 func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
-	for name, follow := range map[string]func(a *cli.App, api *cubeapi.Client) error{
-		"logs": func(a *cli.App, api *cubeapi.Client) error { return printJobLogs(t.Context(), a, api, "job-1", true) },
-		"build-watch": func(a *cli.App, api *cubeapi.Client) error {
+	for name, follow := range map[string]func(a *cli.App, api *client.Client) error{
+		"logs": func(a *cli.App, api *client.Client) error { return printJobLogs(t.Context(), a, api, "job-1", true) },
+		"build-watch": func(a *cli.App, api *client.Client) error {
 			return showBuildStatus(t.Context(), a, api, "job-1", true, pollInterval)
 		},
-		"watch": func(a *cli.App, api *cubeapi.Client) error { return watchJob(t.Context(), a, api, "job-1") },
+		"watch": func(a *cli.App, api *client.Client) error { return watchJob(t.Context(), a, api, "job-1") },
 	} {
 		var asked atomic.Int64
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -31,10 +31,10 @@ func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
 			}
 			status := "RUNNING"
 			if n > 3 {
-				status = cubeapi.StatusReady
+				status = client.StatusReady
 			}
 			if strings.HasPrefix(r.URL.Path, "/cube/template/build/") {
-				state := map[string]string{"RUNNING": "building", cubeapi.StatusReady: "ready"}[status]
+				state := map[string]string{"RUNNING": "building", client.StatusReady: "ready"}[status]
 				_ = json.NewEncoder(w).Encode(map[string]any{"build_id": "job-1", "status": state})
 				return
 			}
@@ -46,7 +46,7 @@ func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
 		}))
 		var out, ok bytes.Buffer
 		a := &cli.App{Stdout: &out, Stderr: &ok, Output: "table"}
-		if err := follow(a, cubeapi.NewClient(server.URL, "key")); err != nil {
+		if err := follow(a, client.New(server.URL, "key")); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if n := strings.Count(ok.String(), "Lost the connection"); n != 1 {
@@ -60,7 +60,7 @@ func TestWhoFollowsAtAWrongAddressIsToldAtOnce(t *testing.T) {
 	url := "http://" + service.FreeAddr(t)
 	var out bytes.Buffer
 	a := &cli.App{Stdout: &out, Stderr: &out, Output: "table"}
-	if err := printJobLogs(t.Context(), a, cubeapi.NewClient(url, "key"), "job-1", true); fault.Of(err) != fault.PeerUnavailable {
+	if err := printJobLogs(t.Context(), a, client.New(url, "key"), "job-1", true); fault.Of(err) != fault.PeerUnavailable {
 		t.Errorf("%v, want peer_unavailable", err)
 	}
 }

@@ -6,20 +6,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
 
 func mergeCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.MigrateRequest
+	var r client.MigrateRequest
 	var detach bool
 	c := &cobra.Command{
 		Use: "merge TEMPLATE", Aliases: []string{"migrate"}, Short: "Move a template's artifact to the configured artifact store", Args: cli.Args(1, 1),
 		RunE: func(c *cobra.Command, args []string) error {
 			r.RequestID, r.TemplateID = id.New("cli-"), args[0]
-			return a.WithClient(func(api *cubeapi.Client) error {
-				resp, err := api.Migrate(c.Context(), r)
+			return a.WithClient(func(api *client.Client) error {
+				resp, err := api.MigrateTemplate(c.Context(), r)
 				switch {
 				case err != nil:
 					return err
@@ -38,7 +38,7 @@ func mergeCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-func printMigratePlan(w io.Writer, p *cubeapi.MigratePlan) {
+func printMigratePlan(w io.Writer, p *client.MigratePlan) {
 	cli.Printf(w, "template_id:\t%s\nartifact_id:\t%s\nfrom:\t%s\nto:\t%s\nbytes_to_move:\t%d\n", p.TemplateID, p.ArtifactID, p.From, p.To, p.BytesToMove)
 	if len(p.Templates) > 0 {
 		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/imagecmd"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 )
@@ -23,9 +23,9 @@ func receiptCommand(a *cli.App) *cobra.Command {
 		Long: `Show how a template's image was built: its layers, the files that were stripped or added, and
 its checksums. --out writes the receipt to a file for "paddock image inspect --verify".`,
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				var b bytes.Buffer
-				if err := api.Receipt(c.Context(), args[0], &b); err != nil {
+				if err := api.TemplateReceipt(c.Context(), args[0], &b); err != nil {
 					return err
 				}
 				r, err := rootfs.ReadReceipt(bytes.NewReader(b.Bytes()))

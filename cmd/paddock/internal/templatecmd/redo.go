@@ -8,13 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
 
 func redoCommand(a *cli.App) *cobra.Command {
-	var r cubeapi.RedoRequest
+	var r client.RedoRequest
 	var detach, passwordIn bool
 	c := &cobra.Command{
 		Use: "redo TEMPLATE", Short: "Redistribute a template, rebuilding it if its artifact is missing", Args: cli.Args(1, 1),
@@ -28,8 +28,8 @@ func redoCommand(a *cli.App) *cobra.Command {
 				}
 				r.RegistryPassword = password
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				resp, err := api.Redo(c.Context(), r)
+			return a.WithClient(func(api *client.Client) error {
+				resp, err := api.RedoTemplate(c.Context(), r)
 				switch {
 				case err != nil:
 					return err
@@ -52,7 +52,7 @@ func redoCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-func printRedoPlan(w io.Writer, p *cubeapi.RedoPlan) {
+func printRedoPlan(w io.Writer, p *client.RedoPlan) {
 	does := "reuse the artifact: "
 	if p.Rebuild {
 		does = "rebuild: "

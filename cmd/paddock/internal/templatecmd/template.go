@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
@@ -20,8 +20,8 @@ func Command(a *cli.App) *cobra.Command {
 		Use: "alias TEMPLATE [ALIAS]", Short: "Set, move or clear a template's alias", Args: cli.Args(1, 2),
 		Example: "  paddock tpl alias $template stable",
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
-				t, err := api.SetAlias(c.Context(), args[0], strings.Join(args[1:], ""))
+			return a.WithClient(func(api *client.Client) error {
+				t, err := api.SetTemplateAlias(c.Context(), args[0], strings.Join(args[1:], ""))
 				if err != nil {
 					return err
 				}
@@ -34,7 +34,7 @@ func Command(a *cli.App) *cobra.Command {
 	return c
 }
 
-func printTemplate(w io.Writer, t cubeapi.Template) {
+func printTemplate(w io.Writer, t client.Template) {
 	cli.Printf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
 	if t.Driver != "" {
 		cli.Printf(w, "driver:\t%s\n", t.Driver)
@@ -54,28 +54,28 @@ func printTemplate(w io.Writer, t cubeapi.Template) {
 	}
 }
 
-func printSizes(w io.Writer, r *cubeapi.TemplateResources) {
+func printSizes(w io.Writer, r *client.TemplateResources) {
 	if r != nil {
 		cli.Printf(w, "cpu:\t%s\nmemory:\t%s\nwritable_layer:\t%s\nshm:\t%s\n", sandbox.FormatCPU(r.MilliCPU), sandbox.FormatBytes(r.MemBytes), sandbox.FormatBytes(r.DiskBytes), sandbox.FormatBytes(r.ShmBytes))
 	}
 }
 
 func listCommand(a *cli.App) *cobra.Command {
-	var q cubeapi.TemplateQuery
+	var q client.TemplateQuery
 	c := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List templates, newest first", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
 		Long:    "List templates, newest first. -o wide adds more columns.",
 		Example: "  paddock tpl list --status READY -o wide",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *cubeapi.Client) error {
+			return a.WithClient(func(api *client.Client) error {
 				q.Status = strings.Trim(strings.ReplaceAll(q.Status, " ", ""), ",")
 				q.Limit = 1000 // page size; all pages are fetched
-				all, err := api.TemplatesBy(c.Context(), q)
+				all, err := api.ListTemplates(c.Context(), q)
 				if err != nil {
 					return err
 				}
 				if all == nil {
-					all = []cubeapi.Template{} // encode as [], not null
+					all = []client.Template{} // encode as [], not null
 				}
 				return a.Show(all, func(w io.Writer) { printTemplates(a, w, all) })
 			})
@@ -90,7 +90,7 @@ func listCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-func printTemplates(a *cli.App, w io.Writer, all []cubeapi.Template) {
+func printTemplates(a *cli.App, w io.Writer, all []client.Template) {
 	if !a.Wide {
 		fmt.Fprintln(w, "TEMPLATE_ID\tALIAS\tSTATUS\tCREATED_AT\tIMAGE_INFO")
 		for _, t := range all {
@@ -126,10 +126,10 @@ func infoCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.WithClient(func(api *cubeapi.Client) error {
-				get := api.Template
+			return a.WithClient(func(api *client.Client) error {
+				get := api.GetTemplate
 				if request {
-					get = api.TemplateWithRequest
+					get = api.GetTemplateWithRequest
 				}
 				t, err := get(c.Context(), name)
 				if err != nil {
