@@ -17,6 +17,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
 )
 
 // leakKinds gives each kind's figure the words with which its findings begin.
@@ -172,13 +173,13 @@ func (c *churn) leaks(ctx context.Context) (found []string, err error) {
 	}
 	c.idleRules = nil
 	after, err := c.look(ctx)
-	_, ofHost, late := cubelet.Leftovers(c.data)
+	_, ofHost, late := leftovers.Find(c.data)
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(found, after, ofHost)))), errors.Join(err, late)
 }
 
 // look lists what the sandboxes of this rig have on the machine and in the database.
 func (c *churn) look(ctx context.Context) ([]string, error) {
-	found, _, err := cubelet.Leftovers(c.data)
+	found, _, err := leftovers.Find(c.data)
 	if err != nil {
 		return nil, err
 	}

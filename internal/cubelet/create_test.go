@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -46,7 +47,7 @@ func TestCreateIsIdempotent(t *testing.T) {
 
 // kernels returns the ids of the sandboxes that have a cgroup.
 func kernels(t *testing.T, w *world) []string {
-	ofSandboxes, _, err := leftovers(w)
+	ofSandboxes, _, err := leftovers.Find(w.cfg.DataDir)
 	check(t, err)
 	return slices.DeleteFunc(ofSandboxes, func(s string) bool { return len(s) < 10 || s[:10] != "network na" })
 }

@@ -9,12 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
-
-func leftovers(w *world) ([]string, []string, error) { return cubelet.Leftovers(w.cfg.DataDir) }
 
 // kernelOf returns the process of a sandbox, from the journal.
 func (w *world) kernelOf(id string) int {
@@ -96,7 +94,7 @@ func TestADeadSandboxTakesNoNetworkWithIt(t *testing.T) {
 func (w *world) mustHaveReleased(id string) {
 	w.t.Helper()
 	runtimetest.Eventually(w.t, "only the record is left", func() bool {
-		list, _, err := leftovers(w)
+		list, _, err := leftovers.Find(w.cfg.DataDir)
 		check(w.t, err)
 		return len(list) == 1 && strings.HasSuffix(list[0], "/sandboxes/"+id)
 	})

@@ -1,13 +1,13 @@
 package cubelet
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/oci"
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
@@ -17,12 +17,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
-// driver is what the cubelet needs of every runtime.
+// driver is the interface that every runtime must implement for the cubelet.
 type driver interface {
 	runtime.Driver
-	// Reclaim removes what an earlier process left, but for sandboxes to keep.
+	// Reclaim removes what an earlier process left, except the sandboxes that keep selects.
 	Reclaim(ctx context.Context, keep func(id string) bool) error
-	// Close gives back what the driver itself has.
+	// Close releases the driver's own resources.
 	Close() error
 }
 
@@ -33,15 +33,15 @@ type driverKind struct {
 	open func(cfg config.Cubelet, dir string) (driver, error)
 	// setting is the configuration key to check when open fails.
 	setting string
-	// state matches, below dir, the files that belong to sandboxes: see Leftovers.
+	// state is a glob, relative to dir, for the files that belong to sandboxes.
 	state string
-	// warm: a sandbox can be started ahead, and be given its hostname and memory
-	// limit afterwards.
+	// warm is set if a sandbox can be started in advance and given its hostname and memory limit
+	// later.
 	warm bool
-	// ownCgroup: the runtime makes a cgroup below the sandbox's, and shows it inside.
+	// ownCgroup is set if the runtime creates a cgroup below the sandbox's and exposes it inside.
 	ownCgroup bool
-	// check, if set, refuses what the driver cannot run, before anything is made.
-	check func(entry) error
+	// check, if set, rejects a sandbox that the driver cannot run, before anything is created.
+	check func(journal.Entry) error
 }
 
 // driverKinds is the table of runtime drivers, by their names in package host.
@@ -62,21 +62,17 @@ var driverKinds = map[string]driverKind{
 
 // checkMicroVM describes e before its mounts and layer have paths: only their
 // presence matters.
-func checkMicroVM(e entry) error {
-	may, _ := e.Privileges.runtimePrivileges()
+func checkMicroVM(e journal.Entry) error {
+	privileges, _ := e.Privileges.ForRuntime()
 	return microvm.Check(runtime.Sandbox{
-		ID: e.ID, MemBytes: e.Resources.MemBytes, Privileges: may, Mounts: make([]runtime.Mount, len(e.HostMounts)), Layer: e.Snapshot,
+		ID: e.ID, MemBytes: e.Resources.MemBytes, Privileges: privileges, Mounts: make([]runtime.Mount, len(e.HostMounts)), Layer: e.Snapshot,
 	})
 }
 
-// recordedDriver is the driver of a journal entry or snapshot on disk. Records
-// older than the field have none, and were all made by runsc.
-func recordedDriver(name string) string { return cmp.Or(name, host.DriverRunsc) }
-
-// openDrivers opens the drivers that the host offers, and those that it no
-// longer offers but still has sandboxes of: only its driver can remove one.
+// openDrivers opens the configured drivers and any others that journaled sandboxes use, because
+// only a sandbox's own driver can remove it.
 func (c *Cubelet) openDrivers() error {
-	entries, _, err := c.journal.list()
+	entries, _, err := c.journal.List()
 	if err != nil {
 		return fault.Wrap(fault.DataDir, err, "journal")
 	}
@@ -91,18 +87,18 @@ func (c *Cubelet) openDrivers() error {
 	for name, who := range neededBy {
 		kind, ok := driverKinds[name]
 		if !ok {
-			return fault.New(fault.BadConfig, "%s names driver %q, which this version does not have", who, name)
+			return fault.New(fault.BadConfig, "%s requires driver %q, which this version does not support", who, name)
 		}
-		if c.drivers[name], err = kind.open(c.cfg.Cubelet, filepath.Join(c.run, name)); err != nil {
-			return fault.Wrap(fault.ToolMissing, err, "%s names driver %s: %s", who, name, kind.setting)
+		if c.drivers[name], err = kind.open(c.cfg.Cubelet, filepath.Join(c.runDir, name)); err != nil {
+			return fault.Wrap(fault.ToolMissing, err, "%s requires driver %s: check %s", who, name, kind.setting)
 		}
 	}
 	return nil
 }
 
-// offers returns fault.DriverMissing unless the operator allows e's driver to
-// start sandboxes, and fault.Unsupported if that driver cannot run e.
-func (c *Cubelet) offers(e entry) error {
+// checkDriver returns fault.DriverMissing unless the operator has enabled the driver of e, and
+// fault.Unsupported if that driver cannot run e.
+func (c *Cubelet) checkDriver(e journal.Entry) error {
 	l := c.cfg.Cubelet
 	if slices.Contains(l.Drivers, e.Driver) {
 		if check := driverKinds[e.Driver].check; check != nil {
@@ -110,7 +106,7 @@ func (c *Cubelet) offers(e entry) error {
 		}
 		return nil
 	}
-	return fault.New(fault.DriverMissing, "sandbox %s needs driver %.64q, and host %s offers %s",
+	return fault.New(fault.DriverMissing, "sandbox %s requires driver %.64q, but host %s offers %s",
 		e.ID, e.Driver, l.NodeID, strings.Join(l.Drivers, ", "))
 }
 
@@ -120,4 +116,13 @@ func (c *Cubelet) eachDriver(do func(driver) error) (err error) {
 		err = errors.Join(err, do(d))
 	}
 	return err
+}
+
+// DriverStateGlobs returns patterns, relative to the run directory, for the files that the drivers
+// keep for sandboxes.
+func DriverStateGlobs() (globs []string) {
+	for name, kind := range driverKinds {
+		globs = append(globs, filepath.Join(name, kind.state))
+	}
+	return globs
 }

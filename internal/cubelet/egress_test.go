@@ -2,6 +2,7 @@ package cubelet_test
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -16,10 +17,12 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 const (
@@ -196,7 +199,7 @@ func TestNameServers(t *testing.T) {
 		"its own and open":   {&network.Policy{Internet: true}, []string{"192.0.2.1"}, machine, "nameserver 192.0.2.1\n"},
 		"a policy of nought": {&network.Policy{}, nil, machine, none},
 	} {
-		if got := cubelet.ResolvConf(c.policy, c.servers, c.machine); got != c.want {
+		if got := hostpolicy.ResolvConf(c.policy, &hostpolicy.Resolver{Servers: c.servers}, c.machine); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
@@ -214,7 +217,7 @@ func TestWhereTheControlPlaneIs(t *testing.T) {
 		{"http://localhost:8089", "https://[2001:db8::1]", []uint16{9090, 8089, 443}, []string{"127.0.0.1:8089"}},
 		{"https://no..such", "", []uint16{9090, 443}, nil},
 	} {
-		ports, plane := cubelet.Control(t.Context(), 9090, c.master, c.centre)
+		ports, plane := hostpolicy.ControlPlane(t.Context(), slog.New(slog.DiscardHandler), 9090, config.Master{Addr: c.master, TemplateCenterAddr: c.centre})
 		var got []string
 		for _, p := range plane {
 			got = append(got, p.String())

@@ -11,20 +11,20 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
 
-// ExportRoot writes the whole root of a sandbox, or of a snapshot, as one tar
-// archive: its template with all that it changed. What the platform itself puts
-// into every root is left out. A sandbox that runs stands still only while its
-// changes are taken.
+// ExportRoot writes the root file system of a sandbox or snapshot as a tar archive: the template
+// with all changes applied, without the files that Paddock adds. A running sandbox is frozen only
+// while its changes are copied.
 func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, w io.Writer) (err error) {
-	draft := filepath.Join(c.dir, "snapshots", id.New("export-")+unfinished)
-	artifact, err := c.changes(ctx, sandboxID, snapshotID, draft)
+	draft := filepath.Join(c.dir, "snapshots", id.New("export-")+savedstate.DraftSuffix)
+	artifact, err := c.exportLayer(ctx, sandboxID, snapshotID, draft)
 	defer func() {
-		if late := os.Remove(draft); late != nil && !errors.Is(late, os.ErrNotExist) {
-			err = errors.Join(err, late)
+		if removeErr := os.Remove(draft); removeErr != nil && !errors.Is(removeErr, os.ErrNotExist) {
+			err = errors.Join(err, removeErr)
 		}
 	}()
 	if err != nil {
@@ -40,30 +40,30 @@ func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, 
 		return fault.Wrap(fault.RuntimeFailed, err, "artifact %s", artifact)
 	}
 	defer root.Close()
-	out := bufio.NewWriterSize(w, chunk)
-	switch err := layer.Flatten(ctx, out, root, draft, ours); {
+	out := bufio.NewWriterSize(w, ChunkSize)
+	switch err := layer.Flatten(ctx, out, root, draft, isPlatformPath); {
 	case errors.Is(err, fault.ArchiveRefused):
 		return err
 	case err != nil:
-		return fault.Wrap(fault.RuntimeFailed, err, "root over artifact %s", artifact)
+		return fault.Wrap(fault.RuntimeFailed, err, "exporting the root file system based on artifact %s", artifact)
 	}
 	return out.Flush()
 }
 
-// ours reports whether a name is the platform's, and no part of a root.
-func ours(name string) bool {
+// isPlatformPath reports whether name is one of the files that Paddock adds to every root.
+func isPlatformPath(name string) bool {
 	return name == ".paddock" || strings.HasPrefix(name, ".paddock/") || name == "tmp/.paddock" || strings.HasPrefix(name, "tmp/.paddock/")
 }
 
-// changes puts the layer of a sandbox or snapshot at path, and returns the
-// artifact that it is over.
-func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path string) (artifact string, err error) {
+// exportLayer places the writable layer of a sandbox or snapshot at path and returns the ID of its
+// base artifact.
+func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path string) (artifact string, err error) {
 	if snapshotID != "" {
 		c.mu.Lock()
-		k, ok := c.snaps[snapshotID]
-		ok = ok && k.whole()
+		k, ok := c.snapshots[snapshotID]
+		ok = ok && k.ready()
 		if ok {
-			err = os.Link(filepath.Join(c.snapshotPath(k.ID), layerFile), path)
+			err = os.Link(filepath.Join(c.snapshotPath(k.ID), savedstate.LayerFile), path)
 			artifact = k.ArtifactID
 		}
 		c.mu.Unlock()
@@ -75,46 +75,45 @@ func (c *Cubelet) changes(ctx context.Context, sandboxID, snapshotID, path strin
 		}
 		return artifact, nil
 	}
-	s, err := c.find(sandboxID)
+	s, err := c.Find(sandboxID)
 	if err != nil {
 		return "", err
 	}
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.opMu.Lock()
+	defer s.opMu.Unlock()
 	c.mu.Lock()
-	e, is, ending := s.entry, s.state, s.ending || s.next != nil
+	e, current, removing := s.entry(), s.state, s.removing || s.next != nil
 	c.mu.Unlock()
 	differ, ok := s.driver.(runtime.Differ)
 	switch {
-	case ending:
-		return "", fault.New(fault.SandboxGone, "sandbox %s went on to another life, or ends", s.id)
-	case is == paused:
-		err = os.Link(filepath.Join(c.journal.path(s.box.ID), e.Kept.Dir, layerFile), path)
-	case is != running:
-		return "", fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", s.id, is, s.reason)
+	case removing:
+		return "", fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
+	case current == paused:
+		err = os.Link(filepath.Join(c.boxDir(s), e.Saved.Dir, savedstate.LayerFile), path)
+	case current != running:
+		return "", fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", s.id, current, s.reason)
 	case !ok:
-		return "", fault.New(fault.Unsupported, "sandbox %s: its runtime does not tell what it changed", s.id)
+		return "", fault.New(fault.Unsupported, "sandbox %s: its driver cannot export file changes", s.id)
 	default:
 		var limit int64
-		if limit, err = s.roomToKeep(filepath.Dir(path), false); err != nil {
+		if limit, err = s.checkDiskSpace(filepath.Dir(path), false); err != nil {
 			return "", err
 		}
-		err = c.whileStill(ctx, s, func(ctx context.Context) error { return s.writeLayer(ctx, differ, path, limit) })
+		err = c.whileFrozen(ctx, s, func(ctx context.Context) error { return s.writeLayer(ctx, differ, path, limit) })
 	}
 	if err != nil {
-		return "", orDiskFault(fault.Wrap(fault.RuntimeFailed, err, "changes of sandbox %s", s.id))
+		return "", savedstate.OrDiskFault(fault.Wrap(fault.RuntimeFailed, err, "file changes of sandbox %s", s.id))
 	}
 	return e.ArtifactID, nil
 }
 
-// whileStill does something to a sandbox that is frozen meanwhile. The caller
-// has its life.
-func (c *Cubelet) whileStill(ctx context.Context, s *instance, do func(context.Context) error) error {
+// whileFrozen runs do with s frozen, if its driver can freeze. The caller holds s.opMu.
+func (c *Cubelet) whileFrozen(ctx context.Context, s *Instance, do func(context.Context) error) error {
 	freezer, ok := s.driver.(runtime.Freezer)
 	if !ok {
 		return do(ctx)
 	}
-	ctx, cancel := s.during(ctx)
+	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
 	err := freezer.Freeze(ctx, s.box.ID)
 	if err == nil {

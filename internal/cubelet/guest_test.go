@@ -13,18 +13,30 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
 // oddGuest is one that a user wrote.
-func oddGuest(t *testing.T, do http.HandlerFunc) (g cubelet.Guest, url string) {
+func oddGuest(t *testing.T, do http.HandlerFunc) (g *guestclient.Client, url string) {
 	t.Helper()
 	s := httptest.NewServer(do)
 	t.Cleanup(s.Close)
-	return cubelet.NewGuest(s.URL), s.URL
+	return guestclient.NewWithURL(s.URL, ""), s.URL
+}
+
+// launch runs a start command and closes its event stream.
+func launch(ctx context.Context, g *guestclient.Client) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	events, err := g.Launch(ctx, []string{"x"})
+	if err != nil {
+		return err
+	}
+	return events.Close()
 }
 
 // events answers a call with messages; the last is the stream's own end.
@@ -44,16 +56,16 @@ func envelope(rw http.ResponseWriter, flags byte, b []byte) {
 
 func TestAGuestThatSaysNothing(t *testing.T) {
 	g, _ := oddGuest(t, func(rw http.ResponseWriter, _ *http.Request) { events(rw) })
-	if err := g.Launch(t.Context(), "x"); !errors.Is(err, fault.GuestUnreachable) {
+	if err := launch(t.Context(), g); !errors.Is(err, fault.GuestUnreachable) {
 		t.Errorf("launch: %v", err)
 	}
-	if err := g.Answer(t.Context(), "x"); !errors.Is(err, fault.GuestUnreachable) {
+	if err := g.Check(t.Context(), []string{"x"}); !errors.Is(err, fault.GuestUnreachable) {
 		t.Errorf("a probe: %v", err)
 	}
 	begun, _ := oddGuest(t, func(rw http.ResponseWriter, _ *http.Request) {
 		events(rw, nil, &envdpb.ProcessEvent{}, &envdpb.ProcessEvent{Event: &envdpb.ProcessEvent_Start{}})
 	})
-	if err := begun.Answer(t.Context(), "x"); !errors.Is(err, fault.GuestUnreachable) {
+	if err := begun.Check(t.Context(), []string{"x"}); !errors.Is(err, fault.GuestUnreachable) {
 		t.Errorf("a probe that began: %v", err)
 	}
 }
@@ -68,7 +80,7 @@ func TestAProgramOutlivesItsStart(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	check(t, g.Launch(ctx, "x"))
+	check(t, launch(ctx, g))
 	if got := <-limits; got != "" {
 		t.Errorf("its program is given %s ms", got)
 	}
@@ -113,30 +125,30 @@ func TestAGuestThatSaysTooMuch(t *testing.T) {
 			&envdpb.ProcessEvent{Event: &envdpb.ProcessEvent_Data{Data: &envdpb.ProcessEvent_DataEvent{Output: &envdpb.ProcessEvent_DataEvent_Stdout{Stdout: big}}}},
 			&envdpb.ProcessEvent{Event: &envdpb.ProcessEvent_End{End: &envdpb.ProcessEvent_EndEvent{Exited: true}}})
 	})
-	if err := g.Launch(t.Context(), "x"); err == nil {
+	if err := launch(t.Context(), g); err == nil {
 		t.Error("launch takes a message of 16 MiB")
 	}
-	if err := g.Answer(t.Context(), "x"); err == nil {
+	if err := g.Check(t.Context(), []string{"x"}); err == nil {
 		t.Error("a probe takes a message of 16 MiB")
 	}
 	wordy, _ := oddGuest(t, func(rw http.ResponseWriter, _ *http.Request) {
 		events(rw, &envdpb.ProcessEvent{Event: &envdpb.ProcessEvent_End{End: &envdpb.ProcessEvent_EndEvent{Status: string(big[:2<<20])}}})
 	})
-	if err := wordy.Answer(t.Context(), "x"); err == nil || len(err.Error()) > 2000 {
+	if err := wordy.Check(t.Context(), []string{"x"}); err == nil || len(err.Error()) > 2000 {
 		t.Errorf("a status of 2 MiB: %.100v", err)
 	}
 	heads, _ := oddGuest(t, func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("X-Much", string(big[:1<<20]))
 		rw.WriteHeader(http.StatusNoContent)
 	})
-	if heads.Ready(t.Context()) == nil || heads.Init(t.Context()) == nil {
+	if heads.Health(t.Context(), 2*time.Second) == nil || heads.Init(t.Context(), guestclient.Settings{}) == nil {
 		t.Error("headers of 1 MiB are taken")
 	}
 	errs, _ := oddGuest(t, func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Content-Type", "application/connect+proto")
 		envelope(rw, 2, append(append([]byte(`{"error":{"code":"internal","message":"`), big[:2<<20]...), `"}}`...))
 	})
-	if err := errs.Launch(t.Context(), "x"); err == nil || len(err.Error()) > 3000 {
+	if err := launch(t.Context(), errs); err == nil || len(err.Error()) > 3000 {
 		t.Errorf("an error of 2 MiB: %.100v", err)
 	}
 }
@@ -151,8 +163,9 @@ func TestAGuestSendsItsHostNowhere(t *testing.T) {
 	g, _ := oddGuest(t, func(rw http.ResponseWriter, r *http.Request) {
 		http.Redirect(rw, r, private+"/secret", http.StatusTemporaryRedirect)
 	})
+	_, _, readErr := g.ReadFile(t.Context(), &hostpb.ReadFileRequest{Path: "/x"})
 	for name, err := range map[string]error{
-		"health": g.Ready(t.Context()), "init": g.Init(t.Context()), "read": g.Read(t.Context(), "/x"), "launch": g.Launch(t.Context(), "x"),
+		"health": g.Health(t.Context(), 2*time.Second), "init": g.Init(t.Context(), guestclient.Settings{}), "read": readErr, "launch": launch(t.Context(), g),
 	} {
 		if err == nil {
 			t.Errorf("%s: no error", name)

@@ -29,6 +29,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/hostgrpc"
+	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -85,7 +87,7 @@ func child(dir string) error {
 	}
 	go func() { _ = c.Run(context.Background()) }() // until the kill
 	s := grpc.NewServer()
-	hostpb.RegisterHostServiceServer(s, cubelet.NewServer(c))
+	hostpb.RegisterHostServiceServer(s, hostgrpc.NewServer(c))
 	fmt.Println("listening", l.Addr())
 	return s.Serve(l)
 }
@@ -209,7 +211,7 @@ func (w *world) open() *world {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(w.t, err)
 	s := grpc.NewServer()
-	hostpb.RegisterHostServiceServer(s, cubelet.NewServer(c))
+	hostpb.RegisterHostServiceServer(s, hostgrpc.NewServer(c))
 	go func() { _ = s.Serve(l) }() // until Stop
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -286,7 +288,7 @@ func (w *world) mustBeEmpty() {
 func (w *world) awaitNoLeftovers(includeHost bool) {
 	w.t.Helper()
 	for late := time.Now().Add(runtimetest.Patience); ; <-time.After(50 * time.Millisecond) {
-		list, ofHost, err := cubelet.Leftovers(w.cfg.DataDir)
+		list, ofHost, err := leftovers.Find(w.cfg.DataDir)
 		check(w.t, err)
 		if includeHost {
 			list = append(list, ofHost...)

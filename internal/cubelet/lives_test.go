@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -109,7 +109,7 @@ func TestAPausedSandboxGoesOnWhereItWas(t *testing.T) {
 				if s.GetState() != isPaused || s.GetKeptBytes() == 0 || s.GetWithMemory() != withMemory || s.GetIp() != "" || s.GetGeneration() != generation {
 					t.Errorf("paused: %v", s)
 				}
-				truth := w.cube.Truth()
+				truth := w.cube.Usage()
 				if a := truth.GetAllocated(); a.GetMemBytes() != 0 || a.GetMilliCpu() != 0 || a.GetSlots() != 0 || a.GetDiskBytes() < r.GetResources().GetDiskBytes() || truth.GetSandboxes() != 0 {
 					t.Errorf("it is charged with %v", truth)
 				}
@@ -164,7 +164,7 @@ func TestAPausedSandboxGoesOnWhereItWas(t *testing.T) {
 func (w *world) mustHoldFilesOnly(id string) {
 	w.t.Helper()
 	runtimetest.Eventually(w.t, id+" has only files", func() bool {
-		list, _, err := cubelet.Leftovers(w.cfg.DataDir)
+		list, _, err := leftovers.Find(w.cfg.DataDir)
 		check(w.t, err)
 		return len(list) == 1 && strings.HasSuffix(list[0], filepath.Join("sandboxes", id))
 	})
@@ -210,7 +210,7 @@ func TestSnapshotsMakeSandboxes(t *testing.T) {
 	if len(list.GetSnapshots()) != 3 {
 		t.Errorf("after a restart: %v", list)
 	}
-	if a := w.cube.Truth().GetAllocated(); a.GetDiskBytes() != memory.GetSizeBytes()+disk.GetSizeBytes()+third.GetSizeBytes() {
+	if a := w.cube.Usage().GetAllocated(); a.GetDiskBytes() != memory.GetSizeBytes()+disk.GetSizeBytes()+third.GetSizeBytes() {
 		t.Errorf("snapshots of %v are charged as %v", list, a)
 	}
 	var clones []*hostpb.CreateSandboxRequest

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/internal/cubelet/sandboxlog"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -180,6 +180,19 @@ func (w *world) countsAfterExport(id string) {
 	}
 }
 
+// logText returns the last tail lines of a log, or all that is retained if tail is 0.
+func logText(t *testing.T, path string, tail int) string {
+	t.Helper()
+	f, err := os.Open(path)
+	check(t, err)
+	defer f.Close()
+	at, err := sandboxlog.TailOffset(f, tail)
+	check(t, err)
+	b, err := io.ReadAll(io.NewSectionReader(f, at, 1<<40))
+	check(t, err)
+	return string(b)
+}
+
 // A log that grows too long loses its beginning and nothing else.
 func TestALongLogLosesItsBeginning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
@@ -191,8 +204,8 @@ func TestALongLogLosesItsBeginning(t *testing.T) {
 			_, err := fmt.Fprintf(f, "round %d, line %06d of a program that says much\n", round, n)
 			check(t, err)
 		}
-		check(t, cubelet.TrimLog(path))
-		text := cubelet.LogText(t, path, 0)
+		check(t, sandboxlog.Trim(path))
+		text := logText(t, path, 0)
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 		if len(text) > 600<<10 || len(text) < 400<<10 {
 			t.Errorf("%d bytes are left", len(text))
@@ -202,7 +215,7 @@ func TestALongLogLosesItsBeginning(t *testing.T) {
 				t.Fatalf("line %d is %q, want %q", i, line, want)
 			}
 		}
-		if got := cubelet.LogText(t, path, 2); got != strings.Join(lines[len(lines)-2:], "\n")+"\n" {
+		if got := logText(t, path, 2); got != strings.Join(lines[len(lines)-2:], "\n")+"\n" {
 			t.Errorf("the last two lines: %q", got)
 		}
 	}

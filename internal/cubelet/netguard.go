@@ -6,8 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -19,22 +18,22 @@ const firewallTimeout = time.Minute
 // correct while the host's own configuration changes.
 func (c *Cubelet) guardNetworks(ctx context.Context) {
 	// A stop still needs the rules to reach the guests, so this outlasts ctx.
-	c.work.Go(func() { c.nets.GuardRules(c.base, c.tellSoon) })
-	c.work.Go(func() { c.nets.GuardConntrack(ctx) })
-	c.work.Go(func() { c.warnOfFirewalls(ctx) })
-	c.work.Go(func() {
+	c.wg.Go(func() { c.nets.GuardRules(c.baseCtx, c.heartbeatSoon) })
+	c.wg.Go(func() { c.nets.GuardConntrack(ctx) })
+	c.wg.Go(func() { c.warnOfFirewalls(ctx) })
+	c.wg.Go(func() {
 		c.nets.FollowMTU(ctx, func() {
-			c.dropWarm(ctx.Done(), "the uplink's MTU changed", func(entry) bool { return true })
-			c.tendSoon()
+			c.evictWarm(ctx.Done(), "the uplink's MTU changed", func(journal.Spec) bool { return true })
+			c.wakeWarmPool()
 		})
 	})
 }
 
 // warnOfFirewalls logs the chains of other programs that drop sandbox traffic.
 func (c *Cubelet) warnOfFirewalls(ctx context.Context) {
-	bounded, cancel := context.WithTimeout(ctx, firewallTimeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, firewallTimeout)
 	defer cancel()
-	blocks, err := c.nets.Blocks(bounded)
+	blocks, err := c.nets.Blocks(timeoutCtx)
 	if err != nil && ctx.Err() == nil {
 		c.log.WarnContext(ctx, "failed to check whether the host's firewall drops sandbox traffic", slog.String("error", err.Error()))
 	}
@@ -50,14 +49,4 @@ func (c *Cubelet) rulesFault() error {
 		return fault.Wrap(fault.NetworkRulesLost, err, "host %s", c.cfg.Cubelet.NodeID)
 	}
 	return nil
-}
-
-func (c *Cubelet) registerNetworkMetrics(r prometheus.Registerer) {
-	r.MustRegister(
-		prometheus.NewCounterFunc(
-			prometheus.CounterOpts{Name: "paddock_network_rules_lost_total", Help: "Times that another program removed or changed the nftables rules of the sandboxes."},
-			func() float64 { lost, _ := c.nets.RuleCounts(); return float64(lost) }),
-		prometheus.NewCounterFunc(
-			prometheus.CounterOpts{Name: "paddock_network_rules_restored_total", Help: "Times that lost nftables rules were restored."},
-			func() float64 { _, restored := c.nets.RuleCounts(); return float64(restored) }))
 }

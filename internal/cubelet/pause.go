@@ -5,147 +5,130 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// Pause keeps a sandbox on disk, with its memory or without, and gives back
-// what it had of the host but disk. The same generation again joins the first
-// call, or answers what it came to. A pause that fails leaves the sandbox
-// running: fault.DiskFull or fault.DiskFailed for the host's disk, else fault.CannotKeep.
+// Pause saves a sandbox to disk, with or without its memory, and releases its other resources. A
+// retry with the same generation joins the first call or returns its result. A failed pause leaves
+// the sandbox running and returns fault.DiskFull or fault.DiskFailed if the host's disk is the
+// cause, otherwise fault.PauseFailed.
 func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMemory bool, reason string) error {
 	c.mu.Lock()
-	s, p, mine, err := c.meetLocked(id, toPause, generation, running)
-	keeping := err == nil && mine && s.state == running
-	if keeping {
+	s, t, owner, err := c.requestTransitionLocked(id, journal.Pausing, generation, running)
+	saving := err == nil && owner && s.state == running
+	if saving {
 		s.state, s.reason = pausing, reason
 	}
 	c.mu.Unlock()
 	switch {
 	case err != nil:
 		return err
-	case keeping:
-		c.pass(ctx, s, p, keepTime, func(ctx context.Context) error { return c.pause(ctx, s, generation, withMemory, reason) })
-	case mine:
-		c.pass(ctx, s, p, keepTime, func(context.Context) error { return c.noted(s) })
+	case saving:
+		c.runTransition(ctx, s, t, saveTimeout, func(ctx context.Context) error { return c.pause(ctx, s, generation, withMemory, reason) })
+	case owner:
+		c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return c.recordGeneration(s) })
 	}
-	return p.wait(ctx)
+	return t.wait(ctx)
 }
 
-func (c *Cubelet) pause(ctx context.Context, s *instance, generation int64, withMemory bool, reason string) error {
-	s.life.Lock()
-	err := c.rest(ctx, s, generation, withMemory)
+func (c *Cubelet) pause(ctx context.Context, s *Instance, generation int64, withMemory bool, reason string) error {
+	s.opMu.Lock()
+	err := c.saveAndPause(ctx, s, generation, withMemory)
 	if err != nil {
-		err = c.goOn(ctx, s, generation, voided(ctx, fault.CannotKeep, s, orDiskFault(err)))
+		err = c.revertToRunning(ctx, s, generation, transitionError(ctx, fault.CannotKeep, s, savedstate.OrDiskFault(err)))
 	}
-	s.life.Unlock()
+	s.opMu.Unlock()
 	if err != nil {
 		return err
 	}
 	c.log.InfoContext(ctx, "sandbox paused", slog.String("sandbox_id", s.id), slog.Int64("generation", generation), slog.String("reason", reason))
-	c.settleDown(s)
+	c.releasePaused(s)
 	return nil
 }
 
-// rest keeps s, and then s is paused: the journal's word decides. The caller
-// has its life.
-func (c *Cubelet) rest(ctx context.Context, s *instance, generation int64, withMemory bool) error {
-	if err := c.step(s, func(e *entry) { e.Phase = toPause }); err != nil {
+// saveAndPause writes the saved state of s and marks it paused. The journal write that names the
+// saved state is the commit point. The caller holds s.opMu.
+func (c *Cubelet) saveAndPause(ctx context.Context, s *Instance, generation int64, withMemory bool) error {
+	if err := c.updateStatus(s, func(e *journal.Status) { e.Phase = journal.Pausing }); err != nil {
 		return err
 	}
 	if err := point(ctx, "cubelet.pause.journal"); err != nil {
 		return err
 	}
-	k, err := c.keep(ctx, s, c.keptPath(s, generation), withMemory)
+	k, err := c.saveState(ctx, s, savedstate.Path(c.boxDir(s), generation), withMemory)
 	if err != nil {
 		return err
 	}
 	if err := point(ctx, "cubelet.pause.kept"); err != nil {
 		return err
 	}
-	// What the guest answers from here on counts for nothing: its callers go.
-	if err := c.step(s, func(e *entry) { e.Phase, e.Kept = atRest, &k }); err != nil {
+	// Anything the guest does after this point is discarded, and calls to it are canceled.
+	if err := c.updateStatus(s, func(e *journal.Status) { e.Phase, e.Saved = journal.Paused, &k }); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.ending {
+	if s.removing {
 		return errDeleted
 	}
 	s.state = paused
-	s.still()
+	s.cancelAlive()
 	return nil
 }
 
-// step writes a change of the entry of s, which holds once it is written. A
-// sandbox that is being removed has no more steps.
-func (c *Cubelet) step(s *instance, change func(*entry)) error {
-	c.mu.Lock()
-	e, ending := s.entry, s.ending
-	c.mu.Unlock()
-	if ending {
-		return errDeleted
-	}
-	change(&e)
-	if err := c.journal.put(e); err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s.entry = e
-	return nil
-}
-
-// goOn has s run as before, after a passage that failed because of why. One
-// that is being removed is left as it is.
-func (c *Cubelet) goOn(ctx context.Context, s *instance, generation int64, why error) error {
-	errs := []error{why}
-	err := c.step(s, func(e *entry) { e.Phase, e.Kept, e.Failed = "", nil, failed(generation, why) })
+// revertToRunning thaws s and records the failure of its transition. It does nothing if s is being
+// removed.
+func (c *Cubelet) revertToRunning(ctx context.Context, s *Instance, generation int64, cause error) error {
+	errs := []error{cause}
+	err := c.updateStatus(s, func(e *journal.Status) { e.Phase, e.Saved, e.Failed = "", nil, journal.NewFailure(generation, cause) })
 	if errors.Is(err, errDeleted) {
-		return why
+		return cause
 	}
 	if err != nil {
-		// The journal's last word is that it was about to change: whoever reads
-		// that while the sandbox runs has it go on, too.
+		// The journal still shows the transition in progress. Recovery reverts that too if the
+		// sandbox is alive.
 		c.mu.Lock()
-		s.entry.Phase, s.entry.Kept, s.entry.Failed = "", nil, failed(generation, why)
+		s.status.Phase, s.status.Saved, s.status.Failed = "", nil, journal.NewFailure(generation, cause)
 		c.mu.Unlock()
 	}
-	errs = append(errs, err, c.thaw(ctx, s), c.dropKept(s, ""))
+	errs = append(errs, err, c.thaw(ctx, s), savedstate.Prune(c.boxDir(s), ""))
 	c.mu.Lock()
-	if !s.ending {
+	if !s.removing {
 		s.state, s.reason = running, ""
 	}
-	dead := !s.ending && !s.entry.Kernel.Alive()
+	dead := !s.removing && !s.status.Kernel.Alive()
 	c.mu.Unlock()
 	if dead {
-		c.work.Go(func() { c.died(s) }) // it takes the life that the caller has
+		c.wg.Go(func() { c.handleExit(s) }) // needs s.opMu, which the caller holds
 	}
 	return errors.Join(errs...)
 }
 
-// settleDown gives back what a kept sandbox had, behind whoever waits when it
-// takes long.
-func (c *Cubelet) settleDown(s *instance) {
+// releasePaused releases the resources of a paused sandbox. If that takes longer than
+// cleanupTimeout, it continues in the background.
+func (c *Cubelet) releasePaused(s *Instance) {
 	done := make(chan struct{})
-	c.work.Go(func() {
+	c.wg.Go(func() {
 		defer close(done)
-		c.persist(s, "giving back a paused sandbox's resources failed", func(ctx context.Context) error {
+		c.retry(s, "failed to release the resources of a paused sandbox", func(ctx context.Context) error {
 			if err := c.release(ctx, s); err != nil {
 				return err
 			}
-			s.life.Lock()
-			defer s.life.Unlock()
+			s.opMu.Lock()
+			defer s.opMu.Unlock()
 			c.mu.Lock()
-			k := s.entry.Kept
+			k := s.status.Saved
 			c.mu.Unlock()
-			err := c.step(s, func(e *entry) { e.Kernel = runtime.Process{} })
+			err := c.updateStatus(s, func(e *journal.Status) { e.Kernel = runtime.Process{} })
 			if errors.Is(err, errDeleted) {
-				return nil // the journal is being removed
+				return nil // the journal entry is being removed
 			}
-			return errors.Join(err, c.dropKept(s, k.Dir))
+			return errors.Join(err, savedstate.Prune(c.boxDir(s), k.Dir))
 		})
-		c.tellSoon()
+		c.heartbeatSoon()
 	})
-	soon(done)
+	awaitCleanup(done)
 }

@@ -14,11 +14,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 )
 
-// quotaFile keeps the quota, so that the host follows it while it waits for a
-// master.
+// quotaFile stores the quota, so that it applies after a restart before the master responds.
 func (c *Cubelet) quotaFile() string { return filepath.Join(c.dir, "quota.json") }
 
-// openQuota follows the quota that was told to an earlier process.
+// openQuota applies the quota that an earlier process stored.
 func (c *Cubelet) openQuota() error {
 	b, err := os.ReadFile(c.quotaFile())
 	switch {
@@ -27,21 +26,21 @@ func (c *Cubelet) openQuota() error {
 		return fault.Wrap(fault.DataDir, err, "quota")
 	default:
 		if err := json.Unmarshal(b, &c.quota); err != nil {
-			return fault.New(fault.DataDir, "%s is no quota: remove it, and the master tells it anew", c.quotaFile())
+			return fault.New(fault.DataDir, "%s is not a valid quota file: remove it, and the master will send the quota again", c.quotaFile())
 		}
 	}
-	c.followLocked()
+	c.applyQuotaLocked()
 	return nil
 }
 
-// followLocked takes the quota as what the host lets sandboxes have. What they
-// have already stays, also when it is more.
-func (c *Cubelet) followLocked() {
-	c.room, c.createLimit = c.quota.Over(c.own, int64(c.cfg.Cubelet.CreateConcurrency))
+// applyQuotaLocked recomputes the admission limits. Existing sandboxes stay even if they exceed
+// them.
+func (c *Cubelet) applyQuotaLocked() {
+	c.allocatable, c.createLimit = c.quota.Over(c.defaultAllocatable, int64(c.cfg.Cubelet.CreateConcurrency))
 }
 
-// follow takes a quota from the master, once it is on disk.
-func (c *Cubelet) follow(ctx context.Context, q host.Quota) {
+// updateQuota stores a quota from the master and then applies it.
+func (c *Cubelet) updateQuota(ctx context.Context, q host.Quota) {
 	c.mu.Lock()
 	known := reflect.DeepEqual(q, c.quota)
 	c.mu.Unlock()
@@ -53,14 +52,14 @@ func (c *Cubelet) follow(ctx context.Context, q host.Quota) {
 		err = durable.Replace(c.quotaFile(), b)
 	}
 	if err != nil {
-		c.log.ErrorContext(ctx, "a quota cannot be kept and is not followed", slog.Int64("quota_revision", q.Revision), slog.String("error", err.Error()))
+		c.log.ErrorContext(ctx, "failed to store the quota; keeping the previous one", slog.Int64("quota_revision", q.Revision), slog.String("error", err.Error()))
 		return
 	}
 	c.mu.Lock()
 	c.quota = q
-	c.followLocked()
-	c.countLocked()
+	c.applyQuotaLocked()
+	c.bumpRevisionLocked()
 	c.mu.Unlock()
-	c.log.InfoContext(ctx, "the host follows another quota", slog.Int64("quota_revision", q.Revision))
-	c.tellSoon()
+	c.log.InfoContext(ctx, "applied a new quota", slog.Int64("quota_revision", q.Revision))
+	c.heartbeatSoon()
 }

@@ -78,14 +78,14 @@ func failingProbes(slack time.Duration) map[string]failingProbe {
 	hasty := func() *hostpb.Probe { p := few(); p.TryTimeoutMs = slack.Milliseconds(); return p }
 	delayed := func(p *hostpb.Probe) *hostpb.Probe { p.InitialDelayMs = slack.Milliseconds(); return p }
 	return map[string]failingProbe{
-		"nobody listens":    {[]string{"probe", "sleep", "1000"}, tcp(few(), 8081), []string{"probe tcp :8081", "3 failures in a row", "3 tries", "last answer: connection refused", "its program runs"}},
-		"in time":           {[]string{"probe", "answer", ":8080", "1000000"}, httpGet(asks(slack), "/health"), []string{"probe http GET :8080/health", "no success within " + slack.String(), `last answer: 503 "starting"`, `its program runs, its last output: "warming up"`}},
-		"a long answer":     {[]string{"probe", "answer", ":8080", "0"}, httpGet(delayed(few()), "/asked"), []string{`last answer: 403 "no no`}},
-		"no answer":         {[]string{"probe", "answer", ":8080", "0"}, httpGet(delayed(hasty()), "/silent"), []string{"last answer: no answer in time"}},
-		"it ended":          {[]string{"probe", "exit", "7"}, tcp(delayed(few()), 8080), []string{"its program ended, exit status 7"}},
-		"exec":              {nil, command(few(), "probe", "nonsense"), []string{"probe exec probe nonsense", `exit status 1, its last output: "no such probe: \"nonsense\""`, "the template starts no program"}},
-		"exec of nothing":   {nil, command(few(), "/no/such"), []string{"last answer:", "/no/such"}},
-		"exec without end":  {nil, command(hasty(), "probe", "sleep", "1000"), []string{"last answer: no end in time"}},
+		"nobody listens":    {[]string{"probe", "sleep", "1000"}, tcp(few(), 8081), []string{"probe tcp :8081", "3 failures in a row", "3 attempts", "last result: connection refused", "the start command is running"}},
+		"in time":           {[]string{"probe", "answer", ":8080", "1000000"}, httpGet(asks(slack), "/health"), []string{"probe http GET :8080/health", "no success within " + slack.String(), `last result: 503 "starting"`, `the start command is running, last output: "warming up"`}},
+		"a long answer":     {[]string{"probe", "answer", ":8080", "0"}, httpGet(delayed(few()), "/asked"), []string{`last result: 403 "no no`}},
+		"no answer":         {[]string{"probe", "answer", ":8080", "0"}, httpGet(delayed(hasty()), "/silent"), []string{"last result: timed out"}},
+		"it ended":          {[]string{"probe", "exit", "7"}, tcp(delayed(few()), 8080), []string{"the start command ended with exit status 7"}},
+		"exec":              {nil, command(few(), "probe", "nonsense"), []string{"probe exec probe nonsense", `exit status 1, last output: "no such probe: \"nonsense\""`, "the template has no start command"}},
+		"exec of nothing":   {nil, command(few(), "/no/such"), []string{"last result:", "/no/such"}},
+		"exec without end":  {nil, command(hasty(), "probe", "sleep", "1000"), []string{"last result: timed out"}},
 		"delay past itself": {nil, func() *hostpb.Probe { p := tcp(asks(100*time.Millisecond), 1); p.InitialDelayMs = 200; return p }(), []string{"no success within 300ms"}},
 	}
 }

@@ -15,32 +15,31 @@ import (
 )
 
 const (
-	// revisionBlock is how many counts are reserved on disk at once: counting
-	// itself writes nothing.
+	// revisionBlock is how many revisions are reserved on disk at once, so that an increment needs
+	// no write.
 	revisionBlock = 1 << 24
-	// revisionSpare is what must be left of a block for a create to be admitted.
-	// Ends need counts too, and cannot be refused.
+	// revisionSpare is how many reserved revisions must remain for admission to succeed. Deletes and
+	// exits also need revisions and cannot be rejected.
 	revisionSpare = 1 << 20
 )
 
-// counter counts what the host admits and lets go. It never goes back: on disk
-// is a number that no count has reached yet, and the next process begins there.
-// Cubelet.mu guards next and limit.
-type counter struct {
+// revisionCounter orders the host's usage reports. It never decreases, even across restarts: the
+// file holds a limit that no revision has reached, and the next process starts there. Cubelet.mu
+// guards next and limit.
+type revisionCounter struct {
 	path        string
 	next, limit int64
 }
 
-// openCounter continues the count of the process before. A new data directory
-// begins at the present microsecond: a host that lost its directory goes on
-// above what it counted before.
-func openCounter(path string) (counter, error) {
-	k := counter{path: path, next: time.Now().UnixMicro()}
+// openRevisionCounter continues from the stored limit. Without a file it starts at the current time
+// in microseconds, so a host that lost its data directory still exceeds its earlier revisions.
+func openRevisionCounter(path string) (revisionCounter, error) {
+	k := revisionCounter{path: path, next: time.Now().UnixMicro()}
 	b, err := os.ReadFile(path)
 	switch {
 	case err == nil:
 		if k.next, err = strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err != nil || k.next < 0 || k.next > 1<<62 {
-			return k, fault.New(fault.DataDir, "%s holds no number: remove it, and the count begins anew", path)
+			return k, fault.New(fault.DataDir, "%s does not contain a valid revision number: remove it to reset the counter", path)
 		}
 	case !errors.Is(err, os.ErrNotExist):
 		return k, fault.Wrap(fault.DataDir, err, "revision")
@@ -53,59 +52,49 @@ func openCounter(path string) (counter, error) {
 	return k, nil
 }
 
-func (k *counter) reserve(limit int64) error {
+func (k *revisionCounter) reserve(limit int64) error {
 	if err := durable.Replace(k.path, fmt.Appendln(nil, limit)); err != nil {
 		return fault.Wrap(fault.DataDir, err, "revision")
 	}
 	return nil
 }
 
-// spent reports that only ends may be counted until more is reserved.
-func (k *counter) spent() bool { return k.limit-k.next < revisionSpare }
+// exhausted reports whether the remaining revisions are needed for deletes and exits.
+func (k *revisionCounter) exhausted() bool { return k.limit-k.next < revisionSpare }
 
-// reserveRevisions has counts ready long before they are needed.
+// reserveRevisions reserves a new block once half of the current one is used.
 func (c *Cubelet) reserveRevisions() {
 	c.mu.Lock()
-	next, limit := c.count.next, c.count.limit
+	next, limit := c.revision.next, c.revision.limit
 	c.mu.Unlock()
 	if limit-next > revisionBlock/2 {
 		return
 	}
-	if err := c.count.reserve(next + revisionBlock); err != nil {
-		c.log.ErrorContext(c.base, "revisions cannot be reserved", slog.String("error", err.Error()))
+	if err := c.revision.reserve(next + revisionBlock); err != nil {
+		c.log.ErrorContext(c.baseCtx, "failed to reserve revision numbers", slog.String("error", err.Error()))
 		return
 	}
 	c.mu.Lock()
-	c.count.limit = next + revisionBlock
+	c.revision.limit = next + revisionBlock
 	c.mu.Unlock()
 }
 
-// countLocked notes that what the host holds has changed.
-func (c *Cubelet) countLocked() { c.count.next++ }
+// bumpRevisionLocked records that the host's usage has changed.
+func (c *Cubelet) bumpRevisionLocked() { c.revision.next++ }
 
-// truth is what the host holds now.
-func (c *Cubelet) truth() *hostpb.HostTruth {
+// Usage returns the host's current allocation, with its revision.
+func (c *Cubelet) Usage() *hostpb.HostTruth {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.truthLocked()
+	return c.usageLocked()
 }
 
-func (c *Cubelet) truthLocked() *hostpb.HostTruth {
-	t := &hostpb.HostTruth{Revision: c.count.next, Allocated: wireResources(c.usedLocked()), Allocatable: wireResources(c.room), Creating: int32(c.creatingLocked())}
-	for _, s := range c.live {
-		if s.charged {
+func (c *Cubelet) usageLocked() *hostpb.HostTruth {
+	t := &hostpb.HostTruth{Revision: c.revision.next, Allocated: protoResources(c.usedLocked()), Allocatable: protoResources(c.allocatable), Creating: int32(c.creatingLocked())}
+	for _, s := range c.sandboxes {
+		if s.reserved {
 			t.Sandboxes++
 		}
 	}
 	return t
-}
-
-// creatingLocked is how many creates are under way.
-func (c *Cubelet) creatingLocked() (n int64) {
-	for _, s := range c.live {
-		if s.state == starting {
-			n++
-		}
-	}
-	return n
 }

@@ -4,144 +4,145 @@ import (
 	"context"
 	"path/filepath"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// Rollback gives a sandbox, which runs or is paused, the state of a snapshot
-// under the same id. What can be refused is refused first, and then it runs, or
-// is kept, as before. From then on it is kept with the snapshot's state, and
-// resumed: when that fails it stays paused with it. fault.CannotRollBack says
-// either.
+// Rollback restores a running or paused sandbox to a snapshot, under the same ID. It first
+// validates the request and installs the snapshot as the sandbox's saved state; a failure up to
+// there leaves the sandbox as it was. It then resumes the sandbox; a failure there leaves it paused
+// with the snapshot's state. Both are fault.RollbackFailed.
 func (c *Cubelet) Rollback(ctx context.Context, id, snapshotID string, generation int64) error {
 	c.mu.Lock()
-	s, p, mine, err := c.meetLocked(id, toSnapshot, generation, running, paused)
+	s, t, owner, err := c.requestTransitionLocked(id, journal.RollingBack, generation, running, paused)
 	var k *snapshot
-	was := running
-	if err == nil && mine {
-		was = s.state
-		if k, err = c.backLocked(s, snapshotID); err != nil {
-			c.unmeetLocked(s, p)
+	previous := running
+	if err == nil && owner {
+		previous = s.state
+		if k, err = c.prepareRollbackLocked(s, snapshotID); err != nil {
+			c.cancelTransitionLocked(s, t)
 		}
 	}
 	c.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	if mine {
-		c.pass(ctx, s, p, keepTime+c.cfg.Cubelet.StartTimeout+s.entry.Probe.Limit(), func(ctx context.Context) error { return c.rollBack(ctx, s, k, was) })
+	if owner {
+		c.runTransition(ctx, s, t, saveTimeout+c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(ctx context.Context) error { return c.rollBack(ctx, s, k, previous) })
 	}
-	return p.wait(ctx)
+	return t.wait(ctx)
 }
 
-// backLocked holds the snapshot that s is to go back to.
-func (c *Cubelet) backLocked(s *instance, snapshotID string) (*snapshot, error) {
+// prepareRollbackLocked validates a rollback, marks s as rolling back and takes a reference to the
+// snapshot.
+func (c *Cubelet) prepareRollbackLocked(s *Instance, snapshotID string) (*snapshot, error) {
 	if snapshotID == "" {
-		return nil, fault.New(fault.InvalidInput, "sandbox %s: no snapshot is named", s.id)
+		return nil, fault.New(fault.InvalidInput, "sandbox %s: a snapshot ID is required", s.id)
 	}
-	e := s.entry
+	e := s.entry()
 	e.Snapshot = snapshotID
-	if err := c.offers(e); err != nil {
+	if err := c.checkDriver(e); err != nil {
 		return nil, err
 	}
-	if _, err := c.originLocked(e); err != nil {
+	if _, err := c.restoreSourceLocked(e); err != nil {
 		return nil, err
 	}
-	if s.state == paused && s.charged {
-		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is being paused still", s.id)
+	if s.state == paused && s.reserved {
+		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is still being paused", s.id)
 	}
 	s.state = rollingBack
-	k := c.snaps[snapshotID]
+	k := c.snapshots[snapshotID]
 	k.refs++
 	return k, nil
 }
 
-func (c *Cubelet) rollBack(ctx context.Context, s *instance, k *snapshot, was state) error {
-	s.life.Lock()
-	err := c.giveUp(ctx, s, k)
+func (c *Cubelet) rollBack(ctx context.Context, s *Instance, k *snapshot, previous state) error {
+	s.opMu.Lock()
+	err := c.installSnapshot(ctx, s, k)
 	if err != nil {
-		err = voided(ctx, fault.CannotRollBack, s, err)
-		if was == running {
-			err = c.goOn(ctx, s, s.entry.Generation, err)
+		err = transitionError(ctx, fault.CannotRollBack, s, err)
+		if previous == running {
+			err = c.revertToRunning(ctx, s, s.status.Generation, err)
 		} else {
-			err = c.stayKept(s, err)
+			err = c.stayPaused(s, err)
 		}
 	}
-	s.life.Unlock()
+	s.opMu.Unlock()
 	if err == nil {
 		err = point(ctx, "cubelet.rollback.given")
 	}
 	c.mu.Lock()
 	c.unrefLocked(k)
-	if s.state != rollingBack { // it goes on, or is being removed
+	if s.state != rollingBack { // reverted, or being removed
 		c.mu.Unlock()
-		return voided(ctx, fault.CannotRollBack, s, err)
+		return transitionError(ctx, fault.CannotRollBack, s, err)
 	}
-	// What s has of the host is its next life's, and nobody else's.
-	var n *instance
-	s.charged = false
+	// Pass the reservation to the next generation without releasing the lock.
+	var n *Instance
+	s.reserved = false
 	if err == nil {
-		n, err = c.nextLocked(s, toSnapshot, s.entry.Generation)
+		n, err = c.admitNextLocked(s, journal.RollingBack, s.status.Generation)
 	}
 	if err != nil {
-		err = fault.Wrap(fault.CannotRollBack, err, "sandbox %s is paused, with the state of snapshot %s", s.id, k.ID)
-		s.charged = was == running
-		s.state, s.entry.Phase, s.entry.Failed = paused, atRest, failed(s.entry.Generation, err)
+		err = fault.Wrap(fault.CannotRollBack, err, "sandbox %s is paused with the state of snapshot %s", s.id, k.ID)
+		s.reserved = previous == running
+		s.state, s.status.Phase, s.status.Failed = paused, journal.Paused, journal.NewFailure(s.status.Generation, err)
 		c.mu.Unlock()
-		c.settleDown(s)
+		c.releasePaused(s)
 		return err
 	}
 	ctx, n.abort = context.WithCancelCause(ctx)
 	c.mu.Unlock()
-	if was == running && !c.persist(s, "ending a sandbox that goes back failed", func(ctx context.Context) error { return c.release(ctx, s) }) {
-		close(n.made)
+	if previous == running && !c.retry(s, "failed to stop a sandbox for a rollback", func(ctx context.Context) error { return c.release(ctx, s) }) {
+		close(n.started)
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
 	return c.resume(ctx, s, n, fault.CannotRollBack)
 }
 
-// giveUp puts the snapshot's state into the place of that of s: from the
-// journal's word on s is kept with it, and its processes count for nothing.
-func (c *Cubelet) giveUp(ctx context.Context, s *instance, k *snapshot) error {
-	if err := c.step(s, func(e *entry) { e.Phase = toSnapshot }); err != nil {
+// installSnapshot makes the snapshot the saved state of s. The last journal write is the commit
+// point, after which the sandbox's processes are discarded.
+func (c *Cubelet) installSnapshot(ctx context.Context, s *Instance, k *snapshot) error {
+	if err := c.updateStatus(s, func(e *journal.Status) { e.Phase = journal.RollingBack }); err != nil {
 		return err
 	}
 	if err := point(ctx, "cubelet.rollback.journal"); err != nil {
 		return err
 	}
-	path := c.keptPath(s, s.entry.Generation)
-	err := share(c.snapshotPath(k.ID), path)
+	path := savedstate.Path(c.boxDir(s), s.status.Generation)
+	err := savedstate.Link(c.snapshotPath(k.ID), path)
 	if err == nil {
-		err = syncTree(path)
+		err = savedstate.SyncTree(path)
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "state of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDir, err, "saved state of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.rollback.kept"); err != nil {
 		return err
 	}
-	has := k.kept
-	has.Dir = filepath.Base(path)
-	if err := c.step(s, func(e *entry) { e.Kept = &has }); err != nil {
+	saved := k.State
+	saved.Dir = filepath.Base(path)
+	if err := c.updateStatus(s, func(e *journal.Status) { e.Saved = &saved }); err != nil {
 		return err
 	}
-	s.still()
+	s.cancelAlive()
 	return nil
 }
 
-// stayKept has s be paused as before, after a rollback that failed because of
-// why.
-func (c *Cubelet) stayKept(s *instance, why error) error {
-	generation := s.entry.Generation
-	if err := c.step(s, func(e *entry) { e.Phase, e.Failed = atRest, failed(generation, why) }); err == nil {
-		err = c.dropKept(s, s.entry.Kept.Dir)
+// stayPaused returns s to the paused state after a failed rollback.
+func (c *Cubelet) stayPaused(s *Instance, cause error) error {
+	generation := s.status.Generation
+	if err := c.updateStatus(s, func(e *journal.Status) { e.Phase, e.Failed = journal.Paused, journal.NewFailure(generation, cause) }); err == nil {
+		err = savedstate.Prune(c.boxDir(s), s.status.Saved.Dir)
 		if err != nil {
-			c.log.WarnContext(c.base, "state is left until the sandbox's next life", "sandbox_id", s.id, "error", err.Error())
+			c.log.WarnContext(c.baseCtx, "failed to remove old saved state; the next transition will retry", "sandbox_id", s.id, "error", err.Error())
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !s.ending {
+	if !s.removing {
 		s.state = paused
 	}
-	return why
+	return cause
 }

@@ -14,146 +14,155 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/hostpolicy"
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
-// snapshot is the state of a sandbox at one moment that others can begin with,
-// and the sandbox itself go back to. It outlives the sandbox.
+// snapshot is saved state that new sandboxes can start from and its sandbox can roll back to. It
+// outlives the sandbox. The exported fields are stored in its metadata file.
 type snapshot struct {
-	kept
-	ID         string         `json:"id"`
-	SandboxID  string         `json:"sandbox_id"`
-	TemplateID string         `json:"template_id"`
-	ArtifactID string         `json:"artifact_id"`
-	Driver     string         `json:"driver"`
-	Resources  host.Resources `json:"resources"` // what one that begins with it needs at least
-	Writable   int64          `json:"writable_bytes"`
-	CreatedAt  time.Time      `json:"created_at"`
-	Privileges *privileges    `json:"privileges,omitempty"`
-	HostMounts []hostMount    `json:"host_mounts,omitempty"`
+	savedstate.State
+	ID         string                 `json:"id"`
+	SandboxID  string                 `json:"sandbox_id"`
+	TemplateID string                 `json:"template_id"`
+	ArtifactID string                 `json:"artifact_id"`
+	Driver     string                 `json:"driver"`
+	Resources  host.Resources         `json:"resources"` // minimum for a sandbox that starts from it
+	Writable   int64                  `json:"writable_bytes"`
+	CreatedAt  time.Time              `json:"created_at"`
+	Privileges *hostpolicy.Privileges `json:"privileges,omitempty"`
+	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 
 	// Guarded by Cubelet.mu.
-	refs  int           // sandboxes that start with it
-	gone  bool          // it is removed once there are none
-	made  chan struct{} // closed when it is there, or was not made
-	over  chan struct{} // closed when nothing of it is left
-	wrong error         // why it was not made
+	refs    int           // creates and rollbacks that are reading it
+	deleted bool          // remove the files once refs is 0
+	done    chan struct{} // closed when the save has succeeded or failed
+	removed chan struct{} // closed when the removal is complete
+	err     error         // why the save failed
 }
 
-var snapshotID = regexp.MustCompile(`^snap-[0-9a-f]{24}$`)
+var snapshotIDPattern = regexp.MustCompile(`^snap-[0-9a-f]{24}$`)
 
 func (c *Cubelet) snapshotPath(id string) string { return filepath.Join(c.dir, "snapshots", id) }
 
 func newSnapshot() *snapshot {
-	return &snapshot{made: make(chan struct{}), over: make(chan struct{})}
+	return &snapshot{done: make(chan struct{}), removed: make(chan struct{})}
 }
 
-// whole reports whether it can be begun with.
-func (k *snapshot) whole() bool {
+// ready reports whether a sandbox can start from k.
+func (k *snapshot) ready() bool {
 	select {
-	case <-k.made:
-		return k.wrong == nil && !k.gone
+	case <-k.done:
+		return k.err == nil && !k.deleted
 	default:
 		return false
 	}
 }
 
-// Snapshot keeps the state of a sandbox beside it. A running one stands still
-// meanwhile. The same call again joins the first, or answers what it made.
-func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory bool) (*snapshot, error) {
-	if !snapshotID.MatchString(id) {
-		return nil, fault.New(fault.InvalidInput, "%q is no snapshot's id", id)
+// Snapshot saves a copy of a sandbox's state. A running sandbox is frozen while it is saved. A
+// retry joins the first call or returns the existing snapshot.
+func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory bool) (*hostpb.Snapshot, error) {
+	if !snapshotIDPattern.MatchString(id) {
+		return nil, fault.New(fault.InvalidInput, "%q is not a valid snapshot ID", id)
 	}
 	c.mu.Lock()
-	k, known := c.snaps[id]
-	s, there := c.live[sandboxID]
+	k, known := c.snapshots[id]
+	s, exists := c.sandboxes[sandboxID]
 	var err error
 	switch {
 	case known && (k.SandboxID != sandboxID || k.WithMemory != withMemory):
-		err = fault.New(fault.Exists, "snapshot %s, of another request", id)
-	case known && k.gone:
+		err = fault.New(fault.Exists, "snapshot %s was created by a different request", id)
+	case known && k.deleted:
 		err = fault.New(fault.SnapshotNotReady, "snapshot %s is being deleted", id)
 	case known:
 	case c.closing:
-		err = fault.New(fault.HostUnreachable, "host %s stops", c.cfg.Cubelet.NodeID)
-	case !there:
+		err = fault.New(fault.HostUnreachable, "host %s is shutting down", c.cfg.Cubelet.NodeID)
+	case !exists:
 		err = fault.New(fault.SandboxNotFound, "sandbox %q on host %s", sandboxID, c.cfg.Cubelet.NodeID)
-	case s.ending || s.state == exited:
+	case s.removing || s.state == exited:
 		err = fault.New(fault.SandboxGone, "sandbox %s is %s: %s", s.id, s.state, s.reason)
 	case s.state != running && s.state != paused:
 		err = fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, s.state)
-	case s.state == paused && withMemory && !s.entry.Kept.WithMemory:
-		err = fault.New(fault.Unsupported, "sandbox %s is kept without its memory", s.id)
+	case s.state == paused && withMemory && !s.status.Saved.WithMemory:
+		err = fault.New(fault.Unsupported, "sandbox %s was paused without its memory", s.id)
 	default:
 		k = newSnapshot()
-		k.ID, k.SandboxID, k.TemplateID, k.ArtifactID, k.WithMemory = id, s.id, s.entry.TemplateID, s.entry.ArtifactID, withMemory
-		k.Resources, k.Writable, k.CreatedAt = s.entry.Resources, s.entry.Writable, time.Now().UTC()
-		k.Privileges, k.HostMounts, k.Driver = s.entry.Privileges, s.entry.HostMounts, s.entry.Driver
-		c.snaps[id] = k
+		k.ID, k.SandboxID, k.TemplateID, k.ArtifactID, k.WithMemory = id, s.id, s.spec.TemplateID, s.spec.ArtifactID, withMemory
+		k.Resources, k.Writable, k.CreatedAt = s.spec.Resources, s.spec.Writable, time.Now().UTC()
+		k.Privileges, k.HostMounts, k.Driver = s.spec.Privileges, s.spec.HostMounts, s.spec.Driver
+		c.snapshots[id] = k
 	}
 	c.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	if !known {
-		c.work.Go(func() { c.takeSnapshot(ctx, s, k) })
+		c.wg.Go(func() { c.takeSnapshot(ctx, s, k) })
 	}
 	select {
-	case <-k.made:
-		return k, k.wrong
+	case <-k.done:
+		if k.err != nil {
+			return nil, k.err
+		}
+		return k.describe(), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// takeSnapshot makes k of s. It goes on when the caller leaves, and ends with
-// the sandbox.
-func (c *Cubelet) takeSnapshot(ctx context.Context, s *instance, k *snapshot) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), keepTime)
+// takeSnapshot saves s as k and publishes the result. It continues if the caller leaves, and fails
+// if the sandbox stops.
+func (c *Cubelet) takeSnapshot(ctx context.Context, s *Instance, k *snapshot) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
-	unhook := context.AfterFunc(c.base, cancel)
-	defer unhook()
-	made := *k // what others look at changes under the lock alone
-	err := orDiskFault(c.keepSnapshot(ctx, s, &made))
+	stopAfter := context.AfterFunc(c.baseCtx, cancel)
+	defer stopAfter()
+	draft := *k // work on a copy: k may change only under c.mu
+	err := savedstate.OrDiskFault(c.writeSnapshot(ctx, s, &draft))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer close(k.made)
+	defer close(k.done)
 	if err == nil {
-		k.kept = made.kept
-		c.countLocked()
-		c.tellSoon()
+		k.State = draft.State
+		c.bumpRevisionLocked()
+		c.heartbeatSoon()
 		return
 	}
 	if !errors.Is(err, fault.DiskFull) && !errors.Is(err, fault.Unsupported) && !errors.Is(err, fault.SandboxGone) {
 		err = fault.Wrap(fault.SnapshotFailed, err, "snapshot %s of sandbox %s", k.ID, s.id)
 	}
-	k.wrong = err
-	delete(c.snaps, k.ID)
-	close(k.over)
-	c.log.WarnContext(ctx, "snapshot was not made", slog.String("snapshot_id", k.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	k.err = err
+	delete(c.snapshots, k.ID)
+	close(k.removed)
+	c.log.WarnContext(ctx, "failed to create snapshot", slog.String("snapshot_id", k.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 }
 
-func (c *Cubelet) keepSnapshot(ctx context.Context, s *instance, k *snapshot) error {
-	s.life.Lock()
-	defer s.life.Unlock()
+func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, k *snapshot) error {
+	s.opMu.Lock()
+	defer s.opMu.Unlock()
 	c.mu.Lock()
-	is, e, ending := s.state, s.entry, s.ending || s.next != nil
+	current, e, removing := s.state, s.entry(), s.removing || s.next != nil
 	c.mu.Unlock()
 	path := c.snapshotPath(k.ID)
 	switch {
-	case ending:
-		return fault.New(fault.SandboxGone, "sandbox %s went on to another life", s.id)
-	case is == paused:
-		return c.snapshotOfKept(k, filepath.Join(c.journal.path(s.box.ID), e.Kept.Dir), path, *e.Kept)
-	case is != running:
-		return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, is)
+	case removing:
+		return fault.New(fault.SandboxGone, "sandbox %s has moved to a newer generation or is being deleted", s.id)
+	case current == paused:
+		return c.snapshotPaused(k, filepath.Join(c.boxDir(s), e.Saved.Dir), path, *e.Saved)
+	case current != running:
+		return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, current)
 	}
-	ctx, cancel := s.during(ctx)
+	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
-	err := c.keepAs(ctx, s, k, path)
-	if late := c.thaw(ctx, s); late != nil {
-		err = errors.Join(err, late)
+	err := c.snapshotRunning(ctx, s, k, path)
+	if thawErr := c.thaw(ctx, s); thawErr != nil {
+		err = errors.Join(err, thawErr)
 	}
 	if err == nil {
 		err = point(ctx, "cubelet.snapshot.confirm")
@@ -164,17 +173,16 @@ func (c *Cubelet) keepSnapshot(ctx context.Context, s *instance, k *snapshot) er
 	return err
 }
 
-// keepAs keeps the state of s in a draft first, which begins to be a snapshot
-// when its word is in it.
-func (c *Cubelet) keepAs(ctx context.Context, s *instance, k *snapshot, path string) error {
-	draft := path + ".draft" + unfinished
-	got, err := c.keep(ctx, s, draft, k.WithMemory)
+// snapshotRunning saves s to a draft directory and commits it with the snapshot's metadata.
+func (c *Cubelet) snapshotRunning(ctx context.Context, s *Instance, k *snapshot, path string) error {
+	draft := path + ".draft" + savedstate.DraftSuffix
+	got, err := c.saveState(ctx, s, draft, k.WithMemory)
 	if err == nil {
 		err = point(ctx, "cubelet.snapshot.kept")
 	}
 	if err == nil {
 		k.Token, k.Runtime = got.Token, got.Runtime
-		err = c.finish(&k.kept, draft, path, k)
+		err = savedstate.Commit(&k.State, draft, path, k)
 	}
 	if err != nil {
 		err = errors.Join(err, os.RemoveAll(draft))
@@ -182,18 +190,18 @@ func (c *Cubelet) keepAs(ctx context.Context, s *instance, k *snapshot, path str
 	return err
 }
 
-// snapshotOfKept makes a snapshot of a paused sandbox, whose files it shares.
-func (c *Cubelet) snapshotOfKept(k *snapshot, from, path string, has kept) error {
-	draft := path + unfinished
-	err := share(from, draft)
+// snapshotPaused creates a snapshot from hard links to the saved state of a paused sandbox.
+func (c *Cubelet) snapshotPaused(k *snapshot, from, path string, saved savedstate.State) error {
+	draft := path + savedstate.DraftSuffix
+	err := savedstate.Link(from, draft)
 	if err == nil && !k.WithMemory {
-		err = os.RemoveAll(filepath.Join(draft, memoryDir))
+		err = os.RemoveAll(filepath.Join(draft, savedstate.MemoryDir))
 	}
 	if err == nil {
-		if k.Token = has.Token; k.WithMemory {
-			k.Runtime = has.Runtime
+		if k.Token = saved.Token; k.WithMemory {
+			k.Runtime = saved.Runtime
 		}
-		err = c.finish(&k.kept, draft, path, k)
+		err = savedstate.Commit(&k.State, draft, path, k)
 	}
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(draft))
@@ -201,122 +209,122 @@ func (c *Cubelet) snapshotOfKept(k *snapshot, from, path string, has kept) error
 	return nil
 }
 
-// originLocked returns what the sandbox of e begins with; nil: its template.
-func (c *Cubelet) originLocked(e entry) (*origin, error) {
+// restoreSourceLocked returns the snapshot or cached checkpoint that e starts from, or nil for its
+// template.
+func (c *Cubelet) restoreSourceLocked(e journal.Entry) (*restoreSource, error) {
 	if e.Snapshot == "" {
 		return c.cachedStartLocked(e), nil
 	}
-	k, ok := c.snaps[e.Snapshot]
+	k, ok := c.snapshots[e.Snapshot]
 	switch {
 	case !ok:
 		return nil, fault.New(fault.SnapshotNotFound, "snapshot %s on host %s", e.Snapshot, c.cfg.Cubelet.NodeID)
-	case !k.whole():
+	case !k.ready():
 		return nil, fault.New(fault.SnapshotNotReady, "snapshot %s", e.Snapshot)
 	}
-	if err := k.fits(e); err != nil {
+	if err := k.checkCompatible(e); err != nil {
 		return nil, err
 	}
-	return &origin{path: c.snapshotPath(k.ID), memory: k.WithMemory, token: k.Token}, nil
+	return &restoreSource{path: c.snapshotPath(k.ID), memory: k.WithMemory, token: k.Token}, nil
 }
 
-// fits refuses a sandbox that could not have the state of k.
-func (k *snapshot) fits(e entry) error {
+// checkCompatible returns an error if the sandbox e cannot be restored from k.
+func (k *snapshot) checkCompatible(e journal.Entry) error {
 	switch {
 	case k.ArtifactID != e.ArtifactID:
-		return fault.New(fault.InvalidInput, "snapshot %s is over artifact %s, and sandbox %s over %s", k.ID, k.ArtifactID, e.ID, e.ArtifactID)
-	case k.WithMemory && k.Driver != e.Driver: // the disk alone has one format for all
-		return fault.New(fault.InvalidInput, "snapshot %s has memory that only driver %s can restore, and sandbox %s uses %s",
+		return fault.New(fault.InvalidInput, "snapshot %s is based on artifact %s, but sandbox %s uses %s", k.ID, k.ArtifactID, e.ID, e.ArtifactID)
+	case k.WithMemory && k.Driver != e.Driver: // all drivers share the layer format
+		return fault.New(fault.InvalidInput, "snapshot %s has memory that only driver %s can restore, but sandbox %s uses %s",
 			k.ID, k.Driver, e.ID, e.Driver)
 	case !reflect.DeepEqual(k.Privileges, e.Privileges) || !slices.Equal(k.HostMounts, e.HostMounts):
-		return fault.New(fault.InvalidInput, "snapshot %s is of a sandbox with other privileges or directories of the host than sandbox %s", k.ID, e.ID)
+		return fault.New(fault.InvalidInput, "snapshot %s was taken with different privileges or host mounts than sandbox %s has", k.ID, e.ID)
 	case e.Writable < k.Writable || k.WithMemory && e.Resources.MemBytes < k.Resources.MemBytes:
-		return fault.New(fault.InvalidInput, "snapshot %s needs a writable layer of %d MiB and, with its memory, %d MiB of that; sandbox %s has %d and %d",
+		return fault.New(fault.InvalidInput, "snapshot %s requires a writable layer of %d MiB and, if it includes memory, %d MiB of memory; sandbox %s has %d MiB and %d MiB",
 			k.ID, k.Writable>>20, k.Resources.MemBytes>>20, e.ID, e.Writable>>20, e.Resources.MemBytes>>20)
 	}
 	return nil
 }
 
-// begun gives back what s began with.
-func (c *Cubelet) begun(s *instance) {
+// releaseSource drops the reference to the snapshot that s started from, if any.
+func (c *Cubelet) releaseSource(s *Instance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.entry.Snapshot == "" || s.from == nil {
+	if s.spec.Snapshot == "" || s.source == nil {
 		return
 	}
-	if k, ok := c.snaps[s.entry.Snapshot]; ok {
+	if k, ok := c.snapshots[s.spec.Snapshot]; ok {
 		c.unrefLocked(k)
 	}
 }
 
 func (c *Cubelet) unrefLocked(k *snapshot) {
-	if k.refs--; k.refs == 0 && k.gone {
-		c.work.Go(func() { c.eraseSnapshot(k) })
+	if k.refs--; k.refs == 0 && k.deleted {
+		c.wg.Go(func() { c.removeSnapshot(k) })
 	}
 }
 
-// DeleteSnapshot removes a snapshot and returns when nothing of it is left.
-// Sandboxes that start with it do so first. Absent is success.
+// DeleteSnapshot removes a snapshot, waits until its files are gone, and reports whether it
+// existed. Creates and rollbacks that are reading it finish first.
 func (c *Cubelet) DeleteSnapshot(ctx context.Context, id string) (existed bool, err error) {
 	c.mu.Lock()
-	k, ok := c.snaps[id]
+	k, ok := c.snapshots[id]
 	c.mu.Unlock()
 	if !ok {
 		return false, nil
 	}
 	select {
-	case <-k.made:
+	case <-k.done:
 	case <-ctx.Done():
 		return true, ctx.Err()
 	}
 	c.mu.Lock()
-	if k.wrong == nil && !k.gone {
-		k.gone = true
+	if k.err == nil && !k.deleted {
+		k.deleted = true
 		if k.refs == 0 {
-			c.work.Go(func() { c.eraseSnapshot(k) })
+			c.wg.Go(func() { c.removeSnapshot(k) })
 		}
 	}
 	c.mu.Unlock()
 	select {
-	case <-k.over:
+	case <-k.removed:
 		return true, nil
 	case <-ctx.Done():
 		return true, ctx.Err()
 	}
 }
 
-// eraseSnapshot removes the files of k. What is left when that fails, the next
-// start removes: its word goes first.
-func (c *Cubelet) eraseSnapshot(k *snapshot) {
+// removeSnapshot deletes the files of k. It renames the directory to a draft first, so the next
+// start removes anything that is left.
+func (c *Cubelet) removeSnapshot(k *snapshot) {
 	path := c.snapshotPath(k.ID)
-	err := os.Rename(path, path+unfinished)
+	err := os.Rename(path, path+savedstate.DraftSuffix)
 	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = os.RemoveAll(path + unfinished)
+		err = os.RemoveAll(path + savedstate.DraftSuffix)
 	}
 	if err != nil {
-		c.log.ErrorContext(c.base, "a snapshot's files are left until the next start", slog.String("snapshot_id", k.ID), slog.String("error", err.Error()))
+		c.log.ErrorContext(c.baseCtx, "failed to remove the snapshot's files; will retry when the cubelet restarts", slog.String("snapshot_id", k.ID), slog.String("error", err.Error()))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.snaps, k.ID)
-	c.countLocked()
-	close(k.over)
-	c.tellSoon()
+	delete(c.snapshots, k.ID)
+	c.bumpRevisionLocked()
+	close(k.removed)
+	c.heartbeatSoon()
 }
 
-// Snapshots are all that are whole.
-func (c *Cubelet) Snapshots() (list []*snapshot) {
+// Snapshots returns all snapshots that are ready.
+func (c *Cubelet) Snapshots() (list []*hostpb.Snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, k := range c.snaps {
-		if k.whole() {
-			list = append(list, k)
+	for _, k := range c.snapshots {
+		if k.ready() {
+			list = append(list, k.describe())
 		}
 	}
 	return list
 }
 
-// openSnapshots finds those that an earlier process made, and removes what it
-// began.
+// openSnapshots loads the snapshots of an earlier process and removes its drafts.
 func (c *Cubelet) openSnapshots() error {
 	dir := filepath.Join(c.dir, "snapshots")
 	names, err := os.ReadDir(dir)
@@ -325,26 +333,34 @@ func (c *Cubelet) openSnapshots() error {
 	}
 	for _, n := range names {
 		path := filepath.Join(dir, n.Name())
-		if strings.HasSuffix(path, unfinished) {
+		if strings.HasSuffix(path, savedstate.DraftSuffix) {
 			if err := os.RemoveAll(path); err != nil {
 				return fault.Wrap(fault.DataDir, err, "snapshots")
 			}
 			continue
 		}
 		k := newSnapshot()
-		b, err := os.ReadFile(filepath.Join(path, keptFile))
+		b, err := os.ReadFile(filepath.Join(path, savedstate.MetadataFile))
 		if err == nil {
 			err = json.Unmarshal(b, k)
 		}
 		if err == nil && k.ID != n.Name() {
-			err = fmt.Errorf("it names %q", k.ID)
+			err = fmt.Errorf("its metadata has the ID %q", k.ID)
 		}
 		if err != nil {
-			return fault.Wrap(fault.DataDir, err, "snapshot %s: move it away, and the host starts without it", path)
+			return fault.Wrap(fault.DataDir, err, "snapshot %s is unreadable; move the directory away to start the host without it", path)
 		}
-		k.Driver = recordedDriver(k.Driver)
-		close(k.made)
-		c.snaps[k.ID] = k
+		k.Driver = journal.DriverOrDefault(k.Driver)
+		close(k.done)
+		c.snapshots[k.ID] = k
 	}
 	return nil
+}
+
+// describe reads only fields that are immutable once the snapshot is ready.
+func (k *snapshot) describe() *hostpb.Snapshot {
+	return &hostpb.Snapshot{
+		SnapshotId: k.ID, Driver: k.Driver, SandboxId: k.SandboxID, TemplateId: k.TemplateID, ArtifactId: k.ArtifactID, WithMemory: k.WithMemory, SizeBytes: k.Bytes,
+		CreatedAt: timestamppb.New(k.CreatedAt), Resources: protoResources(k.Resources), WritableBytes: k.Writable,
+	}
 }

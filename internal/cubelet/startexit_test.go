@@ -82,7 +82,7 @@ func TestStartExitOfAGuestWithOnlyEnvdRoutes(t *testing.T) {
 			_, _ = rw.Write(b) // the reader reports a failure
 		})
 		g, _ := oddGuest(t, mux.ServeHTTP)
-		if got := g.StartExit(t.Context()); !proto.Equal(got, c.want) {
+		if got := g.StartExit(t.Context(), true); !proto.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/readiness"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -40,7 +40,7 @@ func TestAProbeReadsNothingAfterASwitch(t *testing.T) {
 	}()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	err = cubelet.AnswerHTTP(ctx, l.Addr().String(), &sandbox.HTTPProbe{Path: "/"})
+	err = readiness.CheckHTTP(ctx, l.Addr().String(), &sandbox.HTTPProbe{Path: "/"})
 	if err == nil || !strings.Contains(err.Error(), "101") || ctx.Err() != nil {
 		t.Errorf("got %v", err)
 	}

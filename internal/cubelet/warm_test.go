@@ -87,7 +87,7 @@ func TestOneThatWaitedIsAsAnyOther(t *testing.T) {
 	w.awaitWarm(1)
 	list, err := w.host.ListSandboxes(w.ctx(), &hostpb.ListSandboxesRequest{})
 	check(t, err)
-	if got := w.cube.Truth(); len(list.GetSandboxes()) != 1 || got.GetSandboxes() != 1 || got.GetAllocated().GetSlots() != 1 {
+	if got := w.cube.Usage(); len(list.GetSandboxes()) != 1 || got.GetSandboxes() != 1 || got.GetAllocated().GetSlots() != 1 {
 		t.Errorf("one that waits is told of as a sandbox: %v, %v", list, got)
 	}
 	if open := w.open4(); strings.Count(open, w.cfg.Cubelet.Subnet[:len("10.230.")]) != 1 {

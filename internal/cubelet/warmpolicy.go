@@ -7,54 +7,56 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 )
 
-// followWarmPolicy applies cubelet.warm.templates and checkpoint_templates, as the master has resolved the names:
-// a pool follows its alias to a new template. held lists the artifacts on this host.
-func (c *Cubelet) followWarmPolicy(ctx context.Context, resolved []cubeapi.WarmTemplate, held []string) {
+// applyWarmPolicy applies cubelet.warm.templates and checkpoint_templates with the names that the
+// master resolved, so a pool follows its alias to a new template. held lists the artifacts on this
+// host.
+func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []cubeapi.WarmTemplate, held []string) {
 	minimums := c.cfg.Cubelet.Warm.Minimums()
 	if len(c.cfg.Cubelet.Warm.Names()) == 0 {
 		return
 	}
-	defer c.tendSoon()
+	defer c.wakeWarmPool()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for s, d := range c.warm.demand {
 		d.floor = 0
 		c.warm.demand[s] = d
 	}
-	refused := map[string]string{}
+	rejected := map[string]string{}
 	c.starts.allowed = map[string]bool{}
 	for _, t := range resolved {
 		if t.Refused == "" && slices.Contains(c.cfg.Cubelet.Warm.CheckpointTemplates, t.Name) {
 			c.starts.allowed[t.TemplateID] = true
 		}
-		s, why := c.warmShape(t, held)
-		if why == "" {
+		s, reason := c.warmShape(t, held)
+		if reason == "" {
 			d := c.warm.demand[s]
 			d.floor = max(d.floor, minimums[t.Name])
 			c.warm.demand[s] = d
 			continue
 		}
-		if refused[t.Name] = why; c.warm.refused[t.Name] != why {
-			c.log.WarnContext(ctx, "a template cannot be kept warm", slog.String("template_id", t.Name), slog.String("reason", why))
+		if rejected[t.Name] = reason; c.warm.rejected[t.Name] != reason {
+			c.log.WarnContext(ctx, "cannot keep a warm pool for the template", slog.String("template_id", t.Name), slog.String("reason", reason))
 		}
 	}
-	c.warm.refused = refused
-	c.forgetStartsLocked(func(k *cachedStart) bool { return !c.starts.allowed[k.template] })
+	c.warm.rejected = rejected
+	c.removeStartsLocked(func(k *cachedStart) bool { return !c.starts.allowed[k.template] })
 }
 
 // warmShape returns the pool that serves plain creates of t, or why there can be none.
-func (c *Cubelet) warmShape(t cubeapi.WarmTemplate, held []string) (s shape, why string) {
-	e := entry{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles}
+func (c *Cubelet) warmShape(t cubeapi.WarmTemplate, held []string) (s shape, reason string) {
+	e := journal.Entry{Spec: journal.Spec{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles}}
 	e.Driver = cmp.Or(t.Driver, c.cfg.Cubelet.DefaultDriver)
 	switch {
 	case t.Refused != "":
 		return s, t.Refused
-	case c.offers(e) != nil || !e.usual():
+	case c.checkDriver(e) != nil || !warmEligible(e.Spec):
 		return s, "this host has no warm pools for driver " + e.Driver
 	case !slices.Contains(held, t.ArtifactID):
-		return s, "this host does not hold its artifact"
+		return s, "this host does not have the template's artifact"
 	}
-	return shapeOf(e), ""
+	return shapeOf(e.Spec), ""
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
-	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 )
 
@@ -63,7 +63,7 @@ func TestASlowStartIsRestoredFromACheckpoint(t *testing.T) {
 		if env := w.exec(id, "probe", "env").out; !strings.Contains(env, "FROM="+variable) {
 			t.Errorf("environment: %s", env)
 		}
-		if err := cubelet.NewGuest("http://"+s.GetIp()+":49983").Answer(w.ctx(), "/bin/probe", "env"); err == nil {
+		if err := guestclient.New(s.GetIp(), "").Check(w.ctx(), []string{"/bin/probe", "env"}); err == nil {
 			t.Error("its guest asks for no token")
 		}
 		return s.GetStepUs()["probe"] == 0

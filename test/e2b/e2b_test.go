@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/hostgrpc"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/guest"
@@ -90,7 +91,7 @@ func newBox(t *testing.T) box {
 	})
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	api := cubelet.NewServer(host)
+	api := hostgrpc.NewServer(host)
 	_, err = api.EnsureArtifact(bounded, &hostpb.EnsureArtifactRequest{ArtifactId: artifact, Url: source.URL, Sha256: hex.EncodeToString(sum[:]), SizeBytes: int64(len(bytes))})
 	check(t, err)
 	b := box{id: id.New("i"), token: id.Secret("", 20)}

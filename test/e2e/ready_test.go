@@ -41,7 +41,7 @@ func TestATemplateIsReadyWhenItsProgramServes(t *testing.T) {
 	c.must("sandbox", "delete", id)
 
 	_, errs, code := c.run("", append(create("--alias", "deaf", "--probe", "8081", "--probe-path", "/up"), serve("0")...)...)
-	for _, want := range []string{"probe_failed", "probe http GET :8081/up", "last answer: connection refused", `its program runs, its last output: "warming up"`} {
+	for _, want := range []string{"probe_failed", "probe http GET :8081/up", "last result: connection refused", `the start command is running, last output: "warming up"`} {
 		if code == 0 || !strings.Contains(errs, want) {
 			t.Errorf("exit %d, it says %q, not %q", code, errs, want)
 		}

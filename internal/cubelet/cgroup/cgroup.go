@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const root = "/sys/fs/cgroup"
@@ -80,7 +81,7 @@ func Check() (kind string, err error) {
 	var errs []error
 	for _, c := range controllers {
 		if !slices.Contains(strings.Fields(string(b)), c) {
-			errs = append(errs, fmt.Errorf("the kernel offers no controller %s", c))
+			errs = append(errs, fmt.Errorf("the kernel does not provide the %s controller", c))
 		}
 	}
 	return "v2", errors.Join(append(errs, writable(root))...)
@@ -101,7 +102,7 @@ func checkV1() error {
 
 func writable(folder string) error {
 	if err := unix.Access(folder, unix.W_OK); err != nil {
-		return fmt.Errorf("%s cannot be written: %w", folder, err)
+		return fmt.Errorf("%s is not writable: %w", folder, err)
 	}
 	return nil
 }
@@ -372,14 +373,15 @@ func (g *Group) folder(controller string) string {
 // Destroy kills every process of the group and removes it. It returns when
 // none is left, or when ctx ends. A group that is not there is success.
 func (g *Group) Destroy(ctx context.Context) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, 20*time.Millisecond) {
+	b := backoff.New(time.Millisecond, 20*time.Millisecond)
+	for {
 		pids, err := g.Processes()
 		if err != nil {
 			return err
 		}
 		for _, pid := range pids {
 			if pid == os.Getpid() {
-				return fmt.Errorf("cgroup %s holds this process itself", g.folders[0])
+				return fmt.Errorf("cgroup %s contains the cubelet's own process", g.folders[0])
 			}
 			if err := unix.Kill(pid, unix.SIGKILL); err != nil && !errors.Is(err, unix.ESRCH) {
 				return fmt.Errorf("kill %d: %w", pid, err)
@@ -392,10 +394,8 @@ func (g *Group) Destroy(ctx context.Context) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("cgroup %s: processes %v do not end: %w", g.folders[0], pids, errors.Join(ctx.Err(), err))
-		case <-time.After(pause):
+		if b.Wait(ctx) != nil {
+			return fmt.Errorf("cgroup %s: processes %v did not exit: %w", g.folders[0], pids, errors.Join(ctx.Err(), err))
 		}
 	}
 }

@@ -2,9 +2,16 @@
 package child
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
 	"os/exec"
 	"syscall"
+
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // Command is exec.CommandContext for a program in a process group of its own. A
@@ -14,4 +21,36 @@ func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, name, args...)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return c
+}
+
+// ExitStatus runs c, a runtime's exec command under ctx, and returns the exit status of the
+// program that the runtime ran. The status runtimeFailure means that the runtime itself failed.
+// Errors start with name and quote the standard error of c.
+func ExitStatus(ctx context.Context, c *exec.Cmd, name string, runtimeFailure int) (int, error) {
+	var stderr bytes.Buffer
+	if c.Stderr == nil {
+		c.Stderr = io.Discard
+	}
+	c.Stderr = io.MultiWriter(&stderr, c.Stderr)
+	err := c.Run()
+	var exit *exec.ExitError
+	if errors.As(err, &exit) && exit.Exited() && ctx.Err() == nil {
+		if exit.ExitCode() == runtimeFailure {
+			return 0, fmt.Errorf("%s: %s", name, bytes.TrimSpace(stderr.Bytes()))
+		}
+		return exit.ExitCode(), nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w: %s", name, err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return 0, nil
+}
+
+// LogTail returns the end of a child's log file, for error messages.
+func LogTail(path string) string {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err.Error()
+	}
+	return fault.ClipEnd(string(bytes.TrimSpace(b)), 600)
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // errUnfit: no chunks will do, but the whole may.
-var errUnfit = errors.New("its chunk manifest is of no use")
+var errUnfit = errors.New("unusable chunk manifest")
 
 // readManifest fetches the manifest of what is wanted. n is what travelled.
 func (m *Store) readManifest(ctx context.Context, r *hostpb.EnsureArtifactRequest, want proof) (man *artifact.Manifest, sums []artifact.Sum, n int64, err error) {
@@ -46,11 +46,11 @@ func (m *Store) readManifest(ctx context.Context, r *hostpb.EnsureArtifactReques
 		return nil, nil, n, err
 	}
 	if known, sum := r.GetManifestSha256(), sha256.Sum256(body); known != "" && hex.EncodeToString(sum[:]) != known {
-		return nil, nil, n, fmt.Errorf("%w: it has another sha256 than was said, %s", errUnfit, known)
+		return nil, nil, n, fmt.Errorf("%w: its sha256 does not match the expected %s", errUnfit, known)
 	}
 	man, sums, err = artifact.ReadManifest(body)
 	if err == nil && (man.SHA256 != want.SHA256 || man.SizeBytes != want.Size) {
-		err = fault.New(fault.InvalidInput, "chunk manifest of artifact %s: it is of %d bytes with sha256 %.64s", o.id, man.SizeBytes, man.SHA256)
+		err = fault.New(fault.InvalidInput, "chunk manifest of artifact %s describes a different file: %d bytes with sha256 %.64s", o.id, man.SizeBytes, man.SHA256)
 	}
 	if err != nil {
 		return nil, nil, n, fmt.Errorf("%w: %w", errUnfit, err)
@@ -279,7 +279,7 @@ func (a *assembly) prove(ctx context.Context) error {
 		_, _ = whole.Write(b[:size])
 	}
 	if got := hex.EncodeToString(whole.Sum(nil)); got != a.want.SHA256 {
-		return fmt.Errorf("%w: the chunks that it names have sha256 %s together, want %s", errUnfit, got, a.want.SHA256)
+		return fmt.Errorf("%w: the assembled chunks have sha256 %s, want %s", errUnfit, got, a.want.SHA256)
 	}
 	return nil
 }
@@ -341,7 +341,7 @@ func (a *assembly) takeFrom(ctx context.Context, id string) error {
 		off := int64(i) * a.chunk
 		b := buf[:min(a.chunk, p.Size-off)]
 		if _, err := from.ReadAt(b, off); err != nil || sha256.Sum256(b) != sum {
-			a.m.log.WarnContext(ctx, "an artifact of this host is not what it was", slog.String("artifact_id", id), slog.Int64("offset", off))
+			a.m.log.WarnContext(ctx, "a local artifact is corrupt or unreadable; skipping its remaining chunks", slog.String("artifact_id", id), slog.Int64("offset", off))
 			return nil
 		}
 		// Where the file system can, the chunk is shared and takes no room.

@@ -204,7 +204,7 @@ func (m *Store) Ensure(ctx context.Context, r *hostpb.EnsureArtifactRequest) (Tr
 		return Traffic{}, err
 	}
 	if !shaForm.MatchString(want.SHA256) || want.Size <= 0 {
-		return Traffic{}, fault.New(fault.InvalidInput, "artifact %s: sha256 and size must be given", id)
+		return Traffic{}, fault.New(fault.InvalidInput, "artifact %s: sha256 and size are required", id)
 	}
 	for {
 		f, held, err := m.join(ctx, r, want)
@@ -224,7 +224,7 @@ func (m *Store) Ensure(ctx context.Context, r *hostpb.EnsureArtifactRequest) (Tr
 	}
 }
 
-var errAbandoned = errors.New("nobody waits for the download any more")
+var errAbandoned = errors.New("all callers canceled the download")
 
 // join returns the download to wait for, or that none is needed.
 func (m *Store) join(ctx context.Context, r *hostpb.EnsureArtifactRequest, want proof) (f *flight, held bool, err error) {
@@ -281,7 +281,7 @@ func (m *Store) admit(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 		return Traffic{}, ctx.Err()
 	}
 	if err := m.dropOld(); err != nil {
-		m.log.WarnContext(ctx, "old chunks not removed", slog.String("error", err.Error()))
+		m.log.WarnContext(ctx, "failed to remove old chunks", slog.String("error", err.Error()))
 	}
 	return m.fetch(ctx, r, want)
 }
@@ -302,7 +302,7 @@ func (m *Store) fetch(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 	if !errors.Is(err, errUnfit) || ctx.Err() != nil {
 		return got, err
 	}
-	m.log.WarnContext(ctx, "an artifact cannot be put together of chunks; it is fetched whole", slog.String("artifact_id", r.GetArtifactId()), slog.String("error", err.Error()))
+	m.log.WarnContext(ctx, "failed to assemble the artifact from chunks; downloading the whole file", slog.String("artifact_id", r.GetArtifactId()), slog.String("error", err.Error()))
 	more, err := m.fetchWhole(ctx, r, want)
 	got.add(more)
 	return got, err

@@ -25,7 +25,7 @@ func (m *Store) Read(r *hostpb.ReadArtifactRequest, send func([]byte) error) (er
 	}
 	p, ok := m.held(id)
 	if !ok || p.SHA256 != r.GetSha256() {
-		return fault.New(fault.ArtifactNotFound, "artifact %s: this host does not hold it", id)
+		return fault.New(fault.ArtifactNotFound, "artifact %s is not on this host", id)
 	}
 	// By this host's clock: a master makes tickets that are good for minutes more
 	// than it gives a host. One that asks in vain goes to the store.
@@ -33,13 +33,13 @@ func (m *Store) Read(r *hostpb.ReadArtifactRequest, send func([]byte) error) (er
 		return err
 	}
 	if r.GetOffset() < 0 || r.GetSizeBytes() < 1 || r.GetSizeBytes() > p.Size || r.GetOffset() > p.Size-r.GetSizeBytes() {
-		return fault.New(fault.InvalidInput, "artifact %s has %d bytes, not %d from byte %d", id, p.Size, r.GetSizeBytes(), r.GetOffset())
+		return fault.New(fault.InvalidInput, "artifact %s has %d bytes: cannot read %d bytes at offset %d", id, p.Size, r.GetSizeBytes(), r.GetOffset())
 	}
 	select {
 	case m.readers <- struct{}{}:
 		defer func() { <-m.readers }()
 	default:
-		return fault.New(fault.HostFull, "artifact %s: %d hosts read from this one", id, readersAtOnce)
+		return fault.New(fault.HostFull, "artifact %s: this host has reached its limit of %d concurrent peer downloads", id, readersAtOnce)
 	}
 	f, err := os.Open(m.Path(id))
 	if err != nil {

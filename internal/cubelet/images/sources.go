@@ -31,9 +31,9 @@ const (
 
 var (
 	// errWrong: a chunk is not what the manifest names.
-	errWrong = errors.New("these bytes are not those of the chunk")
+	errWrong = errors.New("checksum mismatch")
 	// errOurs: this host cannot keep what came. No other source will help.
-	errOurs = errors.New("a chunk cannot be kept")
+	errOurs = errors.New("failed to store a chunk")
 )
 
 // run is missing chunks in a row.
@@ -125,7 +125,7 @@ func (s *storeSource) open(ctx context.Context, off, size int64) (io.ReadCloser,
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode < 300 && !isWords(answer) {
-		return nil, fmt.Errorf("%w: the store sends no parts of artifact %s, but HTTP status %d", errUnfit, s.id, answer.StatusCode)
+		return nil, fmt.Errorf("%w: the store did not serve a range request for artifact %s: HTTP status %d", errUnfit, s.id, answer.StatusCode)
 	}
 	return nil, refused(answer, s.id)
 }
@@ -207,7 +207,7 @@ func (c *crew) leave(ctx context.Context, p *peer, rest run, why error) {
 		return // another worker was as unlucky
 	}
 	c.peers = slices.Delete(c.peers, at, at+1)
-	c.a.m.log.WarnContext(ctx, "a host that should have an artifact is left", slog.String("peer", p.address), slog.String("artifact_id", c.a.id), slog.String("error", why.Error()))
+	c.a.m.log.WarnContext(ctx, "failed to download from a peer; continuing without it", slog.String("peer", p.address), slog.String("artifact_id", c.a.id), slog.String("error", why.Error()))
 }
 
 // work fetches until nothing is left to take.

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/address"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // web asks over HTTP. It follows one redirect, to an object store: without the
@@ -58,7 +59,7 @@ func (w *web) close() {
 func refusePrivate(_, addr string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil || address.Private(to.Addr()) {
-		return fmt.Errorf("%s is a private address and not listed in cubelet.redirect_to", addr)
+		return fmt.Errorf("%s is a private address and not listed in cubelet.allowed_redirects", addr)
 	}
 	return nil
 }
@@ -93,7 +94,7 @@ func (o *origin) get(ctx context.Context, span string) (*http.Response, error) {
 	}
 	if err != nil && ctx.Err() == nil {
 		o.directly.Store(true)
-		return nil, fault.New(fault.PeerUnavailable, "download of artifact %s: the store leads to %s: %v", o.id, hostOf(to), bare(err))
+		return nil, fault.New(fault.PeerUnavailable, "download of artifact %s: the store redirected to %s: %v", o.id, hostOf(to), bare(err))
 	}
 	return answer, err
 }
@@ -101,7 +102,7 @@ func (o *origin) get(ctx context.Context, span string) (*http.Response, error) {
 // follow asks where the store leads to. The token is not for strangers.
 func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Response, error) {
 	if to.Scheme != "http" && to.Scheme != "https" {
-		return nil, errors.New("that is no web address")
+		return nil, errors.New("not an HTTP or HTTPS URL")
 	}
 	client := o.w.led
 	if from, err := url.Parse(o.url); slices.Contains(o.w.listed, withPort(to)) || err == nil && withPort(from) == withPort(to) {
@@ -115,13 +116,13 @@ func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Re
 	case http.StatusOK, http.StatusPartialContent, http.StatusRequestedRangeNotSatisfiable:
 		return answer, nil
 	}
-	return nil, errors.Join(fmt.Errorf("the answer there is HTTP status %d", answer.StatusCode), answer.Body.Close())
+	return nil, errors.Join(fmt.Errorf("the redirect target returned HTTP status %d", answer.StatusCode), answer.Body.Close())
 }
 
 func (w *web) ask(ctx context.Context, client *http.Client, link, token, span string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, link, nil)
 	if err != nil {
-		return nil, fault.New(fault.InvalidInput, "the url of a download cannot be read")
+		return nil, fault.New(fault.InvalidInput, "invalid download URL")
 	}
 	if token != "" {
 		req.Header.Set(cubeapi.HeaderArtifactToken, token)
@@ -170,7 +171,7 @@ func refused(answer *http.Response, id string) error {
 	if json.NewDecoder(io.LimitReader(answer.Body, 1<<20)).Decode(&e) == nil && e.Error != nil {
 		return fmt.Errorf("download of artifact %s: %w", id, fault.Parse(*e.Error, answer.StatusCode))
 	}
-	return fault.New(fault.PeerUnavailable, "download of artifact %s: the answer is HTTP status %d and no image", id, answer.StatusCode)
+	return fault.New(fault.PeerUnavailable, "download of artifact %s: unexpected HTTP status %d", id, answer.StatusCode)
 }
 
 // bare takes the URL out of a client's error: it may carry a token.
@@ -187,24 +188,21 @@ const triesAtMost = 5 // in a row without a byte of progress
 // persist tries again while the other side may only be away for a moment. Each
 // try that brought something starts the count anew.
 func persist(ctx context.Context, try func() (brought int64, err error)) error {
-	const firstPause = 100 * time.Millisecond
-	pause := firstPause
+	b := backoff.New(100*time.Millisecond, time.Second)
 	for n := 1; ; n++ {
 		brought, err := try()
 		if err == nil {
 			return nil
 		}
 		if brought > 0 {
-			n, pause = 1, firstPause
+			n = 1
+			b.Reset()
 		}
 		if n == triesAtMost || ctx.Err() != nil || !fault.Of(err).Class.Retry || errors.Is(err, fault.DiskFull) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if b.Wait(ctx) != nil {
 			return err
-		case <-time.After(pause):
-			pause *= 2
 		}
 	}
 }
@@ -220,7 +218,7 @@ func during(ctx context.Context, stall time.Duration) (_ context.Context, alive,
 	}
 }
 
-var errStalled = errors.New("no byte came for")
+var errStalled = errors.New("no data received for")
 
 // cut words why a transfer on ctx broke off.
 func cut(ctx context.Context, err error, id string) error {

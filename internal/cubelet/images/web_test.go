@@ -137,7 +137,7 @@ func TestALinkWithoutEnd(t *testing.T) {
 		http.Redirect(w, r, "http://10.0.0.1/?X-Amz-Signature=secret", http.StatusFound)
 	}
 	_, err := h.ensure(o.wanted(id))
-	if !errors.Is(err, fault.PeerUnavailable) || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "redirect_to") {
+	if !errors.Is(err, fault.PeerUnavailable) || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "cubelet.allowed_redirects") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -111,7 +111,7 @@ func (m *Store) room(id string, need int64) error {
 		return fault.Wrap(fault.DataDir, err, "artifacts")
 	}
 	if free := int64(s.Bavail) * s.Bsize; free < need {
-		return fault.New(fault.DiskFull, "artifact %s needs %d bytes in %s, %d are free", id, need, m.dir, free)
+		return fault.New(fault.DiskFull, "artifact %s needs %d bytes in %s, but only %d are free", id, need, m.dir, free)
 	}
 	return nil
 }
@@ -184,5 +184,5 @@ func begins(answer *http.Response) int64 {
 // restartFor throws away what was gathered, since the other side has something
 // else; the next try begins at the first byte.
 func (d *download) restartFor(answer *http.Response) error {
-	return errors.Join(fault.New(fault.PeerUnavailable, "download of artifact %s: it does not go on at byte %d: %s", d.id, d.have, answer.Status), d.restart())
+	return errors.Join(fault.New(fault.PeerUnavailable, "download of artifact %s: the server did not resume at byte %d: %s", d.id, d.have, answer.Status), d.restart())
 }

@@ -115,7 +115,7 @@ func Flatten(ctx context.Context, w io.Writer, root *os.Root, file string, leave
 		if kind != Gone && reserved(name) && !leave(name) {
 			return &fault.Error{
 				Code:    fault.ArchiveRefused,
-				Message: fmt.Sprintf("%.200q: an image cannot hold a name that begins with %s", "/"+name, Whiteout),
+				Message: fmt.Sprintf("%.200q: an image cannot contain a name that begins with %s", "/"+name, Whiteout),
 				Remedy:  "rename or delete it in the sandbox, and commit again",
 			}
 		}

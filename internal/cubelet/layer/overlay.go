@@ -34,7 +34,7 @@ type limitedWriter struct {
 func (w *limitedWriter) Write(p []byte) (int, error) {
 	if w.written += int64(len(p)); w.written > w.limit {
 		return 0, fault.Wrap(fault.ArchiveRefused, ErrTooLarge,
-			"the changed files take more than %d MiB; sparse ones count at full size", w.limit>>20)
+			"the changed files take more than %d MiB; sparse files count at their full size", w.limit>>20)
 	}
 	return w.out.Write(p)
 }
@@ -66,7 +66,7 @@ func FromOverlay(ctx context.Context, in io.Reader, out io.Writer, limit int64) 
 		if target := Clean(h.Linkname); h.Typeflag == tar.TypeLink && runtime.Laid(target) {
 			data, ok := laid[target]
 			if !ok {
-				return fmt.Errorf("%.200q is a hard link to %.200q, which is not kept: replace it with a copy", "/"+name, "/"+target)
+				return fmt.Errorf("%.200q is a hard link to %.200q, which is not saved: replace it with a copy", "/"+name, "/"+target)
 			}
 			h.Typeflag, h.Linkname, h.Size, body = tar.TypeReg, "", int64(len(data)), bytes.NewReader(data)
 		}

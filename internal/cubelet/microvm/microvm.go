@@ -59,7 +59,7 @@ func Installed(cfg config.MicroVM) error {
 		}
 	}
 	if _, err := os.Stat(kernel(cfg)); err != nil {
-		return fmt.Errorf("%w: `scripts/setup.sh microvm` fetches a kernel", err)
+		return fmt.Errorf("%w: run `scripts/setup.sh microvm` to download a kernel", err)
 	}
 	_, err := os.Stat("/dev/net/tun")
 	return err
@@ -72,15 +72,15 @@ func Check(s runtime.Sandbox) error {
 	var what string
 	switch {
 	case s.MemBytes < MinMemBytes:
-		what = fmt.Sprintf("run in %d MiB of memory: ask for at least %d MiB", s.MemBytes>>20, MinMemBytes>>20)
+		what = fmt.Sprintf("run in %d MiB of memory: request at least %d MiB", s.MemBytes>>20, MinMemBytes>>20)
 	case len(s.Mounts) > 0:
-		what = "mount directories of the host: copy the files in"
+		what = "mount host directories: copy the files into the sandbox"
 	case s.Privileges.ReadOnlyRoot:
-		what = "make the root read-only: leave that out"
+		what = "make the root read-only: omit that option"
 	case s.Layer != "":
-		what = "start from a snapshot: commit it to a template"
+		what = "start from a snapshot: commit the snapshot to a template"
 	case s.Unnamed:
-		what = "start a sandbox ahead of its request: start it cold"
+		what = "start a warm sandbox: use a cold start"
 	default:
 		return nil
 	}
@@ -172,7 +172,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		err = errors.Join(st.Process.Kill(), st.Process.Wait(ctx))
 	}
 	if err != nil {
-		return fmt.Errorf("ending sandbox %s: %w", id, err)
+		return fmt.Errorf("stopping sandbox %s: %w", id, err)
 	}
 	return os.RemoveAll(filepath.Join(d.root, id))
 }

@@ -58,10 +58,10 @@ func TestStartsThatFail(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(cfg.KernelDir, "vmlinuz"), nil, 0o644))
 	w := newWorld(t, cfg)
 	for want, o := range map[string]runtimetest.Options{
-		"at least 256 MiB":        {MemBytes: 255 << 20},
-		"directories of the host": {Mounts: []runtime.Mount{{Source: "/srv", Target: "/srv"}}},
-		"read-only":               {Privileges: runtime.Privileges{ReadOnlyRoot: true}},
-		"snapshot":                {Layer: "layer.tar"},
+		"at least 256 MiB": {MemBytes: 255 << 20},
+		"host directories": {Mounts: []runtime.Mount{{Source: "/srv", Target: "/srv"}}},
+		"read-only":        {Privileges: runtime.Privileges{ReadOnlyRoot: true}},
+		"snapshot":         {Layer: "layer.tar"},
 	} {
 		if _, err := w.Driver.Start(bounded(t), w.New(t, o)); !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want unsupported with %q", o, err, want)

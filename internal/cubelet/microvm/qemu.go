@@ -76,7 +76,7 @@ func (d *Driver) launch(ctx context.Context, s runtime.Sandbox) (p runtime.Proce
 	}
 	qemu, ok := runtime.Find(c.Process.Pid)
 	if !ok {
-		return p, fmt.Errorf("QEMU ended at once: %w: %s", c.Wait(), logTail(s.Log))
+		return p, fmt.Errorf("QEMU exited immediately: %w: %s", c.Wait(), logTail(s.Log))
 	}
 	go func() { // reaps it, at the latest after Delete
 		_ = qemu.Wait(context.WithoutCancel(ctx)) // only spares c.Wait a thread

@@ -59,7 +59,7 @@ func describe(veth netlink.Link) (n vminit.Network, err error) {
 			return vminit.Network{IP: addresses[0].IP, MAC: veth.Attrs().HardwareAddr, Gateway: gateway.IP, GatewayMAC: gateway.HardwareAddr, MTU: veth.Attrs().MTU}, nil
 		}
 	}
-	return n, fmt.Errorf("eth0 has addresses %v and neighbours %v, want one of each", addresses, neighbours)
+	return n, fmt.Errorf("eth0 has addresses %v and neighbors %v, want one of each", addresses, neighbours)
 }
 
 // redirect sends every frame that arrives on one link out of the other.

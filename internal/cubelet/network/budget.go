@@ -79,7 +79,7 @@ func (p *Pool) checkBudget(ctx context.Context) error {
 		return err
 	}
 	if spent {
-		p.Log.WarnContext(ctx, "the conntrack table is half full; sandboxes are held to their floor of flows",
+		p.Log.WarnContext(ctx, "the conntrack table is half full; limiting each sandbox to its guaranteed number of connections",
 			slog.Int64("entries", count), slog.Int64("nf_conntrack_max", size))
 	}
 	b.spent = spent
@@ -110,7 +110,7 @@ func (p *Pool) GuardConntrack(ctx context.Context) {
 		}
 		err := p.checkBudget(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
-			p.Log.WarnContext(ctx, "the conntrack table is not guarded", slog.String("error", err.Error()))
+			p.Log.WarnContext(ctx, "failed to enforce the conntrack budget", slog.String("error", err.Error()))
 		}
 		failing = err != nil
 	}

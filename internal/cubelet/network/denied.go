@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network/dnsproxy"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -50,10 +51,8 @@ func (r *resolver) followDenied(ctx context.Context, y Policy, done func()) {
 		r.complain(ctx, lookups.Wait())
 		r.complain(ctx, r.deny(names))
 		done()
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, r.pool.timing.refresh) != nil {
 			return
-		case <-time.After(r.pool.timing.refresh):
 		}
 	}
 }

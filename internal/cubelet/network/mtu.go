@@ -59,7 +59,7 @@ func (p *Pool) checkMTU(ctx context.Context) (changed bool) {
 	if p.mtu.Swap(mtu) == mtu {
 		return false
 	}
-	p.Log.InfoContext(ctx, "the uplink's MTU changed; new sandboxes follow it", slog.Int("mtu", int(mtu)))
+	p.Log.InfoContext(ctx, "the uplink's MTU changed; new sandboxes use the new value", slog.Int("mtu", int(mtu)))
 	if err := p.dropSpares(func(s *spare) bool { return s.mtu != mtu }); err != nil {
 		p.Log.WarnContext(ctx, "failed to remove spare networks with the previous MTU", slog.String("error", err.Error()))
 	}

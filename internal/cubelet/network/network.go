@@ -36,7 +36,7 @@ const (
 
 // ErrTaken is what Create answers when another program took the address since
 // Reserve chose it.
-var ErrTaken = errors.New("the address was taken meanwhile")
+var ErrTaken = errors.New("another program has taken the address")
 
 var errExhausted = errors.New("no address is free")
 
@@ -149,7 +149,7 @@ func (p *Pool) Reserve(id string) (Network, error) {
 func (p *Pool) chooseLocked(taken []netip.Prefix) (Network, error) {
 	if covers(taken, p.Gateway()) {
 		// The host would take that address for itself, and it is often the router's.
-		return Network{}, fmt.Errorf("%w in %s: a route of this machine leads to its gateway %s; choose another cubelet.subnet",
+		return Network{}, fmt.Errorf("%w in %s: an existing route on this machine covers its gateway %s; choose another cubelet.subnet",
 			errExhausted, p.subnet, p.Gateway())
 	}
 	last := p.slots()
@@ -165,7 +165,7 @@ func (p *Pool) chooseLocked(taken []netip.Prefix) (Network, error) {
 		p.used[slot] = true
 		return Network{Slot: slot, IP: ip.String()}, nil
 	}
-	return Network{}, fmt.Errorf("%w in %s: all are used by sandboxes or reached by other routes of this machine", errExhausted, p.subnet)
+	return Network{}, fmt.Errorf("%w in %s: all are used by sandboxes or covered by other routes on this machine", errExhausted, p.subnet)
 }
 
 // Adopt marks a network as used that was made by an earlier process.
@@ -197,7 +197,7 @@ func (p *Pool) taken() ([]netip.Prefix, error) {
 		return netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("routes of this machine: %w", err)
+		return nil, fmt.Errorf("listing routes: %w", err)
 	}
 	var list []netip.Prefix
 	for _, r := range routes {
@@ -349,7 +349,7 @@ func permanent(h *netlink.Handle, link netlink.Link, ip netip.Addr, mac net.Hard
 	}
 	n := &netlink.Neigh{LinkIndex: link.Attrs().Index, Family: netlink.FAMILY_V4, State: netlink.NUD_PERMANENT, IP: ip.AsSlice(), HardwareAddr: mac}
 	if err := h.NeighSet(n); err != nil {
-		return fmt.Errorf("neighbour %s: %w", ip, err)
+		return fmt.Errorf("neighbor %s: %w", ip, err)
 	}
 	return nil
 }

@@ -360,7 +360,7 @@ func forward() error {
 		return nil
 	}
 	if err := os.WriteFile(forwarding, []byte("1"), 0o644); err != nil {
-		return fmt.Errorf("this machine hands on no packets, and that cannot be changed (sysctl net.ipv4.ip_forward=1): %w", err)
+		return fmt.Errorf("IP forwarding is disabled and could not be enabled (sysctl net.ipv4.ip_forward=1): %w", err)
 	}
 	return nil
 }

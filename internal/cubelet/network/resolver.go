@@ -220,7 +220,7 @@ func (r *resolver) commitLocked(next learned) error {
 func (r *resolver) complain(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil {
 		r.complaint.Do(func() {
-			r.pool.Log.WarnContext(ctx, "a sandbox's resolver has errors", slog.String("sandbox_ip", r.network.IP), slog.String("error", err.Error()))
+			r.pool.Log.WarnContext(ctx, "the sandbox's DNS resolver reported an error", slog.String("sandbox_ip", r.network.IP), slog.String("error", err.Error()))
 		})
 	}
 }

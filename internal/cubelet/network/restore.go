@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const (
@@ -84,10 +86,8 @@ func (p *Pool) GuardRules(ctx context.Context, notify func()) {
 			if restored {
 				pause = restorePause
 			}
-			select {
-			case <-ctx.Done():
+			if backoff.Sleep(ctx, pause) != nil {
 				return
-			case <-time.After(pause):
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func (p *Pool) ensureRules(ctx context.Context) error {
 	if err := p.restore(ctx); err != nil {
 		p.watch.damage()
 		if o.err == nil {
-			p.Log.ErrorContext(ctx, "failed to restore the nftables rules; the host takes no sandboxes until a retry succeeds", slog.String("error", err.Error()))
+			p.Log.ErrorContext(ctx, "failed to restore the nftables rules; the host rejects new sandboxes until a retry succeeds", slog.String("error", err.Error()))
 		}
 		r.outage.Store(&outage{since: o.since, err: err})
 		return p.RulesError()

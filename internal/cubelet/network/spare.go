@@ -42,7 +42,7 @@ func (p *Pool) KeepSpares(ctx context.Context, size int) {
 			continue
 		case err != nil:
 			if !errors.Is(err, errExhausted) && !errors.Is(err, ErrTaken) {
-				p.Log.WarnContext(ctx, "a spare network cannot be made; creates make their own", slog.String("error", err.Error()))
+				p.Log.WarnContext(ctx, "failed to create a spare network; sandboxes will create theirs on demand", slog.String("error", err.Error()))
 			}
 			retry = time.After(spareRetry)
 		}
@@ -53,7 +53,7 @@ func (p *Pool) KeepSpares(ctx context.Context, size int) {
 		}
 	}
 	if err := p.dropSpares(anySpare); err != nil {
-		p.Log.ErrorContext(ctx, "spare networks are left until the next start", slog.String("error", err.Error()))
+		p.Log.ErrorContext(ctx, "failed to remove spare networks; will retry when the cubelet restarts", slog.String("error", err.Error()))
 	}
 }
 

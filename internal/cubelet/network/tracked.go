@@ -61,7 +61,7 @@ func (t *tracked) forget(ctx context.Context, ip netip.Addr) error {
 	}
 	err := t.end(ips)
 	if err != nil {
-		err = fmt.Errorf("connections of %d sandboxes, of %s too: %w", len(ips), ip, err)
+		err = fmt.Errorf("closing the connections of %d sandboxes, including %s: %w", len(ips), ip, err)
 	}
 	for _, l := range all {
 		l.done, l.err = true, err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const (
@@ -70,10 +72,7 @@ func (w *tableWatch) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		// Read returns only with an error, which an overflow of the queue can cause.
 		_ = w.raw.Read(func(uintptr) bool { w.lost(); return false })
-		select {
-		case <-ctx.Done():
-		case <-time.After(restorePause):
-		}
+		_ = backoff.Sleep(ctx, restorePause) // the loop checks ctx
 	}
 }
 

@@ -51,7 +51,7 @@ func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	}
 	defer unix.Close(shm)
 	if !st.Process.Alive() { // its number may be another process's
-		return fmt.Errorf("sandbox %s has ended", s.ID)
+		return fmt.Errorf("sandbox %s has exited", s.ID)
 	}
 	if err := errors.Join(unix.FsconfigSetString(shm, "size", strconv.FormatInt(s.Shm(), 10)), unix.FsconfigReconfigure(shm)); err != nil {
 		return fmt.Errorf("size of /dev/shm of sandbox %s: %w", s.ID, err)

@@ -5,7 +5,6 @@
 package oci
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -27,7 +26,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
@@ -50,7 +48,7 @@ func Open(binary, root string) (*Driver, error) {
 		return nil, err
 	}
 	if _, err := exec.LookPath("mke2fs"); err != nil {
-		return nil, fmt.Errorf("file systems of the sandboxes: %w", err)
+		return nil, fmt.Errorf("mke2fs is required to create writable layers: %w", err)
 	}
 	d := &Driver{found, filepath.Join(root, "state"), filepath.Join(root, "places")}
 	return d, errors.Join(os.MkdirAll(d.root, 0o700), os.MkdirAll(d.places, 0o700))
@@ -82,7 +80,7 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Proces
 	c := s.Join(ctx, d.binary, append(d.common(), "run", "-d", "-b", t.bundle(), "--pid-file", t.pidFile(), s.ID)...)
 	c.Stdout, c.Stderr = log, log
 	if err := c.Run(); err != nil {
-		return p, fmt.Errorf("runc run: %w: %s", err, tail(s.Log))
+		return p, fmt.Errorf("runc run: %w: %s", err, child.LogTail(s.Log))
 	}
 	b, err := os.ReadFile(t.pidFile())
 	if err != nil {
@@ -94,7 +92,7 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Proces
 	}
 	p, ok := runtime.Find(pid)
 	if !ok {
-		return p, fmt.Errorf("the first program of sandbox %s ended at once: %s", s.ID, tail(s.Log))
+		return p, fmt.Errorf("the init process of sandbox %s exited immediately: %s", s.ID, child.LogTail(s.Log))
 	}
 	return p, nil
 }
@@ -195,41 +193,13 @@ func (t tree) lay(ctx context.Context, s runtime.Sandbox) (err error) {
 
 // Exec runs one program by the runtime's own means: see runtime.Driver.
 func (d *Driver) Exec(ctx context.Context, id string, command runtime.Command) (int, error) {
-	var words bytes.Buffer
 	c := child.Command(ctx, d.binary, append(append(d.common(), "exec", id), command.Args...)...)
-	c.Stdout, c.Stderr = command.Stdout, io.MultiWriter(&words, orNowhere(command.Stderr))
-	err := c.Run()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.Exited() && ctx.Err() == nil {
-		if exit.ExitCode() == failed {
-			return 0, fmt.Errorf("runc exec: %s", bytes.TrimSpace(words.Bytes()))
-		}
-		return exit.ExitCode(), nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("runc exec: %w: %s", err, bytes.TrimSpace(words.Bytes()))
-	}
-	return 0, nil
+	c.Stdout, c.Stderr = command.Stdout, command.Stderr
+	return child.ExitStatus(ctx, c, "runc exec", failed)
 }
 
 // failed is the runtime's exit status for its own failures.
 const failed = 255
-
-func orNowhere(w io.Writer) io.Writer {
-	if w == nil {
-		return io.Discard
-	}
-	return w
-}
-
-// tail returns the last words of a log, for messages.
-func tail(path string) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	return fault.ClipEnd(string(bytes.TrimSpace(b)), 600)
-}
 
 // naming is the capability that a change of the hostname takes.
 const naming = "CAP_SYS_ADMIN"
@@ -284,7 +254,7 @@ func spec(s runtime.Sandbox, root string) (*specs.Spec, error) {
 	}
 	profile, err := seccomp.GetDefaultProfile(p)
 	if err != nil {
-		return nil, fmt.Errorf("system calls: %w", err)
+		return nil, fmt.Errorf("seccomp profile: %w", err)
 	}
 	if s.Unnamed {
 		// Added after the filter was derived from the capabilities: the guest drops

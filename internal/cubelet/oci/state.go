@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
@@ -102,7 +103,7 @@ func (d *Driver) Kill(ctx context.Context, id string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("ending sandbox %s: %w", id, err)
+		return fmt.Errorf("stopping sandbox %s: %w", id, err)
 	}
 	return nil
 }
@@ -178,7 +179,7 @@ func (d *Driver) Thaw(ctx context.Context, id string) error { return d.still(ctx
 func (d *Driver) still(ctx context.Context, id string, frozen bool) error {
 	s, ok, err := d.read(id)
 	if err == nil && !ok {
-		err = errors.New("there is none")
+		err = errors.New("the runtime has no such sandbox")
 	}
 	if err == nil {
 		err = s.freeze(ctx, frozen)
@@ -196,7 +197,8 @@ func (s state) freeze(ctx context.Context, frozen bool) error {
 	if one, ok := s.Cgroups[""]; ok {
 		file, words, told = filepath.Join(one, "cgroup.freeze"), map[bool]string{true: "1", false: "0"}, filepath.Join(one, "cgroup.events")
 	}
-	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+	b := backoff.New(time.Millisecond, 50*time.Millisecond)
+	for {
 		// Again and again: a process that is made meanwhile may be missed.
 		err := os.WriteFile(file, []byte(words[frozen]), 0)
 		if _, gone := os.Stat(file); err != nil && errors.Is(gone, fs.ErrNotExist) && !frozen {
@@ -208,10 +210,8 @@ func (s state) freeze(ctx context.Context, frozen bool) error {
 		if is, err := isFrozen(file, told); err != nil || is == frozen {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if b.Wait(ctx) != nil {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 }
@@ -229,7 +229,7 @@ func isFrozen(file, told string) (bool, error) {
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
 	s, ok, err := d.read(id)
 	if err != nil || !ok {
-		return errors.Join(err, fmt.Errorf("sandbox %s: there is none", id))
+		return errors.Join(err, fmt.Errorf("sandbox %s: the runtime has no such sandbox", id))
 	}
 	dir, err := os.Readlink(filepath.Join(d.places, id))
 	if err != nil {

@@ -180,7 +180,7 @@ func Runtime(ctx context.Context, path string) (version string, err error) {
 	first, _, _ := strings.Cut(out, "\n")
 	version, ok := strings.CutPrefix(first, "runsc version ")
 	if !ok {
-		return "", fmt.Errorf("%s --version says %.80q: it is not runsc", path, first)
+		return "", fmt.Errorf("%s --version printed %.80q: it is not runsc", path, first)
 	}
 	if built, err := buildinfo.ReadFile(path); err == nil && version == unstamped {
 		for _, m := range append(built.Deps, &built.Main) {
@@ -202,7 +202,7 @@ func Runc(ctx context.Context, path string) (version string, err error) {
 	first, _, _ := strings.Cut(out, "\n")
 	version, ok := strings.CutPrefix(first, "runc version ")
 	if !ok {
-		return "", fmt.Errorf("%s --version says %.80q: it is not runc", path, first)
+		return "", fmt.Errorf("%s --version printed %.80q: it is not runc", path, first)
 	}
 	_, err = exec.LookPath("mke2fs")
 	return version, err
@@ -222,15 +222,15 @@ func Guest(path string) (err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	if machines := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}; f.Machine != machines[runtime.GOARCH] {
-		return fmt.Errorf("%s is a program for %s, this machine is %s", path, f.Machine, runtime.GOARCH)
+		return fmt.Errorf("%s is built for %s, but this machine is %s", path, f.Machine, runtime.GOARCH)
 	}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
-			return fmt.Errorf("%s needs a loader, which images need not have: build it with CGO_ENABLED=0", path)
+			return fmt.Errorf("%s is dynamically linked, and images may lack its loader: build it with CGO_ENABLED=0", path)
 		}
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode()&0o111 == 0 {
-		return errors.Join(err, fmt.Errorf("%s may not be executed", path))
+		return errors.Join(err, fmt.Errorf("%s is not executable", path))
 	}
 	return nil
 }

@@ -141,7 +141,7 @@ func TestGuest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for path, want := range map[string]string{"/nonexistent": "no such file", "/etc/passwd": "magic", "/bin/ls": "loader", plain: "executed", foreign: "this machine"} {
+	for path, want := range map[string]string{"/nonexistent": "no such file", "/etc/passwd": "magic", "/bin/ls": "loader", plain: "not executable", foreign: "this machine"} {
 		if err := probe.Guest(path); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want a word of %q", path, err, want)
 		}

@@ -32,7 +32,7 @@ func (d *Driver) Freeze(ctx context.Context, id string) error {
 		return nil
 	}
 	if err := d.writeSpares(id); err != nil {
-		return fmt.Errorf("spare state of sandbox %s: %w", id, err)
+		return fmt.Errorf("backing up the runtime state of sandbox %s: %w", id, err)
 	}
 	return d.change(ctx, "pause", id, paused)
 }

@@ -5,15 +5,12 @@
 package runsc
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,7 +21,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
-	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -46,7 +42,7 @@ func Open(binary, root string) (*Driver, error) {
 		return nil, err
 	}
 	if n := len(filepath.Join(root, socketOf(strings.Repeat("x", idLength)))); n >= socketPathMax {
-		return nil, fmt.Errorf("%s: its path is %d bytes too long for a socket in it", root, n-socketPathMax+1)
+		return nil, fmt.Errorf("%s: the path is %d bytes too long to hold a Unix socket", root, n-socketPathMax+1)
 	}
 	return &Driver{binary, root, patched(binary)}, os.MkdirAll(root, 0o700)
 }
@@ -97,7 +93,7 @@ func (d *Driver) run(ctx context.Context, s runtime.Sandbox, args ...string) (p 
 	// its end. Our own files are not handed on: they close on exec.
 	c.Stdout, c.Stderr = log, log
 	if err := c.Run(); err != nil {
-		return p, fmt.Errorf("runsc %s: %w: %s", args[0], err, tail(s.Log))
+		return p, fmt.Errorf("runsc %s: %w: %s", args[0], err, child.LogTail(s.Log))
 	}
 	b, err := os.ReadFile(pidFile(s))
 	if err != nil {
@@ -109,7 +105,7 @@ func (d *Driver) run(ctx context.Context, s runtime.Sandbox, args ...string) (p 
 	}
 	p, ok := runtime.Find(pid)
 	if !ok {
-		return p, fmt.Errorf("the kernel of sandbox %s ended at once: %s", s.ID, tail(s.Log))
+		return p, fmt.Errorf("the kernel of sandbox %s exited immediately: %s", s.ID, child.LogTail(s.Log))
 	}
 	return p, nil
 }
@@ -138,42 +134,13 @@ func (d *Driver) Prepare(s runtime.Sandbox) error {
 
 // Exec runs one program by the runtime's own means: see runtime.Driver.
 func (d *Driver) Exec(ctx context.Context, id string, command runtime.Command) (int, error) {
-	var words bytes.Buffer
 	c := child.Command(ctx, d.binary, append(append(d.common(), "exec", id), command.Args...)...)
-	c.Stdout, c.Stderr = command.Stdout, io.MultiWriter(&words, orNowhere(command.Stderr))
-	err := c.Run()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.Exited() && ctx.Err() == nil {
-		if exit.ExitCode() == failed {
-			return 0, fmt.Errorf("runsc exec: %s", bytes.TrimSpace(words.Bytes()))
-		}
-		return exit.ExitCode(), nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("runsc exec: %w: %s", err, bytes.TrimSpace(words.Bytes()))
-	}
-	return 0, nil
+	c.Stdout, c.Stderr = command.Stdout, command.Stderr
+	return child.ExitStatus(ctx, c, "runsc exec", failed)
 }
 
 // failed is the runtime's exit status for its own failures.
 const failed = 128
-
-func orNowhere(w io.Writer) io.Writer {
-	if w == nil {
-		return io.Discard
-	}
-	return w
-}
-
-// tail returns the last words of a log, for messages.
-func tail(path string) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	b = bytes.TrimSpace(b)
-	return fault.ClipEnd(string(b), 600)
-}
 
 // upperAnnotation names an archive that the runtime unpacks over the root. So
 // the sandbox's files lie in its own layer, count against it, and no path of

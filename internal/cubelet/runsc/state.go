@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // What the runtime keeps in its root for a sandbox.
@@ -160,7 +161,8 @@ func (d *Driver) Close() error {
 // they are gone. It looks again after each round: a process may have started
 // another just before it died.
 func (d *Driver) kill(ctx context.Context, which func(id string) bool) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, 20*time.Millisecond) {
+	b := backoff.New(time.Millisecond, 20*time.Millisecond)
+	for {
 		all, err := d.processes(which)
 		if err != nil {
 			return err
@@ -173,10 +175,8 @@ func (d *Driver) kill(ctx context.Context, which func(id string) bool) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%d processes in %s do not end: %w", len(all), d.root, ctx.Err())
-		case <-time.After(pause):
+		if b.Wait(ctx) != nil {
+			return fmt.Errorf("%d processes in %s did not exit: %w", len(all), d.root, ctx.Err())
 		}
 	}
 }

@@ -59,7 +59,7 @@ func (a *Answer) KeepAddresses(keep func(netip.Addr) bool) (kept []netip.Addr) {
 // name does not exist. Records that do not follow from name are dropped.
 func Lookup(ctx context.Context, servers []netip.Addr, name string, qtype uint16) (Answer, error) {
 	name = dns.CanonicalName(name)
-	err := errors.New("no name server may be asked")
+	err := errors.New("no name server is allowed")
 	for _, server := range servers {
 		var reply *dns.Msg
 		if reply, err = exchange(ctx, "udp", server, name, qtype); reply != nil && reply.Truncated {
@@ -72,7 +72,7 @@ func Lookup(ctx context.Context, servers []netip.Addr, name string, qtype uint16
 		case reply.Rcode == dns.RcodeSuccess:
 			return chain(reply.Answer, name, qtype)
 		default:
-			err = fmt.Errorf("%s answers %s", server, dns.RcodeToString[reply.Rcode])
+			err = fmt.Errorf("%s returned %s", server, dns.RcodeToString[reply.Rcode])
 		}
 	}
 	return Answer{}, fmt.Errorf("look up %s: %w", name, err)

@@ -1,0 +1,74 @@
+package cubelet
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+)
+
+// watch calls handleExit when the kernel of s exits, unless the cubelet stops first. The caller
+// holds c.mu, except during recovery.
+func (c *Cubelet) watch(s *Instance) {
+	kernel := s.status.Kernel
+	c.wg.Go(func() {
+		if err := kernel.Wait(c.baseCtx); err == nil {
+			c.handleExit(s)
+		} else if c.baseCtx.Err() == nil {
+			c.log.ErrorContext(c.baseCtx, "failed to watch sandbox", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		}
+	})
+}
+
+// handleExit records that a sandbox exited on its own and releases its resources. The sandbox stays
+// listed until it is deleted or exitedRetention expires.
+func (c *Cubelet) handleExit(s *Instance) {
+	c.mu.Lock()
+	memBytes := s.spec.Resources.MemBytes
+	c.mu.Unlock()
+	cause, reason := exitCause(s, memBytes)
+	if !c.markExited(s, reason) {
+		return // the cubelet stopped it
+	}
+	c.metrics.exited.WithLabelValues(cause).Inc()
+	c.log.WarnContext(c.baseCtx, "sandbox exited", slog.String("sandbox_id", s.id), slog.String("reason", reason))
+	c.heartbeatSoon()
+	c.retry(s, "failed to release the resources of an exited sandbox", func(ctx context.Context) error {
+		if err := c.release(ctx, s); err != nil {
+			return err
+		}
+		s.opMu.Lock()
+		defer s.opMu.Unlock()
+		c.mu.Lock()
+		e, removing := s.entry(), s.removing
+		c.mu.Unlock()
+		if removing {
+			return nil // the journal entry is being removed
+		}
+		return c.journal.Put(e)
+	})
+	c.heartbeatSoon()
+}
+
+func (c *Cubelet) markExited(s *Instance, reason string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.state != running {
+		return false
+	}
+	s.cancelAlive()
+	s.state, s.reason = exited, reason
+	s.status.EndedAt, s.status.Reason = time.Now().UTC(), reason
+	return true
+}
+
+// exitCause returns why a sandbox exited, as a metric label and as a message.
+func exitCause(s *Instance, memBytes int64) (cause, reason string) {
+	switch {
+	case s.group.OOMKills() > 0:
+		return "oom", fmt.Sprintf("oom: the sandbox exceeded its memory limit of %d MiB", memBytes>>20)
+	case s.group.PIDRefusals() > 0:
+		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
+	}
+	return "exited", "exited: the sandbox's init process ended"
+}

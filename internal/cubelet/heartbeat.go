@@ -1,0 +1,158 @@
+package cubelet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/cubelet/sysstat"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+)
+
+const (
+	heartbeatTimeout    = 5 * time.Second
+	minHeartbeatBackoff = 100 * time.Millisecond
+	maxHeartbeatBackoff = 7 * time.Second
+	// minFreeDisk is the disk reserve. With less free space, the host reports that it is not ready.
+	minFreeDisk = 256 << 20
+)
+
+// Reported is closed when the master has accepted this process's first heartbeat. Until then the
+// master shows the host as its previous process left it, or as not ready.
+func (c *Cubelet) Reported() <-chan struct{} { return c.reported }
+
+// heartbeatLoop registers the host and sends heartbeats until ctx ends: periodically, at once after
+// a change, and with exponential backoff while they fail.
+func (c *Cubelet) heartbeatLoop(ctx context.Context) {
+	client := cubeapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal())
+	registered, logged, retry := false, false, backoff.New(minHeartbeatBackoff, maxHeartbeatBackoff)
+	accepted := sync.OnceFunc(func() { close(c.reported) })
+	var load sysstat.CPUSampler
+	load.Sample()
+	for {
+		err := c.heartbeat(ctx, client, &registered, &load)
+		delay := c.cfg.Cubelet.HeartbeatInterval
+		switch {
+		case err == nil:
+			accepted()
+			logged = false
+			retry.Reset()
+		case errors.Is(err, fault.HostUnknown):
+			delay = minHeartbeatBackoff // the host only needs to register again
+		case ctx.Err() == nil:
+			// Log once per outage.
+			if !logged {
+				c.log.WarnContext(ctx, "failed to send a heartbeat to the master", slog.String("error", err.Error()))
+			}
+			logged, delay = true, retry.Next()
+		}
+		// Add jitter so that hosts do not send heartbeats in lockstep.
+		delay += time.Duration((rand.Float64() - 0.5) * 0.2 * float64(delay))
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+		case <-c.wakeUnless(err):
+		}
+	}
+}
+
+// wakeUnless returns c.heartbeatNow, or nil after an error so that changes do not cut the backoff
+// short.
+func (c *Cubelet) wakeUnless(err error) <-chan struct{} {
+	if err != nil {
+		return nil
+	}
+	return c.heartbeatNow
+}
+
+// heartbeatSoon triggers an early heartbeat.
+func (c *Cubelet) heartbeatSoon() {
+	select {
+	case c.heartbeatNow <- struct{}{}:
+	default: // one is already pending
+	}
+}
+
+func (c *Cubelet) heartbeat(ctx context.Context, client *cubeapi.HostClient, registered *bool, load *sysstat.CPUSampler) error {
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+	defer cancel()
+	if !*registered {
+		physical, _, err := sysstat.Capacity(c.dir, c.cfg.Cubelet)
+		if err != nil {
+			return err
+		}
+		if err = client.Register(ctx, c.registration(physical)); err != nil {
+			return err
+		}
+		*registered = true
+	}
+	status, err := c.heartbeatRequest()
+	if err != nil {
+		return err
+	}
+	status.CPUUtil = load.Sample()
+	status.KeepWarm = c.cfg.Cubelet.Warm.Names()
+	response, err := client.Exchange(ctx, host.ID(c.cfg.Cubelet.NodeID), status)
+	if errors.Is(err, fault.HostUnknown) {
+		*registered = false
+	}
+	if err == nil {
+		c.applyWarmPolicy(ctx, response.Warm, status.Artifacts)
+	}
+	if err == nil && response.Quota != nil {
+		c.updateQuota(ctx, *response.Quota)
+	}
+	return err
+}
+
+func (c *Cubelet) registration(physical host.Resources) cubeapi.HostRegisterRequest {
+	l := c.cfg.Cubelet
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return cubeapi.HostRegisterRequest{
+		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
+		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver,
+	}
+}
+
+func (c *Cubelet) heartbeatRequest() (cubeapi.HostStatusRequest, error) {
+	artifacts, err := c.images.List()
+	if err != nil {
+		return cubeapi.HostStatusRequest{}, err
+	}
+	var s unix.Statfs_t
+	if err := unix.Statfs(c.dir, &s); err != nil {
+		return cubeapi.HostStatusRequest{}, err
+	}
+	request := cubeapi.HostStatusRequest{Ready: true, Artifacts: artifacts, HostUsage: sysstat.Usage(c.cfg.DataDir, c.dir)}
+	if free := int64(s.Bavail) * s.Bsize; free < minFreeDisk {
+		request.Ready, request.Reason = false, fmt.Sprintf("the disk of %s is full: %d MiB left", c.dir, free>>20)
+	}
+	if err := c.nets.RulesError(); err != nil {
+		request.Ready, request.Reason = false, err.Error()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.bumpRevisionLocked() // lets the master order heartbeats
+	allocatable := c.allocatable
+	request.Revision, request.Allocated, request.Allocatable, request.QuotaRevision = c.revision.next, c.usedLocked(), &allocatable, c.quota.Revision
+	request.Creating, request.CreateLimit, request.MaxSandboxes = c.creatingLocked(), c.createLimit, allocatable.Slots
+	request.Warm = c.warmCountLocked()
+	for _, s := range c.sandboxes {
+		if s.reserved {
+			request.Sandboxes++
+		}
+	}
+	return request, nil
+}

@@ -1,0 +1,151 @@
+package hostgrpc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/hostpolicy"
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/cubelet/readiness"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// CreateSandbox creates a sandbox and returns when it is ready.
+func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxRequest) (*hostpb.CreateSandboxResponse, error) {
+	if err := errors.Join(sandbox.CheckID(r.GetSandboxId()), template.CheckID(r.GetArtifactId())); err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	hostname := r.GetHostname()
+	if hostname == "" {
+		hostname = r.GetSandboxId()
+	}
+	res := r.GetResources()
+	if res.GetMilliCpu() <= 0 || res.GetMemBytes() < cubelet.MinMemBytes || r.GetWritableBytes() < cubelet.MinWritableBytes || res.GetDiskBytes() < 0 {
+		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "sandbox %s: CPU must be positive, memory at least %d MiB, and the writable layer at least %d MiB", r.GetSandboxId(), cubelet.MinMemBytes>>20, cubelet.MinWritableBytes>>20))
+	}
+	egress, err := hostpolicy.ParseEgress(r.GetEgress())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	resolver, err := hostpolicy.ParseResolver(r.GetResolver())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	probe, err := readiness.Parse(r.GetProbe())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	cfg := s.c.Config()
+	privileges, err := hostpolicy.ParsePrivileges(cfg, r.GetPrivileges())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	mounts, err := hostpolicy.ParseHostMounts(cfg, r.GetMounts())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	i, err := s.c.Create(ctx, journal.Entry{
+		Spec: journal.Spec{
+			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(),
+			Driver: cmp.Or(r.GetDriver(), cfg.DefaultDriver), Privileges: privileges, HostMounts: mounts, Resolver: resolver,
+			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
+			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
+			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), Probe: probe,
+			Hostname: hostname, Metadata: r.GetMetadata(), AccessToken: r.GetAccessToken(), CreatedAt: time.Now().UTC(),
+		},
+		Status: journal.Status{Generation: r.GetGeneration(), Egress: egress, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision()},
+	})
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return &hostpb.CreateSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+}
+
+// DeleteSandbox removes a sandbox. It succeeds if the sandbox does not exist.
+func (s *Server) DeleteSandbox(ctx context.Context, r *hostpb.DeleteSandboxRequest) (*hostpb.DeleteSandboxResponse, error) {
+	existed, err := s.c.Delete(ctx, r.GetSandboxId(), r.GetReason())
+	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: s.c.Usage()}, serve.GRPCError(err)
+}
+
+// PauseSandbox saves a sandbox to disk and stops it.
+func (s *Server) PauseSandbox(ctx context.Context, r *hostpb.PauseSandboxRequest) (*hostpb.PauseSandboxResponse, error) {
+	if err := s.c.Pause(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetWithMemory(), r.GetReason()); err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	i, err := s.c.Find(r.GetSandboxId())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return &hostpb.PauseSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+}
+
+// ResumeSandbox restarts a paused sandbox.
+func (s *Server) ResumeSandbox(ctx context.Context, r *hostpb.ResumeSandboxRequest) (*hostpb.ResumeSandboxResponse, error) {
+	if err := s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly()); err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	i, err := s.c.Find(r.GetSandboxId())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return &hostpb.ResumeSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+}
+
+// RollbackSandbox restores a sandbox to a snapshot.
+func (s *Server) RollbackSandbox(ctx context.Context, r *hostpb.RollbackSandboxRequest) (*hostpb.RollbackSandboxResponse, error) {
+	if err := s.c.Rollback(ctx, r.GetSandboxId(), r.GetSnapshotId(), r.GetGeneration()); err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	i, err := s.c.Find(r.GetSandboxId())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return &hostpb.RollbackSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+}
+
+// UpdateSandbox changes a sandbox's egress policy and exposed ports.
+func (s *Server) UpdateSandbox(ctx context.Context, r *hostpb.UpdateSandboxRequest) (*hostpb.UpdateSandboxResponse, error) {
+	egress, err := hostpolicy.ParseEgress(r.GetEgress())
+	if err == nil {
+		err = s.c.Update(ctx, r.GetSandboxId(), r.GetRevision(), egress, r.GetExposedPorts())
+	}
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	i, err := s.c.Find(r.GetSandboxId())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return &hostpb.UpdateSandboxResponse{Sandbox: s.c.Describe(i)}, nil
+}
+
+// CreateSnapshot saves a copy of a sandbox's state.
+func (s *Server) CreateSnapshot(ctx context.Context, r *hostpb.CreateSnapshotRequest) (*hostpb.CreateSnapshotResponse, error) {
+	if err := sandbox.CheckID(r.GetSandboxId()); err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	snapshot, err := s.c.Snapshot(ctx, r.GetSnapshotId(), r.GetSandboxId(), r.GetWithMemory())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return &hostpb.CreateSnapshotResponse{Snapshot: snapshot, Truth: s.c.Usage()}, nil
+}
+
+// DeleteSnapshot removes a snapshot. It succeeds if the snapshot does not exist.
+func (s *Server) DeleteSnapshot(ctx context.Context, r *hostpb.DeleteSnapshotRequest) (*hostpb.DeleteSnapshotResponse, error) {
+	existed, err := s.c.DeleteSnapshot(ctx, r.GetSnapshotId())
+	return &hostpb.DeleteSnapshotResponse{Existed: existed, Truth: s.c.Usage()}, serve.GRPCError(err)
+}
+
+// ListSnapshots returns all snapshots of the host.
+func (s *Server) ListSnapshots(context.Context, *hostpb.ListSnapshotsRequest) (*hostpb.ListSnapshotsResponse, error) {
+	return &hostpb.ListSnapshotsResponse{Snapshots: s.c.Snapshots()}, nil
+}

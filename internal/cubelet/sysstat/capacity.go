@@ -1,0 +1,55 @@
+// Package sysstat measures the capacity and utilization of the machine.
+package sysstat
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+)
+
+// diskReserveDivisor withholds a tenth of the free disk space from sandboxes, for the host's own
+// files.
+const diskReserveDivisor = 10
+
+// Capacity returns the machine's physical resources and the amount that sandboxes may reserve, with
+// the disk measured at dir. Overcommit is applied here and nowhere else.
+func Capacity(dir string, c config.Cubelet) (physical, allocatable host.Resources, err error) {
+	mem, err := Meminfo("MemTotal")
+	if err != nil {
+		return physical, allocatable, err
+	}
+	var s unix.Statfs_t
+	if err := unix.Statfs(dir, &s); err != nil {
+		return physical, allocatable, err
+	}
+	free := int64(s.Bavail) * s.Bsize
+	physical = host.Resources{MilliCPU: int64(runtime.NumCPU()) * 1000, MemBytes: mem, DiskBytes: free, Slots: int64(c.MaxSandboxes)}
+	allocatable = host.Resources{
+		MilliCPU:  int64(float64(physical.MilliCPU) * c.CPUOvercommit),
+		MemBytes:  int64(float64(physical.MemBytes) * c.MemOvercommit),
+		DiskBytes: free - free/diskReserveDivisor,
+		Slots:     physical.Slots,
+	}
+	return physical, allocatable, nil
+}
+
+// Meminfo returns a field of /proc/meminfo in bytes.
+func Meminfo(name string) (int64, error) {
+	b, err := os.ReadFile("/proc/meminfo")
+	if err != nil {
+		return 0, err
+	}
+	for _, line := range strings.Split(string(b), "\n") {
+		var kib int64
+		if _, err := fmt.Sscanf(line, name+": %d kB", &kib); err == nil {
+			return kib << 10, nil
+		}
+	}
+	return 0, fmt.Errorf("/proc/meminfo has no %s", name)
+}
