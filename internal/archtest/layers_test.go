@@ -17,6 +17,14 @@ var layers = map[string][][]string{
 		{"internal/sandboxcmd"},
 		{"."},
 	},
+	"internal/master": {
+		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
+		{"audit", "hostconn", "outbox", "retention"},
+		{"placement", "routing"},
+		{"lifecycle", "templates", "reconcile"},
+		{"access", "create", "hosts"},
+		{"."},
+	},
 }
 
 // layerOf returns the most specific name in order that covers the package at path,

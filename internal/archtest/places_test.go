@@ -33,7 +33,7 @@ func TestPlacesAreListed(t *testing.T) {
 				return err
 			}
 			ast.Inspect(f, func(n ast.Node) bool {
-				if call, ok := n.(*ast.CallExpr); ok && slices.Contains([]string{"Point", "point", "step"}, called(call)) {
+				if call, ok := n.(*ast.CallExpr); ok && slices.Contains([]string{"Point", "point", "step", "Failpoint"}, called(call)) {
 					for _, name := range literals(call.Args) {
 						met[name] = met[name] || placeForm.MatchString(name)
 					}

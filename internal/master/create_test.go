@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
-	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -344,18 +343,6 @@ func TestABrokenImageIsNotTriedOnEveryHost(t *testing.T) {
 	}
 	_, err = r.create("base")
 	refused(t, err, fault.InvalidInput)
-}
-
-func TestWhatSendsToAnotherHost(t *testing.T) {
-	for code, want := range map[*fault.Code]int{
-		fault.HostFull: 9, fault.DiskFull: 9, fault.HostUnreachable: 9, fault.ArtifactNotFound: 9, fault.TokenRejected: 9, fault.DataDir: 9,
-		fault.RuntimeFailed: 1, fault.GuestUnreachable: 1,
-		fault.InvalidInput: 0, fault.Exists: 0, fault.Bug: 0, fault.CallCancelled: 0, fault.Deadline: 0, fault.SandboxNotReady: 0,
-	} {
-		if got := master.ElsewhereUntil(code, 9); got != want {
-			t.Errorf("%s sends to another host %d times, want %d", code.Name, got, want)
-		}
-	}
 }
 
 // A host that hangs does not use up the time in which another can make it.

@@ -4,13 +4,14 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 )
 
 // OwnOperations returns the routes that the master serves without the template center.
 func (m *Master) OwnOperations() (all []openapi.Operation) {
-	for _, r := range m.table(&url.URL{}, http.NotFoundHandler()) {
-		if r.mode != proxied {
+	for _, r := range m.routes(&url.URL{}, http.NotFoundHandler()) {
+		if r.Mode != httpapi.Proxied {
 			all = append(all, r.Operation)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/progress"
@@ -73,27 +72,6 @@ func TestMessagesKeepTheirTrace(t *testing.T) {
 			t.Errorf("the delete is in trace %q", trace)
 		}
 	})
-}
-
-func TestThePrograms(t *testing.T) {
-	image := template.ImageConfig{Entrypoint: []string{"entry"}, Cmd: []string{"default"}}
-	words := strings.Fields
-	for _, c := range []struct{ overCommand, overArgs, command, args, want string }{
-		{"", "", "", "", "entry default"},
-		{"", "a b", "", "", "entry a b"},
-		{"run", "", "", "", "run"},
-		{"run", "a", "", "", "run a"},
-		{"run", "a", "", "b", "run b"},
-		{"run", "a", "other", "", "other"},
-		{"", "", "", "b", "entry b"},
-	} {
-		over := cubeapi.FromImageRequest{WritableLayerSize: "1Gi", ExposedPorts: []int{80, 443}, Overrides: &cubeapi.ContainerOverride{Command: words(c.overCommand), Args: words(c.overArgs)}}
-		req := cubeapi.SandboxCreateRequest{Containers: []cubeapi.Container{{Command: words(c.command), Args: words(c.args)}}}
-		got, ports, err := master.MergeTwice(over, image, req)
-		if err != nil || strings.Join(got, " ") != c.want || len(ports) != 2 {
-			t.Errorf("%+v: %v, ports %v, %v", c, got, ports, err)
-		}
-	}
 }
 
 func TestNoPasswordIsQuoted(t *testing.T) {

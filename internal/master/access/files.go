@@ -1,0 +1,146 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	var client hostpb.HostServiceClient
+	var id host.ID
+	err := checkFileQuery(q)
+	if err == nil {
+		var done func()
+		if client, id, done, err = svc.use(r.Context(), q.Get("sandbox_id")); err == nil {
+			defer done()
+			svc.Audit.RecordAccess(r.Context(), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+		}
+	}
+	var stream hostpb.HostService_ReadFileClient
+	if err == nil {
+		stream, err = client.ReadFile(r.Context(), &hostpb.ReadFileRequest{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"})
+		err = hostconn.Error(r.Context(), err, id)
+	}
+	var first *hostpb.ReadFileResponse
+	if err == nil {
+		first, err = stream.Recv()
+		err = hostconn.Error(r.Context(), err, id)
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if first.Mode != nil {
+		w.Header().Set(cubeapi.HeaderFileMode, strconv.FormatUint(uint64(first.GetMode()), 8))
+	}
+	if n := first.GetSizeBytes(); n >= 0 {
+		w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
+	}
+	for e := first; ; {
+		if _, err := w.Write(e.GetData()); err != nil {
+			return // the caller went away
+		}
+		if e, err = stream.Recv(); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			panic(http.ErrAbortHandler) // a file cut short must not look whole
+		}
+	}
+}
+
+// checkFileQuery checks the parameters that go to a host as protobuf strings.
+func checkFileQuery(q url.Values) error {
+	for _, key := range []string{"path", "user", "name"} {
+		switch value := q.Get(key); {
+		case key == "path" && value == "", strings.Contains(value, "\x00"):
+			return fault.New(fault.InvalidInput, "%s %.100q", key, value)
+		case !utf8.ValidString(value):
+			return fault.New(fault.InvalidInput, "%s %.100q is not valid UTF-8", key, value)
+		}
+	}
+	return nil
+}
+
+func writeTarget(q url.Values) (*hostpb.WriteFileTarget, error) {
+	if err := checkFileQuery(q); err != nil {
+		return nil, err
+	}
+	t := &hostpb.WriteFileTarget{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true", Name: q.Get("name")}
+	if name := t.GetName(); name == "." || name == ".." || strings.Contains(name, "/") {
+		return nil, fault.New(fault.InvalidInput, "name %.100q: give a file name without a directory", name)
+	}
+	if text := q.Get("mode"); text != "" {
+		mode, err := strconv.ParseUint(text, 8, 9)
+		if err != nil {
+			return nil, fault.New(fault.InvalidInput, "mode %.20q: give permission bits in octal, 0 to 777", text)
+		}
+		t.Mode = new(uint32(mode))
+	}
+	return t, nil
+}
+
+func (svc *Service) serveWrite(w http.ResponseWriter, r *http.Request) {
+	target, err := writeTarget(r.URL.Query())
+	var answer *hostpb.WriteFileResponse
+	if err == nil {
+		answer, err = svc.write(r.Context(), target, r.Body)
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	serve.WriteJSON(w, http.StatusOK, cubeapi.FileAnswer{
+		Envelope: cubeapi.OK(httpapi.RequestID(r)), Path: cmp.Or(answer.GetPath(), target.GetPath()),
+		WrittenBytes: answer.GetWrittenBytes(), ModeSupported: answer.GetModeSupported(),
+	})
+}
+
+func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (*hostpb.WriteFileResponse, error) {
+	client, id, done, err := svc.use(ctx, target.GetSandboxId())
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	svc.Audit.RecordAccess(ctx, audit.ActionFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // an upload that breaks off must not look whole
+	stream, err := client.WriteFile(ctx)
+	if err != nil {
+		return nil, hostconn.Error(ctx, err, id)
+	}
+	err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}})
+	buffer := make([]byte, chunk)
+	for err == nil {
+		n, end := data.Read(buffer)
+		if n > 0 {
+			err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Data{Data: buffer[:n]}})
+		}
+		if end == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
+			break
+		}
+		if end != nil {
+			return nil, fault.Wrap(fault.CallCancelled, end, "upload of %s", target.GetPath())
+		}
+	}
+	// The reason for a failed send is in the answer.
+	answer, err := stream.CloseAndRecv()
+	return answer, hostconn.Error(ctx, err, id)
+}

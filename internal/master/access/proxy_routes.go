@@ -1,0 +1,104 @@
+package access
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// serveRoute tells a proxy where a sandbox is.
+func (svc *Service) serveRoute(w http.ResponseWriter, r *http.Request) {
+	given := r.URL.Query().Get("sandbox_id")
+	err := spec.CheckSandboxID(given)
+	var route cubeapi.Route
+	if err == nil {
+		route, err = svc.viewRoute(r.Context(), sandbox.ID(given))
+	}
+	answerRoute(w, r, route, err)
+}
+
+func answerRoute(w http.ResponseWriter, r *http.Request, route cubeapi.Route, err error) {
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	serve.WriteJSON(w, http.StatusOK, cubeapi.RouteAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Route: &route})
+}
+
+func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Route, err error) {
+	err = svc.DB.View(ctx, func(tx *store.Tx) error {
+		s, err := sandboxdb.GetSandbox(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		n, err := spec.DecodeNetwork(s)
+		if err != nil {
+			return err
+		}
+		route = cubeapi.Route{
+			SandboxID: string(s.ID), Status: cubeapi.SandboxStatus.Word(s.State), Reason: s.Reason, Generation: int64(s.Life.Generation), HostID: string(s.HostID), SandboxIP: s.IP,
+			AutoResume: s.Life.AutoResume,
+		}
+		for _, p := range n.Ports {
+			if p != spec.GuestPort || len(n.Ports) == 1 { // an empty list would mean every port
+				route.Ports = append(route.Ports, p)
+			}
+		}
+		route.TokenSHA256, route.AccessSHA256 = tokenHash(s.Life.TrafficToken), tokenHash(s.Life.AccessToken)
+		route.GuestNeedsKey = s.Life.AccessToken == "" && !svc.GuestsOpen && !optedOutOfToken(s)
+		if n.Config != nil {
+			route.MaskHost = n.Config.MaskRequestHost
+		}
+		f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
+		if errors.Is(err, fault.HostUnknown) {
+			return nil
+		}
+		route.HostIP, route.HostPort = f.IP, f.GRPCPort
+		return err
+	})
+	return route, err
+}
+
+// tokenHash returns a token's SHA-256 in hex, or "" for no token.
+func tokenHash(token string) string {
+	if token == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(token))
+	return hex.EncodeToString(sum[:])
+}
+
+// optedOutOfToken reports whether the sandbox was created with secure: false.
+func optedOutOfToken(s sandbox.Sandbox) bool {
+	var r cubeapi.SandboxCreateRequest
+	return json.Unmarshal(s.Request, &r) == nil && r.Secure != nil && !*r.Secure
+}
+
+// serveWake wakes a sandbox because somebody wants to reach it.
+func (svc *Service) serveWake(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.WakeRequest
+	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
+	if err == nil {
+		err = spec.CheckSandboxID(req.SandboxID)
+	}
+	if err == nil {
+		_, _, err = svc.Lifecycle.Resume(r.Context(), cubeapi.ResumeRequest{SandboxID: req.SandboxID, Reason: cubeapi.ReasonTraffic})
+	}
+	var route cubeapi.Route
+	if err == nil {
+		route, err = svc.viewRoute(r.Context(), sandbox.ID(req.SandboxID))
+	}
+	answerRoute(w, r, route, err)
+}

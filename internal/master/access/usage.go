@@ -1,0 +1,114 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+const maxUsageIDs = 1000
+
+// serveUsage answers what sandboxes use, as their hosts say now.
+func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
+	answer := cubeapi.UsageAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	ids := r.URL.Query()["sandbox_id"]
+	var err error
+	for _, id := range ids {
+		err = errors.Join(err, spec.CheckSandboxID(id))
+	}
+	if len(ids) > maxUsageIDs {
+		err = fault.New(fault.InvalidInput, "%d sandboxes, at most %d", len(ids), maxUsageIDs)
+	}
+	if err == nil {
+		answer.Data, answer.Partial, err = svc.usage(r.Context(), ids)
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	serve.WriteJSON(w, http.StatusOK, answer)
+}
+
+// usage asks the hosts of these sandboxes, or of all that run. Those that did
+// not answer are named; of one sandbox alone that is the answer.
+func (svc *Service) usage(ctx context.Context, ids []string) (all []cubeapi.Usage, partial []string, err error) {
+	byHost := map[host.ID][]string{}
+	err = svc.DB.View(ctx, func(tx *store.Tx) error {
+		clear(byHost)
+		if len(ids) == 0 {
+			list, err := sandboxdb.ListPlaced(ctx, tx, []sandbox.State{sandbox.Running})
+			for _, s := range list {
+				byHost[s.HostID] = append(byHost[s.HostID], string(s.ID))
+			}
+			return err
+		}
+		for _, id := range ids {
+			s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id))
+			if err != nil {
+				return err
+			}
+			if s.HostID == "" || s.State == sandbox.Terminating || s.State == sandbox.Terminated {
+				return lifecycle.StateError(s)
+			}
+			byHost[s.HostID] = append(byHost[s.HostID], id)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	all = []cubeapi.Usage{}
+	var mu sync.Mutex
+	var last error
+	var group errgroup.Group
+	group.SetLimit(hostconn.MaxParallelCalls)
+	for at, here := range byHost {
+		group.Go(func() error {
+			list, err := svc.usageOn(ctx, at, here)
+			mu.Lock()
+			defer mu.Unlock()
+			if all = append(all, list...); err != nil {
+				partial, last = append(partial, string(at)), err
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // each failure is noted
+	if len(partial) == len(byHost) && last != nil {
+		return nil, nil, last
+	}
+	return all, partial, nil
+}
+
+func (svc *Service) usageOn(ctx context.Context, at host.ID, ids []string) (list []cubeapi.Usage, err error) {
+	client, err := svc.Hosts.ClientByID(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
+	defer cancel()
+	answer, err := client.StatSandboxes(bounded, &hostpb.StatSandboxesRequest{SandboxIds: ids})
+	for _, u := range answer.GetSandboxes() {
+		list = append(list, cubeapi.Usage{
+			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUUS: u.GetCpuUs(), MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
+			DiskBytes: u.GetDiskBytes(), DiskLimitBytes: u.GetDiskLimitBytes(), RxBytes: u.GetRxBytes(), TxBytes: u.GetTxBytes(), Processes: u.GetProcesses(), OOMKills: u.GetOomKills(),
+		})
+	}
+	return list, hostconn.Error(ctx, err, at)
+}

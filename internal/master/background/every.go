@@ -1,0 +1,27 @@
+package background
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Every calls do each interval until ctx ends or the returned function is
+// called, which waits for a call that is under way.
+func Every(ctx context.Context, interval time.Duration, do func(ctx context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var done sync.WaitGroup
+	done.Go(func() {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+				do(ctx)
+			}
+		}
+	})
+	return func() { cancel(); done.Wait() }
+}

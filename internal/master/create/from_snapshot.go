@@ -1,0 +1,69 @@
+package create
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+)
+
+// readSnapshot resolves what a sandbox begins with. Its template is still there:
+// it is not deleted while a snapshot needs it.
+func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
+	if p.from, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(p.req.SnapshotID)); err != nil {
+		return err
+	}
+	if p.template, err = templatedb.GetDefinition(ctx, tx, p.from.TemplateID); err != nil {
+		return err
+	}
+	return p.inherit()
+}
+
+// inherit takes from the sandbox of the snapshot what the request does not say:
+// the program and its size, what it reaches, and how it lives. Labels are each
+// sandbox's own.
+func (p *plan) inherit() error {
+	var was spec.StoredSnapshot
+	if err := json.Unmarshal(p.from.Request, &was); err != nil {
+		return fault.Wrap(fault.Bug, err, "stored request of snapshot %s", p.from.ID)
+	}
+	r := &p.req
+	if len(r.Containers) == 0 {
+		r.Containers = was.Containers
+	}
+	if _, own := r.Annotations[cubeapi.AnnotationPorts]; !own && len(r.Ports) == 0 {
+		r.Ports, p.portsFrom = was.Ports, was.Current
+	}
+	if r.Network == nil {
+		r.Network, p.policyFrom = was.Network, was.Current
+	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // what is not public does not become so by itself
+		reach := *r.Network
+		reach.AllowPublicTraffic, r.Network = was.Network.AllowPublicTraffic, &reach
+	}
+	if r.Timeout == nil {
+		r.Timeout = was.Timeout
+	}
+	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
+	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
+	r.Envs, r.Annotations = laidOver(was.Envs, r.Envs), laidOver(was.Annotations, r.Annotations)
+	delete(r.Annotations, cubeapi.AnnotationTemplate)
+	return nil
+}
+
+// laidOver is a with what b says.
+func laidOver(a, b map[string]string) map[string]string {
+	if len(a) == 0 {
+		return b
+	}
+	all := maps.Clone(a)
+	maps.Copy(all, b)
+	return all
+}

@@ -1,0 +1,43 @@
+package create
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+func TestThePrograms(t *testing.T) {
+	image := template.ImageConfig{Entrypoint: []string{"entry"}, Cmd: []string{"default"}}
+	words := strings.Fields
+	for _, c := range []struct{ overCommand, overArgs, command, args, want string }{
+		{"", "", "", "", "entry default"},
+		{"", "a b", "", "", "entry a b"},
+		{"run", "", "", "", "run"},
+		{"run", "a", "", "", "run a"},
+		{"run", "a", "", "b", "run b"},
+		{"run", "a", "other", "", "other"},
+		{"", "", "", "b", "entry b"},
+	} {
+		over := cubeapi.FromImageRequest{WritableLayerSize: "1Gi", ExposedPorts: []int{80, 443}, Overrides: &cubeapi.ContainerOverride{Command: words(c.overCommand), Args: words(c.overArgs)}}
+		req := cubeapi.SandboxCreateRequest{Containers: []cubeapi.Container{{Command: words(c.command), Args: words(c.args)}}}
+		got, ports, err := mergeTwice(over, image, req)
+		if err != nil || strings.Join(got, " ") != c.want || len(ports) != 2 {
+			t.Errorf("%+v: %v, ports %v, %v", c, got, ports, err)
+		}
+	}
+}
+
+// mergeTwice lays a request over its template as a transaction that runs again
+// does.
+func mergeTwice(over cubeapi.FromImageRequest, image template.ImageConfig, req cubeapi.SandboxCreateRequest) (command []string, ports []int32, err error) {
+	stored, err := json.Marshal(over)
+	p := plan{req: req, template: template.Definition{Request: stored}, artifact: template.Artifact{ImageConfig: image}}
+	for range 2 {
+		err = errors.Join(err, p.merge())
+	}
+	return p.command, p.ports, err
+}

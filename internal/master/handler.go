@@ -1,0 +1,94 @@
+package master
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+)
+
+// routes returns every route of the API.
+func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
+	own := []httpapi.Route{
+		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMasterHealth, Tag: "health", Summary: "The process answers.", Out: openapi.JSON(cubeapi.Envelope{})},
+			Handler:   m.serveHealth,
+		},
+		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: "health", Summary: "Prometheus text.", Out: openapi.Bytes("text/plain")},
+			Handler:   metrics.ServeHTTP,
+		},
+		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathOpenAPI, Tag: "health", Summary: "This document.", Out: openapi.Bytes("application/yaml")},
+		},
+	}
+	return slices.Concat(
+		m.templates.Routes(center), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
+		m.placer.Routes(), m.hosts.Routes(), m.audit.Routes(), own,
+	)
+}
+
+// document describes the API.
+func document(table []httpapi.Route) openapi.Document {
+	d := openapi.Document{
+		Title: "Paddock master", What: "The control plane of templates, sandboxes and hosts.", Refusal: cubeapi.Envelope{},
+		Schemes: map[string]openapi.Scheme{
+			httpapi.AuthAPIKey:        {Headers: []string{cubeapi.HeaderAPIKey, "Authorization"}, What: "The API key of users."},
+			httpapi.AuthJobToken:      {Headers: []string{cubeapi.HeaderCallbackToken}, What: "A short-lived token of one job, or the token that master and template centre share."},
+			httpapi.AuthRoleToken:     {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token that master and template centre share."},
+			httpapi.AuthHostToken:     {Headers: []string{cubeapi.HeaderHostToken}, What: "The token that masters and cubelets share."},
+			httpapi.AuthArtifactToken: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for the bytes of one artifact."},
+		},
+	}
+	for _, r := range table {
+		d.Operations = append(d.Operations, r.Operation)
+	}
+	return d
+}
+
+// newHandler wraps each route in its authentication and middleware.
+func (m *Master) newHandler(d Deps) (http.Handler, error) {
+	center, err := url.Parse(d.Config.Master.TemplateCenterAddr)
+	if err != nil {
+		return nil, fault.Wrap(fault.BadConfig, err, "master.template_center_addr")
+	}
+	table := m.routes(center, telemetry.Handler(d.Metrics))
+	a := d.Config.Auth
+	gates := map[string]func(http.Handler) http.Handler{
+		httpapi.AuthAPIKey:        auth.RequireAPIKey(a.APIKey, a.InsecureOpen),
+		httpapi.AuthRoleToken:     auth.RequireToken(cubeapi.HeaderCallbackToken, a.CallbackToken, a.InsecureOpen),
+		httpapi.AuthJobToken:      m.templates.RequireJobToken,
+		httpapi.AuthHostToken:     auth.RequireToken(cubeapi.HeaderHostToken, a.HostToken, a.InsecureOpen),
+		httpapi.AuthArtifactToken: func(h http.Handler) http.Handler { return h },
+		"":                        func(h http.Handler) http.Handler { return h },
+	}
+	mux := http.NewServeMux()
+	for _, r := range table {
+		if r.Path == cubeapi.PathOpenAPI {
+			r.Handler = openapi.Handler(document(table).YAML).ServeHTTP
+		}
+		h := gates[r.Security](r.Handler)
+		if r.Security == httpapi.AuthAPIKey {
+			h = audit.WithActor(h)
+		}
+		if r.Mode == httpapi.FullDuplex {
+			h = httpapi.EnableFullDuplex(h) // around the gate, whose refusal must not wait for the input either
+		}
+		mux.Handle(r.Method+" "+r.Path, h)
+	}
+	return serve.NewMiddleware("master", d.Log, d.Metrics).Wrap(mux), nil
+}
+
+// serveHealth needs no database: an outage there must not get this process
+// killed.
+func (m *Master) serveHealth(w http.ResponseWriter, r *http.Request) {
+	serve.WriteJSON(w, http.StatusOK, cubeapi.OK(httpapi.RequestID(r)))
+}

@@ -1,0 +1,109 @@
+// Package hostconn keeps the gRPC connections to hosts and classifies the errors of
+// calls to them.
+package hostconn
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+// dialTime is how long a host that is switched off may hold up a call.
+const dialTime = 3 * time.Second
+
+// reconnect is how soon a host that was away is tried again: it must not be
+// taken for dead long after it is back.
+var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second}
+
+// Pool keeps one connection to each host.
+type Pool struct {
+	db    *masterdb.DB
+	token config.Secret
+	mu    sync.Mutex
+	conns map[string]*grpc.ClientConn
+	used  map[string]bool // addresses, since the last keep
+}
+
+// NewPool returns a Pool that authenticates to hosts with token.
+func NewPool(db *masterdb.DB, token config.Secret) *Pool {
+	return &Pool{db: db, token: token, conns: map[string]*grpc.ClientConn{}, used: map[string]bool{}}
+}
+
+// Client returns the client of a host. Nothing is sent yet.
+func (d *Pool) Client(f host.Facts) (hostpb.HostServiceClient, error) {
+	addr := Address(f)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.conns[addr]
+	if c == nil {
+		var err error
+		c, err = grpc.NewClient("passthrough:///"+addr, append(serve.DialOptions(),
+			grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithPerRPCCredentials(auth.Credentials(d.token)),
+			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime, Backoff: reconnect}))...)
+		if err != nil {
+			return nil, fault.Wrap(fault.HostUnreachable, err, "host %s at %s", f.ID, addr)
+		}
+		d.conns[addr] = c
+	}
+	d.used[addr] = true
+	return hostpb.NewHostServiceClient(c), nil
+}
+
+// Prune closes the connections to addresses that no host has any more. One that was
+// used lately stays for now: its host may have come after hosts was read.
+func (d *Pool) Prune(hosts []host.Facts) error {
+	known := map[string]bool{}
+	for _, f := range hosts {
+		known[Address(f)] = true
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	defer clear(d.used)
+	var errs []error
+	for addr, c := range d.conns {
+		if !known[addr] && !d.used[addr] {
+			errs = append(errs, c.Close())
+			delete(d.conns, addr)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Address returns the gRPC address of a host.
+func Address(f host.Facts) string { return net.JoinHostPort(f.IP, strconv.Itoa(f.GRPCPort)) }
+
+// Close closes all connections.
+func (d *Pool) Close() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var errs []error
+	for _, c := range d.conns {
+		errs = append(errs, c.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// ClientByID returns the client of a sandbox's host.
+func (d *Pool) ClientByID(ctx context.Context, id host.ID) (hostpb.HostServiceClient, error) {
+	f, err := d.db.Host(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return d.Client(f)
+}

@@ -1,0 +1,24 @@
+package hostconn
+
+import (
+	"testing"
+
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/paddock-dev/paddock/internal/host"
+)
+
+func TestAStaleListClosesNoNewConnection(t *testing.T) {
+	var late host.Facts
+	late.IP, late.GRPCPort = "127.0.0.1", 1
+	d := NewPool(nil, "")
+	if _, err := d.Client(late); err != nil {
+		t.Fatal(err)
+	}
+	conn := d.conns[Address(late)]
+	for sweep, closed := range []bool{false, true} {
+		if err := d.Prune(nil); err != nil || closed != (conn.GetState() == connectivity.Shutdown) {
+			t.Fatalf("after sweep %d it is %s: %v", sweep, conn.GetState(), err)
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+const reasonDrained = "drained"
+
+// Drainer terminates the sandboxes that remain on a host when its forced drain is
+// due.
+type Drainer struct {
+	DB        *masterdb.DB
+	Log       *slog.Logger
+	Outbox    *outbox.Dispatcher
+	Lifecycle Terminator
+}
+
+// SweepSteps returns the steps that the Drainer adds to the sweep.
+func (dr *Drainer) SweepSteps() []sweep.Step {
+	return []sweep.Step{
+		{Lock: "paddock_master_drains", Run: dr.sweepDrains},
+	}
+}
+
+// Terminator starts the termination of a sandbox within a transaction.
+type Terminator interface {
+	TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
+}
+
+// sweepDrains ends what is left on hosts whose drain is over. A host that does
+// not answer holds up nobody: the outbox calls it.
+func (dr *Drainer) sweepDrains(ctx context.Context) error {
+	var left []sandbox.Sandbox
+	err := dr.DB.View(ctx, func(tx *store.Tx) error {
+		left = nil
+		hosts, err := sandboxdb.ListHosts(ctx, tx)
+		if err != nil {
+			return err
+		}
+		for _, f := range hosts {
+			if !f.Wish.Drain.Due(tx.Now) || len(left) >= sweep.BatchSize {
+				continue
+			}
+			some, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
+				HostID: f.ID, States: []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}, Limit: sweep.BatchSize, OldestFirst: true,
+			})
+			if err != nil {
+				return err
+			}
+			left = append(left, some...)
+		}
+		return nil
+	})
+	errs := []error{err}
+	for _, s := range left {
+		errs = append(errs, dr.endDrained(ctx, s.ID, s.HostID))
+	}
+	return errors.Join(errs...)
+}
+
+// endDrained ends a sandbox of a host that is to be empty by now, unless that
+// was called off or the sandbox has moved.
+func (dr *Drainer) endDrained(ctx context.Context, id sandbox.ID, at host.ID) error {
+	ended := false
+	err := dr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		ended = false
+		f, err := sandboxdb.GetHost(ctx, tx, at)
+		if errors.Is(err, fault.HostUnknown) || err == nil && !f.Wish.Drain.Due(tx.Now) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		s, err := sandboxdb.GetSandbox(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		if ended = s.HostID == at && s.State != sandbox.Terminating && s.State != sandbox.Terminated; ended {
+			_, err = dr.Lifecycle.TerminateTx(ctx, tx, id, reasonDrained, 0)
+		}
+		return err
+	})
+	if err != nil || !ended {
+		return err
+	}
+	dr.Log.InfoContext(ctx, "sandbox of a host that is drained is ended", slog.String("sandbox_id", string(id)), slog.String("host_id", string(at)))
+	dr.Outbox.Notify(outbox.TopicSandboxDelete)
+	return nil
+}

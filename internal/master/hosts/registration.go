@@ -1,0 +1,74 @@
+package hosts
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.HostRegisterRequest
+	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
+	if err == nil {
+		err = checkHost(req)
+	}
+	if err == nil {
+		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
+			return sandboxdb.PutHost(r.Context(), tx, host.Registration{
+				ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
+				Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
+				Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
+			})
+		})
+	}
+	svc.Fleet.Invalidate()
+	httpapi.Respond(w, r, req.RequestID, err)
+}
+
+// serveStatus takes a report, and answers what operators want of its host.
+func (svc *Service) serveStatus(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.HostStatusRequest
+	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
+	if err == nil {
+		err = checkStatus(req)
+	}
+	var warm []cubeapi.WarmTemplate
+	if err == nil {
+		warm, err = svc.ResolveWarmTemplates(r.Context(), req.KeepWarm)
+	}
+	id := host.ID(r.PathValue("node_id"))
+	status := statusOf(req)
+	var wish host.Wish
+	if err == nil {
+		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) (err error) {
+			status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
+			if err = sandboxdb.HeardHost(r.Context(), tx, id, status); err == nil {
+				wish, err = sandboxdb.WishOf(r.Context(), tx, id)
+			}
+			return err
+		})
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	svc.Fleet.ObserveHeartbeat(id, status)
+	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), Quota: &wish.Quota, Warm: warm})
+}
+
+func statusOf(q cubeapi.HostStatusRequest) host.Status {
+	return host.Status{
+		Ready: q.Ready, Reason: httpapi.Clip(q.Reason), Allocated: q.Allocated, Sandboxes: q.Sandboxes, Artifacts: q.Artifacts, CPUUtil: q.CPUUtil, Room: q.Allocatable, QuotaRevision: q.QuotaRevision,
+		Usage: host.Usage{
+			CPUType: q.CPUType, CPULoad: q.CPULoad, MemUsedBytes: q.MemUsedMiB << 20, DataDisk: q.DataDisk, StorageDisk: q.StorageDisk, SysDisk: q.SysDisk,
+			Creating: q.Creating, CreateLimit: q.CreateLimit, MaxSandboxes: q.MaxSandboxes, Revision: q.Revision,
+		},
+	}
+}

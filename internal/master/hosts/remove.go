@@ -1,0 +1,140 @@
+package hosts
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"strconv"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+)
+
+func (svc *Service) serveHostRemove(w http.ResponseWriter, r *http.Request) {
+	force := false
+	var err error
+	if given := r.URL.Query().Get("force"); given != "" {
+		if force, err = strconv.ParseBool(given); err != nil {
+			err = fault.New(fault.InvalidInput, "force %.20q: must be true or false", given)
+		}
+	}
+	if err == nil {
+		err = svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force)
+	}
+	httpapi.Respond(w, r, "", err)
+}
+
+// mayGo refuses to take a host out of the books that is of use, or has
+// sandboxes. By force only one that still reports is refused: it is the
+// operator's word that nothing runs there any more.
+func (svc *Service) mayGo(ctx context.Context, tx *store.Tx, f host.Facts, force bool) error {
+	silent := host.HealthOf(f, tx.Now, svc.HostStaleAfter) == host.Unknown
+	if force {
+		if !silent {
+			return fault.New(fault.StateConflict, "host %s reports to be there: stop its cubelet, and wait for %s", f.ID, svc.HostStaleAfter)
+		}
+		return nil
+	}
+	left, err := sandboxdb.CountOnHost(ctx, tx, f.ID)
+	if err != nil {
+		return err
+	}
+	kept, err := sandboxdb.CountSnapshots(ctx, tx, f.ID)
+	if err != nil {
+		return err
+	}
+	if !silent { // what is in no book counts too
+		left = max(left, f.Sandboxes)
+	}
+	switch {
+	case left > 0:
+		return fault.New(fault.StateConflict, "host %s has %d sandboxes: drain it (`paddock host drain`), or use --force if it will not return and they are lost", f.ID, left)
+	case kept > 0:
+		return fault.New(fault.StateConflict, "host %s keeps %d snapshots: delete them (`paddock snapshot delete`), or use --force if it will not return and they are lost", f.ID, kept)
+	case !f.Cordoned:
+		return fault.New(fault.StateConflict, "host %s has 0 sandboxes but may get some: cordon it first (`paddock host cordon`)", f.ID)
+	}
+	return nil
+}
+
+// removeHost takes a host out of the books: its sandboxes are gone, and it holds
+// no template. Should it return after all, it registers anew, and what it still
+// has is removed as in no book.
+func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) error {
+	var ended []sandbox.Sandbox
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		f, err := sandboxdb.GetHost(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		if err := svc.mayGo(ctx, tx, f, force); err != nil {
+			return err
+		}
+		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit}); err != nil {
+			return err
+		}
+		for _, s := range ended {
+			if err := svc.lose(ctx, tx, s); err != nil {
+				return err
+			}
+		}
+		if err := svc.loseSnapshots(ctx, tx, id); err != nil {
+			return err
+		}
+		if err := templatedb.ForgetHost(ctx, tx, id); err != nil {
+			return err
+		}
+		if err := audit.Record(ctx, tx, audit.ActionHostRemove, string(id), "sandboxes", strconv.Itoa(len(ended)), "force", strconv.FormatBool(force)); err != nil {
+			return err
+		}
+		return sandboxdb.DeleteHost(ctx, tx, id)
+	})
+	if err != nil {
+		return err
+	}
+	for _, s := range ended {
+		svc.Fleet.Ledger.Release(s.ID)
+	}
+	svc.Fleet.Invalidate()
+	svc.Log.WarnContext(ctx, "host removed", slog.String("host_id", string(id)), slog.Int("sandboxes", len(ended)))
+	svc.Outbox.Notify(outbox.TopicRoute)
+	svc.Sweeper.Trigger() // what waited for it can go on
+	return nil
+}
+
+// lose ends a sandbox whose host is gone for good.
+func (svc *Service) lose(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (err error) {
+	if s.State != sandbox.Terminating {
+		s.Reason = "lost: its host was removed"
+		if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnEndAsked); err != nil {
+			return err
+		}
+	}
+	if _, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnGone); err != nil {
+		return err
+	}
+	return svc.Routing.Enqueue(ctx, tx, s.ID)
+}
+
+// loseSnapshots ends the snapshots of a host that is gone for good.
+func (svc *Service) loseSnapshots(ctx context.Context, tx *store.Tx, id host.ID) error {
+	list, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: masterdb.ListedSnapshotStates, Limit: masterdb.ListLimit})
+	for _, n := range list {
+		n.Error = "lost: its host was removed"
+		if n, err = svc.Lifecycle.DeleteSnapshotTx(ctx, tx, n, 0); err == nil {
+			_, err = sandboxdb.MoveSnapshot(ctx, tx, n, sandbox.OnSnapRemoved)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}

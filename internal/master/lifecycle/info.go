@@ -1,0 +1,120 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+)
+
+// inspectTimeout bounds the host call of an info request. After it, the stored state is shown.
+const inspectTimeout = 2 * time.Second
+
+func (svc *Service) serveInfo(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	answer, err := svc.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false")
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	answer.Envelope = cubeapi.OK(httpapi.RequestID(r))
+	serve.WriteJSON(w, http.StatusOK, answer)
+}
+
+// info describes a sandbox from its row and, with inspect, from what its host reports now.
+func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (answer cubeapi.SandboxAnswer, err error) {
+	if err := spec.CheckSandboxID(id); err != nil {
+		return answer, err
+	}
+	var s sandbox.Sandbox
+	var f host.Facts
+	var shm int64
+	var responsive bool
+	err = svc.DB.View(ctx, func(tx *store.Tx) (err error) {
+		if s, err = sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id)); err != nil {
+			return err
+		}
+		shm = shmOf(ctx, tx, s)
+		if f, err = sandboxdb.GetHost(ctx, tx, s.HostID); errors.Is(err, fault.HostUnknown) {
+			return nil
+		}
+		responsive = host.HealthOf(f, tx.Now, svc.HostStaleAfter) != host.Unknown
+		return err
+	})
+	var exit *hostpb.StartExit
+	if err == nil && inspect && responsive && slices.Contains(holdsStill, s.State) {
+		s, exit, err = svc.inspect(ctx, s, f)
+	}
+	if err != nil {
+		return answer, err
+	}
+	shown := sandboxView(s)
+	if tokens {
+		shown = ViewWithTokens(s)
+	}
+	shown.ShmBytes = shm
+	if exit != nil {
+		shown.StartExit = &cubeapi.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
+		if at := exit.GetEndedAt(); at != nil {
+			shown.StartExit.EndedAt = httpapi.Timestamp(at.AsTime())
+		}
+	}
+	return cubeapi.SandboxAnswer{SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &shown}, nil
+}
+
+// inspect asks the host about s and returns the current row. If the host reports that
+// the sandbox is dead, the row is terminated now, ahead of the reconciler. A host
+// that does not respond proves nothing.
+func (svc *Service) inspect(ctx context.Context, s sandbox.Sandbox, f host.Facts) (sandbox.Sandbox, *hostpb.StartExit, error) {
+	client, err := svc.Hosts.Client(f)
+	if err != nil {
+		return s, nil, err
+	}
+	bounded, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	response, err := client.GetSandbox(bounded, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	shown := response.GetSandbox()
+	if shown.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED && !errors.Is(hostconn.Error(ctx, err, f.ID), fault.SandboxNotFound) {
+		return s, shown.GetStartExit(), nil
+	}
+	if err := svc.ReconcileSandbox(ctx, s, shown, s.ChangedAt); err != nil {
+		return s, nil, err
+	}
+	s, err = svc.DB.Sandbox(ctx, s.ID)
+	return s, shown.GetStartExit(), err
+}
+
+// shmOf returns the size of a sandbox's /dev/shm, or 0 if its template is gone or a
+// stored request cannot be read: neither must hide the sandbox.
+func shmOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) int64 {
+	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
+	if err != nil {
+		return 0
+	}
+	var request cubeapi.SandboxCreateRequest
+	t, err := spec.DecodeTemplate(d.Request)
+	if err != nil || json.Unmarshal(s.Request, &request) != nil {
+		return 0
+	}
+	n, err := spec.ShmSize(t.Overrides, request.Containers)
+	if err != nil {
+		return 0
+	}
+	return cmp.Or(n, spec.DefaultShmBytes)
+}

@@ -1,0 +1,214 @@
+package lifecycle
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// The reasons of sandboxes that never came to be.
+const (
+	ReasonFailedPrefix = "failed: "
+)
+
+const (
+	// Why sandboxes end that were not failed creates.
+	ReasonRequest = "request"
+	reasonTimeout = "timeout"
+	ReasonLost    = "lost: its host has it no more"
+	// reasonMissing is for a sandbox at rest. A host keeps a record of every other end.
+	reasonMissing = ReasonLost + "; the host was stopped with cubelet.on_stop=kill, or lost its data directory"
+
+	// followUp is when the outbox takes over a delete that somebody waits for.
+	followUp = 2 * time.Second
+)
+
+// Removal is the payload of a sandbox_delete message.
+type Removal struct {
+	SandboxID sandbox.ID `json:"sandbox_id"`
+	HostID    host.ID    `json:"host_id"`
+	Reason    string     `json:"reason"`
+	// Last: the host is the sandbox's own, so its removal is the proof that the
+	// sandbox is gone.
+	Last bool `json:"last"`
+}
+
+// EnqueueRemoval schedules the removal of a sandbox from a host, after the given
+// delay.
+func EnqueueRemoval(ctx context.Context, tx *store.Tx, r Removal, after time.Duration) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicSandboxDelete, Key: string(r.SandboxID) + "@" + string(r.HostID), Payload: b, Trace: outbox.TraceParent(ctx)}, after)
+}
+
+// end begins a sandbox's end, from any state and again, and returns the row.
+// From then on the outbox calls the host, after the given time and until it has
+// proof. A sandbox that was never sent to a host is gone at once.
+func (svc *Service) end(ctx context.Context, id sandbox.ID, reason string, after time.Duration) (s sandbox.Sandbox, err error) {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		s, err = svc.TerminateTx(ctx, tx, id, reason, after)
+		return err
+	})
+	if err == nil {
+		svc.Outbox.Notify(outbox.TopicRoute)
+	}
+	if err == nil && after == 0 {
+		svc.Outbox.Notify(outbox.TopicSandboxDelete)
+	}
+	return s, err
+}
+
+// TerminateTx starts the termination of a sandbox in tx, unless it has started
+// already. The outbox calls its host after the given delay.
+func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error) {
+	s, err := sandboxdb.GetSandbox(ctx, tx, id)
+	if err != nil || s.State == sandbox.Terminated || s.State == sandbox.Terminating {
+		return s, err
+	}
+	s.Reason = reason
+	ran := s.State != sandbox.Allocating && s.State != sandbox.Starting
+	if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnEndAsked); err != nil {
+		return s, err
+	}
+	if ran {
+		if err := svc.Routing.Enqueue(ctx, tx, id); err != nil {
+			return s, err
+		}
+	}
+	if s.HostID == "" {
+		return sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnGone)
+	}
+	return s, EnqueueRemoval(ctx, tx, Removal{SandboxID: id, HostID: s.HostID, Reason: reason, Last: true}, after)
+}
+
+// compensate removes a sandbox from a host, and notes the proof.
+func (svc *Service) compensate(ctx context.Context, msg store.Message) error {
+	var r Removal
+	if err := json.Unmarshal(msg.Payload, &r); err != nil {
+		return err
+	}
+	if r.Last {
+		s, err := svc.DB.Sandbox(ctx, r.SandboxID)
+		if errors.Is(err, fault.SandboxNotFound) || err == nil && s.State == sandbox.Terminated {
+			return nil // whoever waited for it was faster
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := svc.RemoveFromHost(ctx, r.SandboxID, r.HostID, r.Reason); err != nil {
+		return err
+	}
+	if !r.Last {
+		return nil
+	}
+	return svc.gone(ctx, r.SandboxID)
+}
+
+// RemoveFromHost removes a sandbox from a host. No error is the host's word that
+// it has it no more, or the operator's, who took the host out of the books.
+func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error {
+	f, err := svc.DB.Host(ctx, h)
+	if errors.Is(err, fault.HostUnknown) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	client, err := svc.Hosts.Client(f)
+	if err != nil {
+		return err
+	}
+	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
+	defer cancel()
+	answer, err := client.DeleteSandbox(bounded, &hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason})
+	svc.Fleet.ObserveUsage(h, answer.GetTruth())
+	return hostconn.Error(ctx, err, h)
+}
+
+// gone ends a sandbox whose host said that it has it no more.
+func (svc *Service) gone(ctx context.Context, id sandbox.ID) error {
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		s, err := sandboxdb.GetSandbox(ctx, tx, id)
+		if err != nil || s.State != sandbox.Terminating {
+			return err
+		}
+		_, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnGone)
+		return err
+	})
+	if errors.Is(err, fault.SandboxNotFound) {
+		err = nil
+	}
+	if err == nil {
+		svc.Fleet.Ledger.Release(id)
+	}
+	return err
+}
+
+// serveDelete ends a sandbox and answers when it is gone. When its host does
+// not answer, the delete goes on behind, and the answer says so.
+func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.SandboxDeleteRequest
+	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
+	if err == nil {
+		err = spec.CheckSandboxID(req.SandboxID)
+	}
+	if err == nil {
+		err = svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID))
+	}
+	httpapi.Respond(w, r, req.RequestID, err)
+}
+
+func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
+	s, err := svc.DB.Sandbox(ctx, id)
+	if err != nil {
+		return err
+	}
+	if s.State == sandbox.Terminated {
+		return fault.New(fault.SandboxNotFound, "sandbox %s ended: %s", id, s.Reason)
+	}
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if s, err = svc.TerminateTx(ctx, tx, id, ReasonRequest, followUp); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionSandboxDelete, string(id))
+	})
+	if err != nil {
+		return err
+	}
+	svc.Outbox.Notify(outbox.TopicRoute)
+	if s.State == sandbox.Terminated {
+		return nil
+	}
+	if err := svc.Failpoint("master.sandbox_delete.after_commit"); err != nil {
+		return err
+	}
+	if err := svc.RemoveFromHost(ctx, id, s.HostID, ReasonRequest); err != nil {
+		return err
+	}
+	return svc.gone(ctx, id)
+}
+
+// MaxCreateDuration is how long a sandbox may be on its way before nobody is at work on
+// it any more.
+func (svc *Service) MaxCreateDuration() time.Duration {
+	return svc.CreateTimeout + svc.Timings.CreateGrace
+}

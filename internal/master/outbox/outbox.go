@@ -1,0 +1,140 @@
+// Package outbox delivers the messages that transactions enqueue to the handlers of
+// their topics, at least once.
+package outbox
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// The topics of messages. Their names are stored in the database.
+const (
+	TopicBuild          = "build"
+	TopicSandboxDelete  = "sandbox_delete"
+	TopicArtifactDelete = "artifact_delete"
+	TopicRoute          = "route"
+	TopicTransition     = "life"
+	TopicNetwork        = "network"
+	TopicSnapshot       = "snapshot"
+)
+
+const deliverBatch = 16
+
+// Config holds the dependencies and settings of a Dispatcher.
+type Config struct {
+	DB  *masterdb.DB
+	Log *slog.Logger
+}
+
+// Timings are the intervals and limits of a Dispatcher that have no setting.
+type Timings struct {
+	PollInterval time.Duration // between polls of a topic
+}
+
+// Dispatcher runs the workers of all topics.
+type Dispatcher struct {
+	Config
+	Timings Timings
+
+	topics []*topic
+}
+
+// New returns a Dispatcher with the default timings.
+func New(c Config) *Dispatcher {
+	return &Dispatcher{
+		Config: c,
+		Timings: Timings{
+			PollInterval: 500 * time.Millisecond,
+		},
+	}
+}
+
+// Handle registers the handler of a topic. It must be called before Run.
+func (d *Dispatcher) Handle(name string, workers int, handle func(context.Context, store.Message) error) {
+	d.topics = append(d.topics, &topic{name, workers, handle, make(chan struct{}, 1)})
+}
+
+// Run delivers messages until ctx ends. One worker of each topic polls for messages
+// that were delayed or came from another master. The others wait to be woken, so an
+// idle master queries once per topic and interval. An unresponsive host blocks
+// only one worker.
+func (d *Dispatcher) Run(ctx context.Context) {
+	var workers sync.WaitGroup
+	for _, t := range d.topics {
+		for i := range t.workers {
+			workers.Go(func() { d.deliverLoop(ctx, t, i == 0) })
+		}
+	}
+	workers.Wait()
+}
+
+// TraceParent is what a message keeps of the trace it follows from: no more than
+// its place in it. What else travels with a trace is the caller's, and of any
+// length.
+func TraceParent(ctx context.Context) string { return telemetry.Carrier(ctx)[traceParent] }
+
+// traceParent is the field that names a trace and the place in it.
+const traceParent = "traceparent"
+
+func joinTrace(ctx context.Context, trace string) context.Context {
+	return telemetry.Join(ctx, map[string]string{traceParent: trace})
+}
+
+// topic is one kind of work that follows a commit, and who does it.
+type topic struct {
+	name    string
+	workers int
+	handle  func(context.Context, store.Message) error
+	wake    chan struct{}
+}
+
+func (t *topic) poke() {
+	select {
+	case t.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Notify makes the workers of a topic look now, after a commit that
+// enqueued for them.
+func (d *Dispatcher) Notify(name string) {
+	for _, t := range d.topics {
+		if t.name == name {
+			t.poke()
+		}
+	}
+}
+
+func (d *Dispatcher) deliverLoop(ctx context.Context, t *topic, looks bool) {
+	var tick <-chan time.Time
+	if looks {
+		ticker := time.NewTicker(d.Timings.PollInterval)
+		defer ticker.Stop()
+		tick = ticker.C
+	}
+	handle := func(ctx context.Context, msg store.Message) error {
+		t.poke() // there may be more: another worker looks meanwhile
+		err := t.handle(joinTrace(ctx, msg.Trace), msg)
+		if err != nil && ctx.Err() == nil {
+			d.Log.InfoContext(ctx, "outbox message tried again later", slog.String("topic", t.name), slog.String("key", msg.Key), slog.Int("attempt", msg.Attempts), slog.String("error", err.Error()))
+		}
+		return err
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.wake:
+		case <-tick:
+		}
+		if _, err := d.DB.Deliver(ctx, t.name, deliverBatch, handle); err != nil && ctx.Err() == nil {
+			d.Log.WarnContext(ctx, "outbox", slog.String("topic", t.name), slog.String("error", err.Error()))
+		}
+	}
+}

@@ -1,0 +1,94 @@
+// Package retention deletes rows that are older than their retention period.
+package retention
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+)
+
+const logKept = 30 * 24 * time.Hour // lines of any job
+
+// Config holds the dependencies and settings of a Pruner.
+type Config struct {
+	DB      *masterdb.DB
+	Metrics prometheus.Registerer
+
+	AuditRetention time.Duration
+}
+
+// Timings are the intervals and limits of a Pruner that have no setting.
+type Timings struct {
+	TerminatedRetention time.Duration // of the rows of terminated sandboxes and deleted snapshots
+	FailedRetention     time.Duration // of failed jobs without a template, and of dead outbox messages
+}
+
+// Pruner deletes expired rows and reports the size of the outbox.
+type Pruner struct {
+	Config
+	Timings Timings
+
+	outboxMessages *prometheus.GaugeVec
+}
+
+// New returns a Pruner and registers its metrics.
+func New(c Config) *Pruner {
+	pr := &Pruner{
+		Config: c,
+		Timings: Timings{
+			TerminatedRetention: 24 * time.Hour,
+			FailedRetention:     7 * 24 * time.Hour,
+		},
+		outboxMessages: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "paddock_outbox_messages", Help: "Messages that wait, and those that were given up, at the last sweep of this master."}, []string{"state"}),
+	}
+	c.Metrics.MustRegister(pr.outboxMessages)
+	return pr
+}
+
+// SweepSteps returns the steps that the Pruner adds to the sweep.
+func (pr *Pruner) SweepSteps() []sweep.Step {
+	return []sweep.Step{
+		{Lock: "paddock_master_forget", Run: pr.forgetOld},
+	}
+}
+
+// forgetOld drops rows and answers that nobody asks for any more, and counts
+// the messages that are left.
+func (pr *Pruner) forgetOld(ctx context.Context) error {
+	var waiting, dead int64
+	err := pr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		if _, err := sandboxdb.ForgetSandboxes(ctx, tx, tx.Now.Add(-pr.Timings.TerminatedRetention), 10*sweep.BatchSize); err != nil {
+			return err
+		}
+		if _, err := templatedb.ForgetFailed(ctx, tx, tx.Now.Add(-pr.Timings.FailedRetention), sweep.BatchSize); err != nil {
+			return err
+		}
+		if _, err := templatedb.ForgetLog(ctx, tx, tx.Now.Add(-logKept), 10*sweep.BatchSize); err != nil {
+			return err
+		}
+		if _, err := templatedb.ForgetAudit(ctx, tx, tx.Now.Add(-pr.AuditRetention), 10*sweep.BatchSize); err != nil {
+			return err
+		}
+		if _, err := tx.ForgetDead(ctx, tx.Now.Add(-pr.Timings.FailedRetention), sweep.BatchSize); err != nil {
+			return err
+		}
+		if _, err := tx.ForgetSubmissions(ctx, 10*sweep.BatchSize); err != nil {
+			return err
+		}
+		var err error
+		waiting, dead, err = tx.OutboxLen(ctx)
+		return err
+	})
+	if err == nil {
+		pr.outboxMessages.WithLabelValues("waiting").Set(float64(waiting))
+		pr.outboxMessages.WithLabelValues("dead").Set(float64(dead))
+	}
+	return err
+}

@@ -1,0 +1,324 @@
+// Package routing publishes the routes of sandboxes to Redis for external proxies.
+// The database is the source of truth.
+package routing
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+)
+
+// routeKey begins the key of a sandbox's route: a hash with HostIP, CreatedAt in
+// nanoseconds, SandboxIP, and for each port that is exposed the port of the host
+// that leads to it. A host gives its sandboxes an address each and no port of
+// its own, so that the two are one.
+const routeKey = "bypass_host_proxy:"
+
+const (
+	routeTime = 2 * time.Second // of one call of Redis
+	routePage = 500
+	mendTries = 4
+)
+
+// Config holds the dependencies and settings of a Publisher.
+type Config struct {
+	DB     *masterdb.DB
+	Outbox *outbox.Dispatcher
+
+	Server config.Redis // without an address, no routes are published
+}
+
+// Timings are the intervals and limits of a Publisher that have no setting.
+type Timings struct {
+	SyncInterval time.Duration // between checks of all routes
+}
+
+// Publisher keeps the routes in Redis in step with the rows. It catches up after a
+// Redis outage.
+type Publisher struct {
+	Config
+	Timings Timings
+
+	LastSync time.Time // of the last check of all routes; guarded by mu
+
+	mu    sync.Mutex
+	Redis *redis.Client // nil: no routes are published
+}
+
+// New returns a Publisher and registers its outbox handlers.
+func New(c Config) *Publisher {
+	pub := &Publisher{
+		Config: c,
+		Timings: Timings{
+			SyncInterval: time.Minute,
+		},
+	}
+	if r := c.Server; r.Addr != "" {
+		pub.Redis = redis.NewClient(&redis.Options{
+			Addr: r.Addr, Password: r.Password.Reveal(),
+			DialTimeout: routeTime, ReadTimeout: routeTime, WriteTimeout: routeTime, PoolTimeout: routeTime,
+			MaxRetries: -1, ContextTimeoutEnabled: true, PoolSize: 8,
+		})
+		c.Outbox.Handle(outbox.TopicRoute, 4, pub.route)
+	}
+	return pub
+}
+
+// SweepSteps returns the steps that the Publisher adds to the sweep.
+func (pub *Publisher) SweepSteps() []sweep.Step {
+	return []sweep.Step{
+		{Lock: "paddock_master_routes", Run: pub.sweepRoutes},
+	}
+}
+
+// Close closes the connections to Redis.
+func (pub *Publisher) Close() error {
+	if pub.Redis == nil {
+		return nil
+	}
+	return pub.Redis.Close()
+}
+
+// routed are the states in which a sandbox has a route.
+var routed = []sandbox.State{sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}
+
+func isRouted(s sandbox.State) bool {
+	return slices.Contains(routed, s)
+}
+
+// Enqueue has a sandbox's route looked at once tx is committed.
+func (pub *Publisher) Enqueue(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
+	if pub.Redis == nil {
+		return nil
+	}
+	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicRoute, Key: string(id), Trace: outbox.TraceParent(ctx)}, 0)
+}
+
+// route makes the route of a sandbox what its row says now. So a message that
+// comes twice or late does no harm.
+func (pub *Publisher) route(ctx context.Context, msg store.Message) error {
+	fields, err := pub.storedRoute(ctx, sandbox.ID(msg.Key))
+	if err != nil {
+		return err
+	}
+	return pub.put(ctx, sandbox.ID(msg.Key), fields)
+}
+
+// mendRoute is route for the sweep. It is not in line with the messages, so its
+// write may land on that of a later change: it reads the row again afterwards.
+func (pub *Publisher) mendRoute(ctx context.Context, id sandbox.ID) error {
+	var written map[string]string
+	for try := range mendTries {
+		fields, err := pub.storedRoute(ctx, id)
+		if err != nil || try > 0 && maps.Equal(fields, written) {
+			return err
+		}
+		if err := pub.put(ctx, id, fields); err != nil {
+			return err
+		}
+		written = fields
+	}
+	return fault.New(fault.VersionConflict, "the route of sandbox %s keeps changing", id)
+}
+
+// storedRoute returns the fields of a sandbox's route; nil when it has none.
+func (pub *Publisher) storedRoute(ctx context.Context, id sandbox.ID) (fields map[string]string, err error) {
+	err = pub.DB.View(ctx, func(tx *store.Tx) error {
+		fields = nil
+		s, err := sandboxdb.GetSandbox(ctx, tx, id)
+		if errors.Is(err, fault.SandboxNotFound) || err == nil && !isRouted(s.State) {
+			return nil
+		}
+		if err == nil {
+			fields, err = routeOf(ctx, tx, s)
+		}
+		return err
+	})
+	return fields, err
+}
+
+// routeOf returns the fields of a sandbox's route; nil when its host is in no
+// book.
+func routeOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (map[string]string, error) {
+	f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
+	if errors.Is(err, fault.HostUnknown) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	ports, err := exposedPorts(ctx, tx, s)
+	if err != nil {
+		return nil, err
+	}
+	fields := map[string]string{"HostIP": f.IP, "CreatedAt": strconv.FormatInt(s.CreatedAt.UnixNano(), 10), "SandboxIP": s.IP}
+	for _, p := range ports {
+		n := strconv.Itoa(int(p))
+		fields[n] = n
+	}
+	return fields, nil
+}
+
+// exposedPorts returns the ports of s as last updated. A row from before ports were
+// stored has those of its template and its create.
+func exposedPorts(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) ([]int32, error) {
+	if len(s.Life.Network) > 0 {
+		n, err := spec.DecodeNetwork(s)
+		return n.Ports, err
+	}
+	var k spec.StoredTemplate
+	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
+	if err == nil {
+		k, err = spec.DecodeTemplate(d.Request)
+	}
+	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
+		return nil, err
+	}
+	var asked cubeapi.SandboxCreateRequest
+	if err := json.Unmarshal(s.Request, &asked); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
+	}
+	all := asked.Annotations
+	if k.Overrides != nil {
+		all = spec.MergeAnnotations(all, k.Overrides.Annotations)
+	}
+	return spec.MergePorts(k, all, asked.Ports)
+}
+
+// put writes a route, or removes it when there are no fields.
+func (pub *Publisher) put(ctx context.Context, id sandbox.ID, fields map[string]string) error {
+	ctx, cancel := context.WithTimeout(ctx, routeTime)
+	defer cancel()
+	_, err := pub.Redis.TxPipelined(ctx, func(p redis.Pipeliner) error {
+		p.Del(ctx, routeKey+string(id))
+		if len(fields) > 0 {
+			p.HSet(ctx, routeKey+string(id), fields)
+		}
+		return nil
+	})
+	return routeAway(err)
+}
+
+func routeAway(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fault.Wrap(fault.PeerUnavailable, err, "routes in Redis")
+}
+
+// sweepRoutes holds all routes against the rows, now and then: a message may
+// have been given up, and a Redis may have lost what it had.
+func (pub *Publisher) sweepRoutes(ctx context.Context) error {
+	pub.mu.Lock()
+	due := pub.Redis != nil && time.Since(pub.LastSync) >= pub.Timings.SyncInterval
+	pub.mu.Unlock()
+	if !due {
+		return nil
+	}
+	if err := pub.Sync(ctx); err != nil {
+		return err
+	}
+	pub.mu.Lock()
+	pub.LastSync = time.Now()
+	pub.mu.Unlock()
+	return nil
+}
+
+// Sync compares all routes with the rows and corrects them.
+func (pub *Publisher) Sync(ctx context.Context) error {
+	var rows []sandboxdb.Placed
+	var hosts []host.Facts
+	err := pub.DB.View(ctx, func(tx *store.Tx) (err error) {
+		if hosts, err = sandboxdb.ListHosts(ctx, tx); err != nil {
+			return err
+		}
+		rows, err = sandboxdb.ListPlaced(ctx, tx, routed)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	ips := map[host.ID]string{}
+	for _, f := range hosts {
+		ips[f.ID] = f.IP
+	}
+	errs := []error{pub.dropRoutes(ctx, rows)}
+	for len(rows) > 0 {
+		n := min(len(rows), routePage)
+		errs = append(errs, pub.checkRoutes(ctx, rows[:n], ips))
+		rows = rows[n:]
+	}
+	return errors.Join(errs...)
+}
+
+// checkRoutes writes the routes that are not there, or lead elsewhere.
+func (pub *Publisher) checkRoutes(ctx context.Context, rows []sandboxdb.Placed, ips map[host.ID]string) error {
+	bounded, cancel := context.WithTimeout(ctx, routeTime)
+	defer cancel()
+	found := make([]*redis.SliceCmd, len(rows))
+	_, err := pub.Redis.Pipelined(bounded, func(p redis.Pipeliner) error {
+		for i, s := range rows {
+			found[i] = p.HMGet(bounded, routeKey+string(s.ID), "HostIP", "SandboxIP")
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return routeAway(err)
+	}
+	var errs []error
+	for i, s := range rows {
+		if ip := ips[s.HostID]; ip != "" && !slices.Equal(found[i].Val(), []any{ip, s.IP}) {
+			errs = append(errs, pub.mendRoute(ctx, s.ID))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// dropRoutes removes the routes of sandboxes that are not among the rows and
+// have ended, or never were.
+func (pub *Publisher) dropRoutes(ctx context.Context, rows []sandboxdb.Placed) error {
+	in := make(map[string]bool, len(rows))
+	for _, s := range rows {
+		in[string(s.ID)] = true
+	}
+	var errs []error
+	cursor := uint64(0)
+	for {
+		bounded, cancel := context.WithTimeout(ctx, routeTime)
+		keys, next, err := pub.Redis.Scan(bounded, cursor, routeKey+"*", routePage).Result()
+		cancel()
+		if err != nil {
+			return errors.Join(append(errs, routeAway(err))...)
+		}
+		for _, k := range keys {
+			if id := strings.TrimPrefix(k, routeKey); !in[id] {
+				// As its row says now: it may have started since.
+				errs = append(errs, pub.mendRoute(ctx, sandbox.ID(id)))
+			}
+		}
+		if cursor = next; cursor == 0 {
+			return errors.Join(errs...)
+		}
+	}
+}

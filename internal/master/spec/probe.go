@@ -1,0 +1,91 @@
+package spec
+
+import (
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// CheckProbe refuses a probe that breaks a rule, and writes out what it means, so
+// that two that mean the same are the same.
+func CheckProbe(o *cubeapi.ContainerOverride) error {
+	if o == nil || o.Probe == nil {
+		return nil
+	}
+	if h := o.Probe.Handler; h.TCPSocket != nil && h.TCPSocket.Port == 0 || h.Exec != nil && len(h.Exec.Command) == 0 {
+		return fault.New(fault.InvalidInput, "container_overrides.probe: tcp_socket needs a port, exec a command")
+	}
+	p := Probe(o.Probe)
+	if err := p.Check(); err != nil {
+		return fault.Wrap(fault.InvalidInput, err, "container_overrides.probe")
+	}
+	q := o.Probe
+	q.InitialDelayMS, q.TimeoutMS, q.PeriodMS, q.ProbeTimeoutMS = p.InitialDelay.Milliseconds(), p.Timeout.Milliseconds(), p.Period.Milliseconds(), p.TryTimeout.Milliseconds()
+	q.InitialDelaySeconds, q.TimeoutSeconds, q.SuccessThreshold, q.FailureThreshold = 0, 0, p.Successes, p.Failures
+	if p.HTTP != nil {
+		q.Handler.HTTPGet.Path = p.HTTP.Path
+	}
+	return nil
+}
+
+// Probe reads a probe of a request; nil for none.
+func Probe(q *cubeapi.Probe) *sandbox.Probe {
+	if q == nil {
+		return nil
+	}
+	ms := sandbox.Milliseconds
+	p := &sandbox.Probe{
+		InitialDelay: ms(q.InitialDelayMS) + 1000*ms(q.InitialDelaySeconds), Timeout: ms(q.TimeoutMS) + 1000*ms(q.TimeoutSeconds), Period: ms(q.PeriodMS), TryTimeout: ms(q.ProbeTimeoutMS),
+		Successes: q.SuccessThreshold, Failures: q.FailureThreshold,
+	}
+	if h := q.Handler.HTTPGet; h != nil {
+		p.HTTP = &sandbox.HTTPProbe{Port: h.Port, Path: h.Path, Host: h.Host}
+		for _, e := range h.Headers {
+			p.HTTP.Headers = append(p.HTTP.Headers, sandbox.Header(e))
+		}
+	}
+	if t := q.Handler.TCPSocket; t != nil {
+		p.TCPPort = t.Port
+	}
+	if e := q.Handler.Exec; e != nil {
+		p.Exec = e.Command
+	}
+	p.Defaults()
+	return p
+}
+
+// ProbeProto writes a probe, which was checked, as a host reads it.
+func ProbeProto(p *sandbox.Probe) *hostpb.Probe {
+	if p == nil {
+		return nil
+	}
+	m := &hostpb.Probe{
+		InitialDelayMs: p.InitialDelay.Milliseconds(), TimeoutMs: p.Timeout.Milliseconds(), PeriodMs: p.Period.Milliseconds(), TryTimeoutMs: p.TryTimeout.Milliseconds(),
+		SuccessThreshold: int32(p.Successes), FailureThreshold: int32(p.Failures), //nolint:gosec // bounded by Check
+	}
+	switch {
+	case p.HTTP != nil:
+		h := &hostpb.HttpGetProbe{Port: int32(p.HTTP.Port), Path: p.HTTP.Path, Host: p.HTTP.Host} //nolint:gosec // a port
+		for _, e := range p.HTTP.Headers {
+			h.Headers = append(h.Headers, &hostpb.HttpHeader{Name: e.Name, Value: e.Value})
+		}
+		m.Handler = &hostpb.Probe_HttpGet{HttpGet: h}
+	case p.TCPPort != 0:
+		m.Handler = &hostpb.Probe_TcpSocket{TcpSocket: &hostpb.TcpSocketProbe{Port: int32(p.TCPPort)}} //nolint:gosec // a port
+	default:
+		m.Handler = &hostpb.Probe_Exec{Exec: &hostpb.ExecProbe{Command: p.Exec}}
+	}
+	return m
+}
+
+// Trial is a planned sandbox that validates a template on a host.
+type Trial struct {
+	ID    sandbox.ID
+	Probe *sandbox.Probe // nil: the template needs no trial
+	// Run creates the sandbox on a host, waits for its probe and removes it.
+	Run func(context.Context, host.Facts) error
+}

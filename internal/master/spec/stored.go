@@ -1,0 +1,96 @@
+package spec
+
+import (
+	"encoding/json"
+	"errors"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// StoredNetwork is what a row keeps of what its sandbox reaches, and who reaches it.
+type StoredNetwork struct {
+	Config *cubeapi.NetworkConfig `json:"config,omitempty"` // with its template's laid under it
+	Ports  []int32                `json:"ports,omitempty"`
+	Egress json.RawMessage        `json:"egress,omitempty"` // as the host gets it
+}
+
+// DecodeNetwork returns the stored network of a sandbox, or the zero value if it has
+// none.
+func DecodeNetwork(s sandbox.Sandbox) (n StoredNetwork, err error) {
+	if len(s.Life.Network) == 0 {
+		return n, nil
+	}
+	if err := json.Unmarshal(s.Life.Network, &n); err != nil {
+		return n, fault.Wrap(fault.Bug, err, "stored network of sandbox %s", s.ID)
+	}
+	return n, nil
+}
+
+// EncodeNetwork returns the stored form of a sandbox's network.
+func EncodeNetwork(c *cubeapi.NetworkConfig, e *hostpb.Egress, ports []int32) ([]byte, error) {
+	n := StoredNetwork{Config: c, Ports: ports}
+	if e != nil {
+		var err error
+		if n.Egress, err = protojson.Marshal(e); err != nil {
+			return nil, fault.Wrap(fault.Bug, err, "egress")
+		}
+	}
+	return json.Marshal(n)
+}
+
+// DecodeEgress returns the egress policy for the host, or nil if there is none.
+func (n StoredNetwork) DecodeEgress() (*hostpb.Egress, error) {
+	if len(n.Egress) == 0 {
+		return nil, nil
+	}
+	e := &hostpb.Egress{}
+	if err := protojson.Unmarshal(n.Egress, e); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "stored egress")
+	}
+	return e, nil
+}
+
+// StoredSnapshot is what a snapshot stores of its sandbox: the create request, and
+// the network as updates have left it. Older snapshots lack the latter.
+type StoredSnapshot struct {
+	cubeapi.SandboxCreateRequest
+	Current *StoredNetwork `json:"current_network,omitempty"`
+}
+
+// EncodeSnapshot returns the StoredSnapshot of a sandbox as JSON.
+func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
+	if len(s.Life.Network) == 0 {
+		return s.Request, nil
+	}
+	var r StoredSnapshot
+	if err := errors.Join(json.Unmarshal(s.Request, &r.SandboxCreateRequest), json.Unmarshal(s.Life.Network, &r.Current)); err != nil {
+		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
+	}
+	return json.Marshal(r)
+}
+
+// StoredTemplate is a build request as it is stored: without credentials, but with the
+// mark that it had some.
+type StoredTemplate struct {
+	cubeapi.FromImageRequest
+	Private bool `json:"private,omitempty"`
+
+	// Of a template that was made of an artifact.
+	ArtifactID string            `json:"artifact_id,omitempty"`
+	Labels     map[string]string `json:"labels,omitempty"`
+	Claims     map[string]string `json:"-"` // what the request says of its artifact
+}
+
+// DecodeTemplate decodes the stored request of a template or job.
+func DecodeTemplate(stored []byte) (StoredTemplate, error) {
+	var k StoredTemplate
+	if err := json.Unmarshal(stored, &k); err != nil {
+		return k, fault.Wrap(fault.Bug, err, "stored request")
+	}
+	return k, nil
+}

@@ -1,0 +1,68 @@
+package templates
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.AliasRequest
+	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req) // no body clears, as null does
+	if err == nil && req.Alias != "" {
+		err = template.CheckAlias(req.Alias)
+	}
+	answer := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	if err == nil {
+		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
+			d, err := moveAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)
+			if err != nil {
+				return err
+			}
+			answer.Template, err = showWhole(r.Context(), tx, d, false)
+			return err
+		})
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	serve.WriteJSON(w, http.StatusOK, answer)
+}
+
+// moveAlias gives the template an alias, takes it from another, or clears it. To
+// claim one, a template must be usable; what is said already changes nothing.
+func moveAlias(ctx context.Context, tx *store.Tx, name, alias string) (template.Definition, error) {
+	d, err := templatedb.Resolve(ctx, tx, name)
+	if err != nil {
+		return d, err
+	}
+	if alias != "" && !d.State.Usable() || d.State == template.Deleting {
+		return d, fault.New(fault.TemplateNotReady, "template %s is %s", d.ID, d.State)
+	}
+	if alias == d.Alias {
+		if alias != "" { // it counts from now: who asked before does not get it
+			d, _, err = templatedb.ClaimAlias(ctx, tx, d, alias, tx.Now)
+		}
+		return d, err
+	}
+	action, before, from := audit.ActionAliasSet, d.Alias, template.ID("")
+	if alias == "" {
+		action = audit.ActionAliasClear
+		d, err = templatedb.ClearAlias(ctx, tx, d)
+	} else if d, from, err = templatedb.ClaimAlias(ctx, tx, d, alias, tx.Now); from != "" {
+		action = audit.ActionAliasMove
+	}
+	if err != nil {
+		return d, err
+	}
+	return d, audit.Record(ctx, tx, action, string(d.ID), "alias", alias, "before", before, "from", string(from))
+}

@@ -1,0 +1,307 @@
+package templates
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+const (
+	// gcLock is held by whoever chooses what goes, not while hosts are called.
+	gcLock = "cubemaster_templatecenter_artifact_gc_v1"
+	// gcWait is how long a user's call waits for another that chooses.
+	gcWait = 10 * time.Second
+)
+
+// CollectorConfig holds the dependencies and settings of a Collector.
+type CollectorConfig struct {
+	DB        *masterdb.DB
+	Log       *slog.Logger
+	Failpoint func(name string) error
+	Sweeper   *sweep.Sweeper
+	Cleaner   *Cleaner
+
+	ArtifactGCAfter time.Duration
+}
+
+// CollectorTimings are the intervals and limits of a Collector that have no setting.
+type CollectorTimings struct {
+	Interval       time.Duration // between collections
+	OrphanRowGrace time.Duration // minimum age of an orphaned row; a younger one may still be in use
+}
+
+// Collector is the garbage collector of unused artifacts and orphaned rows.
+type Collector struct {
+	CollectorConfig
+	Timings CollectorTimings
+
+	mu      sync.Mutex
+	LastRun time.Time // of the last periodic collection; guarded by mu
+}
+
+// NewCollector returns a Collector with the default timings.
+func NewCollector(c CollectorConfig) *Collector {
+	return &Collector{
+		CollectorConfig: c,
+		Timings: CollectorTimings{
+			Interval:       10 * time.Minute,
+			OrphanRowGrace: 10 * time.Minute,
+		},
+	}
+}
+
+// SweepSteps returns the steps that the Collector adds to the sweep.
+func (gc *Collector) SweepSteps() []sweep.Step {
+	return []sweep.Step{
+		{Lock: gcLock, Run: gc.sweepGC},
+	}
+}
+
+func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.GCRequest
+	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
+	var answer cubeapi.GCAnswer
+	if err == nil {
+		var locked bool
+		locked, err = gc.DB.WithLock(r.Context(), gcLock, gcWait, func(ctx context.Context) (err error) {
+			answer, err = gc.collect(ctx, req.DryRun)
+			return err
+		})
+		if err == nil && !locked {
+			err = fault.New(fault.StateConflict, "another master removes what is unused at this moment")
+		}
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	serve.WriteJSON(w, http.StatusOK, answer)
+}
+
+// sweepGC takes what nothing refers to any more from hosts and store: leftovers
+// of jobs that ended between two steps.
+func (gc *Collector) sweepGC(ctx context.Context) error {
+	gc.mu.Lock()
+	due := time.Since(gc.LastRun) >= gc.Timings.Interval
+	gc.mu.Unlock()
+	if !due {
+		return nil
+	}
+	_, err := gc.collect(ctx, false)
+	if err == nil {
+		gc.mu.Lock()
+		defer gc.mu.Unlock()
+		gc.LastRun = time.Now()
+	}
+	return err
+}
+
+// collect chooses what goes, the oldest first, and lets the sweep of deletes do
+// the rest: hosts first, then the bytes.
+func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, error) {
+	answer := cubeapi.GCAnswer{DryRun: dry, Artifacts: []cubeapi.GCArtifact{}}
+	var list []template.Artifact
+	var replicas []template.Replica
+	var stray []holder
+	var shown []cubeapi.GCArtifact
+	err := gc.DB.View(ctx, func(tx *store.Tx) (err error) {
+		shown = nil
+		if list, err = templatedb.UnusedArtifacts(ctx, tx, tx.Now.Add(-gc.ArtifactGCAfter), sweep.BatchSize+1); err != nil {
+			return err
+		}
+		if answer.More = len(list) > sweep.BatchSize; answer.More {
+			list = list[:sweep.BatchSize]
+		}
+		for _, a := range list {
+			held, err := templatedb.ListPlacements(ctx, tx, a.ID)
+			if err != nil {
+				return err
+			}
+			shown = append(shown, cubeapi.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: hostNames(held)})
+		}
+		old := tx.Now.Add(-gc.Timings.OrphanRowGrace)
+		if replicas, err = templatedb.OrphanReplicas(ctx, tx, old, sweep.BatchSize); err != nil {
+			return err
+		}
+		placements, err := templatedb.OrphanPlacements(ctx, tx, old, sweep.BatchSize)
+		if err != nil {
+			return err
+		}
+		stray, err = gc.Cleaner.holding(ctx, tx, placements)
+		return err
+	})
+	if err != nil {
+		return answer, err
+	}
+	answer.OrphanRows = len(replicas) + len(stray)
+	errs := []error{}
+	for i, a := range list {
+		taken := dry
+		if !dry {
+			taken, err = gc.collectOne(ctx, a)
+			errs = append(errs, err)
+		}
+		if taken {
+			answer.Artifacts = append(answer.Artifacts, shown[i])
+			answer.TotalBytes += a.SizeBytes
+		}
+	}
+	if !dry {
+		errs = append(errs, gc.dropOrphans(ctx, replicas, stray))
+		if len(answer.Artifacts) > 0 {
+			gc.Sweeper.Trigger()
+		}
+	}
+	return answer, errors.Join(errs...)
+}
+
+// collectOne releases one artifact that was found unused, unless it is wanted
+// again: the lock of its bytes keeps a build out that is just finding it, and
+// state and version are compared.
+func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (taken bool, err error) {
+	_, err = gc.DB.WithLock(ctx, a.ID.BuildLock(), 0, func(ctx context.Context) error {
+		if err := gc.Failpoint("master.gc.before_release"); err != nil {
+			return err
+		}
+		return gc.DB.Update(ctx, func(tx *store.Tx) error {
+			taken = false
+			n, err := templatedb.ArtifactReferences(ctx, tx, a.ID)
+			if err != nil || n > 0 {
+				return err
+			}
+			if _, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactUnused); err != nil {
+				return err
+			}
+			taken = true
+			return audit.Record(ctx, tx, audit.ActionArtifactGC, string(a.ID), "bytes", strconv.FormatInt(a.SizeBytes, 10))
+		})
+	})
+	if errors.Is(err, fault.VersionConflict) {
+		return false, nil // it changed meanwhile: somebody needs it, or let it go
+	}
+	if err == nil && taken {
+		gc.Log.InfoContext(ctx, "artifact that nobody needs is removed", slog.String("artifact_id", string(a.ID)), slog.Int64("bytes", a.SizeBytes))
+	}
+	return taken && err == nil, err
+}
+
+// dropOrphans removes rows of what is gone: outcomes of hosts that came after a
+// delete, and placements of artifacts that there are not.
+func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replica, stray []holder) error {
+	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		for _, p := range replicas {
+			if err := templatedb.RemoveReplica(ctx, tx, p); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	errs := []error{err}
+	for _, h := range stray {
+		_, err := gc.DB.WithLock(ctx, artifactLock(h.ArtifactID), 0, func(ctx context.Context) error {
+			err := gc.DB.View(ctx, func(tx *store.Tx) error {
+				_, err := templatedb.GetArtifact(ctx, tx, h.ArtifactID)
+				return err
+			})
+			if !errors.Is(err, fault.ArtifactNotFound) {
+				return err // its row is there again
+			}
+			pending, err := gc.Cleaner.cleanHosts(ctx, []holder{h})
+			if err != nil || len(pending) == 0 {
+				return err
+			}
+			return gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return templatedb.DeferPlacement(ctx, tx, h.Placement) })
+		})
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// ReconcileArtifacts removes what a host reports to hold and no row does: a
+// distribution may have ended between the host and the row. What is still in
+// use is noted, so that a delete finds it.
+func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Facts) error {
+	var stray []template.ArtifactID
+	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		stray = stray[:0]
+		noted, err := templatedb.PlacementsOfHost(ctx, tx, f.ID)
+		if err != nil {
+			return err
+		}
+		for _, name := range f.Artifacts {
+			id := template.ArtifactID(name)
+			if slices.ContainsFunc(noted, func(p template.Placement) bool { return p.ArtifactID == id }) {
+				continue
+			}
+			a, err := templatedb.GetArtifact(ctx, tx, id)
+			switch {
+			case errors.Is(err, fault.ArtifactNotFound):
+				stray = append(stray, id)
+				continue
+			case err != nil:
+				return err
+			case a.State != template.ArtifactReady:
+				continue // whoever cleans it, or makes it, is at work
+			}
+			if err := templatedb.PutPlacement(ctx, tx, id, f.ID); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	errs := []error{err}
+	for _, id := range stray {
+		errs = append(errs, gc.dropStray(ctx, f, id))
+	}
+	return errors.Join(errs...)
+}
+
+// dropStray removes an artifact of which there is no row, unless one has come
+// meanwhile.
+func (gc *Collector) dropStray(ctx context.Context, f host.Facts, id template.ArtifactID) error {
+	if !strings.HasPrefix(string(id), template.ArtifactPrefix) {
+		return nil // no name of ours: not ours to remove
+	}
+	_, err := gc.DB.WithLock(ctx, artifactLock(id), 0, func(ctx context.Context) error {
+		err := gc.DB.View(ctx, func(tx *store.Tx) error {
+			_, err := templatedb.GetArtifact(ctx, tx, id)
+			return err
+		})
+		if !errors.Is(err, fault.ArtifactNotFound) {
+			return err
+		}
+		gc.Log.InfoContext(ctx, "artifact in no book is removed", slog.String("artifact_id", string(id)), slog.String("host_id", string(f.ID)))
+		return gc.Cleaner.removeArtifact(ctx, f, id)
+	})
+	return err
+}
+
+// Routes returns the HTTP routes that the Collector serves.
+func (gc *Collector) Routes() []httpapi.Route {
+	return []httpapi.Route{
+		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Lets artifacts go that nobody needs, or says which these are.", In: openapi.Body{Value: cubeapi.GCRequest{}, Optional: true}, Out: openapi.JSON(cubeapi.GCAnswer{}), Security: httpapi.AuthAPIKey},
+			Handler:   gc.serveGC,
+		},
+	}
+}

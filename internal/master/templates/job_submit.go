@@ -1,0 +1,324 @@
+package templates
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+const (
+	maxExtraPorts = 3
+	maxRef        = 1000
+	minWritable   = 16 << 20
+	maxDisk       = 16 << 40
+	maxPriority   = 100
+	joinedHolder  = "from-image" // of the request ids that joined another's job
+)
+
+func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
+	req, unknown, err := svc.readFromImage(w, r)
+	said := httpapi.UnknownFieldWarnings(unknown)
+	if err == nil {
+		if req.Wait {
+			said = append(said, "wait has no effect: follow the job")
+		}
+		req.RequestID = httpapi.ResponseID(r, req.RequestID)
+		err = normalise(&req)
+	}
+	var j template.Job
+	if err == nil {
+		j, err = svc.submit(r.Context(), req)
+	}
+	svc.answerJob(w, r, req.RequestID, j, err, said...)
+}
+
+// normalise fills the defaults and refuses what breaks a rule. All faults
+// that need no look at the rows are found here.
+func normalise(r *cubeapi.FromImageRequest) error {
+	if err := checkImage(r); err != nil {
+		return err
+	}
+	return normaliseSpec(r)
+}
+
+// normaliseSpec is normalise for all but the image.
+func normaliseSpec(r *cubeapi.FromImageRequest) error {
+	set := func(s *string, v string) {
+		if *s == "" {
+			*s = v
+		}
+	}
+	set(&r.InstanceType, "cubebox")
+	set(&r.NetworkType, "tap")
+	set(&r.WritableLayerSize, "1Gi")
+	if err := spec.CheckRequestID(r.RequestID); err != nil {
+		return err
+	}
+	switch {
+	case len(r.InstanceType) > spec.MaxTypeLength || len(r.NetworkType) > spec.MaxTypeLength:
+		return fault.New(fault.InvalidInput, "instance_type and network_type have at most %d characters", spec.MaxTypeLength)
+	case r.Priority < -maxPriority || r.Priority > maxPriority:
+		return fault.New(fault.InvalidInput, "priority %d: must be -%d to %d", r.Priority, maxPriority, maxPriority)
+	case r.RegistryPassword != "" && r.RegistryUsername == "":
+		return fault.New(fault.InvalidInput, "registry_password without registry_username")
+	}
+	if err := cmp.Or(spec.CheckBuildFields(r), host.CheckDriver(r.Driver)); err != nil {
+		return err
+	}
+	if r.Alias != "" {
+		if err := template.CheckAlias(r.Alias); err != nil {
+			return err
+		}
+	}
+	if n, err := sandbox.Bytes(r.WritableLayerSize, "Gi"); err != nil {
+		return fmt.Errorf("writable_layer_size: %w", err)
+	} else if n < minWritable || n > maxDisk {
+		return fault.New(fault.InvalidInput, "writable_layer_size %s: must be 16Mi to 16Ti", r.WritableLayerSize)
+	}
+	if _, err := spec.Resources(r.Overrides, nil, 0); err != nil {
+		return err
+	}
+	if _, err := spec.ShmSize(r.Overrides, nil); err != nil {
+		return err
+	}
+	if o := r.Overrides; o != nil {
+		if err := spec.CheckProgram(o.Command, o.Args, o.Envs); err != nil {
+			return err
+		}
+	}
+	if err := spec.CheckProbe(r.Overrides); err != nil {
+		return err
+	}
+	return checkPorts(r)
+}
+
+func checkImage(r *cubeapi.FromImageRequest) error {
+	r.SourceImageRef = strings.TrimSpace(r.SourceImageRef)
+	ref := r.SourceImageRef
+	for _, scheme := range []string{"docker://", "https://", "http://"} {
+		ref = strings.TrimPrefix(ref, scheme)
+	}
+	if registry, _, _ := strings.Cut(ref, "/"); strings.Contains(registry, "@") && strings.Contains(ref, "/") {
+		// Not quoted: what stands before the @ may be a password.
+		return fault.New(fault.ImageRef, "source_image_ref carries a user name: send registry_username and registry_password")
+	}
+	if strings.HasPrefix(ref, cubeapi.SnapshotRef) {
+		return fault.New(fault.ImageRef, "source_image_ref %.100q: a template of a snapshot is made with %s", ref, cubeapi.PathSandboxCommit)
+	}
+	if len(ref) > maxRef || strings.HasPrefix(ref, "-") {
+		return fault.New(fault.ImageRef, "source_image_ref %.100q", ref)
+	}
+	if _, err := name.ParseReference(ref); err != nil {
+		if _, lower := name.ParseReference(strings.ToLower(ref)); lower == nil {
+			return fault.New(fault.ImageRef, "source_image_ref %.100q: an image name must be in lower case", ref)
+		}
+		return fault.Wrap(fault.ImageRef, err, "source_image_ref %.100q", ref)
+	}
+	return nil
+}
+
+func checkPorts(r *cubeapi.FromImageRequest) error {
+	slices.Sort(r.ExposedPorts)
+	r.ExposedPorts = slices.Compact(r.ExposedPorts)
+	extra := 0
+	for _, p := range r.ExposedPorts {
+		if p < 1 || p > 65535 {
+			return fault.New(fault.InvalidInput, "exposed port %d", p)
+		}
+		if p != spec.GuestPort {
+			extra++
+		}
+	}
+	if extra > maxExtraPorts {
+		return fault.New(fault.InvalidInput, "%d exposed ports, at most %d besides %d", extra, maxExtraPorts, spec.GuestPort)
+	}
+	return nil
+}
+
+// submit stores a job and what hands it on, in one transaction. The same
+// request again returns the job of the first; the password is no part of it.
+func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (template.Job, error) {
+	creds := credentials{req.RegistryUsername, req.RegistryPassword, req.Envd}
+	private := creds != credentials{}
+	req.RegistryUsername, req.RegistryPassword, req.Envd = "", "", "" // never stored
+	stored, err := json.Marshal(spec.StoredTemplate{FromImageRequest: req, Private: private})
+	if err != nil {
+		return template.Job{}, err
+	}
+	fresh := template.Job{
+		ID: template.JobID(id.New(template.JobPrefix)), TemplateID: template.ID(id.New(template.IDPrefix)), RequestID: req.RequestID, Operation: template.OpCreate, AttemptNo: 1,
+		Alias: req.Alias, Priority: req.Priority, Phase: template.PhasePulling, Request: stored, ImageRef: req.SourceImageRef, PhaseTimes: template.PhaseTimes{},
+	}
+	if fresh.SpecKey, err = specKey(req); err != nil {
+		return template.Job{}, err
+	}
+	var j template.Job
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		old, found, err := templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpCreate)
+		if err != nil {
+			return err
+		}
+		if found {
+			j = old
+			return sameRequest(old, stored)
+		}
+		if j, found, err = joined(ctx, tx, req, stored, fresh.SpecKey); err != nil || found {
+			return err
+		}
+		if err := svc.checkRows(ctx, tx, req); err != nil {
+			return err
+		}
+		if private { // before the commit, so that whoever hands it over finds them
+			if err := svc.lend(fresh.ID, creds); err != nil {
+				return err
+			}
+		}
+		j, err = templatedb.AddJob(ctx, tx, fresh)
+		if errors.Is(err, fault.Exists) {
+			return fault.VersionConflict // the twin of this request was committed meanwhile: look again
+		}
+		if err == nil {
+			err = errors.Join(audit.Record(ctx, tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "image", j.ImageRef, "alias", j.Alias),
+				say(ctx, tx, j.ID, "queued with priority %d: %s as template %s", j.Priority, j.ImageRef, j.TemplateID))
+		}
+		if err != nil || private {
+			return err
+		}
+		return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicBuild, Key: string(j.ID), Trace: outbox.TraceParent(ctx)}, 0)
+	})
+	if err != nil || j.ID != fresh.ID {
+		svc.forget(fresh.ID)
+		return j, err
+	}
+	if err := svc.Failpoint("master.submit.after_commit"); err != nil {
+		return j, err
+	}
+	if private {
+		svc.Tasks.Go(ctx, func(ctx context.Context) { svc.handPrivate(ctx, fresh.ID) })
+	}
+	svc.Outbox.Notify(outbox.TopicBuild)
+	return j, nil
+}
+
+// specKey stands for all that makes a template what it is: two requests of one
+// key would make two of the same.
+func specKey(req cubeapi.FromImageRequest) ([]byte, error) {
+	req.RequestID, req.Alias, req.Priority, req.DistributionScope = "", "", 0, nil
+	b, err := json.Marshal(req)
+	sum := sha256.Sum256(b)
+	return sum[:], err
+}
+
+// joined returns the job that is at work already on what req asks for: at most
+// one is per template spec (spec section 3.7). The request id is noted as one of
+// that job's, so that it is answered the same when the job is over. A request
+// that wants the same made otherwise, as to name, hosts or turn, is refused.
+func joined(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest, stored, key []byte) (j template.Job, found bool, err error) {
+	errNone := errors.New("no job to join")
+	sum := sha256.Sum256(stored)
+	id, err := tx.Once(ctx, store.Submission{ID: req.RequestID, Holder: joinedHolder, Fingerprint: sum[:]}, func() ([]byte, error) {
+		first, active, err := templatedb.JobBySpec(ctx, tx, key)
+		switch {
+		case err != nil:
+			return nil, err
+		case !active:
+			return nil, errNone
+		}
+		same, err := sameBut(first.Request, stored)
+		if err == nil && !same {
+			err = fault.New(fault.BuildInProgress, "job %s makes a template of the same spec, with another alias, scope or priority", first.ID)
+		}
+		return []byte(first.ID), err
+	})
+	if errors.Is(err, errNone) {
+		return j, false, nil
+	}
+	if err != nil {
+		return j, false, err
+	}
+	j, err = templatedb.GetJob(ctx, tx, template.JobID(id))
+	if errors.Is(err, fault.JobNotFound) { // deleted since, with its template
+		return j, false, tx.Forget(ctx, joinedHolder, req.RequestID, id)
+	}
+	return j, err == nil, err
+}
+
+// sameBut reports whether two stored requests differ in nothing but their id.
+func sameBut(a, b []byte) (bool, error) {
+	x, err := spec.DecodeTemplate(a)
+	if err != nil {
+		return false, err
+	}
+	y, err := spec.DecodeTemplate(b)
+	if err != nil {
+		return false, err
+	}
+	x.RequestID, y.RequestID = "", ""
+	return reflect.DeepEqual(x, y), nil
+}
+
+func sameRequest(old template.Job, stored []byte) error {
+	if string(old.Request) != string(stored) {
+		return fault.New(fault.SubmissionReused, "request %s, which asked for job %s", old.RequestID, old.ID)
+	}
+	return nil
+}
+
+// checkRows refuses what the rows rule out already: a kind that no host serves, a
+// host of the scope that is unknown or not healthy. It is looked at again at the
+// end, since a build takes its time.
+func (svc *Service) checkRows(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest) error {
+	if err := svc.checkKind(ctx, tx, req.InstanceType, req.Driver); err != nil || len(req.DistributionScope) == 0 {
+		return err
+	}
+	all, err := sandboxdb.ListHosts(ctx, tx)
+	if err == nil {
+		_, err = svc.Distributor.inScope(all, req, tx.Now)
+	}
+	return err
+}
+
+// checkKind refuses an instance type or driver that no host has, before an image is built
+// for it. Hosts that are up may only be about to say so.
+func (svc *Service) checkKind(ctx context.Context, tx *store.Tx, kind, driver string) error {
+	all, err := sandboxdb.ListHosts(ctx, tx)
+	if err != nil || len(all) == 0 || time.Since(svc.started) < svc.Timings.StartupGrace {
+		return err
+	}
+	var kinds []string
+	for _, f := range all {
+		if f.InstanceType == kind && f.Offers(driver) {
+			return nil
+		}
+		kinds = append(kinds, f.InstanceType)
+	}
+	if slices.Contains(kinds, kind) {
+		return fault.New(fault.DriverMissing, "no host of instance_type %s offers driver %s", kind, driver)
+	}
+	slices.Sort(kinds)
+	return fault.New(fault.NoTemplateHosts, "instance_type %.64q: no host serves it; hosts serve %s", kind, strings.Join(slices.Compact(kinds), ", "))
+}

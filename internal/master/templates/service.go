@@ -1,0 +1,142 @@
+// Package templates runs template jobs, distributes their artifacts to hosts,
+// repairs them and collects the unused ones. It never stores registry credentials.
+package templates
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// Config holds the dependencies and settings of a Service.
+type Config struct {
+	DB          *masterdb.DB
+	Log         *slog.Logger
+	Failpoint   func(name string) error
+	Tasks       *background.Group
+	Sweeper     *sweep.Sweeper
+	Outbox      *outbox.Dispatcher
+	Hosts       *hostconn.Pool
+	Center      *cubeapi.CenterClient
+	Progress    ProgressCache // nil: progress comes from the database only
+	Sandboxes   Sandboxes
+	Verifier    *Verifier
+	Distributor *Distributor
+	Cleaner     *Cleaner
+
+	HostStaleAfter          time.Duration
+	BuiltStaleAfter         time.Duration
+	SweepInterval           time.Duration
+	RunningStaleAfter       time.Duration
+	CenterReconcileInterval time.Duration
+	PendingStaleAfter       time.Duration
+	MaxEnvdMiB              int
+	LocalArtifactDir        string
+	CallbackToken           config.Secret
+	InsecureOpen            bool
+}
+
+// Timings are the intervals and limits of a Service that have no setting.
+type Timings struct {
+	JobHeartbeat           time.Duration // between heartbeats of a running job
+	DispatchAttempts       int           // calls of an unavailable template center; with the outbox's backoff, about a minute
+	PrivateDispatchTimeout time.Duration // how long dispatching a job with credentials is retried
+	CredentialsLostAfter   time.Duration // a private job that is idle this long has lost the master with its credentials
+	RedispatchAfter        time.Duration // a job that is queued this long is dispatched again
+	StartupGrace           time.Duration // time for hosts to report after the master starts
+	DeleteWait             time.Duration // how long a delete waits for hosts before it responds
+	MigrateStaleAfter      time.Duration // a migration without a heartbeat for this long has failed; a sweep resumes it earlier
+	MigrateAttemptTimeout  time.Duration // of one migration attempt
+	MigrateRetryWindow     time.Duration // an attempt that fails after this long is the last
+	GuestUploadWait        time.Duration // how long the upload of a guest agent waits for a slot
+	GuestUploadTimeout     time.Duration // for reading that upload
+	CommitSnapshotTTL      time.Duration // of the snapshot of a commit whose job does not finish
+}
+
+// Service serves the template API and runs its jobs.
+type Service struct {
+	Config
+	Timings Timings
+
+	started         time.Time
+	distributeSlots chan struct{} // limits concurrent distributions
+	migrateSlots    chan struct{} // limits concurrent migrations
+	uploadSlots     chan struct{} // limits concurrent uploads of guest agents
+
+	mu          sync.Mutex
+	credentials map[template.JobID]credentials // of builds that no builder has started
+	running     map[template.JobID]bool        // jobs that this process is running
+}
+
+// New returns a Service and registers its outbox handlers.
+func New(c Config) *Service {
+	svc := &Service{
+		Config: c,
+		Timings: Timings{
+			JobHeartbeat:           10 * time.Second,
+			DispatchAttempts:       9,
+			PrivateDispatchTimeout: 45 * time.Second,
+			CredentialsLostAfter:   90 * time.Second,
+			RedispatchAfter:        15 * time.Second,
+			StartupGrace:           c.HostStaleAfter,
+			DeleteWait:             5 * time.Second,
+			MigrateStaleAfter:      max(10*time.Minute, 2*c.BuiltStaleAfter),
+			MigrateAttemptTimeout:  time.Hour,
+			MigrateRetryWindow:     2 * time.Hour,
+			GuestUploadWait:        10 * time.Second,
+			GuestUploadTimeout:     5 * time.Minute,
+			CommitSnapshotTTL:      24 * time.Hour,
+		},
+		started:         time.Now(),
+		distributeSlots: make(chan struct{}, resumesAtOnce),
+		migrateSlots:    make(chan struct{}, movesAtOnce),
+		uploadSlots:     make(chan struct{}, template.GuestsHeld),
+		credentials:     map[template.JobID]credentials{},
+		running:         map[template.JobID]bool{},
+	}
+	c.Outbox.Handle(outbox.TopicBuild, 4, svc.dispatch)
+	return svc
+}
+
+// SweepSteps returns the steps that the Service adds to the sweep.
+func (svc *Service) SweepSteps() []sweep.Step {
+	return []sweep.Step{
+		{Run: svc.sweepQueued},
+		{Run: svc.sweepBuilt},
+		{Lock: "cubemaster_templatecenter_image_job_reconcile_v1", Run: svc.sweepStalled},
+		{Lock: "paddock_master_moves", Run: svc.sweepMoves},
+	}
+}
+
+// Sandboxes is what templates need from the sandbox lifecycle: snapshots for
+// commits, and the removal of trial sandboxes.
+type Sandboxes interface {
+	CreateSnapshot(ctx context.Context, req cubeapi.SnapshotRequest, ttl time.Duration) (sandbox.Snapshot, error)
+	DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, after time.Duration) (sandbox.Snapshot, error)
+	RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error
+}
+
+// TrialPlanner plans the sandboxes that validate templates.
+type TrialPlanner interface {
+	PlanTrial(template.Job, template.Artifact) (spec.Trial, error)
+}
+
+// HoldsCredentials reports whether this process has a job's credentials in memory.
+func (svc *Service) HoldsCredentials(id template.JobID) bool {
+	_, ok := svc.credentialsFor(id)
+	return ok
+}

@@ -1,0 +1,120 @@
+package master
+
+import (
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/master/access"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/create"
+	"github.com/paddock-dev/paddock/internal/master/fleet"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/hosts"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/master/reconcile"
+	"github.com/paddock-dev/paddock/internal/master/retention"
+	"github.com/paddock-dev/paddock/internal/master/routing"
+	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/progress"
+)
+
+// wire creates the components, each after those that it depends on.
+func (m *Master) wire(d Deps) (err error) {
+	c := d.Config
+	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
+	center := cubeapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal())
+	pulls := d.Board
+	if pulls == nil && c.Redis.Addr != "" {
+		r := progress.NewRedis(c.Redis)
+		pulls, m.progress = r, r
+	}
+
+	m.db = &masterdb.DB{Store: d.Store}
+	m.tasks = background.NewGroup()
+	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
+	m.audit = audit.NewLog(d.Store, d.Log)
+	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken)
+	m.fleet = fleet.NewCache(fleet.FromStore(d.Store, c.Master.HostStaleAfter), c.Master.HostStaleAfter)
+	m.outbox = outbox.New(outbox.Config{DB: m.db, Log: d.Log})
+	m.placer, err = placement.New(placement.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet,
+		HostStaleAfter: c.Master.HostStaleAfter, RulesPath: c.Master.SchedulerConfig,
+	})
+	if err != nil {
+		return err
+	}
+	m.routing = routing.New(routing.Config{
+		DB: m.db, Outbox: m.outbox,
+		Server: c.Redis,
+	})
+
+	m.lifecycle = lifecycle.New(lifecycle.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
+		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
+		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
+		TransitionTimeout: c.Master.LifeTimeout, PauseAttempts: c.Master.PauseAttempts,
+	})
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle}
+	m.create = create.New(create.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
+		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Lifecycle: m.lifecycle,
+		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(),
+	})
+	m.access = access.New(access.Config{
+		DB: m.db, Log: d.Log, Audit: m.audit, Hosts: m.hostConns, Lifecycle: m.lifecycle,
+		GuestsOpen: c.Auth.GuestsOpen(),
+	})
+
+	m.hosts = &hosts.Service{
+		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
+		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates,
+		HostStaleAfter: c.Master.HostStaleAfter,
+	}
+	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle}
+
+	m.verifier = &templates.Verifier{
+		DB: m.db, Log: d.Log, Center: center,
+		DistributeTimeout: c.Master.DistributeTimeout, LocalArtifactDir: c.ArtifactStore.Dir,
+	}
+	m.distributor = templates.NewDistributor(templates.DistributorConfig{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Hosts: m.hostConns, Fleet: m.fleet, Sandboxes: m.lifecycle,
+		Trials: m.create, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
+		DistributeTimeout: c.Master.DistributeTimeout, DownloadBaseURL: c.Master.DownloadBaseURL,
+		CallbackToken: c.Auth.CallbackToken,
+	})
+	m.cleaner = templates.NewCleaner(templates.CleanerConfig{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet,
+		Center: center, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
+	})
+	m.templates = templates.New(templates.Config{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper, Outbox: m.outbox,
+		Hosts: m.hostConns, Center: center, Progress: pulls, Sandboxes: m.lifecycle, Verifier: m.verifier,
+		Distributor: m.distributor, Cleaner: m.cleaner,
+		HostStaleAfter: c.Master.HostStaleAfter, BuiltStaleAfter: c.Master.BuiltStaleAfter,
+		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,
+		CenterReconcileInterval: c.TemplateCenter.ReconcileInterval,
+		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
+		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, InsecureOpen: c.Auth.InsecureOpen,
+	})
+	m.gc = templates.NewCollector(templates.CollectorConfig{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,
+		ArtifactGCAfter: c.Master.ArtifactGCAfter,
+	})
+	m.repairer = templates.NewRepairer(templates.RepairerConfig{
+		DB: m.db, Log: d.Log, Fleet: m.fleet, Verifier: m.verifier, Distributor: m.distributor, Redo: m.templates.Redo,
+		DistributeWorkers: c.Master.DistributeWorkers, HealRebuild: c.Master.HealRebuild,
+	})
+
+	m.reconciler = reconcile.New(reconcile.Config{
+		DB: m.db, Log: d.Log, Hosts: m.hostConns, Lifecycle: m.lifecycle, ReconcileArtifacts: m.gc.ReconcileArtifacts,
+		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
+	})
+	m.pruner = retention.New(retention.Config{
+		DB: m.db, Metrics: d.Metrics,
+		AuditRetention: c.Master.AuditKept,
+	})
+	return nil
+}
