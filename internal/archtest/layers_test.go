@@ -10,6 +10,14 @@ import (
 // itself, and a name also covers the unlisted packages below it. Every subpackage
 // of a listed root must be covered; roots that are not listed have no order.
 var layers = map[string][][]string{
+	"internal/cubelet": {
+		{"child", "durable", "runtime", "guestclient", "sysstat"},
+		{"cgroup", "images", "layer", "mount", "network", "readiness", "sandboxlog", "savedstate"},
+		{"hostpolicy", "microvm", "oci", "probe", "runsc", "runtime/runtimetest"},
+		{"journal", "rootdir"},
+		{"."},
+		{"hostgrpc", "leftovers"},
+	},
 	"cmd/paddock": {
 		{"internal/cli"},
 		{"internal/clitest", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/server"},
