@@ -29,8 +29,8 @@ var layers = map[string][][]string{
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "hostconn", "outbox", "retention"},
 		{"placement", "routing"},
-		{"lifecycle", "templates", "reconcile"},
-		{"access", "create", "hosts"},
+		{"lifecycle", "templates"},
+		{"access", "create", "hosts", "reconcile"},
 		{"."},
 	},
 }
