@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -64,44 +63,4 @@ func elements(e ast.Expr) []ast.Expr {
 		return l.Elts
 	}
 	return nil
-}
-
-// metrics reads the source, because a server shows a metric with labels only after
-// its first event. The upgrade test compares the metrics that servers show.
-func metrics(t *testing.T) surface {
-	s, constructor := surface{}, regexp.MustCompile(`^New(Counter|Gauge|Histogram|Summary|Desc)(Vec|Func)?$`)
-	inspect(t, func(n ast.Node) {
-		call, ok := n.(*ast.CallExpr)
-		if !ok || len(call.Args) == 0 {
-			return
-		}
-		match := constructor.FindStringSubmatch(called(call))
-		if match == nil {
-			return
-		}
-		name, details := literal(call.Args[0]), []string(nil)
-		if match[1] != "Desc" {
-			details = append(details, "type "+strings.ToLower(match[1]))
-		}
-		for _, option := range elements(call.Args[0]) {
-			switch kv := option.(*ast.KeyValueExpr); kv.Key.(*ast.Ident).Name {
-			case "Name":
-				name = literal(kv.Value)
-			case "ConstLabels":
-				for _, label := range elements(kv.Value) {
-					details = append(details, "label "+literal(label.(*ast.KeyValueExpr).Key))
-				}
-			}
-		}
-		for _, arg := range call.Args[1:] {
-			for _, label := range elements(arg) {
-				details = append(details, "label "+literal(label))
-			}
-		}
-		if name == "" {
-			t.Errorf("a call of %s does not name its metric in a string literal, so the metric cannot be tracked", match[0])
-		}
-		s.add(name, details...)
-	}, "cmd", "internal")
-	return s
 }
