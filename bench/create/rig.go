@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/cubelets"
 	"github.com/paddock-dev/paddock/test/service"
@@ -140,7 +141,7 @@ func (r *rig) round(ctx context.Context, clients, n int) (s samples, err error) 
 // sweeps and views.
 func (r *rig) quiet(ctx context.Context) (idle count, err error) {
 	for waiting := int64(1); waiting > 0; {
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return idle, err
 		}
 		if err := r.db.View(ctx, func(tx *store.Tx) (err error) {
@@ -153,16 +154,7 @@ func (r *rig) quiet(ctx context.Context) (idle count, err error) {
 	if idle, err = r.counted(ctx); err != nil || !idle.known {
 		return idle, err
 	}
-	return idle, pause(ctx, 3*time.Second)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	return idle, backoff.Sleep(ctx, 3*time.Second)
 }
 
 func (r *rig) next() string { return fmt.Sprintf("bench-%d", r.names.Add(1)) }

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // leakKinds gives each kind's figure the words with which its findings begin.
@@ -134,7 +135,7 @@ func (c *churn) run(ctx context.Context) error {
 		for going.Err() == nil && c.done.Load() < next {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if sleep(going, rand.N(300*time.Millisecond)) != nil {
+		if backoff.Sleep(going, rand.N(300*time.Millisecond)) != nil {
 			return ctx.Err()
 		}
 		if err := errors.Join(c.stop("cubelet", syscall.SIGKILL), c.start("cubelet")); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const mb = 1e6
@@ -50,7 +51,7 @@ func measureIdle(ctx context.Context, r *rig) (err error) {
 		}
 		if err := r.withPeer(ctx, model.SandboxID, []string{"/bin/busybox", "sleep", "600"}, func(p *peer) (err error) {
 			p.group = parent.Group(p.id)
-			if err := errors.Join(p.group.Create(cgroup.Limits{}), p.start(ctx), sleep(ctx, idleTime)); err != nil {
+			if err := errors.Join(p.group.Create(cgroup.Limits{}), p.start(ctx), backoff.Sleep(ctx, idleTime)); err != nil {
 				return err
 			}
 			theirs[i] = p.group.Usage().MemBytes

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const (
@@ -104,7 +106,7 @@ func (b *build) sample(ctx context.Context, warm bool) error {
 		return fmt.Errorf("sandbox %s: started cold: %t, but the pool is on: %t", box.SandboxID, cold, warm)
 	}
 	if !warm {
-		if err := sleep(ctx, idleTime); err != nil {
+		if err := backoff.Sleep(ctx, idleTime); err != nil {
 			return err
 		}
 		used, err := b.rig.memory(ctx, box.SandboxID)

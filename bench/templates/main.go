@@ -80,7 +80,7 @@ func measure(ctx context.Context, o options) (list []bench.Figure, err error) {
 	return []bench.Figure{
 		{Name: "templates.second_version_bytes", Value: next, Unit: "x", N: 1, Note: "bytes that came over sockets to a host that has version 1 until version 2 (one layer of 1 MB is another and larger, layers over it move) was ready, over the image's bytes; " + image + "; bound 0.05"},
 		{Name: "templates.distribute_vs_copy", Value: bench.P50(brought) / bench.P50(copied), Unit: "x", N: o.rounds, Note: fmt.Sprintf("p50 of a job from its submission to READY on one host that has nothing, the artifact in the store (%s; the host had a part of %.0f ms in it), over p50 of cp and fsync of the same file (%s); %s; bound 1.5", bench.Range(brought), bench.P50(fetched), bench.Range(copied), image)},
-		{Name: "templates.fanout_origin_bytes", Value: fanout, Unit: "x", N: 1, Note: fmt.Sprintf("bytes that the template centre sent until %d hosts that had nothing were ready, over the image's bytes; %s; bound 2", fleet, image)},
+		{Name: "templates.fanout_origin_bytes", Value: fanout, Unit: "x", N: 1, Note: fmt.Sprintf("bytes that the template center sent until %d empty hosts were ready, over the image's bytes; %s; bound 2", fleet, image)},
 	}, nil
 }
 

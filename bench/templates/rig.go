@@ -352,7 +352,7 @@ func (r *rig) served() (float64, error) {
 			}
 		}
 	}
-	return 0, errors.New("the template centre does not count what it sends")
+	return 0, errors.New("the template center has no counter of bytes served")
 }
 
 // settle waits until the disk is idle: nobody pays for what another left in the

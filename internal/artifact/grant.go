@@ -54,7 +54,7 @@ func (s *S3) grant(ctx context.Context, method, key string, headers map[string]s
 		return workspace.Grant{}, err
 	}
 	if life < time.Second || life > MaxPresign {
-		return workspace.Grant{}, fault.New(fault.InvalidInput, "life of a grant %s: 1s to %s", life, MaxPresign)
+		return workspace.Grant{}, fault.New(fault.InvalidInput, "grant lifetime %s: must be 1s to %s", life, MaxPresign)
 	}
 	signed := http.Header{}
 	for name, value := range headers {

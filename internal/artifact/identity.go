@@ -51,11 +51,11 @@ func (d *Dir) name() error {
 func (d *Dir) Identity(context.Context) (string, error) {
 	b, err := os.ReadFile(filepath.Join(d.path, identityFile))
 	if err != nil {
-		return "", fault.Wrap(fault.StoreUnavailable, err, "artifact_store.dir %s: it has lost its name; if its volume is mounted, start the template centre again", d.path)
+		return "", fault.Wrap(fault.StoreUnavailable, err, "artifact_store.dir %s: cannot read the store's identity file; check that the volume is mounted, then restart the template center", d.path)
 	}
 	name := strings.TrimSpace(string(b))
 	if !identityForm.MatchString(name) {
-		return "", fault.New(fault.StoreUnavailable, "artifact_store.dir %s: %s holds %.80q, which is no name", d.path, identityFile, name)
+		return "", fault.New(fault.StoreUnavailable, "artifact_store.dir %s: %s contains %.80q, which is not a valid store identity", d.path, identityFile, name)
 	}
 	return "dir:" + name, nil
 }
@@ -73,7 +73,7 @@ func (s *S3) Identity(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case !there:
-		return "", fault.New(fault.StoreUnavailable, "bucket %s is not there", s.bucket)
+		return "", fault.New(fault.StoreUnavailable, "bucket %s does not exist", s.bucket)
 	}
 	return "s3:" + s.client.EndpointURL().Host + "/" + path.Join(s.bucket, s.prefix), nil
 }

@@ -60,7 +60,7 @@ func ReadManifest(b []byte) (*Manifest, []Sum, error) {
 		return nil, nil, fault.Wrap(fault.InvalidInput, err, "chunk manifest")
 	}
 	if m.Version != ManifestVersion {
-		return nil, nil, fault.New(fault.InvalidInput, "chunk manifest: version %d, this program reads %d", m.Version, ManifestVersion)
+		return nil, nil, fault.New(fault.InvalidInput, "chunk manifest: version %d, but this program supports version %d", m.Version, ManifestVersion)
 	}
 	sums, err := m.Sums()
 	return &m, sums, err
@@ -73,7 +73,7 @@ func (m *Manifest) Sums() ([]Sum, error) {
 	}
 	want := (m.SizeBytes-1)/m.ChunkBytes + 1
 	if want > maxChunks {
-		return nil, fault.New(fault.InvalidInput, "chunk manifest: %d chunks, at most %d are read", want, maxChunks)
+		return nil, fault.New(fault.InvalidInput, "chunk manifest: %d chunks; the limit is %d", want, maxChunks)
 	}
 	var sums []Sum
 	for i, word := range m.Chunks {
@@ -82,10 +82,10 @@ func (m *Manifest) Sums() ([]Sum, error) {
 		if count, ok := strings.CutPrefix(word, zeroWord); ok {
 			var err error
 			if n, err = strconv.ParseInt(count, 10, 64); err != nil || n < 1 {
-				return nil, fault.New(fault.InvalidInput, "chunk manifest: word %d is %.80q", i, word)
+				return nil, fault.New(fault.InvalidInput, "chunk manifest: entry %d is invalid: %.80q", i, word)
 			}
 		} else if b, err := hex.DecodeString(word); err != nil || copy(s[:], b) != len(s) || len(b) != len(s) || s.Zero() {
-			return nil, fault.New(fault.InvalidInput, "chunk manifest: word %d is %.80q", i, word)
+			return nil, fault.New(fault.InvalidInput, "chunk manifest: entry %d is invalid: %.80q", i, word)
 		}
 		if n > want-int64(len(sums)) {
 			return nil, fault.New(fault.InvalidInput, "chunk manifest: more than %d chunks", want)
@@ -94,7 +94,7 @@ func (m *Manifest) Sums() ([]Sum, error) {
 		sums[len(sums)-1] = s
 	}
 	if int64(len(sums)) != want {
-		return nil, fault.New(fault.InvalidInput, "chunk manifest: %d chunks, %d bytes have %d", len(sums), m.SizeBytes, want)
+		return nil, fault.New(fault.InvalidInput, "chunk manifest: %d chunks, but %d bytes need %d", len(sums), m.SizeBytes, want)
 	}
 	return sums, nil
 }

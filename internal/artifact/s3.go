@@ -77,7 +77,7 @@ func (s *S3) Put(ctx context.Context, key, file string) error {
 		return err
 	}
 	if err := os.Remove(file); err != nil {
-		return fault.Wrap(fault.StoreUnavailable, err, "artifact %s: the file that was stored", key)
+		return fault.Wrap(fault.StoreUnavailable, err, "artifact %s: remove the local file after the upload", key)
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (s *S3) Stat(ctx context.Context, key string) (Info, error) {
 
 func orNoBucket(err error) error {
 	if err == nil {
-		return errors.New("there is no such bucket")
+		return errors.New("the bucket does not exist")
 	}
 	return err
 }
@@ -248,7 +248,7 @@ func (s *S3) Presign(ctx context.Context, key string, life time.Duration) (strin
 		return "", err
 	}
 	if life < time.Second || life > MaxPresign {
-		return "", fault.New(fault.InvalidInput, "life of a link %s: 1s to %s", life, MaxPresign)
+		return "", fault.New(fault.InvalidInput, "link lifetime %s: must be 1s to %s", life, MaxPresign)
 	}
 	u, err := s.client.PresignedGetObject(ctx, s.bucket, s.Location(key), life, nil)
 	if err != nil {

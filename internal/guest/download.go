@@ -57,7 +57,7 @@ func (g *Guest) send(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case !plain && !zipped:
 		w.Header().Del("Content-Disposition")
-		writeFailure(w, http.StatusNotAcceptable, "the file is served as it is, or with gzip")
+		writeFailure(w, http.StatusNotAcceptable, "only the identity and gzip encodings are supported")
 		return nil
 	case zipped:
 		sendZipped(w, r, f)

@@ -117,7 +117,7 @@ func setMetadata(path, shown string, m map[string]string) error {
 	for key, value := range m {
 		err := unix.Setxattr(path, attrPrefix+key, []byte(value), 0)
 		if errors.Is(err, unix.ENOTSUP) {
-			return badInput("path '%s': its file system keeps no metadata", shown)
+			return badInput("path '%s': the file system does not support metadata", shown)
 		}
 		if err != nil {
 			return err

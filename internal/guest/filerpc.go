@@ -172,7 +172,7 @@ func (l *lister) walk(dir string, depth uint32) error {
 			return err
 		}
 		if len(l.entries) == mostEntries {
-			return refuse(connect.CodeResourceExhausted, fault.InvalidInput, "more than %d entries: list with a lower depth, or a directory below", mostEntries)
+			return refuse(connect.CodeResourceExhausted, fault.InvalidInput, "more than %d entries: use a lower depth, or list a subdirectory", mostEntries)
 		}
 		path := filepath.Join(dir, one.Name())
 		e, err := entryAt(path, l.names)
@@ -195,7 +195,7 @@ func (a *fileAPI) Remove(_ context.Context, r *connect.Request[envdpb.RemoveRequ
 		return nil, err
 	}
 	if path == "/" {
-		return nil, badInput("path '/' is the sandbox itself: it cannot be removed")
+		return nil, badInput("path '/' cannot be removed")
 	}
 	if err := os.RemoveAll(path); err != nil && !errors.Is(err, syscall.ENOTDIR) {
 		return nil, ofFile(path, err)

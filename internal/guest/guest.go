@@ -83,7 +83,7 @@ type Guest struct {
 // New returns a guest that has not begun anything.
 func New(d Deps) (*Guest, error) {
 	if d.Log == nil {
-		return nil, fault.New(fault.Bug, "a guest needs a log")
+		return nil, fault.New(fault.Bug, "the guest needs a logger")
 	}
 	if d.DefaultUser == "" {
 		d.DefaultUser = "root"
@@ -149,7 +149,7 @@ func (g *Guest) endAll() error {
 	case <-ended:
 		return nil
 	case <-time.After(endBound):
-		return errors.New("processes or readers of their output are left")
+		return errors.New("processes or output readers are still running")
 	}
 }
 

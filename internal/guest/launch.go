@@ -56,7 +56,7 @@ func (g *Guest) prepare(l launch) (program, error) {
 	}
 	name := l.config.GetCmd()
 	if strings.ContainsRune(name+strings.Join(l.config.GetArgs(), ""), 0) {
-		return program{}, badInput("an argument holds a zero byte")
+		return program{}, badInput("an argument contains a NUL byte")
 	}
 	p := program{argv: append([]string{name}, l.config.GetArgs()...), cwd: cwd, defaultDir: l.config.GetCwd() == "", rest: []string{""}}
 	if !strings.Contains(name, "/") {
@@ -78,7 +78,7 @@ const maxEnvs = 10_000
 // defaults of a container, the image's and the sandbox's, and the request's.
 func environment(v values, l launch, hostname string) (map[string]string, error) {
 	if n := len(l.config.GetEnvs()); n > maxEnvs {
-		return nil, badInput("envs has %d entries, at most %d", n, maxEnvs)
+		return nil, badInput("envs has %d entries; the limit is %d", n, maxEnvs)
 	}
 	env := make(map[string]string, len(v.envs)+len(l.config.GetEnvs()))
 	for _, kv := range v.base {
@@ -231,13 +231,13 @@ func (p *program) fork(u account, files []uintptr, terminal bool) (int, error) {
 		// The file was there a moment ago: its interpreter or loader is not.
 		return 0, refuse(connect.CodeNotFound, fault.CommandNotFound, "command not found: the interpreter of '%s' does not exist", p.path)
 	case errors.Is(err, syscall.ENOEXEC):
-		return 0, badInput("'%s' is not a program of this machine", p.path)
+		return 0, badInput("'%s' is not in an executable format for this architecture", p.path)
 	case errors.Is(err, syscall.E2BIG):
 		return 0, badInput("the arguments and the environment are too long")
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		return 0, refuse(connect.CodePermissionDenied, fault.InvalidInput, "user '%s' may not run '%s' in '%s'", u.name, p.path, p.cwd)
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM):
-		return 0, refuse(connect.CodeResourceExhausted, fault.RuntimeFailed, "the sandbox has no room for another process: %s", err.Error())
+		return 0, refuse(connect.CodeResourceExhausted, fault.RuntimeFailed, "the sandbox lacks the resources to start another process: %s", err.Error())
 	}
 	return 0, refuse(connect.CodeInternal, fault.RuntimeFailed, "start '%s': %s", p.path, err.Error())
 }

@@ -15,7 +15,7 @@ import (
 const farewell = time.Second
 
 // errNewLife ends what callers of the life before still wait for.
-var errNewLife = refuse(connect.CodeAborted, fault.StateConflict, "the sandbox was restored or cloned: this call is of its life before")
+var errNewLife = refuse(connect.CodeAborted, fault.StateConflict, "the sandbox was restored or cloned: this call belongs to the previous generation")
 
 // life is the time from one restore of the sandbox's memory to the next. The
 // processes of a sandbox go on from one to the other; whoever called before

@@ -14,7 +14,7 @@ import (
 func resolve(path, workdir string, u account) (string, error) {
 	switch {
 	case strings.ContainsRune(path, 0):
-		return "", badInput("a path holds a zero byte")
+		return "", badInput("a path contains a NUL byte")
 	case path == "" && workdir != "":
 		return resolve(workdir, "", u)
 	case path == "" || path == "~":

@@ -69,7 +69,7 @@ func (a *processAPI) Start(ctx context.Context, r *connect.Request[envdpb.StartR
 		return err
 	}
 	if r.Msg.GetProcess() == nil {
-		return badInput("the request names no process")
+		return badInput("the request specifies no process")
 	}
 	f, leave := newFollower()
 	defer leave()
@@ -185,7 +185,7 @@ func (a *processAPI) StreamInput(ctx context.Context, stream *connect.ClientStre
 			p, err = a.g.table.find(e.Start.GetProcess(), false)
 		case *envdpb.StreamInputRequest_Data:
 			if p == nil {
-				return nil, badInput("data came before start")
+				return nil, badInput("received data before the start message")
 			}
 			err = p.write(ctx, e.Data.GetInput())
 		}
@@ -206,7 +206,7 @@ func (p *process) write(ctx context.Context, in *envdpb.ProcessInput) error {
 		}
 	}
 	if p.in == nil {
-		return refuse(connect.CodeFailedPrecondition, fault.StateConflict, "process %d was started without an input", p.pid())
+		return refuse(connect.CodeFailedPrecondition, fault.StateConflict, "process %d was started without standard input", p.pid())
 	}
 	return ofInput(p, p.in.write(ctx, data))
 }
@@ -216,7 +216,7 @@ func ofInput(p *process, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, os.ErrClosed), errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.EIO):
-		return refuse(connect.CodeFailedPrecondition, fault.StateConflict, "the input of process %d is closed", p.pid())
+		return refuse(connect.CodeFailedPrecondition, fault.StateConflict, "standard input of process %d is closed", p.pid())
 	}
 	return err
 }
@@ -246,9 +246,9 @@ func (a *processAPI) CloseStdin(_ context.Context, r *connect.Request[envdpb.Clo
 	case err != nil:
 		return nil, err
 	case p.in == nil:
-		return nil, refuse(connect.CodeFailedPrecondition, fault.StateConflict, "process %d was started without an input", p.pid())
+		return nil, refuse(connect.CodeFailedPrecondition, fault.StateConflict, "process %d was started without standard input", p.pid())
 	case p.in.terminal:
-		return nil, refuse(connect.CodeFailedPrecondition, fault.StateConflict, "a terminal has no input to close: send ctrl-D")
+		return nil, refuse(connect.CodeFailedPrecondition, fault.StateConflict, "a terminal's input cannot be closed: send Ctrl-D")
 	}
 	p.in.close()
 	return connect.NewResponse(&envdpb.CloseStdinResponse{}), nil

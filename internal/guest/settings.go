@@ -97,14 +97,14 @@ func (g *Guest) configure(w http.ResponseWriter, r *http.Request) {
 // is set, the caller must present it in the header or repeat it in the body.
 func (m initRequest) authorize(shown, token string) error {
 	if token != "" && !equalSecret(shown, token) && (m.AccessToken == nil || !equalSecret(*m.AccessToken, token)) {
-		return refuse(connect.CodeUnauthenticated, fault.InvalidInput, "init: the access token is set and differs")
+		return refuse(connect.CodeUnauthenticated, fault.InvalidInput, "init: a different access token is already set")
 	}
 	return nil
 }
 
 func (g *Guest) apply(m initRequest, shown string) error {
 	if len(m.VolumeMounts) > 0 || m.CABundle != nil && *m.CABundle != "" {
-		return badInput("init: volumeMounts and caBundle are the runtime's, a guest mounts nothing")
+		return badInput("init: volumeMounts and caBundle are not supported: the runtime sets up mounts, not the guest")
 	}
 	for name, value := range m.EnvVars {
 		if err := checkEnv(name, value); err != nil {
@@ -228,7 +228,7 @@ func equalSecret(a, b string) bool {
 
 func checkEnv(name, value string) error {
 	if name == "" || strings.ContainsAny(name, "=\x00") || strings.Contains(value, "\x00") {
-		return badInput("'%s' is not the name or value of a variable", name)
+		return badInput("'%s' is not a valid environment variable name or value", name)
 	}
 	return nil
 }

@@ -118,7 +118,7 @@ func (t *table) find(s *envdpb.ProcessSelector, late bool) (*process, error) {
 	case *envdpb.ProcessSelector_Pid:
 		return nil, refuse(connect.CodeNotFound, fault.NoSuchThing, "process with pid %d not found", sel.Pid)
 	}
-	return nil, badInput("the request names no process: give pid or tag")
+	return nil, badInput("the request specifies no process: set pid or tag")
 }
 
 func named(s *envdpb.ProcessSelector, p *process) bool {

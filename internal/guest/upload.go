@@ -97,7 +97,7 @@ func (g *Guest) receiveForm(r *http.Request, form *multipart.Reader, asked strin
 		part, err := form.NextRawPart()
 		if errors.Is(err, io.EOF) {
 			if len(answer) == 0 {
-				return nil, badInput("the form has no part called file")
+				return nil, badInput("the form has no part named file")
 			}
 			return answer, nil
 		}
@@ -112,7 +112,7 @@ func (g *Guest) receiveForm(r *http.Request, form *multipart.Reader, asked strin
 			return nil, err
 		}
 		if seen[path] || len(seen) == mostUploaded {
-			return nil, badInput("form: path '%s' comes twice, or there are more than %d files", path, mostUploaded)
+			return nil, badInput("form: path '%s' appears twice, or there are more than %d files", path, mostUploaded)
 		}
 		seen[path] = true
 		one, err := g.store(r, path, part, metadata)
@@ -131,7 +131,7 @@ func partPath(part *multipart.Part, asked string) (string, error) {
 	}
 	_, params, err := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
 	if err != nil || params["filename"] == "" {
-		return "", badInput("form: a part called file has no filename, and the request no path")
+		return "", badInput("form: a part named file has no filename, and the request has no path")
 	}
 	return params["filename"], nil
 }
@@ -165,7 +165,7 @@ func metadataFrom(h http.Header) (map[string]string, error) {
 		found[key] = value
 	}
 	if sum > maxMetadata {
-		return nil, badInput("metadata of %d bytes: at most %d", sum, maxMetadata)
+		return nil, badInput("metadata has %d bytes; the limit is %d", sum, maxMetadata)
 	}
 	return found, nil
 }

@@ -63,7 +63,7 @@ func (a *fileAPI) watcher(u string, m watchRequest) (*watcher, error) {
 		return nil, badInput("path '%s' is not a directory", dir)
 	}
 	if kind := remoteKind(dir); kind != "" && !m.GetAllowNetworkMounts() {
-		return nil, badInput("path '%s' is on a network file system (%s), whose changes are not told", dir, kind)
+		return nil, badInput("path '%s' is on a network file system (%s), which does not report changes", dir, kind)
 	}
 	kernel, err := fsnotify.NewWatcher()
 	if err != nil {
@@ -92,11 +92,11 @@ func (w *watcher) watch(dir string) (bool, error) {
 		return false, nil
 	}
 	if len(w.watched) == mostWatched {
-		return false, refuse(connect.CodeResourceExhausted, fault.InvalidInput, "more than %d directories to watch: watch a directory below", mostWatched)
+		return false, refuse(connect.CodeResourceExhausted, fault.InvalidInput, "more than %d directories to watch: watch a subdirectory", mostWatched)
 	}
 	switch err := w.kernel.Add(dir); {
 	case errors.Is(err, syscall.ENOSPC):
-		return false, refuse(connect.CodeResourceExhausted, fault.RuntimeFailed, "watch '%s': the kernel watches no more directories", dir)
+		return false, refuse(connect.CodeResourceExhausted, fault.RuntimeFailed, "watch '%s': the kernel's limit on watched directories was reached", dir)
 	case err != nil:
 		return false, ofFile(dir, err)
 	}

@@ -110,7 +110,7 @@ func TestALongLogIsCut(t *testing.T) {
 		_, err := r.api.CancelJob(t.Context(), j.JobID)
 		must(t, err)
 		lines := r.log(j.JobID)
-		if n := len(lines); n != templatedb.MaxLogLines+1 || !strings.Contains(lines[n-1], "the log is cut here") {
+		if n := len(lines); n != templatedb.MaxLogLines+1 || !strings.Contains(lines[n-1], "log truncated") {
 			t.Errorf("%d lines, the last is %q", n, lines[n-1])
 		}
 	})

@@ -133,5 +133,5 @@ func away(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fault.Wrap(fault.PeerUnavailable, err, "progress board in Redis")
+	return fault.Wrap(fault.PeerUnavailable, err, "progress cache in Redis")
 }

@@ -75,7 +75,7 @@ func New(d Deps) *Proxy {
 		hosts:    newHosts(d.Config.Auth.HostToken),
 		changes:  make(chan string, 1024),
 		overflow: make(chan struct{}, 1),
-		count:    prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_proxy_requests_total", Help: "Requests by what became of them: forwarded, or the code of the refusal."}, []string{"outcome"}),
+		count:    prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_proxy_requests_total", Help: "Requests by outcome: forwarded, or the fault code of the rejection."}, []string{"outcome"}),
 	}
 	d.Metrics.MustRegister(p.count)
 	p.routes.changed = p.heard
@@ -165,7 +165,7 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 		err = p.exchangeAPIKey(r, route)
 	}
 	if err == nil && !admits(route, r, t.port) {
-		return route, &refusal{http.StatusForbidden, "The sandbox asks for its traffic token in header " + headersToken[0], 0, fault.TrafficToken}
+		return route, &refusal{http.StatusForbidden, "The sandbox requires its traffic token in header " + headersToken[0], 0, fault.TrafficToken}
 	}
 	if err == nil && (route.Status == "PAUSED" || route.Status == "PAUSING") && route.AutoResume && authorized(route, r, t.port) {
 		route, err = p.wake(ctx, t.id)
@@ -273,7 +273,7 @@ func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	h := hopOf(ctx)
 	if h == nil || h.route.SandboxIP == "" {
-		return nil, fault.New(fault.Bug, "a connection for no request")
+		return nil, fault.New(fault.Bug, "connection attempt outside a request")
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
@@ -292,14 +292,14 @@ func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 }
 
 // errOver cuts what is open to a life that is over.
-var errOver = errors.New("the sandbox went on to another life, or ended")
+var errOver = errors.New("the sandbox was paused, restored or terminated")
 
 // failed answers a request whose sandbox did not.
 func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 	h := hopOf(r.Context())
 	switch {
 	case errors.Is(context.Cause(r.Context()), errOver):
-		p.refuse(w, r, h.target, refusal{http.StatusServiceUnavailable, "The sandbox went on to another life, or ended, meanwhile", soon, fault.SandboxNotReady})
+		p.refuse(w, r, h.target, refusal{http.StatusServiceUnavailable, "The sandbox was paused, restored or terminated during the request", soon, fault.SandboxNotReady})
 	case r.Context().Err() != nil:
 		p.count.WithLabelValues(fault.CallCancelled.Name).Inc()
 		panic(http.ErrAbortHandler) // whoever asked has gone
@@ -310,7 +310,7 @@ func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 			p.refuse(w, r, h.target, no)
 			return
 		}
-		p.log.DebugContext(r.Context(), "no answer", slog.String("sandbox_id", h.id), slog.Int("port", h.port), slog.String("error", err.Error()))
+		p.log.DebugContext(r.Context(), "no response from the sandbox", slog.String("sandbox_id", h.id), slog.Int("port", h.port), slog.String("error", err.Error()))
 		message := "The sandbox is running but port is not open"
 		if fault.Of(err) == fault.LoopbackOnly {
 			message += fmt.Sprintf(": a server listens on loopback only. Bind it to 0.0.0.0, or expose it with `paddock sandbox update %s --port %d` (list every port that must stay reachable)", h.id, h.port)
@@ -324,11 +324,11 @@ func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 func onTheWay(err error) (no refusal, ok bool) {
 	switch code := fault.Of(err); code {
 	case fault.SandboxNotFound, fault.SandboxNotReady, fault.SandboxGone, fault.StaleGeneration:
-		return refusal{http.StatusServiceUnavailable, "The sandbox went on to another life, or ended, meanwhile", soon, fault.SandboxNotReady}, true
+		return refusal{http.StatusServiceUnavailable, "The sandbox was paused, restored or terminated during the request", soon, fault.SandboxNotReady}, true
 	case fault.ProxyBusy:
 		return refusal{http.StatusTooManyRequests, "The sandbox has too many open connections", soon, code}, true
 	case fault.PeerUnavailable, fault.HostUnreachable, fault.TokenRejected:
-		return refusal{http.StatusServiceUnavailable, "The host of the sandbox does not answer", soon, fault.HostUnreachable}, true
+		return refusal{http.StatusServiceUnavailable, "The sandbox's host is not responding", soon, fault.HostUnreachable}, true
 	}
 	return no, false
 }

@@ -175,7 +175,7 @@ func (r *routes) listen(ctx context.Context) {
 		r.mu.Unlock()
 		if err != nil {
 			if !quiet && ctx.Err() == nil {
-				r.log.WarnContext(ctx, "the master tells no changes of routes; they are asked for more often", slog.String("error", err.Error()))
+				r.log.WarnContext(ctx, "cannot watch the master for route changes; caching routes for a shorter time", slog.String("error", err.Error()))
 			}
 			quiet, feed = true, "" // what came meanwhile is not known
 			select {

@@ -150,7 +150,7 @@ func (s *streams) tell(ctx context.Context, source Source, log *slog.Logger) {
 		cancel()
 		if err != nil {
 			s.giveBack(seen, now)
-			log.WarnContext(ctx, "the master was not told which sandboxes are used; it is told again", slog.String("error", err.Error()))
+			log.WarnContext(ctx, "failed to report sandbox activity to the master; will retry", slog.String("error", err.Error()))
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (h *hosts) to(address string) (hostpb.HostServiceClient, func(), error) {
 	c := h.conns[address]
 	if c == nil {
 		if h.tidyLocked(); len(h.conns) >= hostsMost {
-			return nil, nil, fault.New(fault.ProxyBusy, "%d hosts are spoken with already", hostsMost)
+			return nil, nil, fault.New(fault.ProxyBusy, "already connected to %d hosts", hostsMost)
 		}
 		conn, err := grpc.NewClient("passthrough:///"+address, append(serve.DialOptions(),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -146,7 +146,7 @@ func (c *tunnelConn) open(r cubeapi.Route, port int) error {
 	}
 	m, err := c.stream.Recv()
 	if err == nil && m.GetOpened() == nil {
-		return fault.New(fault.HostUnreachable, "host at %s: it does not say that the connection is open", c.to)
+		return fault.New(fault.HostUnreachable, "host at %s did not confirm the connection", c.to)
 	}
 	return err
 }

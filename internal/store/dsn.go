@@ -33,7 +33,7 @@ func connect(dsn string) (dialect, pools, error) {
 	case "mysql":
 		return connectMySQL(strings.TrimPrefix(source, "//"))
 	}
-	return dialect{}, pools{}, badDSN("it must begin with sqlite: or mysql://")
+	return dialect{}, pools{}, badDSN("must start with sqlite: or mysql://")
 }
 
 func badDSN(what string) error {
@@ -42,7 +42,7 @@ func badDSN(what string) error {
 
 func connectSQLite(path string) (dialect, pools, error) {
 	if path == "" {
-		return dialect{}, pools{}, badDSN("sqlite: names no file")
+		return dialect{}, pools{}, badDSN("sqlite: is not followed by a file path")
 	}
 	// Immediate transactions wait for each other in the database instead of
 	// failing in the middle. Readers see the last commit and wait for nobody.
@@ -50,7 +50,7 @@ func connectSQLite(path string) (dialect, pools, error) {
 		"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=foreign_keys(1)"
 	inner, err := sqlite.NewConnector(source)
 	if err != nil {
-		return dialect{}, pools{}, badDSN("the driver does not take it")
+		return dialect{}, pools{}, badDSN("rejected by the database driver")
 	}
 	db := sql.OpenDB(preparing{inner})
 	return sqliteDialect, pools{db: db, brief: db}, nil
@@ -102,7 +102,7 @@ func connectMySQL(source string) (dialect, pools, error) {
 	c.ReadTimeout = min(c.ReadTimeout, briefAnswerTime)
 	impatient, errImpatient := mysql.NewConnector(c)
 	if errors.Join(err, errLocking, errImpatient) != nil {
-		return dialect{}, pools{}, badDSN("the driver does not take it")
+		return dialect{}, pools{}, badDSN("rejected by the database driver")
 	}
 	db, brief := sql.OpenDB(connector{inner}), sql.OpenDB(preparing{connector{impatient}})
 	db.SetConnMaxIdleTime(maxSilence / 2)

@@ -74,7 +74,7 @@ func (s *Store) migrate(ctx context.Context, apply bool) error {
 	return err
 }
 
-var errMigrating = fault.New(fault.StoreUnavailable, "schema: another program has been migrating it for over %s", migrateTime)
+var errMigrating = fault.New(fault.StoreUnavailable, "schema: another process has been running migrations for over %s", migrateTime)
 
 // stepLock names a MySQL lock that goose takes on the connection of the steps. The
 // server goes on with the ALTER of a program that died, and this lock lasts as long,
@@ -149,7 +149,7 @@ func (s *Store) checkSteps(ctx context.Context, all bool) (err error) {
 		case !ok:
 			return fault.New(fault.SchemaUnknown, "schema step %s", name)
 		case mine != sum:
-			return fault.New(fault.SchemaUnknown, "schema step %s was applied with another content", name)
+			return fault.New(fault.SchemaUnknown, "schema step %s was applied with different content", name)
 		}
 		seen++
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
 
@@ -166,11 +167,11 @@ func (s *Store) settle(ctx context.Context, m Message, failed error) error {
 		dead := 0
 		if m.Attempts >= maxAttempts {
 			dead = 1
-			s.log.ErrorContext(ctx, "outbox message given up", slog.String("topic", m.Topic), slog.String("key", m.Key), slog.String("error", failed.Error()))
+			s.log.ErrorContext(ctx, "gave up on an outbox message", slog.String("topic", m.Topic), slog.String("key", m.Key), slog.String("error", failed.Error()))
 		}
-		pause := min(maxPause, 100*time.Millisecond<<min(m.Attempts, 12))
+		delay := backoff.Delay(100*time.Millisecond, maxPause, m.Attempts)
 		_, err := tx.Exec(ctx, `UPDATE outbox SET claimed_until_us = 0, last_error = ?, due_us = ?, dead = ? WHERE id = ? AND attempts = ?`,
-			[]byte(failed.Error()), tx.Now.Add(pause).UnixMicro(), dead, m.ID, m.Attempts)
+			[]byte(failed.Error()), tx.Now.Add(delay).UnixMicro(), dead, m.ID, m.Attempts)
 		return err
 	})
 }

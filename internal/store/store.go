@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // Options say which database to open.
@@ -192,12 +193,9 @@ func (s *Store) run(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error)
 		if err == nil || !errors.Is(err, ErrLostRace) && !s.d.again(err) || try == maxTries {
 			return s.coded(ctx, err)
 		}
-		// A random pause, growing to 100 ms: losers must not meet again.
-		pause := time.Duration(rand.Int64N(int64(min(100*time.Millisecond, time.Millisecond<<try))))
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		// Full jitter keeps conflicting transactions from colliding again.
+		if err := backoff.Sleep(ctx, rand.N(backoff.Delay(time.Millisecond, 100*time.Millisecond, try))); err != nil {
+			return err
 		}
 	}
 }

@@ -150,7 +150,7 @@ func (c *Center) delete(ctx context.Context, id template.ArtifactID) error {
 		case err != nil || !found:
 			return err
 		case a.State != template.ArtifactDeleting:
-			return fault.New(fault.StateConflict, "artifact %s is %s, not released", id, a.State)
+			return fault.New(fault.StateConflict, "artifact %s is %s and has not been released", id, a.State)
 		}
 		return c.remove(ctx, a)
 	})

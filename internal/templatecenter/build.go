@@ -80,9 +80,9 @@ func (c *Center) accept(ctx context.Context, req cubeapi.TCBuildRequest) error {
 	case err != nil:
 		return err
 	case j.State != template.JobQueued && j.State != template.JobBuilding:
-		return fault.New(fault.JobNotFound, "job %s is %s, not to be built", j.ID, j.State)
+		return fault.New(fault.JobNotFound, "job %s is %s and cannot be built", j.ID, j.State)
 	case string(j.TemplateID) != req.TemplateID:
-		return fault.New(fault.InvalidInput, "job %s is of template %s, not %q", j.ID, j.TemplateID, req.TemplateID)
+		return fault.New(fault.InvalidInput, "job %s belongs to template %s, not %q", j.ID, j.TemplateID, req.TemplateID)
 	}
 	if err := sameRequest(j, req.Request); err != nil {
 		return err
@@ -109,7 +109,7 @@ type stored struct {
 
 func storedRequest(j template.Job) (s stored, err error) {
 	if err := json.Unmarshal(j.Request, &s); err != nil {
-		return s, fault.Wrap(fault.Bug, err, "job %s: its stored request", j.ID)
+		return s, fault.Wrap(fault.Bug, err, "job %s: decode the stored request", j.ID)
 	}
 	return s, nil
 }
@@ -138,7 +138,7 @@ func sameRequest(j template.Job, given cubeapi.FromImageRequest) error {
 		texts[i] = b
 	}
 	if !bytes.Equal(texts[0], texts[1]) {
-		return fault.New(fault.InvalidInput, "the request is not the one that job %s stored", j.ID)
+		return fault.New(fault.InvalidInput, "the request differs from the one stored with job %s", j.ID)
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (c *Center) build(ctx context.Context, j claim) {
 	} // else whoever is next gives the master the time of a lease to come back
 	c.metrics.build.WithLabelValues(outcome).Observe(time.Since(began).Seconds())
 	if err := c.board.Clear(context.WithoutCancel(ctx), j.job.ID); err != nil {
-		c.log.DebugContext(ctx, "progress board", slog.String("error", err.Error()))
+		c.log.DebugContext(ctx, "failed to update the progress cache", slog.String("error", err.Error()))
 	}
 }
 
@@ -188,11 +188,11 @@ func (c *Center) build(ctx context.Context, j claim) {
 func (c *Center) failure(ctx context.Context, j template.Job, err error) cubeapi.JobReport {
 	switch {
 	case errors.Is(err, context.Canceled) && isPrivate(j):
-		err = fault.New(fault.BuildCancelled, "the template centre stopped, and with it went the credentials of the image, which are kept in its memory only: ask for the template again")
+		err = fault.New(fault.BuildCancelled, "the template center stopped and lost the registry credentials, which it holds only in memory: submit the template again")
 	case errors.Is(err, context.Canceled):
-		err = fault.New(fault.BuildCancelled, "the template centre stopped")
+		err = fault.New(fault.BuildCancelled, "the template center stopped")
 	case errors.Is(err, context.DeadlineExceeded): // of a part, which has a limit of its own
-		err = fault.Wrap(fault.BuildFailed, err, "a part of the build did not end in its time")
+		err = fault.Wrap(fault.BuildFailed, err, "a build step timed out")
 	}
 	d := fault.Describe(err)
 	c.log.WarnContext(ctx, "build failed", slog.String("code", d.Code), slog.String("error", err.Error()))
@@ -206,14 +206,14 @@ func (c *Center) run(ctx context.Context, j claim, req cubeapi.FromImageRequest,
 		return err // it never had its turn
 	}
 	limit := c.cfg.TemplateCenter.BuildTimeout
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fault.New(fault.BuildTooLong, "build within templatecenter.build_timeout %s", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fault.New(fault.BuildTooLong, "the build exceeded templatecenter.build_timeout (%s)", limit))
 	defer cancel()
 	defer func() {
 		if cause := context.Cause(ctx); err != nil && errors.Is(cause, fault.BuildTooLong) {
 			err = cause
 		}
 	}()
-	t.say("template centre %s begins, attempt %d of at most %d", j.Holder, j.Epoch, template.MaxBuilders)
+	t.say("template center %s started the build, attempt %d of at most %d", j.Holder, j.Epoch, template.MaxBuilders)
 	t.phase(template.PhasePulling)
 	ca, err := c.egressCA(req)
 	if err != nil {
@@ -236,7 +236,7 @@ func (c *Center) run(ctx context.Context, j claim, req cubeapi.FromImageRequest,
 		Progress: t.event, Free: c.free,
 	})
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = fault.Wrap(fault.RegistryDown, err, "image %.200q: its registry did not answer in time", req.SourceImageRef)
+		err = fault.Wrap(fault.RegistryDown, err, "image %.200q: the registry did not respond in time", req.SourceImageRef)
 	}
 	if err != nil {
 		return err
@@ -244,7 +244,7 @@ func (c *Center) run(ctx context.Context, j claim, req cubeapi.FromImageRequest,
 	t.say("image %s is %s", req.SourceImageRef, im.Digest)
 	defer func() {
 		if err := im.Close(); err != nil {
-			c.log.WarnContext(ctx, "image not closed", slog.String("error", err.Error()))
+			c.log.WarnContext(ctx, "failed to close the image", slog.String("error", err.Error()))
 		}
 	}()
 	spec, err := specOf(req, im)
@@ -326,7 +326,7 @@ func (c *Center) unstore(ctx context.Context, id template.ArtifactID) {
 	}
 	forget := c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.ForgetStore(ctx, tx, id) })
 	if err := errors.Join(forget, c.abortUploadsOf(ctx, id), c.discard(ctx, id)); err != nil {
-		c.log.WarnContext(ctx, "bytes that nobody wants not removed; the sweep will", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
+		c.log.WarnContext(ctx, "failed to remove unused artifact data; the sweep will retry", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
 	}
 }
 
@@ -362,7 +362,7 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, t *teller)
 		return done, err
 	}
 	if have != nil {
-		t.say("artifact %s of equal bytes is used again: %d bytes", id, have.SizeBytes)
+		t.say("reusing identical artifact %s: %d bytes", id, have.SizeBytes)
 		done.Ext4SHA256, done.Ext4SizeBytes, done.Reused = have.SHA256, have.SizeBytes, true
 		done.StorageBackend, done.ObjectKey = have.Backend, have.Location // they may be in the directory of before
 		return done, nil
@@ -473,7 +473,7 @@ func (c *Center) egressCA(r cubeapi.FromImageRequest) (string, error) {
 	case r.WithCubeCA != nil && !*r.WithCubeCA:
 		return "", nil
 	case r.WithCubeCA != nil && file == "":
-		return "", fault.New(fault.InvalidInput, "with_cube_ca: templatecenter.egress_ca names no file of certificates")
+		return "", fault.New(fault.InvalidInput, "with_cube_ca: templatecenter.egress_ca is not set to a certificate file")
 	}
 	return file, nil
 }

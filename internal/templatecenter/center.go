@@ -186,7 +186,7 @@ func (c *Center) bytes() (keeper, error) {
 	c.opened.Lock()
 	defer c.opened.Unlock()
 	if c.keep == nil {
-		return nil, fault.New(fault.PeerUnavailable, "template centre: it starts")
+		return nil, fault.New(fault.PeerUnavailable, "the template center is starting")
 	}
 	return c.keep, nil
 }
@@ -247,7 +247,7 @@ func (c *Center) serveHealth(w http.ResponseWriter, r *http.Request) {
 		answer.Status, answer.Checks["store"], status = "not_ready", fault.Of(err).Name, http.StatusServiceUnavailable
 	}
 	if !c.ready.Load() {
-		answer.Status, answer.Checks["nodemeta"], status = "not_ready", "the hosts were not read yet", http.StatusServiceUnavailable
+		answer.Status, answer.Checks["nodemeta"], status = "not_ready", "the host list has not been loaded yet", http.StatusServiceUnavailable
 	}
 	if err := c.health.ask(r.Context(), c.bytes); err != nil {
 		answer.Status, answer.Checks["artifacts"], status = "not_ready", fault.Of(err).Name, http.StatusServiceUnavailable
@@ -300,12 +300,12 @@ func newMetrics(reg *prometheus.Registry) metrics {
 	seconds := prometheus.ExponentialBuckets(0.05, 2, 15)
 	m := metrics{
 		phase:   prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_build_phase_seconds", Help: "Duration of each phase of a build.", Buckets: seconds}, []string{"phase"}),
-		build:   prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_build_seconds", Help: "Duration of builds by outcome, from their turn to their end.", Buckets: seconds}, []string{"outcome"}),
-		waiting: prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_builds_waiting", Help: "Jobs that wait for a builder, in the whole system."}),
-		running: prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_builds_running", Help: "Builds that run in this process."}),
-		wait:    prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_build_wait_seconds", Help: "How long jobs waited for their builder.", Buckets: seconds}),
-		bytes:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_artifact_bytes_total", Help: "Bytes of artifacts: stored, and served to hosts."}, []string{"direction"}),
-		stalled: prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_jobs_stalled_total", Help: "Jobs that a sweep ended."}),
+		build:   prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_build_seconds", Help: "Duration of builds by outcome, excluding time in the queue.", Buckets: seconds}, []string{"outcome"}),
+		waiting: prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_builds_waiting", Help: "Jobs waiting for a builder, across all template centers."}),
+		running: prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_builds_running", Help: "Builds running in this process."}),
+		wait:    prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_build_wait_seconds", Help: "Time that jobs waited for a builder.", Buckets: seconds}),
+		bytes:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_artifact_bytes_total", Help: "Artifact bytes stored, and served to hosts."}, []string{"direction"}),
+		stalled: prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_jobs_stalled_total", Help: "Stalled jobs that the sweep marked as failed."}),
 	}
 	reg.MustRegister(m.phase, m.build, m.waiting, m.running, m.wait, m.bytes, m.stalled)
 	return m

@@ -29,7 +29,7 @@ const compatPage = 500
 func (c *Center) noteVersion(ctx context.Context, id template.ArtifactID, guest string) {
 	err := c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.PutVersion(ctx, tx, id, guest) })
 	if err != nil && ctx.Err() == nil {
-		c.log.WarnContext(ctx, "guest of an artifact not noted", slog.String("artifact_id", string(id)), logs.Err(err))
+		c.log.WarnContext(ctx, "failed to record the artifact's guest version", slog.String("artifact_id", string(id)), logs.Err(err))
 	}
 }
 
@@ -171,7 +171,7 @@ func (c *Center) compatDo(ctx context.Context, req cubeapi.CompatRequest) (updat
 	switch req.Action {
 	case cubeapi.CompatRescan:
 		if len(req.NodeIDs) == 0 && !req.AllNodes {
-			return 0, fault.New(fault.InvalidInput, "a rescan names node_ids, or all_nodes")
+			return 0, fault.New(fault.InvalidInput, "a rescan needs node_ids or all_nodes")
 		}
 		return 0, c.db.View(ctx, func(tx *store.Tx) error {
 			for _, id := range req.NodeIDs {

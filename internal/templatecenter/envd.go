@@ -20,7 +20,7 @@ func (c *Center) checkEnvd(req cubeapi.TCBuildRequest) error {
 	}
 	sum := sha256.Sum256(req.EnvdData)
 	if hex.EncodeToString(sum[:]) != req.Request.EnvdSHA256 {
-		return fault.New(fault.InvalidInput, "envd_data of job %s has not the sha256 that the job stored", req.JobID)
+		return fault.New(fault.InvalidInput, "envd_data of job %s does not match the job's stored sha256", req.JobID)
 	}
 	return template.CheckGuest(bytes.NewReader(req.EnvdData), runtime.GOARCH)
 }
@@ -41,7 +41,7 @@ func (c *Center) guest(req cubeapi.FromImageRequest, given []byte) (path string,
 		return c.cfg.TemplateCenter.GuestBinary, func() error { return nil }, nil
 	}
 	if len(given) == 0 {
-		return "", nil, fault.New(fault.CredentialsLost, "the agent with sha256 %s", req.EnvdSHA256)
+		return "", nil, fault.New(fault.CredentialsLost, "the uploaded guest agent with sha256 %s", req.EnvdSHA256)
 	}
 	f, err := os.CreateTemp(c.cfg.TemplateCenter.WorkDir, "envd-")
 	if err != nil {

@@ -48,7 +48,7 @@ func named(h http.Header, a template.Artifact) {
 
 func sameSize(a template.Artifact, info artifact.Info) error {
 	if info.Size != a.SizeBytes {
-		return fault.New(fault.ArtifactCorrupt, "artifact %s has %d bytes, its row says %d", a.ID, info.Size, a.SizeBytes)
+		return fault.New(fault.ArtifactCorrupt, "artifact %s has %d bytes, but the database records %d", a.ID, info.Size, a.SizeBytes)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (c *Center) giveManifest(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if receipt.SHA256 != a.SHA256 || receipt.SizeBytes != a.SizeBytes {
-		return fault.New(fault.ArtifactNotFound, "artifact %s: the receipt beside it is of other bytes", a.ID)
+		return fault.New(fault.ArtifactNotFound, "artifact %s: the stored receipt describes different content", a.ID)
 	}
 	b, _, err := manifestOf(receipt).Encode()
 	if err != nil {

@@ -92,15 +92,15 @@ func (q *queue) hand(job template.JobID, h handOver) error {
 	_, known := q.handed[job]
 	switch {
 	case q.ctx.Err() != nil:
-		return fault.New(fault.PeerUnavailable, "template centre: it stops")
+		return fault.New(fault.PeerUnavailable, "the template center is shutting down")
 	case q.inHand[job]:
 		return fault.New(fault.BuildInProgress, "job %s", job)
 	case !known && len(h.envd) > 0 && !q.roomFor(len(h.envd)):
-		return fault.New(fault.TooManyWaiting, "template centre: envd of job %s", job)
+		return fault.New(fault.TooManyWaiting, "template center: envd of job %s", job)
 	case known || len(q.handed) < maxHanded:
 		q.handed[job] = h
 	case h.private:
-		return fault.New(fault.PeerUnavailable, "template centre: it keeps the credentials of %d jobs already", maxHanded)
+		return fault.New(fault.PeerUnavailable, "the template center already holds credentials for %d jobs", maxHanded)
 	}
 	q.rouse()
 	if known {
@@ -188,7 +188,7 @@ func (q *queue) fill(ctx context.Context) error {
 		}
 	}
 	for _, j := range spent {
-		errs = append(errs, q.c.endStalled(ctx, j, fmt.Sprintf("%d builders took it in hand, and each was lost before its first word", template.MaxBuilders)))
+		errs = append(errs, q.c.endStalled(ctx, j, fmt.Sprintf("%d builders claimed the job, and each was lost before it reported progress", template.MaxBuilders)))
 	}
 	return errors.Join(errs...)
 }
@@ -342,7 +342,7 @@ func (q *queue) begin(c claim) {
 func (q *queue) keep(ctx context.Context, c claim, cancel context.CancelCauseFunc) (stop func()) {
 	ctx, end := context.WithCancel(context.WithoutCancel(ctx))
 	expiry := time.AfterFunc(time.Until(q.until(c.sent)), func() {
-		cancel(fault.New(fault.StaleController, "job %s: this builder's lease could not be extended in time", c.job.ID))
+		cancel(fault.New(fault.StaleController, "job %s: the builder's lease could not be renewed in time", c.job.ID))
 	})
 	kept := make(chan struct{})
 	go func() {
@@ -390,7 +390,7 @@ func (q *queue) renew(ctx context.Context, c claim, cancel context.CancelCauseFu
 		case err == nil:
 			expiry.Reset(time.Until(q.until(sent)))
 		case ctx.Err() == nil:
-			q.c.log.WarnContext(ctx, "lease of a build not extended", slog.String("job_id", string(c.job.ID)), slog.String("error", err.Error()))
+			q.c.log.WarnContext(ctx, "failed to renew the build lease", slog.String("job_id", string(c.job.ID)), slog.String("error", err.Error()))
 		}
 	}
 }
@@ -405,7 +405,7 @@ func (q *queue) release(ctx context.Context, f lease.Fence) {
 	defer cancel()
 	err := q.c.db.Update(ctx, func(tx *store.Tx) error { return tx.Release(ctx, f) })
 	if err != nil && !errors.Is(err, fault.StaleController) {
-		q.c.log.WarnContext(ctx, "lease not released", slog.String("subject", f.Subject), slog.String("error", err.Error()))
+		q.c.log.WarnContext(ctx, "failed to release the lease", slog.String("subject", f.Subject), slog.String("error", err.Error()))
 	}
 }
 
@@ -431,13 +431,13 @@ func (q *queue) giveBack(ctx context.Context, c claim) bool {
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobReturned); err != nil {
 			return err
 		}
-		if err := templatedb.AddLog(ctx, tx, j.ID, templatedb.LogLine{At: tx.Now, Source: logSource, Line: "template centre " + c.Holder + " stops and gives the job back"}); err != nil {
+		if err := templatedb.AddLog(ctx, tx, j.ID, templatedb.LogLine{At: tx.Now, Source: logSource, Line: "template center " + c.Holder + " is shutting down and returns the job to the queue"}); err != nil {
 			return err
 		}
 		return tx.Release(ctx, c.Fence)
 	})
 	if err != nil && !over(err) {
-		q.c.log.WarnContext(ctx, "a job is not given back; another takes it when the lease is over", slog.String("job_id", string(c.job.ID)), slog.String("error", err.Error()))
+		q.c.log.WarnContext(ctx, "failed to return the job to the queue; another builder takes it when the lease expires", slog.String("job_id", string(c.job.ID)), slog.String("error", err.Error()))
 	}
 	return true
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -30,8 +31,8 @@ const (
 	stopTime      = 10 * time.Second       // of all reports, once the centre stops
 	progressTries = 6
 	outcomeTries  = 12
-	firstPause    = 200 * time.Millisecond
-	longestPause  = 5 * time.Second
+	firstBackoff  = 200 * time.Millisecond
+	maxBackoff    = 5 * time.Second
 )
 
 // percent is what each phase counts as when it begins; it only grows.
@@ -152,7 +153,7 @@ func (t *teller) say(format string, args ...any) {
 	}
 	line := fault.Clip(fmt.Sprintf(format, args...), templatedb.MaxLogLine)
 	if t.said == maxSaid {
-		line = "this builder has more to say than is kept"
+		line = "further log lines from this builder were dropped"
 	}
 	t.lines = append(t.lines, cubeapi.LogEntry{AtMS: time.Now().UnixMilli(), Line: line})
 	t.rouse()
@@ -232,7 +233,7 @@ func (t *teller) tell(beat bool) {
 		}
 		if err != nil && t.ctx.Err() == nil {
 			// A lost report is made good by the next.
-			t.c.log.WarnContext(t.ctx, "progress not told", slog.String("job_id", t.jobID), slog.String("error", err.Error()))
+			t.c.log.WarnContext(t.ctx, "failed to report build progress", slog.String("job_id", t.jobID), slog.String("error", err.Error()))
 		}
 	}
 }
@@ -249,7 +250,7 @@ func (t *teller) post() {
 		return
 	}
 	if err := t.c.board.Put(t.ctx, template.JobID(t.jobID), p); err != nil && t.ctx.Err() == nil {
-		t.c.log.DebugContext(t.ctx, "progress board", slog.String("error", err.Error()))
+		t.c.log.DebugContext(t.ctx, "failed to update the progress cache", slog.String("error", err.Error()))
 	}
 }
 
@@ -278,7 +279,7 @@ func (t *teller) failed(r cubeapi.JobReport) bool {
 	if over(err) || err == nil {
 		return true
 	}
-	t.c.log.ErrorContext(t.ctx, "outcome of a build not told; another builder begins anew", slog.String("job_id", t.jobID), slog.String("error", err.Error()))
+	t.c.log.ErrorContext(t.ctx, "failed to report the build result; another builder will restart the job", slog.String("job_id", t.jobID), slog.String("error", err.Error()))
 	return false
 }
 
@@ -301,7 +302,7 @@ func (t *teller) lasting() (context.Context, context.CancelFunc) {
 func (t *teller) send(ctx context.Context, r cubeapi.JobReport, tries int) error {
 	r = t.withLines(r)
 	r.Holder, r.Epoch = t.lease.Holder, int64(t.lease.Epoch)
-	pause := firstPause
+	retry := backoff.New(firstBackoff, maxBackoff)
 	for try := 1; ; try++ {
 		bounded, cancel := context.WithTimeout(ctx, callTime)
 		err := t.sendOnce(bounded, r)
@@ -312,11 +313,8 @@ func (t *teller) send(ctx context.Context, r cubeapi.JobReport, tries int) error
 		if err == nil || try == tries || !again(err) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
-			pause = min(2*pause, longestPause)
+		if err := retry.Wait(ctx); err != nil {
+			return err
 		}
 	}
 }

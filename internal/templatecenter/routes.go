@@ -35,18 +35,18 @@ func (c *Center) table(metrics http.Handler) []route {
 	id := openapi.Param{Name: "artifact_id", Required: true}
 	const artifacts, health = "artifacts", "health"
 	return []route{
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCBuild, Tag: artifacts, Summary: "Takes a job to build.", In: js(cubeapi.TCBuildRequest{}), Out: js(cubeapi.TCAnswer{}), Security: byRole}, h(c.serveBuild)},
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactDelete, Tag: artifacts, Summary: "Lets an artifact's bytes and row go, once the master has released them.", In: js(cubeapi.TCDeleteRequest{}), Out: js(cubeapi.TCAnswer{}), Security: byRole}, h(c.serveDelete)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCArtifactStat, Tag: artifacts, Summary: "Whether an artifact's bytes are there.", Params: []openapi.Param{id, {Name: "verify", What: "true: all of them are read", Type: "boolean"}}, Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveStat)},
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactMove, Tag: artifacts, Summary: "Copies an artifact's bytes to the configured store.", In: js(cubeapi.TCArtifactRequest{}), Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveMove)},
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactUpload, Tag: artifacts, Summary: "Takes an artifact's bytes: a form of artifact_id, an optional receipt, and file.", In: openapi.Bytes("multipart/form-data"), Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveUpload)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCReceipt, Tag: artifacts, Summary: "What an artifact was made of.", Params: []openapi.Param{id}, Out: openapi.Bytes("application/json"), Security: byRole}, h(c.serveReceipt)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactDownload, Tag: artifacts, Summary: "The bytes of an artifact, whole or in part. HEAD too.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, when no header has it"}, {Name: "Range", Header: true}}, Out: openapi.Bytes("application/octet-stream"), Status: []int{http.StatusOK, http.StatusPartialContent, http.StatusFound}, Security: byBytes}, h(c.serveDownload)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactManifest, Tag: artifacts, Summary: "Of which chunks an artifact is.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, when no header has it"}}, Out: openapi.Bytes("application/json"), Security: byBytes}, h(c.serveManifest)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "How far templates are behind what would be made today.", Out: js(cubeapi.CompatAnswer{}), Security: byRole}, h(c.serveCompat)},
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Looks at hosts anew, or takes today's guest for one that nobody noted.", In: js(cubeapi.CompatRequest{}), Out: js(cubeapi.CompatActionAnswer{}), Security: byRole}, h(c.serveCompatDo)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCHealth, Tag: health, Summary: "200 when it can build, else 503 with what is wrong.", Out: js(cubeapi.TCAnswer{}), Status: []int{http.StatusOK, http.StatusServiceUnavailable}}, h(c.serveHealth)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: health, Summary: "Prometheus text.", Out: openapi.Bytes("text/plain")}, metrics},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCBuild, Tag: artifacts, Summary: "Queue a job for building.", In: js(cubeapi.TCBuildRequest{}), Out: js(cubeapi.TCAnswer{}), Security: byRole}, h(c.serveBuild)},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactDelete, Tag: artifacts, Summary: "Delete the data and record of an artifact that the master has released.", In: js(cubeapi.TCDeleteRequest{}), Out: js(cubeapi.TCAnswer{}), Security: byRole}, h(c.serveDelete)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCArtifactStat, Tag: artifacts, Summary: "Check whether an artifact's data exists.", Params: []openapi.Param{id, {Name: "verify", What: "true: read all of the data and verify it", Type: "boolean"}}, Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveStat)},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactMove, Tag: artifacts, Summary: "Copy an artifact's data to the configured store.", In: js(cubeapi.TCArtifactRequest{}), Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveMove)},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactUpload, Tag: artifacts, Summary: "Upload an artifact's data as a form with artifact_id, an optional receipt, and file.", In: openapi.Bytes("multipart/form-data"), Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveUpload)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCReceipt, Tag: artifacts, Summary: "Get the receipt that lists an artifact's inputs.", Params: []openapi.Param{id}, Out: openapi.Bytes("application/json"), Security: byRole}, h(c.serveReceipt)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactDownload, Tag: artifacts, Summary: "Download an artifact or a byte range of it. Also supports HEAD.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, if not sent in a header"}, {Name: "Range", Header: true}}, Out: openapi.Bytes("application/octet-stream"), Status: []int{http.StatusOK, http.StatusPartialContent, http.StatusFound}, Security: byBytes}, h(c.serveDownload)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactManifest, Tag: artifacts, Summary: "Get an artifact's chunk manifest.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, if not sent in a header"}}, Out: openapi.Bytes("application/json"), Security: byBytes}, h(c.serveManifest)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Report which templates are out of date.", Out: js(cubeapi.CompatAnswer{}), Security: byRole}, h(c.serveCompat)},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Rescan hosts, or adopt the current guest version for a template that has none recorded.", In: js(cubeapi.CompatRequest{}), Out: js(cubeapi.CompatActionAnswer{}), Security: byRole}, h(c.serveCompatDo)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCHealth, Tag: health, Summary: "Health check: 200 if builds can run, otherwise 503 with the cause.", Out: js(cubeapi.TCAnswer{}), Status: []int{http.StatusOK, http.StatusServiceUnavailable}}, h(c.serveHealth)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: health, Summary: "Metrics in the Prometheus text format.", Out: openapi.Bytes("text/plain")}, metrics},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathOpenAPI, Tag: health, Summary: "This document.", Out: openapi.Bytes("application/yaml")}, nil},
 	}
 }
@@ -54,10 +54,10 @@ func (c *Center) table(metrics http.Handler) []route {
 // document describes the face.
 func document(table []route) openapi.Document {
 	d := openapi.Document{
-		Title: "Paddock template centre", What: "Builds artifacts of images, keeps their bytes and hands them out. It is for the other roles, not for users.", Refusal: cubeapi.Envelope{},
+		Title: "Paddock template center", What: "Builds artifacts from images, stores them and serves them to hosts. This API is for the other roles, not for users.", Refusal: cubeapi.Envelope{},
 		Schemes: map[string]openapi.Scheme{
-			byRole:  {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token that master and template centre share."},
-			byBytes: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for the bytes of one artifact."},
+			byRole:  {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token shared by the master and the template center."},
+			byBytes: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for downloading one artifact."},
 		},
 	}
 	for _, r := range table {

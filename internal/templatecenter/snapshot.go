@@ -160,9 +160,9 @@ func (b blobs) add(r io.Reader, kind types.MediaType) (d v1.Descriptor, err erro
 		}
 		var at *os.PathError
 		if errors.As(err, &at) { // else the stream broke off
-			return d, fault.Wrap(fault.DiskFull, err, "root of a snapshot")
+			return d, fault.Wrap(fault.DiskFull, err, "snapshot root file system")
 		}
-		return d, fault.Wrap(fault.PeerUnavailable, err, "root of a snapshot")
+		return d, fault.Wrap(fault.PeerUnavailable, err, "snapshot root file system")
 	}
 	d.MediaType, d.Digest = kind, v1.Hash{Algorithm: "sha256", Hex: hex.EncodeToString(sum.Sum(nil))}
 	if err := os.Rename(f.Name(), filepath.Join(string(b), d.Digest.Hex)); err != nil {

@@ -52,11 +52,11 @@ func (c *Center) absence(ctx context.Context, a template.Artifact, err error) er
 	case wrote == here:
 		return err
 	case wrote == "":
-		return fault.New(fault.BytesElsewhere, "artifact %s is not in %s, and nobody noted where it was stored", a.ID, here)
+		return fault.New(fault.BytesElsewhere, "artifact %s is not in %s, and its storage location was not recorded", a.ID, here)
 	case wrote == before:
 		return err
 	}
-	return fault.New(fault.BytesElsewhere, "artifact %s was stored in %s, and this template centre looks at %s", a.ID, wrote, here)
+	return fault.New(fault.BytesElsewhere, "artifact %s was stored in %s, but this template center uses %s", a.ID, wrote, here)
 }
 
 // noteStores notes where artifacts are of which nobody did: those of an older

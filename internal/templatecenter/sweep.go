@@ -86,7 +86,7 @@ func (c *Center) sweepStalled(ctx context.Context, state template.JobState, phas
 	})
 	errs := []error{err}
 	for _, j := range old {
-		errs = append(errs, c.endStalled(ctx, j, "nobody reported in phase "+string(j.Phase)+" for over "+after.String()))
+		errs = append(errs, c.endStalled(ctx, j, "no progress was reported in phase "+string(j.Phase)+" for over "+after.String()))
 	}
 	return errors.Join(errs...)
 }
@@ -112,7 +112,7 @@ func (c *Center) endLost(ctx context.Context, may func(template.Job) bool) error
 	})
 	errs := []error{err}
 	for _, j := range lost {
-		errs = append(errs, c.endStalled(ctx, j, "its builder was lost in phase "+string(j.Phase)+", and no other may begin anew"))
+		errs = append(errs, c.endStalled(ctx, j, "the builder was lost in phase "+string(j.Phase)+", and the job cannot be restarted"))
 	}
 	return errors.Join(errs...)
 }
@@ -135,7 +135,7 @@ func (c *Center) endStalled(ctx context.Context, j template.Job, why string) err
 		return err
 	}
 	c.metrics.stalled.Inc()
-	c.log.WarnContext(ctx, "stalled job ended", slog.String("job_id", string(j.ID)))
+	c.log.WarnContext(ctx, "marked a stalled job as failed", slog.String("job_id", string(j.ID)))
 	return nil
 }
 
@@ -187,7 +187,7 @@ func (c *Center) removeOrphan(ctx context.Context, key string) error {
 		if i, err := c.keep.Stat(ctx, key); err != nil || time.Since(i.Modified) <= orphanAfter {
 			return ignoreAbsent(err)
 		}
-		c.log.WarnContext(ctx, "bytes in no book are removed", slog.String("key", key))
+		c.log.WarnContext(ctx, "removing orphaned artifact data", slog.String("key", key))
 		if err := c.keep.Remove(ctx, key); err != nil {
 			return err
 		}
@@ -211,7 +211,7 @@ func (c *Center) abortUploads(ctx context.Context) error {
 	before := time.Now().Add(-max(uploadAfter, 2*c.cfg.TemplateCenter.BuildTimeout))
 	n, err := s.AbortUploads(ctx, before, objectForm.MatchString)
 	if n > 0 {
-		c.log.WarnContext(ctx, "uploads that nobody completed are aborted", slog.Int("uploads", n))
+		c.log.WarnContext(ctx, "aborted incomplete uploads", slog.Int("uploads", n))
 	}
 	return err
 }

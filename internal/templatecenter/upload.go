@@ -181,7 +181,7 @@ func (c *Center) move(ctx context.Context, id string) (s cubeapi.TCArtifactAnswe
 		return err
 	})
 	if err == nil && !locked {
-		err = fault.New(fault.PeerUnavailable, "artifact %s: somebody builds or removes it now", id)
+		err = fault.New(fault.PeerUnavailable, "artifact %s is being built or removed", id)
 	}
 	return s, err
 }
@@ -195,7 +195,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s cubeapi
 	s.SizeBytes = info.Size
 	switch {
 	case info.Size != a.SizeBytes:
-		return s, fault.New(fault.BytesLost, "artifact %s has %d bytes, its row says %d", a.ID, info.Size, a.SizeBytes)
+		return s, fault.New(fault.BytesLost, "artifact %s has %d bytes, but the database records %d", a.ID, info.Size, a.SizeBytes)
 	case legacy:
 		s.Status, s.SHA256 = cubeapi.BytesUploaded, a.SHA256
 		return s, c.copyLegacy(ctx, a)
@@ -215,7 +215,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s cubeapi
 func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 	store, ok := c.keep.(copier)
 	if !ok {
-		return fault.New(fault.Bug, "store %s takes no copies", c.keep.Backend())
+		return fault.New(fault.Bug, "store %s does not accept copies", c.keep.Backend())
 	}
 	data, _, err := c.legacy.Open(ctx, objectKey(a.ID))
 	if err != nil {
@@ -226,7 +226,7 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 		return fault.Wrap(fault.StoreUnavailable, err, "artifact %s", a.ID)
 	}
 	if sum != a.SHA256 {
-		return fault.New(fault.BytesLost, "artifact %s in %s has not the sha256 of its row", a.ID, c.legacy.Location(""))
+		return fault.New(fault.BytesLost, "artifact %s in %s does not match its recorded sha256", a.ID, c.legacy.Location(""))
 	}
 	if _, err := c.legacy.Stat(ctx, receiptKey(a.ID)); err == nil {
 		if err := store.Copy(ctx, receiptKey(a.ID), c.legacy.Location(receiptKey(a.ID))); err != nil {
@@ -246,7 +246,7 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 		return err
 	}
 	c.metrics.bytes.WithLabelValues("stored").Add(float64(a.SizeBytes))
-	c.log.InfoContext(ctx, "bytes moved", slog.String("artifact_id", string(a.ID)), slog.String("store", c.keep.Backend()))
+	c.log.InfoContext(ctx, "migrated artifact data", slog.String("artifact_id", string(a.ID)), slog.String("store", c.keep.Backend()))
 	return fail.Point("templatecenter.after_move")
 }
 
@@ -262,7 +262,7 @@ func (c *Center) serveUpload(w http.ResponseWriter, r *http.Request) {
 func (c *Center) upload(r *http.Request) (s cubeapi.TCArtifactAnswer, err error) {
 	form, err := r.MultipartReader()
 	if err != nil {
-		return s, fault.Wrap(fault.InvalidInput, err, "an upload is a multipart form of artifact_id and file")
+		return s, fault.Wrap(fault.InvalidInput, err, "an upload must be a multipart form with artifact_id and file")
 	}
 	part, err := nextPart(form, "artifact_id")
 	if err != nil {
@@ -287,7 +287,7 @@ func (c *Center) upload(r *http.Request) (s cubeapi.TCArtifactAnswer, err error)
 		return err
 	})
 	if err == nil && !locked {
-		err = fault.New(fault.PeerUnavailable, "artifact %s: somebody builds or removes it now", a.ID)
+		err = fault.New(fault.PeerUnavailable, "artifact %s is being built or removed", a.ID)
 	}
 	return s, err
 }
@@ -296,14 +296,14 @@ func (c *Center) upload(r *http.Request) (s cubeapi.TCArtifactAnswer, err error)
 func nextPart(form *multipart.Reader, names ...string) (*multipart.Part, error) {
 	part, err := form.NextPart()
 	if err != nil {
-		return nil, fault.Wrap(fault.InvalidInput, err, "the form lacks %s", names[0])
+		return nil, fault.Wrap(fault.InvalidInput, err, "the form has no field %s", names[0])
 	}
 	for _, name := range names {
 		if part.FormName() == name {
 			return part, nil
 		}
 	}
-	return nil, fault.New(fault.InvalidInput, "field %.80q of the form comes where %s is expected", part.FormName(), names[0])
+	return nil, fault.New(fault.InvalidInput, "found form field %.80q where %s is expected", part.FormName(), names[0])
 }
 
 func (c *Center) uploadLocked(ctx context.Context, form *multipart.Reader, a template.Artifact) (s cubeapi.TCArtifactAnswer, err error) {
@@ -338,7 +338,7 @@ func (c *Center) uploadLocked(ctx context.Context, form *multipart.Reader, a tem
 	case size == 0:
 		return s, fault.New(fault.InvalidInput, "the file is empty")
 	case size != a.SizeBytes || sum != a.SHA256:
-		return s, fault.New(fault.InvalidInput, "artifact %s: the file has %d bytes and sha256 %s, its row says %d and %s", a.ID, size, sum, a.SizeBytes, a.SHA256)
+		return s, fault.New(fault.InvalidInput, "artifact %s: the file has %d bytes and sha256 %s, but the database records %d and %s", a.ID, size, sum, a.SizeBytes, a.SHA256)
 	}
 	if noted {
 		if err := c.keep.Put(ctx, receiptKey(a.ID), receipt); err != nil {
@@ -381,13 +381,13 @@ func save(ctx context.Context, path string, r io.Reader, limit int64) (sum strin
 	sum, size, err = sumOf(ctx, io.TeeReader(io.LimitReader(read, limit+1), f))
 	switch {
 	case read.err != nil: // the sender's fault, not that of the disk
-		return "", 0, fault.Wrap(fault.InvalidInput, read.err, "the upload broke off after %d bytes", size)
+		return "", 0, fault.Wrap(fault.InvalidInput, read.err, "the upload was interrupted after %d bytes", size)
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return "", 0, fault.Wrap(fault.DiskFull, err, "templatecenter.work_dir")
 	case err != nil:
 		return "", 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
 	case size > limit:
-		return "", 0, fault.New(fault.InvalidInput, "the upload has more than the %d bytes that it should", limit)
+		return "", 0, fault.New(fault.InvalidInput, "the upload exceeds the expected %d bytes", limit)
 	}
 	return sum, size, nil
 }

@@ -32,7 +32,7 @@ type Decision struct {
 
 const decisionColumns = `d.sandbox_id, d.attempt, d.at_us, d.kind, d.host_id, d.body`
 
-var errKnown = errors.New("the decision is known")
+var errKnown = errors.New("the decision is already stored")
 
 // AddDecision keeps d. What is kept of an attempt stays: the same again changes
 // nothing.

@@ -21,7 +21,7 @@ func PutHost(ctx context.Context, tx *store.Tx, r host.Registration) error {
 	if err != nil {
 		return err
 	}
-	status, err := json.Marshal(host.Status{Reason: "it has registered and not reported yet"})
+	status, err := json.Marshal(host.Status{Reason: "registered, but has not reported yet"})
 	if err != nil {
 		return err
 	}

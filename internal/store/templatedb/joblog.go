@@ -44,7 +44,7 @@ func AddLog(ctx context.Context, tx *store.Tx, id template.JobID, lines ...LogLi
 			return nil
 		}
 		if last.Int64 == most+1 {
-			l.Line = "the log is cut here: it has as many lines as are kept"
+			l.Line = "log truncated: the line limit was reached"
 		}
 		err := tx.Insert(ctx, fault.VersionConflict, `INSERT INTO job_log (job_id, seq, at_us, source, line) VALUES (?, ?, ?, ?, ?)`,
 			string(id), last.Int64, l.At.UnixMicro(), l.Source, []byte(fault.Clip(l.Line, MaxLogLine)))

@@ -60,7 +60,7 @@ func (u *Unit) add(record any) error {
 			return nil
 		}
 	}
-	return fault.New(fault.Bug, "no table keeps a %T", record)
+	return fault.New(fault.Bug, "no table stores a %T", record)
 }
 
 // read takes a row of the database.
