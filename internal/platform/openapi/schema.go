@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -80,9 +81,21 @@ func (s *schemas) schema(t reflect.Type) yaml.MapSlice {
 	return yaml.MapSlice{} // any
 }
 
+// schemaName returns the name of the struct type t in the document. A tag
+// schema:"Name" on the first field overrides the Go name, which lets a type be
+// renamed without changing a released document.
+func schemaName(t reflect.Type) string {
+	if t.NumField() == 0 {
+		return t.Name()
+	}
+	return cmp.Or(t.Field(0).Tag.Get("schema"), t.Name())
+}
+
+// ref registers t and returns a reference to its schema. Two types may share a
+// name only if they have the same fields.
 func (s *schemas) ref(t reflect.Type) yaml.MapSlice {
-	name := t.Name()
-	if have, ok := s.types[name]; ok && have != t {
+	name := schemaName(t)
+	if have, ok := s.types[name]; ok && !slices.Equal(fieldsOf(have), fieldsOf(t)) {
 		s.clash = fmt.Errorf("two types are called %s: %s and %s", name, have, t)
 	} else if !ok {
 		s.types[name] = t
