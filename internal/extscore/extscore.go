@@ -124,7 +124,7 @@ func (a *Asker) Close() {
 func (a *Asker) Score(ctx context.Context, q Question) (map[host.ID]float64, error) {
 	body, err := json.Marshal(q)
 	if err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "question to external scorers")
+		return nil, fault.Wrap(fault.Bug, err, "encode the request to external scorers")
 	}
 	answers, faults := make([]map[string]*float64, len(a.scorers)), make([]error, len(a.scorers))
 	var all sync.WaitGroup
@@ -148,8 +148,8 @@ func (a *Asker) Score(ctx context.Context, q Question) (map[host.ID]float64, err
 			sum += s.Weight
 		case s.OnFailure == "closed":
 			return nil, &fault.Error{
-				Code: fault.PeerUnavailable, Cause: faults[i], Message: fmt.Sprintf("external scorer %s gave no scores", s.Name),
-				Remedy: "start it again, or set on_failure: open for it in scheduler.external",
+				Code: fault.PeerUnavailable, Cause: faults[i], Message: fmt.Sprintf("external scorer %s returned no scores", s.Name),
+				Remedy: "restart the scorer, or set on_failure: open for it in scheduler.external",
 			}
 		}
 	}
@@ -176,17 +176,17 @@ type scorer struct {
 
 func (s *scorer) ask(ctx context.Context, body []byte, candidates []Candidate) (map[string]*float64, string, error) {
 	if len(body) > maxBody {
-		return nil, Failed, fmt.Errorf("the question has %d bytes, at most %d: ask about fewer candidates", len(body), maxBody)
+		return nil, Failed, fmt.Errorf("the request has %d bytes, the limit is %d: lower scheduler.external.candidates", len(body), maxBody)
 	}
 	select {
 	case s.room <- struct{}{}:
 		defer func() { <-s.room }()
 	default:
-		return nil, Busy, fmt.Errorf("%d calls of it are under way", s.InFlight)
+		return nil, Busy, fmt.Errorf("%d calls are already in flight", s.InFlight)
 	}
 	probe, ok := s.admit()
 	if !ok {
-		return nil, Shut, fmt.Errorf("it failed %d times in a row and is left alone for %s", s.Failures, s.Pause)
+		return nil, Shut, fmt.Errorf("circuit breaker is open after %d consecutive failures; the cooldown is %s", s.Failures, s.Pause)
 	}
 	bounded, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -248,14 +248,14 @@ func (s *scorer) call(ctx context.Context, body []byte, candidates []Candidate) 
 	}
 	defer func() { err = errors.Join(err, got.Body.Close()) }()
 	if got.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("it answered %s", got.Status)
+		return nil, fmt.Errorf("unexpected status %s", got.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(got.Body, maxBody+1))
 	switch {
 	case err != nil:
 		return nil, err
 	case len(text) > maxBody:
-		return nil, fmt.Errorf("its answer is over %d bytes", maxBody)
+		return nil, fmt.Errorf("the response is larger than %d bytes", maxBody)
 	}
 	return read(text, candidates)
 }
@@ -264,18 +264,18 @@ func (s *scorer) call(ctx context.Context, body []byte, candidates []Candidate) 
 func read(text []byte, candidates []Candidate) (map[string]*float64, error) {
 	var a answer
 	if err := json.Unmarshal(text, &a); err != nil {
-		return nil, fmt.Errorf("its answer is not {\"scores\": {host: number}}: %w", err)
+		return nil, fmt.Errorf("the response is not {\"scores\": {host: number}}: %w", err)
 	}
 	for _, c := range candidates {
 		switch x, ok := a.Scores[c.HostID]; {
 		case !ok || x == nil:
-			return nil, fmt.Errorf("it gave host %s no score", c.HostID)
+			return nil, fmt.Errorf("the response has no score for host %s", c.HostID)
 		case !(*x >= 0 && *x <= 100):
-			return nil, fmt.Errorf("it gave host %s the score %v: must be 0 to 100", c.HostID, *x)
+			return nil, fmt.Errorf("host %s has score %v: must be 0 to 100", c.HostID, *x)
 		}
 	}
 	if len(a.Scores) != len(candidates) {
-		return nil, fmt.Errorf("it scored %d hosts, and was asked about %d", len(a.Scores), len(candidates))
+		return nil, fmt.Errorf("the response scores %d hosts, but the request had %d", len(a.Scores), len(candidates))
 	}
 	return a.Scores, nil
 }

@@ -30,7 +30,7 @@ func ReservedLabel(key string) bool {
 // CheckLabels refuses labels that no selector could name.
 func CheckLabels(labels map[string]string) error {
 	if len(labels) > MaxLabels {
-		return fault.New(fault.InvalidInput, "%d labels: a host has at most %d", len(labels), MaxLabels)
+		return fault.New(fault.InvalidInput, "too many labels: %d, the limit is %d", len(labels), MaxLabels)
 	}
 	for key, value := range labels {
 		if err := CheckLabel(key, value); err != nil {
@@ -48,9 +48,9 @@ func CheckLabel(key, value string) error {
 	}
 	switch {
 	case found && (len(prefix) > maxLabelPrefix || !domainName(prefix)):
-		return fault.New(fault.InvalidInput, "label %.80q: before its / stands a domain name in lower case, of at most %d characters", key, maxLabelPrefix)
+		return fault.New(fault.InvalidInput, "label %.80q: the prefix before / must be a lowercase domain name of at most %d characters", key, maxLabelPrefix)
 	case name == "" || !word(name):
-		return fault.New(fault.InvalidInput, "label %.80q: its name is 1 to %d of A-Z, a-z, 0-9, '-', '_' and '.', and begins and ends with a letter or digit", key, maxLabelName)
+		return fault.New(fault.InvalidInput, "label %.80q: the name must be 1 to %d characters of A-Z, a-z, 0-9, '-', '_' and '.', and start and end with a letter or digit", key, maxLabelName)
 	}
 	return CheckLabelValue(key, value)
 }
@@ -60,7 +60,7 @@ func CheckLabelValue(key, value string) error {
 	if value == "" || word(value) {
 		return nil
 	}
-	return fault.New(fault.InvalidInput, "label %.80q: its value %.80q is not at most %d of A-Z, a-z, 0-9, '-', '_' and '.' with a letter or digit at both ends", key, value, maxLabelName)
+	return fault.New(fault.InvalidInput, "label %.80q: value %.80q must be at most %d characters of A-Z, a-z, 0-9, '-', '_' and '.', and start and end with a letter or digit", key, value, maxLabelName)
 }
 
 // word reports whether s is the name or the value of a label.

@@ -55,9 +55,9 @@ func TestDuration(t *testing.T) {
 
 func TestYAMLNamesTheMistakeAndItsLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"a: 1\n---\nb: 2\n":             "line 2: the file holds a second document",
-		"a: 1\n---\n---\nb: 2\n":        "line 2: the file holds a second document",
-		"a: 1\n...\nb: 2\n":             "line 2: the file holds a second document",
+		"a: 1\n---\nb: 2\n":             "line 2: the file has a second document",
+		"a: 1\n---\n---\nb: 2\n":        "line 2: the file has a second document",
+		"a: 1\n...\nb: 2\n":             "line 2: the file has a second document",
 		"a:\n\tb: 1\n":                  "line 2: the line is indented with a tab",
 		"a:\u00a01\nb: 2\n":             "line 1: the line has a no-break space",
 		"a: 1\nb:\u00a02\n":             "line 2: the line has a no-break space",

@@ -32,7 +32,7 @@ func JSONError(err error) error {
 	case errors.As(err, &wrong):
 		return fmt.Errorf("%s: must be %s", wrong.Field, Kind(wrong.Type))
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("the JSON ends too early")
+		return errors.New("unexpected end of JSON input")
 	}
 	return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 }
@@ -45,9 +45,9 @@ func CheckJSONLine(line []byte) error {
 	case !utf8.Valid(line):
 		return errors.New(notUTF8)
 	case !bytes.HasPrefix(bytes.TrimSpace(line), []byte("{")):
-		return errors.New("each line must be one JSON object, without a list around them")
+		return errors.New("each line must be one JSON object, not an array")
 	case bytes.Contains(line, []byte("}\r{")):
-		return errors.New("lines end in CR alone: save the file with LF or CRLF line ends")
+		return errors.New("the file has CR line endings: save it with LF or CRLF")
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func ReadAll(r io.Reader, limit int) ([]byte, error) {
 		return nil, err
 	}
 	if len(text) > limit {
-		return nil, fmt.Errorf("it has more than %d bytes: too large", limit)
+		return nil, fmt.Errorf("input is larger than %d bytes", limit)
 	}
 	return text, nil
 }

@@ -64,7 +64,7 @@ func checkExpansion(tokens token.Tokens) *LineError {
 		}
 		switch t.Type {
 		case token.AnchorType, token.AliasType:
-			return &LineError{line, "a request has no anchors (&) and aliases (*): write out what they stand for, and put a value that begins with & or * in quotes"}
+			return &LineError{line, "YAML anchors (&) and aliases (*) are not supported: expand them, and quote values that start with & or *"}
 		case token.SequenceStartType, token.MappingStartType:
 			depth++
 		case token.SequenceEndType, token.MappingEndType:
@@ -81,7 +81,7 @@ func checkExpansion(tokens token.Tokens) *LineError {
 }
 
 func tooDeep(line int) *LineError {
-	return &LineError{line, fmt.Sprintf("over %d brackets or lists in each other", maxNesting)}
+	return &LineError{line, fmt.Sprintf("nested more than %d levels deep", maxNesting)}
 }
 
 func yamlNode(from ast.Node) (*Node, *LineError) {
@@ -129,7 +129,7 @@ func yamlNode(from ast.Node) (*Node, *LineError) {
 	default:
 		var ok bool
 		if n.Value, ok = Scalar(from); !ok {
-			return nil, &LineError{n.Line, "must be a plain value, a list, or keys with values"}
+			return nil, &LineError{n.Line, "must be a scalar value, a list or a mapping"}
 		}
 		n.Form = Text
 	}

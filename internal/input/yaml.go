@@ -65,7 +65,7 @@ func invisibleError(line int, char string) *LineError {
 	if r == '\u00a0' || r == '\u202f' {
 		name = "a no-break space"
 	}
-	return &LineError{line, fmt.Sprintf("the line has %s (%U), as text copied from a web page does: retype it with ordinary spaces", name, r)}
+	return &LineError{line, fmt.Sprintf("the line has %s (%U), probably pasted from a web page: retype it with ordinary spaces", name, r)}
 }
 
 // check finds the mistakes that the parser would accept with another meaning.
@@ -86,7 +86,7 @@ func (d Document) check() *LineError {
 			}
 			continue
 		case ended > 0:
-			return &LineError{ended, "the file holds a second document: keep one"}
+			return &LineError{ended, "the file has a second document: only one is allowed"}
 		case !valid && strings.ContainsRune(t.Value, utf8.RuneError):
 			return &LineError{line, notUTF8}
 		}

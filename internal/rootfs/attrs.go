@@ -75,7 +75,7 @@ func (x *xattrTable) intern(e *tarfile.Entry) (uint32, error) {
 		return n, nil
 	}
 	if x.bytes += size + attrsCost; x.bytes > maxAttrs {
-		return 0, fault.New(fault.TooMuchMetadata, "the image's extended attributes take over %d bytes", maxAttrs)
+		return 0, fault.New(fault.TooMuchMetadata, "the image's extended attributes exceed %d bytes", maxAttrs)
 	}
 	if x.byKey == nil {
 		x.byKey, x.sets = map[[sha256.Size]byte]uint32{}, make([]attrSet, 1)

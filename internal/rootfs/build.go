@@ -83,7 +83,7 @@ func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
 	}
 	put, err := b.place.inject(ctx, b.put)
 	if err != nil {
-		return "", nil, fmt.Errorf("image %s: what is put in: %w", b.reference, err)
+		return "", nil, fmt.Errorf("image %s: inject files: %w", b.reference, err)
 	}
 	r.Injected, r.NotWritten = put.done, put.left
 	if r.Compacted, err = b.close(ctx); err != nil {

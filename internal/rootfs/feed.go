@@ -81,7 +81,7 @@ type plainReader interface {
 }
 
 // errDoubted ends a layer that the consumer finds no good.
-var errDoubted = errors.New("the layer is given up")
+var errDoubted = errors.New("the layer was abandoned")
 
 // newFeeds begins to decode. It must be closed.
 func newFeeds(ctx context.Context, layers []plainLayer, dir string, most int64) *feeds {
@@ -172,7 +172,7 @@ func (f *feed) fill(r io.Reader) error {
 		}
 		n, err := readSome(r, b[:feedBuffer])
 		if f.all.total.Add(int64(n)) > f.all.most {
-			return fault.New(fault.TooManyBytes, "the image's layers have over %d bytes when they are decompressed; the limit is image_limits.file_mib", f.all.most)
+			return fault.New(fault.TooManyBytes, "the image's decompressed layers exceed %d bytes; the limit is image_limits.file_mib", f.all.most)
 		}
 		if n == 0 {
 			f.ring <- b

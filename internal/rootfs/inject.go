@@ -117,7 +117,7 @@ func (i *injector) guest(what injection) (err error) {
 	}
 	more, late := io.Copy(io.Discard, in)
 	if err != nil || late != nil || more > 0 || hex.EncodeToString(h.Sum(nil)) != what.guestSum {
-		return fault.New(fault.StateConflict, "%s, the guest, changed during the build", what.guestPath)
+		return fault.New(fault.StateConflict, "guest binary %s changed during the build", what.guestPath)
 	}
 	i.done = append(i.done, Injected{GuestPath, "guest", how})
 	return nil

@@ -85,7 +85,7 @@ func (l Limits) archive() tarfile.Limits {
 // count takes one more entry, or answers fault.TooManyEntries.
 func (t *tree) count() error {
 	if t.entries++; t.entries > t.limits.Entries {
-		return fault.New(fault.TooManyEntries, "the image has over %d entries; the limit is image_limits.entries", t.limits.Entries)
+		return fault.New(fault.TooManyEntries, "the image has more than %d entries; the limit is image_limits.entries", t.limits.Entries)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (t *tree) lay(e *tarfile.Entry) (nodeID, error) {
 // layRoot takes what the root says of itself.
 func (t *tree) layRoot(e *tarfile.Entry) error {
 	if e.Type != tarfile.Directory {
-		return fault.New(fault.LayerRoot, "the root of the image would be no directory")
+		return fault.New(fault.LayerRoot, "the root of the image must be a directory")
 	}
 	return t.describe(root, e)
 }
@@ -69,20 +69,20 @@ func (t *tree) layMark(full, dir, base string) (bool, error) {
 	case strings.HasPrefix(full, markMeta) && full != markOpaque && !strings.HasPrefix(full, markOpaque+"/"):
 		return true, nil
 	case strings.HasPrefix(dir, markPrefix) || strings.Contains(dir, "/"+markPrefix):
-		return true, fault.New(fault.LayerWhiteout, "it lies in a directory whose name is a whiteout's")
+		return true, fault.New(fault.LayerWhiteout, "a parent directory has a whiteout name")
 	case !strings.HasPrefix(base, markPrefix):
 		return false, nil
 	}
 	hidden := base[len(markPrefix):]
 	if hidden == "" || hidden == "." || hidden == ".." {
-		return true, fault.New(fault.LayerWhiteout, "it hides %q, which names nothing in its directory", hidden)
+		return true, fault.New(fault.LayerWhiteout, "whiteout target %q is not a valid name", hidden)
 	}
 	at, err := t.resolve(dir)
 	switch {
 	case err != nil:
 		return true, err
 	case t.blocked(at):
-		return true, fault.New(fault.LayerWhiteout, "%.200q, in which it lies, is no directory", at.missing[0])
+		return true, fault.New(fault.LayerWhiteout, "parent %.200q is not a directory", at.missing[0])
 	case len(at.missing) > 0: // nothing is there to be hidden
 	case base == markOpaque:
 		t.clear(at.dir)
@@ -129,7 +129,7 @@ func (t *tree) layAt(in nodeID, base string, e *tarfile.Entry) (nodeID, error) {
 		return 0, err
 	}
 	if old != 0 && named && !t.node(n).is(was) {
-		return 0, fault.New(fault.LayerDuplicate, "the layer has it as %s and as %s", kindName(was), kindName(t.node(n).mode))
+		return 0, fault.New(fault.LayerDuplicate, "appears in the layer both as %s and as %s", kindName(was), kindName(t.node(n).mode))
 	}
 	if id, err = t.bind(in, base, n); err != nil {
 		return 0, err
@@ -174,7 +174,7 @@ func (t *tree) make(in nodeID, base string, e *tarfile.Entry) (nodeID, error) {
 
 func (t *tree) aim(n *node, target string) error {
 	if target == "" || strings.IndexByte(target, 0) >= 0 || len(target) > mostPath-1 {
-		return fault.New(fault.LayerPath, "it is a symlink to %.200q, of %d bytes; 1 to %d without a zero byte are taken", target, len(target), mostPath-1)
+		return fault.New(fault.LayerPath, "symlink target %.200q has %d bytes; it must have 1 to %d and no NUL", target, len(target), mostPath-1)
 	}
 	at, err := t.keep(target)
 	n.words = [3]uint32{uint32(at >> 32), uint32(at), uint32(len(target))}
@@ -194,9 +194,9 @@ func (t *tree) linked(e *tarfile.Entry) (nodeID, error) {
 	}
 	switch {
 	case e.Linkname == "" || n != 0 && t.node(n).is(modeDir):
-		return 0, fault.New(fault.LayerLink, "it is a hard link to %.200q, which is a directory", e.Linkname)
+		return 0, fault.New(fault.LayerLink, "hard link target %.200q is a directory", e.Linkname)
 	case n == 0:
-		return 0, fault.New(fault.LayerLink, "it is a hard link to %.200q, which is not there, or is what the link would replace", e.Linkname)
+		return 0, fault.New(fault.LayerLink, "hard link target %.200q does not exist or would be replaced by the link", e.Linkname)
 	}
 	return n, nil
 }

@@ -164,7 +164,7 @@ func TestHostileEntriesAreRefused(t *testing.T) {
 		{name: "root as a file", layers: stack{{file("/.", "1")}}, want: fault.LayerRoot},
 		{name: "root as a hard link", layers: stack{{file("a", "1"), hardlink("./", "a")}}, want: fault.LayerRoot},
 
-		{name: "hard link to nothing", layers: stack{{hardlink("a", "etc/passwd")}}, want: fault.LayerLink, says: `entry "a": it is a hard link to "etc/passwd"`},
+		{name: "hard link to nothing", layers: stack{{hardlink("a", "etc/passwd")}}, want: fault.LayerLink, says: `entry "a": hard link target "etc/passwd"`},
 		{name: "hard link to a directory", layers: stack{{dir("d"), hardlink("a", "d")}}, want: fault.LayerLink, says: `"a"`},
 		{name: "hard link to the root", layers: stack{{hardlink("a", "/")}}, want: fault.LayerLink, says: "root"},
 		{name: "hard link to itself", layers: stack{{file("a", "1"), hardlink("a", "./a")}}, want: fault.LayerLink},
@@ -178,12 +178,12 @@ func TestHostileEntriesAreRefused(t *testing.T) {
 		{name: "hard link ahead of its target", layers: stack{{hardlink("b", "a"), file("a", "1")}}, want: fault.LayerLink},
 		{name: "hard link below a file", layers: stack{{file("a", "1"), hardlink("b", "a/x")}}, want: fault.LayerLink},
 
-		{name: "two links in a ring", layers: stack{{symlink("a", "b"), symlink("b", "a"), file("a/x", "1")}}, want: fault.LayerPath, says: `"a/x": over 40 symlinks`},
+		{name: "two links in a ring", layers: stack{{symlink("a", "b"), symlink("b", "a"), file("a/x", "1")}}, want: fault.LayerPath, says: `"a/x": resolving its directory follows more than 40 symlinks`},
 		{name: "a long way of links", layers: stack{chain}, want: fault.LayerPath, says: "40 symlinks"},
-		{name: "a file as a directory", layers: stack{{file("a", "1")}, {file("a/b/c", "2")}}, want: fault.LayerPath, says: `"a", in which it lies`},
-		{name: "a link to a file as a directory", layers: stack{{file("f", "1"), symlink("a", "f")}, {file("a/b", "2")}}, want: fault.LayerPath, says: `"f", in which it lies`},
+		{name: "a file as a directory", layers: stack{{file("a", "1")}, {file("a/b/c", "2")}}, want: fault.LayerPath, says: `parent "a" is not a directory`},
+		{name: "a link to a file as a directory", layers: stack{{file("f", "1"), symlink("a", "f")}, {file("a/b", "2")}}, want: fault.LayerPath, says: `parent "f" is not a directory`},
 		{name: "a device as a directory", layers: stack{{device("a", 1, 3)}, {file("a/b", "2")}}, want: fault.LayerPath},
-		{name: "too deep through links", layers: stack{{symlink("l", "a/a/a/a"), file("l/b", ""), symlink("m", "l/c/c/c")}, {file("m/x", "")}}, limits: rootfs.Limits{Depth: 7}, want: fault.LayerPath, says: `"m/x": with links`},
+		{name: "too deep through links", layers: stack{{symlink("l", "a/a/a/a"), file("l/b", ""), symlink("m", "l/c/c/c")}, {file("m/x", "")}}, limits: rootfs.Limits{Depth: 7}, want: fault.LayerPath, says: `"m/x": with symlinks`},
 		{name: "too long through links", layers: stack{{symlink("l", strings.Repeat("a/", 90)), file("l/"+strings.Repeat("b/", 90)+"c", "")}}, limits: rootfs.Limits{PathBytes: 300, Depth: 500}, want: fault.LayerPath, says: "300 bytes"},
 		{name: "empty symlink", layers: stack{{symlink("a", "")}}, want: fault.LayerArchive},
 
@@ -193,17 +193,17 @@ func TestHostileEntriesAreRefused(t *testing.T) {
 		{name: "whiteout as a directory", layers: stack{{file(".wh.a/b", "")}}, want: fault.LayerWhiteout, says: `".wh.a/b"`},
 		{name: "opaque mark as a directory", layers: stack{{file("a/.wh..wh..opq/b", "")}}, want: fault.LayerWhiteout},
 		{name: "opaque mark of the root as a directory", layers: stack{{file(".wh..wh..opq/b", "")}}, want: fault.LayerWhiteout},
-		{name: "whiteout below a file", layers: stack{{file("a", "1")}, {file("a/.wh.b", "")}}, want: fault.LayerWhiteout, says: "is no directory"},
+		{name: "whiteout below a file", layers: stack{{file("a", "1")}, {file("a/.wh.b", "")}}, want: fault.LayerWhiteout, says: "is not a directory"},
 		{name: "opaque file", layers: stack{{file("a", "1")}, {file("a/.wh..wh..opq", "")}}, want: fault.LayerWhiteout},
 
-		{name: "file and symlink", layers: stack{{file("a", "1"), symlink("a", "b")}}, want: fault.LayerDuplicate, says: `entry "a": the layer has it as a file and as a symlink`},
+		{name: "file and symlink", layers: stack{{file("a", "1"), symlink("a", "b")}}, want: fault.LayerDuplicate, says: `entry "a": appears in the layer both as a file and as a symlink`},
 		{name: "symlink and directory", layers: stack{{symlink("a", "b"), dir("a")}}, want: fault.LayerDuplicate},
 		{name: "directory and file", layers: stack{{dir("a"), file("a", "1")}}, want: fault.LayerDuplicate},
 		{name: "directory that nobody named and file", layers: stack{{file("a/b", "1"), file("a", "1")}}, want: fault.LayerDuplicate},
 		{name: "lower directory and file", layers: stack{{dir("a")}, {file("a/b", "1"), file("a", "1")}}, want: fault.LayerDuplicate},
 		{name: "file and hard link to a symlink", layers: stack{{symlink("s", "x"), file("a", "1"), hardlink("a", "s")}}, want: fault.LayerDuplicate},
 
-		{name: "too many", layers: stack{{file("a", ""), file("b", "")}, {file("c", "")}}, limits: rootfs.Limits{Entries: 2}, want: fault.TooManyEntries, says: `"c": the image has over 2 entries`},
+		{name: "too many", layers: stack{{file("a", ""), file("b", "")}, {file("c", "")}}, limits: rootfs.Limits{Entries: 2}, want: fault.TooManyEntries, says: `"c": the image has more than 2 entries`},
 		{name: "too many that nobody named", layers: stack{{file("a/b/c/d/e", "")}}, limits: rootfs.Limits{Entries: 4}, want: fault.TooManyEntries},
 		{name: "too many whiteouts", layers: stack{{file(".wh.a", ""), file(".wh.b", "")}}, limits: rootfs.Limits{Entries: 1}, want: fault.TooManyEntries},
 

@@ -96,7 +96,7 @@ func (p *placer) entry(ctx context.Context, e *tarfile.Entry, stored int64, r io
 func (p *placer) contents(n nodeID, e *tarfile.Entry, stored int64, r io.Reader) error {
 	p.stored += stored
 	if p.stored > p.tree.limits.FileBytes {
-		return fault.New(fault.TooManyBytes, "the image's files have over %d bytes; the limit is image_limits.file_mib", p.tree.limits.FileBytes)
+		return fault.New(fault.TooManyBytes, "the image's files exceed %d bytes; the limit is image_limits.file_mib", p.tree.limits.FileBytes)
 	}
 	d, err := p.w.Allot(e.Size, segments(e.Segments))
 	if err != nil {

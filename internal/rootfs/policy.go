@@ -50,7 +50,7 @@ func (p Policy) Check() error {
 	p = p.filled()
 	for _, r := range []Rule{p.Devices, p.FIFOs, p.Setuid, p.Capabilities} {
 		if r != Allow && r != Strip && r != Refuse {
-			return fault.New(fault.InvalidInput, "image policy %q: write allow, strip or refuse", string(r))
+			return fault.New(fault.InvalidInput, "image policy %q: must be allow, strip or refuse", string(r))
 		}
 	}
 	return nil

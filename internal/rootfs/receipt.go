@@ -80,10 +80,10 @@ func ReadReceipt(r io.Reader) (*Receipt, error) {
 		_, err = decode.JSON(text, &out) // a receipt may have been uploaded
 	}
 	if err != nil {
-		return nil, fault.Wrap(fault.InvalidInput, err, "receipt of an image")
+		return nil, fault.Wrap(fault.InvalidInput, err, "image receipt")
 	}
 	if out.Version != ReceiptVersion {
-		return nil, fault.New(fault.InvalidInput, "receipt of an image: version %d, this program reads %d", out.Version, ReceiptVersion)
+		return nil, fault.New(fault.InvalidInput, "image receipt: version %d is not supported, want %d", out.Version, ReceiptVersion)
 	}
 	return &out, nil
 }

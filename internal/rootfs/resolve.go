@@ -30,7 +30,7 @@ func (t *tree) resolve(path string) (place, error) {
 		var one string
 		one, path, _ = strings.Cut(path, "/")
 		if steps++; steps > maxSteps {
-			return p, fault.New(fault.LayerPath, "over %d names lead to its directory", maxSteps)
+			return p, fault.New(fault.LayerPath, "resolving its directory takes more than %d path components", maxSteps)
 		}
 		next := t.step(&p, one)
 		if next == 0 {
@@ -42,7 +42,7 @@ func (t *tree) resolve(path string) (place, error) {
 			continue
 		}
 		if followed++; followed > maxFollowed {
-			return p, fault.New(fault.LayerPath, "over %d symlinks lead to its directory", maxFollowed)
+			return p, fault.New(fault.LayerPath, "resolving its directory follows more than %d symlinks", maxFollowed)
 		}
 		target := t.target(nd)
 		if strings.HasPrefix(target, "/") {
@@ -86,7 +86,7 @@ func (t *tree) blocked(p place) bool {
 // returns the last directory.
 func (t *tree) makeDirs(p place) (nodeID, error) {
 	if t.blocked(p) {
-		return 0, fault.New(fault.LayerPath, "%.200q, in which it lies, is no directory", p.missing[0])
+		return 0, fault.New(fault.LayerPath, "parent %.200q is not a directory", p.missing[0])
 	}
 	for _, text := range p.missing {
 		if err := t.count(); err != nil {

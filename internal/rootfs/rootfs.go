@@ -96,7 +96,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 	var err error
 	if r.GuestPath != "" {
 		if im.guestSum, im.guestSize, err = sumFile(r.GuestPath); err != nil {
-			return nil, fault.Wrap(fault.ToolMissing, err, "the guest of templatecenter.guest_binary")
+			return nil, fault.Wrap(fault.ToolMissing, err, "templatecenter.guest_binary")
 		}
 	}
 	if r.EgressCA != "" {

@@ -43,7 +43,7 @@ var unappliedFields = map[string]string{
 	"MemorySwap":      "set the limit with --memory",
 	"CpuShares":       "set the limit with --cpu",
 	"Cpuset":          "set the limit with --cpu",
-	"NetworkDisabled": "the network policy of the template and the sandbox decides",
+	"NetworkDisabled": "the network policy of the template and the sandbox applies instead",
 }
 
 // Warnings describes each part of the image's configuration that a template

@@ -72,7 +72,7 @@ func (s *spool) read(p []byte, off int64) (int, error) {
 		if err == nil {
 			err = io.ErrUnexpectedEOF
 		}
-		return m, fmt.Errorf("read a spool at %d: %w", off, err)
+		return m, fmt.Errorf("read the spool file at offset %d: %w", off, err)
 	}
 	if done := off &^ (punch - 1); done > s.punched {
 		// Where the file system cannot, the room comes back when the build ends.

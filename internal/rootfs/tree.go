@@ -150,11 +150,11 @@ func (t *tree) bind(dir nodeID, text string, n nodeID) (nameID, error) {
 // which no reader has looked at the parts.
 func (t *tree) newName(dir nodeID, text string) (nameID, error) {
 	if len(text) > mostName {
-		return 0, fault.New(fault.LayerPath, "the name %.200q has %d bytes; at most %d are taken", text, len(text), mostName)
+		return 0, fault.New(fault.LayerPath, "the name %.200q has %d bytes, the limit is %d", text, len(text), mostName)
 	}
 	depth, size := t.extent(dir)
 	if depth+1 > t.limits.Depth || size+1+len(text) > t.limits.PathBytes {
-		return 0, fault.New(fault.LayerPath, "with links resolved its path has %d names and %d bytes; at most %d names and %d bytes are taken", depth+1, size+1+len(text), t.limits.Depth, t.limits.PathBytes)
+		return 0, fault.New(fault.LayerPath, "with symlinks resolved, its path has %d components and %d bytes; the limits are %d components and %d bytes", depth+1, size+1+len(text), t.limits.Depth, t.limits.PathBytes)
 	}
 	at, err := t.keep(string([]byte{byte(len(text))}) + text)
 	if err != nil {
@@ -185,7 +185,7 @@ const (
 // keep keeps a name or a target, or answers fault.TooMuchMetadata.
 func (t *tree) keep(s string) (uint64, error) {
 	if t.text.total+int64(len(s)) > textBytes+textPerEntry*t.entries {
-		return 0, fault.New(fault.TooMuchMetadata, "the image's names and link targets take over %d bytes and %d for each entry", textBytes, textPerEntry)
+		return 0, fault.New(fault.TooMuchMetadata, "the image's names and link targets exceed %d bytes plus %d per entry", textBytes, textPerEntry)
 	}
 	return t.text.put(s), nil
 }

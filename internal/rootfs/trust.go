@@ -53,7 +53,7 @@ func readCA(file string) ([]byte, error) {
 		return nil, fault.Wrap(fault.InvalidInput, err, "egress certificate %s", file)
 	}
 	if info.Size() > maxCA {
-		return nil, fault.New(fault.InvalidInput, "egress certificate %s has %d bytes, at most %d are taken", file, info.Size(), maxCA)
+		return nil, fault.New(fault.InvalidInput, "egress certificate %s has %d bytes, the limit is %d", file, info.Size(), maxCA)
 	}
 	b, err := input.ReadFile(file)
 	if err != nil {
@@ -63,7 +63,7 @@ func readCA(file string) ([]byte, error) {
 	for rest := b; len(bytes.TrimSpace(rest)) > 0; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil || block.Type != "CERTIFICATE" {
-			return nil, fault.New(fault.InvalidInput, "egress certificate %s: it must hold certificates in PEM and nothing else", file)
+			return nil, fault.New(fault.InvalidInput, "egress certificate %s must contain only PEM certificates", file)
 		}
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
 			return nil, fault.Wrap(fault.InvalidInput, err, "egress certificate %s", file)
@@ -71,7 +71,7 @@ func readCA(file string) ([]byte, error) {
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})...)
 	}
 	if len(out) == 0 {
-		return nil, fault.New(fault.InvalidInput, "egress certificate %s holds no certificate", file)
+		return nil, fault.New(fault.InvalidInput, "egress certificate %s contains no certificate", file)
 	}
 	return out, nil
 }
@@ -138,7 +138,7 @@ func (i *injector) certificate(path string, ca []byte) error {
 // extend appends the certificates to a bundle that lacks them.
 func (i *injector) extend(n nodeID, path string, ca []byte) error {
 	if size := i.size(n); size > maxBundle {
-		i.left = append(i.left, fmt.Sprintf("%s: it has %d bytes, at most %d are read", path, size, maxBundle))
+		i.left = append(i.left, fmt.Sprintf("%s: has %d bytes, the limit is %d", path, size, maxBundle))
 		return nil
 	}
 	body, err := i.read(n)

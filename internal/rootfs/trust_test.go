@@ -104,14 +104,14 @@ func TestTheCertificateGoesWhereProgramsLook(t *testing.T) {
 		{
 			name:   "too large",
 			layers: stack{{file(bundle, strings.Repeat("x", 8<<20+1))}},
-			left:   []string{bundle + ": it has 8388609 bytes, at most 8388608 are read"},
+			left:   []string{bundle + ": has 8388609 bytes, the limit is 8388608"},
 		},
 		{
 			name:   "something in the way",
 			layers: stack{{file("etc/ssl", "1"), file("etc/debian_version", "12")}},
 			want:   map[string]string{anchor: ca},
 			done:   []string{anchor + " created"},
-			left:   []string{bundle + `: entry "` + bundle + `": "ssl", in which it lies, is no directory: layer_path`},
+			left:   []string{bundle + `: entry "` + bundle + `": parent "ssl" is not a directory: layer_path`},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

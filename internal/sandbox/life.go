@@ -107,7 +107,7 @@ var SnapshotMachine = fsm.Must(fsm.Spec[SnapshotState, SnapshotEvent, fsm.None]{
 	Final:   []SnapshotState{SnapGone},
 	Rules: []fsm.Rule[SnapshotState, SnapshotEvent]{
 		{On: OnSnapKept, From: []SnapshotState{SnapCreating}, To: SnapReady},
-		{On: OnSnapFailed, From: []SnapshotState{SnapCreating, SnapReady}, To: SnapFailed, Why: "its host could not make it, or has lost it"},
+		{On: OnSnapFailed, From: []SnapshotState{SnapCreating, SnapReady}, To: SnapFailed, Why: "the host failed to create the snapshot or lost it"},
 		{On: OnSnapDeleteAsked, From: []SnapshotState{SnapCreating, SnapReady, SnapFailed, SnapDeleting}, To: SnapDeleting},
 		{On: OnSnapRemoved, From: []SnapshotState{SnapDeleting}, To: SnapGone},
 	},

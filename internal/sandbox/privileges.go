@@ -45,7 +45,7 @@ func Capability(name string) (string, error) {
 		n = "CAP_" + n
 	}
 	if !slices.Contains(all, n) {
-		return "", fault.New(fault.InvalidInput, "capability %.64q: there is none of that name", name)
+		return "", fault.New(fault.InvalidInput, "unknown capability %.64q", name)
 	}
 	return n, nil
 }

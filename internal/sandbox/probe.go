@@ -86,11 +86,11 @@ func (p *Probe) Check() error {
 		}
 	}
 	if kinds != 1 {
-		return refuse("it has %d of http_get, tcp_socket and exec, and must have one", kinds)
+		return refuse("exactly one of http_get, tcp_socket and exec must be set, got %d", kinds)
 	}
 	switch {
 	case p.InitialDelay < 0 || p.Timeout <= 0 || p.InitialDelay > MaxProbeTime || p.Timeout > MaxProbeTime || p.InitialDelay+p.Timeout > MaxProbeTime:
-		return refuse("initial_delay_ms and timeout_ms must be over 0 and together at most %d", MaxProbeTime.Milliseconds())
+		return refuse("initial_delay_ms and timeout_ms must be positive and add up to at most %d", MaxProbeTime.Milliseconds())
 	case p.Period < minProbePeriod || p.Period > MaxProbeTime:
 		return refuse("period_ms must be %d to %d", minProbePeriod.Milliseconds(), MaxProbeTime.Milliseconds())
 	case p.TryTimeout < minProbePeriod || p.TryTimeout > MaxProbeTime:
@@ -108,11 +108,11 @@ func (p *Probe) Check() error {
 	for _, w := range p.Exec {
 		total += len(w)
 		if strings.ContainsRune(w, 0) {
-			return refuse("a word of its command holds a zero byte")
+			return refuse("a command argument contains a NUL byte")
 		}
 	}
 	if p.Exec[0] == "" || len(p.Exec) > maxProbeWords || total > maxProbeText {
-		return refuse("its command must have 1 to %d words of at most %d bytes together", maxProbeWords, maxProbeText)
+		return refuse("the command must have 1 to %d arguments of at most %d bytes in total", maxProbeWords, maxProbeText)
 	}
 	return nil
 }
@@ -125,22 +125,22 @@ func (h *HTTPProbe) check() error {
 		return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f })
 	}
 	if _, err := url.ParseRequestURI(h.Path); err != nil || !strings.HasPrefix(h.Path, "/") || len(h.Path) > maxProbePath || !plain(h.Path) || strings.Contains(h.Path, "#") {
-		return refuse("path %.100q: must begin with / and have at most %d printable characters of ASCII", h.Path, maxProbePath)
+		return refuse("path %.100q: must start with / and have at most %d printable ASCII characters", h.Path, maxProbePath)
 	}
 	if len(h.Host) > 255 || !plain(h.Host) || strings.ContainsAny(h.Host, "/\\@?#") {
-		return refuse("host %.100q can be no Host header", h.Host)
+		return refuse("host %.100q is not a valid Host header", h.Host)
 	}
 	if len(h.Headers) > maxHeaders {
-		return refuse("%d headers, at most %d", len(h.Headers), maxHeaders)
+		return refuse("too many headers: %d, the limit is %d", len(h.Headers), maxHeaders)
 	}
 	for _, e := range h.Headers {
 		switch {
 		case e.Name == "" || len(e.Name) > 128 || strings.ContainsFunc(e.Name, func(r rune) bool { return !inToken(r) }):
-			return refuse("header %.100q", e.Name)
+			return refuse("invalid header name %.100q", e.Name)
 		case len(e.Value) > maxProbeText || strings.ContainsFunc(e.Value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }):
-			return refuse("the value of header %s is too long or holds a control character", e.Name)
+			return refuse("the value of header %s is too long or contains a control character", e.Name)
 		case ownHeaders[strings.ToLower(e.Name)]:
-			return refuse("header %s is the request's own", e.Name)
+			return refuse("header %s is reserved and cannot be set", e.Name)
 		}
 	}
 	return nil

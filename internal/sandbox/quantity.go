@@ -36,7 +36,7 @@ func Bytes(s, unit string) (int64, error) {
 			return exact(s, m[1], max(1, factors[strings.ToUpper(d[1])+"i"]))
 		}
 	}
-	return 0, fault.New(fault.InvalidInput, "size %.64q: write a number with Ki, Mi, Gi or Ti, such as 512Mi, or as for Docker, such as 512m or 2g", s)
+	return 0, fault.New(fault.InvalidInput, "size %.64q: use a number with Ki, Mi, Gi or Ti, such as 512Mi, or a Docker-style size, such as 512m or 2g", s)
 }
 
 // HasUnit reports whether a size is more than a bare number.
@@ -56,7 +56,7 @@ func MilliCPU(s string) (int64, error) {
 			return exact(s, m[1], 1)
 		}
 	}
-	return 0, fault.New(fault.InvalidInput, "cpu %.64q: write cores or thousandths, such as 2, 0.5 or 500m", s)
+	return 0, fault.New(fault.InvalidInput, "cpu %.64q: use cores or millicores, such as 2, 0.5 or 500m", s)
 }
 
 // FormatBytes writes a size for people, in a binary unit and with at most two

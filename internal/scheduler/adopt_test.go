@@ -84,7 +84,7 @@ func TestABudgetKeepsWhatWasSpent(t *testing.T) {
 	}
 }
 
-// New weights hold for those who wait already, too.
+// New weights hold for those who are already queued, too.
 func TestAQueueKeepsWhoWaits(t *testing.T) {
 	q := newQueue(t, nil)
 	push(t, q, "a", 400, now)

@@ -91,12 +91,12 @@ func (a Affinity) Checked() (*Affinity, error) {
 		at := fmt.Sprintf("preferred term %d", i)
 		a.Preferred[i].Term = p.Term.check(at, bad)
 		if p.Weight < 1 || p.Weight > 100 {
-			bad("%s: weight %d is not within 1 and 100", at, p.Weight)
+			bad("%s: weight %d must be between 1 and 100", at, p.Weight)
 		}
 	}
 	for _, s := range a.Spread {
 		if s.Key == "" || s.MaxSkew < 1 {
-			bad("spread over %q with max skew %d: name a label, and a skew of at least 1", s.Key, s.MaxSkew)
+			bad("spread over %q with max skew %d: needs a label and a skew of at least 1", s.Key, s.MaxSkew)
 		}
 		for id, n := range s.Peers {
 			if n < 0 {
@@ -113,7 +113,7 @@ func (a Affinity) Checked() (*Affinity, error) {
 
 func (t Term) check(at string, bad func(string, ...any)) Term {
 	if len(t) > maxRequirements {
-		bad("%s has %d requirements: at most %d", at, len(t), maxRequirements)
+		bad("%s has %d requirements: the limit is %d", at, len(t), maxRequirements)
 	}
 	t = slices.Clone(t)
 	for i := range t {
@@ -127,9 +127,9 @@ func (t Term) check(at string, bad func(string, ...any)) Term {
 func (r *Requirement) check() (err error) {
 	switch {
 	case r.Key == "":
-		return errors.New("a requirement names no label")
+		return errors.New("a requirement has no label key")
 	case len(r.Values) > maxValues:
-		return fmt.Errorf("label %.80q has %d values: at most %d", r.Key, len(r.Values), maxValues)
+		return fmt.Errorf("label %.80q has %d values: the limit is %d", r.Key, len(r.Values), maxValues)
 	}
 	switch r.Operator {
 	case In, NotIn:
@@ -150,10 +150,10 @@ func (r *Requirement) check() (err error) {
 		case LabelCores:
 			r.amount, err = sandbox.MilliCPU(r.Values[0])
 		default:
-			return fmt.Errorf("label %.80q has no order: %s works on %s and %s", r.Key, r.Operator, LabelMemory, LabelCores)
+			return fmt.Errorf("label %.80q is not numeric: %s applies only to %s and %s", r.Key, r.Operator, LabelMemory, LabelCores)
 		}
 	default:
-		return fmt.Errorf("label %.80q: operator %.20q is unknown: known are In, NotIn, Exists, DoesNotExist, Gt, Lt", r.Key, r.Operator)
+		return fmt.Errorf("label %.80q: operator %.20q is unknown: use In, NotIn, Exists, DoesNotExist, Gt or Lt", r.Key, r.Operator)
 	}
 	return err
 }
@@ -163,23 +163,23 @@ func (r *Requirement) check() (err error) {
 // refused with fault.InvalidInput.
 func ParseSelector(text string, allowed []string) (Term, error) {
 	if len(text) > maxSelectorText {
-		return nil, fault.New(fault.InvalidInput, "selector has %d bytes: at most %d", len(text), maxSelectorText)
+		return nil, fault.New(fault.InvalidInput, "selector has %d bytes: the limit is %d", len(text), maxSelectorText)
 	}
 	dec := json.NewDecoder(strings.NewReader(text))
 	dec.DisallowUnknownFields()
 	var t Term
 	if err := dec.Decode(&t); err != nil {
-		return nil, fault.Wrap(fault.InvalidInput, input.JSONError(err), "selector: write a JSON list of {key, operator, values}")
+		return nil, fault.Wrap(fault.InvalidInput, input.JSONError(err), "selector: must be a JSON list of {key, operator, values}")
 	}
 	if dec.More() {
-		return nil, fault.New(fault.InvalidInput, "selector: something follows the list")
+		return nil, fault.New(fault.InvalidInput, "selector: trailing data after the list")
 	}
 	if len(t) > maxRequirements/2 {
-		return nil, fault.New(fault.InvalidInput, "selector has %d requirements: at most %d", len(t), maxRequirements/2)
+		return nil, fault.New(fault.InvalidInput, "selector has %d requirements: the limit is %d", len(t), maxRequirements/2)
 	}
 	for _, r := range t {
 		if !slices.Contains(builtInLabels, r.Key) && !slices.Contains(allowed, r.Key) {
-			return nil, NotKnown(fmt.Sprintf("selector: label %.80q may not be selected by: known are %s", r.Key, strings.Join(slices.Concat(builtInLabels, allowed), ", ")))
+			return nil, NotKnown(fmt.Sprintf("selector: label %.80q is not allowed: the allowed labels are %s", r.Key, strings.Join(slices.Concat(builtInLabels, allowed), ", ")))
 		}
 	}
 	a, err := Affinity{Terms: []Term{t}}.Checked()
@@ -282,7 +282,7 @@ func (p *AffinityPolicy) Knows(key string) bool {
 
 // NotKnown refuses a label that requests may not select by.
 func NotKnown(message string) error {
-	return &fault.Error{Code: fault.InvalidInput, Message: message, Remedy: "have the operator add the key to scheduler.node_affinity_selector_allowed_keys of the rules, or correct it"}
+	return &fault.Error{Code: fault.InvalidInput, Message: message, Remedy: "correct the key, or ask the operator to add it to scheduler.node_affinity_selector_allowed_keys in the rules file"}
 }
 
 // Affinity returns where a request of that type, size and annotations must be.

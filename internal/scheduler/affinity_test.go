@@ -92,7 +92,7 @@ func TestBadAffinityIsRefused(t *testing.T) {
 		"needs a value":       {Terms: []scheduler.Term{one("x", scheduler.In)}},
 		"takes no value":      {Terms: []scheduler.Term{one("x", scheduler.Exists, "y")}},
 		"exactly one value":   {Terms: []scheduler.Term{one(scheduler.LabelCores, scheduler.Gt, "1", "2")}},
-		"has no order":        {Terms: []scheduler.Term{one(scheduler.LabelZone, scheduler.Gt, "1")}},
+		"is not numeric":      {Terms: []scheduler.Term{one(scheduler.LabelZone, scheduler.Gt, "1")}},
 		"size \"much\"":       {Terms: []scheduler.Term{one(scheduler.LabelMemory, scheduler.Gt, "much")}},
 		"cpu \"1Gi\"":         {Terms: []scheduler.Term{one(scheduler.LabelCores, scheduler.Lt, "1Gi")}},
 		"51 values":           {Terms: []scheduler.Term{one("x", scheduler.In, many...)}},
@@ -122,7 +122,7 @@ func TestParseSelector(t *testing.T) {
 		"4096":            strings.Repeat(" ", 4097),
 		"JSON list":       `{"key":"x"}`,
 		"unknown field":   `[{"key":"x","op":"In"}]`,
-		"follows":         `[] []`,
+		"trailing data":   `[] []`,
 		"11 requirements": "[" + strings.Repeat(`{"key":"kubernetes.io/cpu-type","operator":"Exists"},`, 10) + `{"key":"kubernetes.io/cpu-type","operator":"Exists"}]`,
 		"needs a value":   `[{"key":"kubernetes.io/cpu-type","operator":"In"}]`,
 	} {

@@ -43,10 +43,10 @@ var Breaking = fsm.Must(fsm.Spec[BreakerState, BreakerEvent, fsm.None]{
 	Initial: BreakerClosed,
 	States:  []BreakerState{BreakerClosed, BreakerOpen, BreakerHalfOpen},
 	Rules: []fsm.Rule[BreakerState, BreakerEvent]{
-		{On: OnTripped, From: []BreakerState{BreakerClosed}, To: BreakerOpen, Why: "too many of the last calls failed"},
-		{On: OnWaited, From: []BreakerState{BreakerOpen}, To: BreakerHalfOpen, Why: "its pause is over"},
+		{On: OnTripped, From: []BreakerState{BreakerClosed}, To: BreakerOpen, Why: "the recent failure rate reached the threshold"},
+		{On: OnWaited, From: []BreakerState{BreakerOpen}, To: BreakerHalfOpen, Why: "the cooldown has elapsed"},
 		{On: OnProbeGood, From: []BreakerState{BreakerHalfOpen}, To: BreakerClosed},
-		{On: OnProbeFailed, From: []BreakerState{BreakerHalfOpen}, To: BreakerOpen, Why: "with a longer pause"},
+		{On: OnProbeFailed, From: []BreakerState{BreakerHalfOpen}, To: BreakerOpen, Why: "the cooldown doubles, up to its maximum"},
 	},
 })
 
@@ -65,11 +65,11 @@ const (
 
 // BreakerConfig says when a host is shut out, and for how long.
 type BreakerConfig struct {
-	Window   time.Duration `yaml:"window"`    // over which calls are counted
-	MinCalls int           `yaml:"min_calls"` // fewer prove nothing
-	Rate     float64       `yaml:"rate"`      // of failures, from which on it trips
-	Pause    time.Duration `yaml:"pause"`     // the first; each failed probe doubles it
-	MaxPause time.Duration `yaml:"max_pause"`
+	Window   time.Duration `yaml:"window"`                     // over which calls are counted
+	MinCalls int           `yaml:"min_calls"`                  // fewer prove nothing
+	Rate     float64       `yaml:"rate"`                       // of failures, from which on it trips
+	Pause    time.Duration `yaml:"pause" preferred:"cooldown"` // the first; each failed probe doubles it
+	MaxPause time.Duration `yaml:"max_pause" preferred:"max_cooldown"`
 	Probe    time.Duration `yaml:"probe"`     // after which a probe without an answer is given up
 	MaxShare float64       `yaml:"max_share"` // of the fleet that may be out at once
 	Runtime  float64       `yaml:"runtime_weight"`
@@ -128,13 +128,13 @@ func NewBreakers(c BreakerConfig) (*Breakers, error) {
 		bad("min_calls %d: must be positive", c.MinCalls)
 	}
 	if !(c.Rate > 0 && c.Rate <= 1) {
-		bad("rate %v: must be over 0 and at most 1", c.Rate)
+		bad("rate %v: must be greater than 0 and at most 1", c.Rate)
 	}
 	if c.Pause <= 0 || c.MaxPause < c.Pause || c.Probe <= 0 {
-		bad("pause %s, max_pause %s, probe %s: must be positive, and the longest not shorter than the first", c.Pause, c.MaxPause, c.Probe)
+		bad("cooldown %s, max_cooldown %s, probe %s: must be positive, and max_cooldown must be at least cooldown", c.Pause, c.MaxPause, c.Probe)
 	}
 	if !(c.MaxShare >= 0 && c.MaxShare <= 1) || !(c.Runtime >= 0 && c.Runtime <= 1) {
-		bad("max_share %v, runtime_weight %v: must be within 0 and 1", c.MaxShare, c.Runtime)
+		bad("max_share %v, runtime_weight %v: must be between 0 and 1", c.MaxShare, c.Runtime)
 	}
 	if len(faults) > 0 {
 		return nil, fault.Wrap(fault.BadConfig, errors.Join(faults...), "scheduler configuration")

@@ -183,7 +183,7 @@ func TestBadBreakerConfigNamesEveryKey(t *testing.T) {
 	if !errors.Is(err, fault.BadConfig) {
 		t.Fatalf("got %v", err)
 	}
-	for _, want := range []string{"breaker.window", "breaker.min_calls", "breaker.rate 2", "breaker.pause", "breaker.max_share -1"} {
+	for _, want := range []string{"breaker.window", "breaker.min_calls", "breaker.rate 2", "breaker.cooldown", "breaker.max_share -1"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not named in:\n%v", want, err)
 		}

@@ -204,7 +204,7 @@ func New(c Config) (*Scheduler, error) {
 	for i, p := range c.Profiles {
 		at := fmt.Sprintf("profiles[%d]", i)
 		if p.Name == "" || names[p.Name] {
-			f.bad("%s.name %q: must be there, and be no other profile's nor default", at, p.Name)
+			f.bad("%s.name %q: must be set, unique and not default", at, p.Name)
 		}
 		names[p.Name] = true
 		s.profiles = append(s.profiles, compileProfile(at+".", p, c, &f))
@@ -220,7 +220,7 @@ func (s *Scheduler) compileLimits(c Config, f *faults) {
 	l := &s.limits
 	within := func(key string, x, least, most float64) {
 		if !(x >= least && x <= most) { // written so that NaN is refused too
-			f.bad("%s %v: must be within %v and %v", key, x, least, most)
+			f.bad("%s %v: must be between %v and %v", key, x, least, most)
 		}
 	}
 	within("node_max_cpu_util", l.MaxCPUUtil, 0, 100)
@@ -246,7 +246,7 @@ func (s *Scheduler) compileLimits(c Config, f *faults) {
 		{"best_of", int64(c.BestOf)},
 	} {
 		if n.value < 0 || n.value > most {
-			f.bad("%s %d: must not be negative, nor above 2^60", n.key, n.value)
+			f.bad("%s %d: must be between 0 and 2^60", n.key, n.value)
 		}
 	}
 	l.Masters = max(1, l.Masters)
@@ -262,7 +262,7 @@ func (s *Scheduler) compileLimits(c Config, f *faults) {
 		text := l.MemReservedByType[kind]
 		x, err := strconv.ParseFloat(text, 64)
 		if err != nil || !(x >= 0 && x <= 1<<40) {
-			f.bad("node_max_mem_reserved_conf.%s %q: write MiB, or a fraction under 1", kind, text)
+			f.bad("node_max_mem_reserved_conf.%s %q: must be a number of MiB or a fraction less than 1", kind, text)
 			continue
 		}
 		if x < 1 {
@@ -273,7 +273,7 @@ func (s *Scheduler) compileLimits(c Config, f *faults) {
 	}
 	for i, sc := range c.Scarce {
 		if sc.Key == "" {
-			f.bad("scarce_labels[%d].label_key: must be there", i)
+			f.bad("scarce_labels[%d].label_key: must be set", i)
 		}
 	}
 }
@@ -282,14 +282,14 @@ func compileProfile(at string, p Profile, c Config, f *faults) *profile {
 	if p.Base != "" {
 		base, ok := bases[p.Base]
 		if !ok {
-			f.bad("%sbase %q is unknown: known are %s", at, p.Base, known(bases))
+			f.bad("%sbase %q is unknown: valid values are %s", at, p.Base, known(bases))
 		}
 		p.Scores, p.Pick, p.TopN = orList(p.Scores, base.Scores), cmp.Or(p.Pick, base.Pick), cmp.Or(p.TopN, base.TopN)
 	}
 	if len(p.Filters) > 0 {
 		for _, g := range guards {
 			if slices.Contains(c.Filters, g) && !slices.Contains(p.Filters, g) && !slices.Contains(p.Dropped, g) {
-				f.bad("%senable_filters leaves out %s: name it in allow_dropped_filters if that is meant", at, g)
+				f.bad("%senable_filters omits %s: if that is intended, list it in allow_dropped_filters", at, g)
 			}
 		}
 	}
@@ -316,7 +316,7 @@ func compileProfile(at string, p Profile, c Config, f *faults) *profile {
 	out.compilePick(at, p.Pick, f)
 	out.steady = !out.ranks && !slices.ContainsFunc(out.names, func(name string) bool { return !slices.Contains(steadyScores, name) })
 	if len(out.filters) > maxFilters {
-		f.bad("%senable_filters: %d filters: at most %d", at, len(out.filters), maxFilters)
+		f.bad("%senable_filters: %d filters: the limit is %d", at, len(out.filters), maxFilters)
 	}
 	return out
 }
@@ -329,7 +329,7 @@ func (p *profile) compileFilters(at string, pre, rest []string, f *faults) {
 		}
 		one, ok := filters[name]
 		if !ok {
-			f.bad("%s: filter %q is unknown: known are %s", key, name, known(filters))
+			f.bad("%s: filter %q is unknown: valid values are %s", key, name, known(filters))
 			continue
 		}
 		if slices.ContainsFunc(p.filters, func(have filter) bool { return have.name == name }) {
@@ -344,7 +344,7 @@ func (p *profile) compileFilters(at string, pre, rest []string, f *faults) {
 	}
 	for i, name := range p.relax {
 		if one, ok := filters[name]; !ok || !one.soft {
-			f.bad("%srelax[%d]: %q is no filter that may be left out: those are %s", at, i, name, strings.Join(softFilters(), ", "))
+			f.bad("%srelax[%d]: %q is not a soft filter: valid values are %s", at, i, name, strings.Join(softFilters(), ", "))
 		}
 	}
 }
@@ -370,7 +370,7 @@ func (p *profile) compileScores(at string, list []Weighted, external float64, f 
 	for i, w := range list {
 		sc, ok := scores[w.Name]
 		if !ok {
-			f.bad("%senable_scorers[%d]: score %q is unknown: known are %s", at, i, w.Name, known(scores))
+			f.bad("%senable_scorers[%d]: score %q is unknown: valid values are %s", at, i, w.Name, known(scores))
 			continue
 		}
 		if slices.Contains(p.names, w.Name) {
@@ -378,7 +378,7 @@ func (p *profile) compileScores(at string, list []Weighted, external float64, f 
 		}
 		// Written so that NaN is refused too.
 		if !(w.Weight > 0 && w.Weight <= 1e6) {
-			f.bad("%senable_scorers[%d]: score %q has weight %v: must be over 0 and at most 1000000", at, i, w.Name, w.Weight)
+			f.bad("%senable_scorers[%d]: score %q has weight %v: must be greater than 0 and at most 1000000", at, i, w.Name, w.Weight)
 		}
 		p.scores, p.idle, p.weights, p.names = append(p.scores, sc), append(p.idle, idle[w.Name]), append(p.weights, w.Weight), append(p.names, w.Name)
 		if sum += w.Weight; w.Name == externalScore {
@@ -395,7 +395,7 @@ func (p *profile) compileScores(at string, list []Weighted, external float64, f 
 		p.scores, p.idle, p.weights, p.names = append(p.scores, scores[externalScore]), append(p.idle, idle[externalScore]), append(p.weights, w), append(p.names, externalScore)
 		sum += w
 	case asked > sum*external*(1+1e-9):
-		f.bad("%senable_scorers: %s has %.1f of 100 of the weight, and external.max_influence allows %.1f", at, externalScore, 100*asked/sum, 100*external)
+		f.bad("%senable_scorers: %s has %.1f percent of the total weight, but external.max_influence allows %.1f", at, externalScore, 100*asked/sum, 100*external)
 	}
 	for i := range p.weights {
 		p.weights[i] /= sum
@@ -407,7 +407,7 @@ func (p *profile) compileFactors(at string, weights map[string]float64, param fl
 	for _, name := range slices.Sorted(maps.Keys(weights)) {
 		w := weights[name]
 		if !(w >= 0 && w <= 1e6) {
-			f.bad("%sresource_weights.%s %v: must be within 0 and 1000000", at, name, w)
+			f.bad("%sresource_weights.%s %v: must be between 0 and 1000000", at, name, w)
 			continue
 		}
 		switch name {
@@ -420,7 +420,7 @@ func (p *profile) compileFactors(at string, weights map[string]float64, param fl
 		}
 		one, ok := factors[name]
 		if !ok {
-			f.bad("%sresource_weights: factor %q is unknown: known are %s", at, name, known(factors))
+			f.bad("%sresource_weights: factor %q is unknown: valid values are %s", at, name, known(factors))
 			continue
 		}
 		if w > 0 {
@@ -433,7 +433,7 @@ func (p *profile) compileFactors(at string, weights map[string]float64, param fl
 	}
 	for _, name := range []string{"real_time_weighted_average", "multi_factor_weighted_average"} {
 		if slices.Contains(p.names, name) && len(p.factors) == 0 {
-			f.bad("%sresource_weights: score %q needs at least one factor: known are %s", at, name, known(factors))
+			f.bad("%sresource_weights: score %q needs at least one factor: valid values are %s", at, name, known(factors))
 		}
 	}
 }
@@ -441,7 +441,7 @@ func (p *profile) compileFactors(at string, weights map[string]float64, param fl
 func (p *profile) compilePick(at, name string, f *faults) {
 	pick, ok := pickers[name]
 	if !ok {
-		f.bad("%sleast_select_name: pick %q is unknown: known are %s", at, name, known(pickers))
+		f.bad("%sleast_select_name: strategy %q is unknown: valid values are %s", at, name, known(pickers))
 	}
 	if p.topN < -1 {
 		f.bad("%spriority_select_num %d: must be -1 (all) or more", at, p.topN)

@@ -360,7 +360,7 @@ func (c *cycle) spreading(a *Affinity) error {
 	for _, sp := range a.Spread {
 		d, _ := c.view.domains.get(sp.Key)
 		if d != nil && d.over {
-			return fault.New(fault.InvalidInput, "place sandbox %s: label %.80q has more than %d values: spread over another", c.req.Sandbox, sp.Key, maxDomains)
+			return fault.New(fault.InvalidInput, "place sandbox %s: label %.80q has more than %d values: spread over a different label", c.req.Sandbox, sp.Key, maxDomains)
 		}
 		one := spreading{max: sp.MaxSkew, hard: sp.Hard, least: -1}
 		one.key, _ = c.view.tags.get(tag{kind: tagKey, key: sp.Key})

@@ -44,7 +44,7 @@ var filters = map[string]filter{
 	},
 	"breaker": {
 		pass: func(c *cycle, m uint64) uint64 { return m &^ c.barred.at(c.k) },
-		why:  constant("too many calls of it failed lately"),
+		why:  constant("circuit breaker is open after recent failures"),
 	},
 	"health": {direct: true, pass: healthy, why: whyUnhealthy, apart: &cause{"cordon", onlyCordoned}},
 	"scope": {
@@ -94,13 +94,13 @@ var filters = map[string]filter{
 		why:  whyKept,
 	},
 	"mvm_limit": {capacity: true, direct: true, pass: underLimit, why: func(c *cycle, i int) string {
-		return fmt.Sprintf("%d sandboxes, its limit is %d", c.p.sandboxes[i]+c.h.open[i], c.sandboxLimit(i))
+		return fmt.Sprintf("has %d sandboxes, the limit is %d", c.p.sandboxes[i]+c.h.open[i], c.sandboxLimit(i))
 	}},
 	"node_safety": {pass: safe, why: func(c *cycle, i int) string {
 		return fmt.Sprintf("load %.1f on %.1f CPUs, disks %.0f%%, %.0f%% and %.0f%% full", c.p.load[i], c.p.cpus[i], c.p.disk[0][i], c.p.disk[1][i], c.p.disk[2][i])
 	}},
 	"metric_stale":       stale(1, "metrics", func(l *Limits) time.Duration { return l.MetricStale }),
-	"local_metric_stale": stale(2, "metrics on this side", func(l *Limits) time.Duration { return l.LocalStale }),
+	"local_metric_stale": stale(2, "master-side metrics", func(l *Limits) time.Duration { return l.LocalStale }),
 	"metadata_stale":     stale(3, "registration", func(l *Limits) time.Duration { return l.MetadataStale }),
 	"template_locality": {
 		soft: true,
@@ -110,7 +110,7 @@ var filters = map[string]filter{
 			}
 			return m & c.holders.word(c.k)
 		},
-		why: func(c *cycle, _ int) string { return "does not hold artifact " + string(c.req.Artifact) },
+		why: func(c *cycle, _ int) string { return "does not have artifact " + string(c.req.Artifact) },
 	},
 	// Configurations name it; nobody ever put anything there.
 	"thirtparty": {pass: func(_ *cycle, m uint64) uint64 { return m }, why: constant("")},
@@ -122,7 +122,7 @@ var filters = map[string]filter{
 		return fmt.Sprintf("disks are %.0f%%, %.0f%% and %.0f%% full", c.p.disk[0][i], c.p.disk[1][i], c.p.disk[2][i])
 	}},
 	"realtime_create_num": {capacity: true, soft: true, pass: createsBelow, why: func(c *cycle, i int) string {
-		return fmt.Sprintf("%d creates under way there, %d from here, its limit is %d", c.p.creating[i], c.h.creating[i], c.createLimit(i))
+		return fmt.Sprintf("%d creates in progress on the host, %d from this master, the limit is %d", c.p.creating[i], c.h.creating[i], c.createLimit(i))
 	}},
 }
 
@@ -152,7 +152,7 @@ func whyUnhealthy(c *cycle, i int) string {
 	f := c.p.facts[i]
 	switch {
 	case c.p.heard[i] < c.cut[0]:
-		return fmt.Sprintf("not heard of for %s", time.Duration(c.now-c.p.heard[i]).Round(time.Millisecond))
+		return fmt.Sprintf("no heartbeat for %s", time.Duration(c.now-c.p.heard[i]).Round(time.Millisecond))
 	case !f.Ready:
 		return "not ready: " + f.Reason
 	}
@@ -288,7 +288,7 @@ func room(dim int, name, unit string) filter {
 			if unit == " bytes" {
 				amount = size
 			}
-			return fmt.Sprintf("%s: %s free, %s asked, %s short", name, amount(free), amount(asked), amount(asked-free))
+			return fmt.Sprintf("%s: %s free, %s requested, %s short", name, amount(free), amount(asked), amount(asked-free))
 		},
 	}
 }
@@ -341,7 +341,7 @@ func memRoom() filter {
 	}
 	f.why = func(c *cycle, i int) string {
 		if c.ask[dimMem] <= c.left(dimMem, i) {
-			return fmt.Sprintf("memory: %d bytes unused, %d asked and %d kept free", max(0, c.p.mem[i]), c.ask[dimMem], c.reserved(i))
+			return fmt.Sprintf("memory: %d bytes unused, %d requested and %d reserved", max(0, c.p.mem[i]), c.ask[dimMem], c.reserved(i))
 		}
 		return why(c, i)
 	}
@@ -387,7 +387,7 @@ func whyCrowded(c *cycle, i int) string {
 			return fmt.Sprintf("has no label %.80s, which the request spreads over", c.req.Affinity.Spread[n].Key)
 		}
 	}
-	return "its domain has too many of the group already"
+	return "its topology domain would exceed the maximum skew"
 }
 
 func whyKept(c *cycle, i int) string {
@@ -401,7 +401,7 @@ func whyKept(c *cycle, i int) string {
 		}
 	}
 	if len(kept) == 0 {
-		return "has a scarce label that no term of the affinity which holds there asks for"
+		return "has a scarce label that no matching affinity term requests"
 	}
-	return "kept for requests whose affinity or selector asks for its label " + strings.Join(kept, " and ")
+	return "reserved for requests whose affinity or selector requires its label " + strings.Join(kept, " and ")
 }

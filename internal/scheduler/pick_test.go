@@ -323,7 +323,7 @@ func TestBadClusterConfigNamesEveryKey(t *testing.T) {
 	for _, want := range []string{
 		`prefilters[10]: filter "helth"`, `"least_allocated" is listed twice`, `resource_weights: factor "luck"`, "resource_weights.cpu_util -1", `relax[0]: "health"`, "scarce_labels[1].label_key",
 		"priority_select_num -2", "best_of -1", "node_max_cpu_util 101", "blind_share 1.5", "node_max_mvm_num -1", "masters -3", `node_max_mem_reserved_conf.x "much"`, `node_max_mem_reserved_conf.y "-1"`,
-		"node_max_mvm_num_conf.x -1", `profiles[0].name "default"`, `profiles[1].base "luck"`, "profiles[1].instance_type", `profiles[2].name "a"`, "profiles[3].enable_filters leaves out mem", `profiles[4].least_select_name: pick "dice"`,
+		"node_max_mvm_num_conf.x -1", `profiles[0].name "default"`, `profiles[1].base "luck"`, "profiles[1].instance_type", `profiles[2].name "a"`, "profiles[3].enable_filters omits mem", `profiles[4].least_select_name: strategy "dice"`,
 		`"real_time_weighted_average" needs at least one factor`,
 	} {
 		if !strings.Contains(err.Error(), want) {

@@ -19,7 +19,7 @@ type QueueConfig struct {
 	Weights   map[string]float64 `yaml:"weights"`    // of tenants; 1 if not named
 	// Service is how long a create takes once it is let through: what cannot be
 	// done in time is not begun.
-	Service time.Duration `yaml:"service"`
+	Service time.Duration `yaml:"service" preferred:"service_time"`
 	// InFlight is how many creates a master has under way at once: the others
 	// wait. 0: as DefaultQueueConfig says.
 	InFlight int `yaml:"in_flight"`
@@ -119,17 +119,17 @@ func NewQueue(c QueueConfig) (*Queue, error) {
 		faults = append(faults, fmt.Errorf("scheduler.queue."+format, args...))
 	}
 	if c.PerTenant < 1 || c.Total < c.PerTenant {
-		bad("per_tenant %d, total %d: must be positive, and the total not the smaller", c.PerTenant, c.Total)
+		bad("per_tenant %d, total %d: must be positive, and total must be at least per_tenant", c.PerTenant, c.Total)
 	}
 	if c.Service < 0 {
-		bad("service %s: must not be negative", c.Service)
+		bad("service_time %s: must not be negative", c.Service)
 	}
 	if c.InFlight < 0 || c.InFlight > 1e6 {
-		bad("in_flight %d: must be within 0 and 1000000", c.InFlight)
+		bad("in_flight %d: must be between 0 and 1000000", c.InFlight)
 	}
 	for tenant, w := range c.Weights {
 		if !(w > 0 && w <= 1e6) {
-			bad("weights.%s %v: must be over 0 and at most 1000000", tenant, w)
+			bad("weights.%s %v: must be greater than 0 and at most 1000000", tenant, w)
 		}
 	}
 	if len(faults) > 0 {
@@ -182,7 +182,7 @@ func (q *Queue) Len() int { return q.n }
 // wait, too many wait at all, or it would not be its turn in time.
 func (q *Queue) Push(t Ticket, now time.Time) error {
 	if _, ok := q.where[t.ID]; ok || t.ID == "" {
-		return fault.New(fault.InvalidInput, "ticket %q waits already, or has no name", t.ID)
+		return fault.New(fault.InvalidInput, "queue entry %q is a duplicate or has no id", t.ID)
 	}
 	if !(t.Cost > 0 && t.Cost <= 1e6) {
 		t.Cost = 1
@@ -205,11 +205,11 @@ func (q *Queue) Push(t Ticket, now time.Time) error {
 	wait := l.estimate(f, t.Cost)
 	switch {
 	case len(f.tickets) >= q.conf.PerTenant:
-		return Busy(wait, ShedTenant, "%d creates of tenant %q wait already", len(f.tickets), t.Tenant)
+		return Busy(wait, ShedTenant, "%d creates of tenant %q are already queued", len(f.tickets), t.Tenant)
 	case q.n >= q.conf.Total:
-		return Busy(wait, ShedTotal, "%d creates wait already", q.n)
+		return Busy(wait, ShedTotal, "%d creates are already queued", q.n)
 	case !t.Deadline.IsZero() && t.Deadline.Sub(now) < wait+q.conf.Service:
-		return Busy(wait+q.conf.Service-t.Deadline.Sub(now), ShedLate, "its turn is in about %s, and its time is up in %s", wait.Round(time.Millisecond), t.Deadline.Sub(now).Round(time.Millisecond))
+		return Busy(wait+q.conf.Service-t.Deadline.Sub(now), ShedLate, "the expected queue wait is %s, but the request times out in %s", wait.Round(time.Millisecond), t.Deadline.Sub(now).Round(time.Millisecond))
 	}
 	if l.n == 0 {
 		// An idle time says nothing of how fast it goes, and what was slow once need

@@ -141,10 +141,10 @@ func TestQueueRefusesAndForgets(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	busy(scheduler.Ticket{ID: "a-3", Tenant: "a"}, `3 creates of tenant "a" wait already`)
-	busy(scheduler.Ticket{ID: "c-0", Tenant: "c", Deadline: now.Add(time.Millisecond)}, "its time is up in 1ms")
+	busy(scheduler.Ticket{ID: "a-3", Tenant: "a"}, `3 creates of tenant "a" are already queued`)
+	busy(scheduler.Ticket{ID: "c-0", Tenant: "c", Deadline: now.Add(time.Millisecond)}, "the request times out in 1ms")
 	push(t, q, "b", 2, now)
-	busy(scheduler.Ticket{ID: "c-0", Tenant: "c"}, "5 creates wait already")
+	busy(scheduler.Ticket{ID: "c-0", Tenant: "c"}, "5 creates are already queued")
 	if err := q.Push(scheduler.Ticket{ID: "a-0", Tenant: "a"}, now); !errors.Is(err, fault.InvalidInput) {
 		t.Errorf("a ticket twice: %v", err)
 	}

@@ -44,8 +44,7 @@ type RetryConfig struct {
 	Burst int     `yaml:"retry_burst"`
 }
 
-// DefaultRetryConfig is spec/scheduling 6.2 and 6.3, with a bound on what had
-// none.
+// DefaultRetryConfig returns the default retry classes. Each has a bounded number of attempts.
 func DefaultRetryConfig() RetryConfig {
 	return RetryConfig{MaxRetries: 5, LoopMaxRetries: 100, MaxTransport: 10, MaxRuntime: 1, FirstDelay: 5 * time.Millisecond, MaxDelay: time.Second, Share: 0.1, Burst: 1000}
 }
@@ -82,7 +81,7 @@ func NewRetryPolicy(c RetryConfig) (*RetryPolicy, error) {
 		}
 		for _, n := range more {
 			if n != -1 && (n < 130000 || n > 131000) {
-				bad("%s: %d is no ret code: those are 130000 to 131000", key, n)
+				bad("%s: %d is not a ret_code: must be between 130000 and 131000", key, n)
 			}
 			set[n] = true
 		}
@@ -98,14 +97,14 @@ func NewRetryPolicy(c RetryConfig) (*RetryPolicy, error) {
 		most int
 	}{{"max_retries", c.MaxRetries, 1000}, {"loop_max_retries", c.LoopMaxRetries, 1000}, {"transport_max_retries", c.MaxTransport, 1000}, {"runtime_max_retries", c.MaxRuntime, 1000}, {"retry_burst", c.Burst, 1e9}} {
 		if n.n < 0 || n.n > n.most {
-			bad("%s %d: must be within 0 and %d", n.key, n.n, n.most)
+			bad("%s %d: must be between 0 and %d", n.key, n.n, n.most)
 		}
 	}
 	if c.FirstDelay <= 0 || c.MaxDelay < c.FirstDelay {
-		bad("backoff_retry_delay %s, max_delay %s: must be positive, and the largest not below the first", c.FirstDelay, c.MaxDelay)
+		bad("backoff_retry_delay %s, max_delay %s: must be positive, and max_delay must be at least backoff_retry_delay", c.FirstDelay, c.MaxDelay)
 	}
 	if !(c.Share >= 0 && c.Share <= 10) {
-		bad("retry_share %v: must be within 0 and 10", c.Share)
+		bad("retry_share %v: must be between 0 and 10", c.Share)
 	}
 	if len(faults) > 0 {
 		return nil, fault.Wrap(fault.BadConfig, errors.Join(faults...), "scheduler configuration")
@@ -169,11 +168,11 @@ func (p *RetryPolicy) After(r *Retries, code int, transport bool, u float64, lef
 	case RetryRuntime:
 		used, most = &r.Runtime, p.conf.MaxRuntime
 	case RetryExclude, RetryNone:
-		v.Reason = "nothing would be different"
+		v.Reason = "the error is not retryable"
 		return v
 	}
 	if *used >= most {
-		v.Reason = fmt.Sprintf("%d retries of class %s are used up", most, v.Class)
+		v.Reason = fmt.Sprintf("all %d retries of class %s are exhausted", most, v.Class)
 		return v
 	}
 	if transport || p.backoff[code] {
@@ -181,9 +180,9 @@ func (p *RetryPolicy) After(r *Retries, code int, transport bool, u float64, lef
 	}
 	switch {
 	case left <= v.Wait:
-		v.Reason = "its time is up"
+		v.Reason = "no time is left for a retry"
 	case !b.spend():
-		v.Reason = "the cluster makes too many retries"
+		v.Reason = "the retry budget is exhausted"
 	default:
 		*used++
 		v.Again = true

@@ -73,7 +73,7 @@ func TestEveryClassHasItsOwnBudget(t *testing.T) {
 		}
 	}
 	var r scheduler.Retries
-	if same, other, last := count(&r, 130524, false); same != 5 || other != 100 || !strings.Contains(last.Reason, "100 retries of class loop are used up") {
+	if same, other, last := count(&r, 130524, false); same != 5 || other != 100 || !strings.Contains(last.Reason, "all 100 retries of class loop are exhausted") {
 		t.Errorf("reuse, then loop: %d, %d, %+v", same, other, last)
 	}
 	// Loop is used up, and the others are not.
@@ -113,7 +113,7 @@ func TestDelayGrowsAsTheSpecSays(t *testing.T) {
 		t.Errorf("after 60 it waits %s, want the cap", last)
 	}
 	// What would end after the request's time is not begun.
-	if v := p.After(&r, 130480, false, 0, time.Second, nil); v.Again || !strings.Contains(v.Reason, "time is up") {
+	if v := p.After(&r, 130480, false, 0, time.Second, nil); v.Again || !strings.Contains(v.Reason, "no time is left") {
 		t.Errorf("too late: %+v", v)
 	}
 }

@@ -49,7 +49,7 @@ type Scorer struct {
 	InFlight int `yaml:"max_in_flight"`
 	// After Failures in a row it is not asked for Pause; then one call probes it.
 	Failures  int           `yaml:"failures"`
-	Pause     time.Duration `yaml:"pause"`
+	Pause     time.Duration `yaml:"pause" preferred:"cooldown"`
 	OnFailure string        `yaml:"on_failure"` // open: do without its scores; closed: refuse to choose
 }
 
@@ -68,13 +68,13 @@ func DefaultRules() Rules {
 
 func (c *ExternalConfig) check(bad func(format string, args ...any)) {
 	if c.Candidates < 1 || c.Candidates > 1000 {
-		bad("candidates %d: must be within 1 and 1000", c.Candidates)
+		bad("candidates %d: must be between 1 and 1000", c.Candidates)
 	}
 	if !(c.MaxInfluence > 0 && c.MaxInfluence <= 90) {
-		bad("max_influence %v: must be over 0 and at most 90, of 100", c.MaxInfluence)
+		bad("max_influence %v: must be a percentage greater than 0 and at most 90", c.MaxInfluence)
 	}
 	if len(c.Scorers) > 8 {
-		bad("scorers: %d of them: at most 8", len(c.Scorers))
+		bad("scorers: %d scorers: the limit is 8", len(c.Scorers))
 	}
 	names := map[string]bool{}
 	for i := range c.Scorers {
@@ -83,26 +83,26 @@ func (c *ExternalConfig) check(bad func(format string, args ...any)) {
 		s.Failures, s.Pause, s.OnFailure = cmp.Or(s.Failures, d.Failures), cmp.Or(s.Pause, d.Pause), cmp.Or(s.OnFailure, d.OnFailure)
 		at := fmt.Sprintf("scorers[%d]", i)
 		if !scorerName.MatchString(s.Name) || names[s.Name] {
-			bad("%s.name %.40q: must be 1-64 of a-z, 0-9, _ and -, and no other scorer's", at, s.Name)
+			bad("%s.name %.40q: must be unique and 1-64 characters of a-z, 0-9, _ and -", at, s.Name)
 		}
 		names[s.Name] = true
 		if u, err := url.Parse(s.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
-			bad("%s.url: must be an http:// or https:// URL without user and password", at)
+			bad("%s.url: must be an http:// or https:// URL without a username or password", at)
 		}
 		if !(s.Weight > 0 && s.Weight <= 1e6) {
-			bad("%s.weight %v: must be over 0 and at most 1000000", at, s.Weight)
+			bad("%s.weight %v: must be greater than 0 and at most 1000000", at, s.Weight)
 		}
 		if s.Timeout < time.Millisecond || s.Timeout > 2*time.Second {
-			bad("%s.timeout %s: must be within 1ms and 2s", at, s.Timeout)
+			bad("%s.timeout %s: must be between 1ms and 2s", at, s.Timeout)
 		}
 		if s.InFlight < 1 || s.InFlight > 1000 {
-			bad("%s.max_in_flight %d: must be within 1 and 1000", at, s.InFlight)
+			bad("%s.max_in_flight %d: must be between 1 and 1000", at, s.InFlight)
 		}
 		if s.Failures < 1 || s.Failures > 1000 {
-			bad("%s.failures %d: must be within 1 and 1000", at, s.Failures)
+			bad("%s.failures %d: must be between 1 and 1000", at, s.Failures)
 		}
 		if s.Pause < time.Millisecond || s.Pause > time.Hour {
-			bad("%s.pause %s: must be within 1ms and 1h", at, s.Pause)
+			bad("%s.cooldown %s: must be between 1ms and 1h", at, s.Pause)
 		}
 		if s.OnFailure != "open" && s.OnFailure != "closed" {
 			bad("%s.on_failure %.20q: must be open or closed", at, s.OnFailure)
@@ -126,7 +126,7 @@ func ParseRules(text []byte) (*Rules, []string, error) {
 	if body != nil {
 		r.read("", body, reflect.ValueOf(&first).Elem())
 	}
-	r = &reader{lines: r.lines, odd: r.odd}
+	r = &reader{lines: r.lines, odd: r.odd, written: map[string]string{}}
 	defaults := DefaultRules()
 	switch first.Scheduler.Base {
 	case "", "default":
@@ -150,7 +150,9 @@ func ParseRules(text []byte) (*Rules, []string, error) {
 	return rules, append(r.warnings, rules.doubts()...), nil
 }
 
-func newReader() *reader { return &reader{lines: map[string]int{}, odd: map[string]bool{}} }
+func newReader() *reader {
+	return &reader{lines: map[string]int{}, odd: map[string]bool{}, written: map[string]string{}}
+}
 
 // error joins the faults, in the order of the file, each once.
 func (r *reader) error() error {
@@ -212,7 +214,7 @@ var homes = map[string]string{
 	"enable_filters": "filter.enable_filters", "relax": "filter.relax", "scarce_labels": "filter.scarce_labels",
 	"node_max_mem_reserved": "filter.node_max_mem_reserved_in_mb",
 	"enable_scorers":        "score.enable_scorers", "resource_weights": "score.resource_weights", "param_factor": "score.param_factor",
-	"observer_share": "observer.share", "observer_hosts": "observer.hosts", "observer_time": "observer.time", "blind_share": "observer.blind_share",
+	"observer_share": "observer.share", "observer_hosts": "observer.hosts", "observer_time": "observer.time", "blind_share": "observer.degraded_reserve",
 }
 
 var (
@@ -242,7 +244,7 @@ func (r *reader) place(text string, all []string) {
 			line = r.lines[path[:strings.LastIndexByte(path, '.')+1]+other]
 		}
 	}
-	r.faults = append(r.faults, placed{line, path + text[end:]})
+	r.faults = append(r.faults, placed{line, cmp.Or(r.written[path], path) + text[end:]})
 }
 
 // line returns where a key is, or that of the item or section that lacks it.
@@ -301,7 +303,7 @@ func (r *Rules) keepProfile(name string, in *reader) {
 		}
 	}
 	if name != "" && chosen == nil {
-		in.faults = append(in.faults, placed{in.lines["scheduler.profile"], fmt.Sprintf("scheduler.profile %.40q: is neither one of scheduler.profiles nor built in: those are %s", name, known(bases))})
+		in.faults = append(in.faults, placed{in.lines["scheduler.profile"], fmt.Sprintf("scheduler.profile %.40q: must be in scheduler.profiles or one of the built-in profiles %s", name, known(bases))})
 		return
 	}
 	if chosen != nil {
@@ -315,21 +317,22 @@ func (r *Rules) doubts() []string {
 	var all []string
 	for _, g := range []string{"cpu", "mem", "disk", "slots"} {
 		if !slices.Contains(r.Scheduler.Filters, g) {
-			all = append(all, fmt.Sprintf("scheduler.filter.enable_filters leaves out %s: hosts refuse what they have no room for, and creates are tried in vain", g))
+			all = append(all, fmt.Sprintf("scheduler.filter.enable_filters omits %s: creates will be sent to hosts that reject them for lack of capacity", g))
 		}
 	}
 	for _, g := range []string{"excluded", "breaker", "health", "affinity", "driver"} {
 		if !slices.Contains(r.Scheduler.Prefilters, g) {
-			all = append(all, fmt.Sprintf("scheduler.prefilters leaves out %s: hosts are chosen that should not be", g))
+			all = append(all, fmt.Sprintf("scheduler.prefilters omits %s: ineligible hosts may be chosen", g))
 		}
 	}
 	if len(r.External.Scorers) == 0 && slices.ContainsFunc(r.Scheduler.Scores, func(w Weighted) bool { return w.Name == externalScore }) {
-		all = append(all, "scheduler.score.enable_scorers has external_http_score, and scheduler.external has no scorers: every host gets the same of it")
+		all = append(all, "scheduler.score.enable_scorers has external_http_score, but scheduler.external has no scorers: every host gets the same score")
 	}
 	return all
 }
 
-// YAML writes the rules as a document that says everything.
+// YAML writes the rules as a document that says everything. A setting with two keys
+// is written under the original one, which scripts and earlier versions read.
 func (r *Rules) YAML() ([]byte, error) {
 	d := documentOf(r)
 	b, err := yaml.MarshalWithOptions(d, yaml.UseSingleQuote(false))

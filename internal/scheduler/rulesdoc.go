@@ -94,7 +94,7 @@ type observer struct {
 	Share float64       `yaml:"share"`
 	Hosts int           `yaml:"hosts"`
 	Time  time.Duration `yaml:"time"`
-	Blind float64       `yaml:"blind_share"`
+	Blind float64       `yaml:"blind_share" preferred:"degraded_reserve"`
 }
 
 type retries struct {
@@ -164,15 +164,15 @@ func (d *document) rules(r *reader) *Rules {
 	if x := y.MaxDelaySecond; x != 0 {
 		switch line := r.lines["cubelet_conf.max_delay_in_second"]; {
 		case r.lines["cubelet_conf.max_delay"] > 0:
-			r.faults = append(r.faults, placed{line, "cubelet_conf.max_delay_in_second: is the same as max_delay, which is there too"})
+			r.faults = append(r.faults, placed{line, "cubelet_conf.max_delay_in_second: conflicts with max_delay; they are the same setting, so remove one"})
 		case !(x > 0 && x <= 3600):
-			r.faults = append(r.faults, placed{line, fmt.Sprintf("cubelet_conf.max_delay_in_second %v: must be over 0 and at most 3600", x)})
+			r.faults = append(r.faults, placed{line, fmt.Sprintf("cubelet_conf.max_delay_in_second %v: must be greater than 0 and at most 3600", x)})
 		default:
 			y.MaxDelay = time.Duration(x * float64(time.Second))
 		}
 	}
 	if f.MemReserved < 0 || f.MemReserved > most>>20 {
-		r.faults = append(r.faults, placed{r.lines["scheduler.filter.node_max_mem_reserved_in_mb"], fmt.Sprintf("scheduler.filter.node_max_mem_reserved_in_mb %d: must be within 0 and %d", f.MemReserved, most>>20)})
+		r.faults = append(r.faults, placed{r.lines["scheduler.filter.node_max_mem_reserved_in_mb"], fmt.Sprintf("scheduler.filter.node_max_mem_reserved_in_mb %d: must be between 0 and %d", f.MemReserved, most>>20)})
 		f.MemReserved = 0
 	}
 	out := &Rules{

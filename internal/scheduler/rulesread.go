@@ -33,6 +33,8 @@ type reader struct {
 	faults   []placed
 	warnings []string
 	odd      map[string]bool // keys that lists were asked of and maps were given
+	// written maps the preferred path of an aliased key to the path that the file used.
+	written map[string]string
 }
 
 // placed is a fault and the line that it is about; 0: none.
@@ -52,7 +54,7 @@ func (p placed) String() string {
 // it is looked at.
 func tree(text []byte) (ast.Node, *placed) {
 	if len(text) > maxRules {
-		return nil, &placed{0, fmt.Sprintf("the file has %d bytes: at most %d", len(text), maxRules)}
+		return nil, &placed{0, fmt.Sprintf("the file has %d bytes: the limit is %d", len(text), maxRules)}
 	}
 	depth, dashes, line := 0, 0, 0
 	doc := input.YAML(text)
@@ -63,9 +65,9 @@ func tree(text []byte) (ast.Node, *placed) {
 		}
 		switch t.Type {
 		case token.AnchorType, token.AliasType, token.MergeKeyType:
-			return nil, &placed{at, "there are no anchors (&), aliases (*) and merges (<<) here: write out what they stand for"}
+			return nil, &placed{at, "YAML anchors (&), aliases (*) and merges (<<) are not supported: expand them"}
 		case token.TagType, token.DirectiveType, token.MappingKeyType:
-			return nil, &placed{at, "there are no tags (!), directives (%) and marked keys (?) here: write plain keys and values"}
+			return nil, &placed{at, "YAML tags (!), directives (%) and explicit keys (?) are not supported: use plain keys and values"}
 		case token.SequenceStartType, token.MappingStartType:
 			depth++
 		case token.SequenceEndType, token.MappingEndType:
@@ -75,7 +77,7 @@ func tree(text []byte) (ast.Node, *placed) {
 		default:
 		}
 		if depth > maxNesting || dashes > maxNesting || t.Position.Column > 400 && t.Type == token.MappingValueType {
-			return nil, &placed{at, "lists and maps lie too deep in each other"}
+			return nil, &placed{at, "lists and maps are nested too deeply"}
 		}
 	}
 	body, wrong := doc.Parse(parser.AllowDuplicateMapKey())
@@ -129,18 +131,18 @@ func (r *reader) pairs(at string, n ast.Node) []*ast.MappingValueNode {
 	case *ast.CommentGroupNode:
 		return nil
 	default:
-		r.bad(n, "%s: must be lines of key: value", cmp.Or(at, "the file"))
+		r.bad(n, "%s: must be a mapping of keys to values", cmp.Or(at, "the file"))
 		return nil
 	}
 	if len(all) > maxItems {
-		r.bad(n, "%s has %d lines: at most %d", at, len(all), maxItems)
+		r.bad(n, "%s has %d keys: the limit is %d", at, len(all), maxItems)
 		return nil
 	}
 	seen, once := map[string]bool{}, all[:0:0]
 	for _, p := range all {
 		key := p.Key.GetToken().Value
 		if len(key) > maxWord {
-			r.bad(p.Key, "%s: a key has %d bytes: at most %d", at, len(key), maxWord)
+			r.bad(p.Key, "%s: a key has %d bytes: the limit is %d", at, len(key), maxWord)
 			continue
 		}
 		if seen[key] {
@@ -161,15 +163,23 @@ func join(at, key string) string {
 	return at + "." + key
 }
 
+// record reads a struct. A field with a preferred tag has two keys.
 func (r *reader) record(at string, n ast.Node, v reflect.Value) {
-	fields := map[string]reflect.Value{}
+	fields, preferred := map[string]reflect.Value{}, map[string]string{}
 	for i := range v.NumField() {
 		key, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
 		fields[key] = v.Field(i)
+		if name := v.Type().Field(i).Tag.Get("preferred"); name != "" {
+			fields[name], preferred[key], preferred[name] = v.Field(i), name, name
+		}
 	}
 	for _, p := range r.pairs(at, n) {
 		key := p.Key.GetToken().Value
 		full := join(at, key)
+		if name, ok := preferred[key]; ok {
+			r.aliased(join(at, name), full, p, fields[key])
+			continue
+		}
 		if f, ok := fields[key]; ok && key != "" {
 			r.read(full, p.Value, f)
 			continue
@@ -178,9 +188,23 @@ func (r *reader) record(at string, n ast.Node, v reflect.Value) {
 		case why != "":
 			r.warnings = append(r.warnings, placed{input.Line(p.Key), full + " has no effect: " + why}.String())
 		default:
-			r.bad(p.Key, "%s: no such key; here are %s", full, known(fields))
+			r.bad(p.Key, "%s: unknown key; valid keys are %s", full, known(fields))
 		}
 	}
+}
+
+// aliased reads a scalar that has two keys, and rejects a value that differs from
+// the one given under the other key.
+func (r *reader) aliased(preferred, used string, p *ast.MappingValueNode, v reflect.Value) {
+	if _, null := p.Value.(*ast.NullNode); null || p.Value == nil {
+		return // empty counts as unset
+	}
+	before := v.Interface()
+	r.leaf(used, p.Value, v)
+	if other := r.written[preferred]; other != "" && v.Interface() != before {
+		r.bad(p.Key, "%s: conflicts with %s; they are the same setting, so remove one", used, other)
+	}
+	r.written[preferred], r.lines[preferred] = used, input.Line(p.Key)
 }
 
 // table adds to a map, over what is there.
@@ -216,7 +240,7 @@ func (r *reader) list(at string, n ast.Node, v reflect.Value) {
 		return
 	}
 	if len(items) > maxItems {
-		r.bad(n, "%s has %d items: at most %d", at, len(items), maxItems)
+		r.bad(n, "%s has %d items: the limit is %d", at, len(items), maxItems)
 		return
 	}
 	if len(items) == 0 {
@@ -232,7 +256,7 @@ func (r *reader) list(at string, n ast.Node, v reflect.Value) {
 			if own := all.Index(i).Field(0); own.String() == "" {
 				own.SetString(names[i])
 			} else if own.String() != names[i] {
-				r.bad(item, "%s.name %q: its key is %q already", key, own, names[i])
+				r.bad(item, "%s.name %q: differs from its key %q", key, own, names[i])
 			}
 		}
 	}
@@ -248,11 +272,11 @@ func named(t reflect.Type) bool {
 func (r *reader) leaf(at string, n ast.Node, v reflect.Value) {
 	text, ok := word(n)
 	if !ok {
-		r.bad(n, "%s: must be one plain value", at)
+		r.bad(n, "%s: must be a single scalar value", at)
 		return
 	}
 	if len(text) > maxWord {
-		r.bad(n, "%s has %d bytes: at most %d", at, len(text), maxWord)
+		r.bad(n, "%s has %d bytes: the limit is %d", at, len(text), maxWord)
 		return
 	}
 	wants := func(what string) { r.bad(n, "%s %.40q: must be %s", at, text, what) }
@@ -301,32 +325,32 @@ func word(n ast.Node) (string, bool) {
 // unused are keys of other systems' files that mean nothing here, and why. A *
 // stands for one word, a key covers what is under it.
 var unused = []struct{ key, why string }{
-	{"scheduler.stale_after", "set master.host_stale_after in the configuration of the master"},
-	{"scheduler.pre_select_num", "every host is looked at"},
-	{"scheduler.in_backoff_mode", "nothing but soft filters is ever relaxed: set scheduler.filter.relax"},
-	{"scheduler.backoff", "nothing but soft filters is ever relaxed: set scheduler.filter.relax"},
-	{"scheduler.disable_circuit_filter", "set scheduler.breaker.max_share to 0, or leave breaker out of scheduler.prefilters"},
-	{"scheduler.disable_backoff_filter_instance_type", "nothing but soft filters is ever relaxed: set scheduler.filter.relax"},
-	{"scheduler.score.score_interval", "scores are made of what is known at each choice"},
+	{"scheduler.stale_after", "set master.host_stale_after in the master's configuration"},
+	{"scheduler.pre_select_num", "every host is considered"},
+	{"scheduler.in_backoff_mode", "only soft filters can be relaxed: set scheduler.filter.relax"},
+	{"scheduler.backoff", "only soft filters can be relaxed: set scheduler.filter.relax"},
+	{"scheduler.disable_circuit_filter", "set scheduler.breaker.max_share to 0, or remove breaker from scheduler.prefilters"},
+	{"scheduler.disable_backoff_filter_instance_type", "only soft filters can be relaxed: set scheduler.filter.relax"},
+	{"scheduler.score.score_interval", "scores are computed for each decision"},
 	{"scheduler.filter.sync_meta_data_interval", "set scheduler.filter.metadata_timeout"},
-	{"scheduler.overcommit_ratio", "hosts report what they have to give: set cubelet.cpu_overcommit and cubelet.mem_overcommit there"},
-	{"scheduler.affinityconf.*.disable_vm_cgroup", "each sandbox has limits of its own"},
-	{"scheduler.affinityconf.*.disable_host_cgroup", "each sandbox has limits of its own"},
-	{"scheduler.instance_type_conf", "a host says its type itself"},
-	{"cubelet_conf.common_timeout_insec", "set master.create_timeout in the configuration of the master"},
-	{"cubelet_conf.create_timeout_insec", "set master.create_timeout in the configuration of the master"},
-	{"cubelet_conf.create_image_timeout_insec", "set master.distribute_timeout in the configuration of the master"},
-	{"cubelet_conf.default_timeout_insec", "sandboxes have no time of their own here"},
-	{"cubelet_conf.retry_code", "what follows a commit is tried until it is done"},
-	{"cubelet_conf.grpc", "a host registers its port itself"},
-	{"cubelet_conf.exposed_port_list", "every port of a sandbox can be reached"},
-	{"cubelet_conf.enable_exposed_port", "every port of a sandbox can be reached"},
-	{"cubelet_conf.async_flows", "what follows a commit is an outbox message"},
-	{"async_flows", "what follows a commit is an outbox message"},
-	{"instance_type_conf", "a host says its type itself"},
-	{"req_template_conf", "templates are made with paddock tpl"},
+	{"scheduler.overcommit_ratio", "hosts report their allocatable resources: set cubelet.cpu_overcommit and cubelet.mem_overcommit on each host"},
+	{"scheduler.affinityconf.*.disable_vm_cgroup", "each sandbox always has its own resource limits"},
+	{"scheduler.affinityconf.*.disable_host_cgroup", "each sandbox always has its own resource limits"},
+	{"scheduler.instance_type_conf", "each host reports its own instance type"},
+	{"cubelet_conf.common_timeout_insec", "set master.create_timeout in the master's configuration"},
+	{"cubelet_conf.create_timeout_insec", "set master.create_timeout in the master's configuration"},
+	{"cubelet_conf.create_image_timeout_insec", "set master.distribute_timeout in the master's configuration"},
+	{"cubelet_conf.default_timeout_insec", "sandboxes have no default timeout"},
+	{"cubelet_conf.retry_code", "background work is retried until it succeeds"},
+	{"cubelet_conf.grpc", "each host registers its own port"},
+	{"cubelet_conf.exposed_port_list", "ports are exposed per template or sandbox"},
+	{"cubelet_conf.enable_exposed_port", "ports are exposed per template or sandbox"},
+	{"cubelet_conf.async_flows", "background work runs through the outbox"},
+	{"async_flows", "background work runs through the outbox"},
+	{"instance_type_conf", "each host reports its own instance type"},
+	{"req_template_conf", "create templates with paddock tpl"},
 	{"whitelist_req_tag", "templates and requests are merged by fixed rules"},
-	{"overhead", "hosts report what they have to give"},
+	{"overhead", "hosts report their allocatable resources"},
 }
 
 // elsewhere returns why a key that others know means nothing here; empty: nobody

@@ -168,7 +168,7 @@ func (s *Scheduler) Best(v *View, l *Ledger, r Request, n int, now time.Time) ([
 
 func (s *Scheduler) decide(d *Decision, v *View, l *Ledger, r *Request, now time.Time) error {
 	if r.Resources.MilliCPU < 0 || r.Resources.MemBytes < 0 || r.Resources.DiskBytes < 0 || r.Resources.Slots < 0 {
-		return fault.New(fault.InvalidInput, "place sandbox %s: resources under 0", r.Sandbox)
+		return fault.New(fault.InvalidInput, "place sandbox %s: resources must not be negative", r.Sandbox)
 	}
 	l.bind(v)
 	c := &l.cycle

@@ -56,7 +56,7 @@ func TestEveryFilterDropsAndSaysWhy(t *testing.T) {
 		reason string
 		code   *fault.Code
 	}{
-		"silent host":       {host: func(h *host.Facts) { h.HeardAt = now.Add(-time.Minute) }, plugin: "health", reason: "not heard of for 1m0s", code: fault.NoHost},
+		"silent host":       {host: func(h *host.Facts) { h.HeardAt = now.Add(-time.Minute) }, plugin: "health", reason: "no heartbeat for 1m0s", code: fault.NoHost},
 		"host not ready":    {host: func(h *host.Facts) { h.Ready, h.Reason = false, "no runsc" }, plugin: "health", reason: "not ready: no runsc", code: fault.NoHost},
 		"cordoned host":     {host: func(h *host.Facts) { h.Cordoned = true }, plugin: "health", reason: "cordoned", code: fault.NoHost},
 		"failed before":     {ask: func(r *scheduler.Request) { r.Exclude = []host.ID{"h1"} }, plugin: "excluded", reason: "earlier attempt", code: fault.NoHost},
@@ -67,7 +67,7 @@ func TestEveryFilterDropsAndSaysWhy(t *testing.T) {
 		"too little cpu":    {ask: func(r *scheduler.Request) { r.Resources.MilliCPU = 10_001 }, plugin: "cpu", reason: "1m short", code: fault.NoCapacity},
 		"too little memory": {ask: func(r *scheduler.Request) { r.Resources.MemBytes = 10*gib + 1 }, plugin: "mem", reason: "1 bytes short", code: fault.NoCapacity},
 		"too little disk":   {ask: func(r *scheduler.Request) { r.Resources.DiskBytes = 101 * gib }, plugin: "disk", reason: "disk", code: fault.NoCapacity},
-		"no slot":           {host: func(h *host.Facts) { h.Allocated.Slots = 10 }, plugin: "slots", reason: "0 free, 1 asked", code: fault.NoCapacity},
+		"no slot":           {host: func(h *host.Facts) { h.Allocated.Slots = 10 }, plugin: "slots", reason: "0 free, 1 requested", code: fault.NoCapacity},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

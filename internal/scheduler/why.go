@@ -20,7 +20,7 @@ func whyUnselected(c *cycle, i int) string {
 	for _, term := range c.req.Affinity.Terms {
 		for k := range term {
 			if r := &term[k]; !r.heldBy(c.p.facts[i], labels) {
-				lacks = append(lacks, r.text()+", and it "+has(labels, r.Key))
+				lacks = append(lacks, r.text()+", but the host "+has(labels, r.Key))
 				break
 			}
 		}

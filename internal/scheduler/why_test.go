@@ -65,7 +65,7 @@ func TestReasonsOfTheAffinityAgreeWithIt(t *testing.T) {
 		for _, o := range d.Dropped {
 			dropped++
 			// One part for each term: none of them holds there.
-			if parts := strings.Split(strings.TrimPrefix(o.Reason, "needs "), "; or "); len(parts) != len(terms) || !strings.Contains(parts[0], ", and it has ") {
+			if parts := strings.Split(strings.TrimPrefix(o.Reason, "needs "), "; or "); len(parts) != len(terms) || !strings.Contains(parts[0], ", but the host has ") {
 				t.Fatalf("%v: %s: %q", terms, o.Host, o.Reason)
 			}
 		}

@@ -44,9 +44,9 @@ var Definitions = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 		{On: OnAllReady, From: []State{Creating, PartiallyReady, Ready, Failed}, To: Ready},
 		{On: OnSomeReady, From: []State{Creating, PartiallyReady, Ready, Failed}, To: PartiallyReady},
 		{On: OnNoneReady, From: []State{Creating, PartiallyReady, Ready, Failed}, To: Failed},
-		{On: OnLost, From: []State{Creating}, To: Failed, Why: "its job ended without a word"},
+		{On: OnLost, From: []State{Creating}, To: Failed, Why: "its job ended without reporting a result"},
 		{On: OnDeleteAsked, From: []State{Creating, Ready, PartiallyReady, Failed, Deleting}, To: Deleting},
-		{On: OnRemoved, From: []State{Deleting}, To: Gone, Why: "the row goes with it"},
+		{On: OnRemoved, From: []State{Deleting}, To: Gone, Why: "the row is deleted"},
 	},
 })
 
@@ -102,11 +102,11 @@ var Replicas = fsm.Must(fsm.Spec[ReplicaState, ReplicaEvent, fsm.None]{
 	States:  []ReplicaState{ReplicaPending, ReplicaReady, ReplicaFailed, ReplicaCleaning, ReplicaGone},
 	Final:   []ReplicaState{ReplicaGone},
 	Rules: []fsm.Rule[ReplicaState, ReplicaEvent]{
-		{On: OnReplicaHeld, From: []ReplicaState{ReplicaPending, ReplicaReady}, To: ReplicaReady, Why: "the host verified the bytes"},
+		{On: OnReplicaHeld, From: []ReplicaState{ReplicaPending, ReplicaReady}, To: ReplicaReady, Why: "the host verified the artifact"},
 		{On: OnReplicaFailed, From: []ReplicaState{ReplicaPending, ReplicaReady, ReplicaFailed}, To: ReplicaFailed},
 		{On: OnReplicaRetried, From: []ReplicaState{ReplicaFailed, ReplicaPending}, To: ReplicaPending},
 		{On: OnReplicaCleanAsked, From: []ReplicaState{ReplicaPending, ReplicaReady, ReplicaFailed, ReplicaCleaning}, To: ReplicaCleaning},
-		{On: OnReplicaCleaned, From: []ReplicaState{ReplicaCleaning}, To: ReplicaGone, Why: "the row goes with it"},
+		{On: OnReplicaCleaned, From: []ReplicaState{ReplicaCleaning}, To: ReplicaGone, Why: "the row is deleted"},
 	},
 })
 
@@ -137,7 +137,7 @@ type Spec struct {
 	Overrides         string // container overrides as canonical JSON
 }
 
-// SpecFingerprint returns the sha256, in hex, that names s (spec 3.2 step 3).
+// SpecFingerprint returns the sha256, in hex, that names s.
 func SpecFingerprint(s Spec) string {
 	return fingerprint("spec", s.ImageDigest, s.GuestSHA256, s.CASHA256, s.WritableLayerSize, s.ExposedPorts, s.InstanceType, s.NetworkType, s.Overrides)
 }

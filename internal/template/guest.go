@@ -23,15 +23,15 @@ func CheckGuest(program io.ReaderAt, arch string) error {
 	f, err := elf.NewFile(program)
 	switch {
 	case err != nil:
-		return fault.Wrap(fault.InvalidInput, err, "envd: it is no program in the ELF format")
+		return fault.Wrap(fault.InvalidInput, err, "envd: not an ELF executable")
 	case f.Type != elf.ET_EXEC && f.Type != elf.ET_DYN:
-		return fault.New(fault.InvalidInput, "envd: it is an ELF file of type %s, not a program", f.Type)
+		return fault.New(fault.InvalidInput, "envd: ELF file of type %s is not an executable", f.Type)
 	case f.Machine != machines[arch]:
-		return fault.New(fault.InvalidInput, "envd: it is a program for %s, the hosts are %s", f.Machine, arch)
+		return fault.New(fault.InvalidInput, "envd: built for %s, but the hosts are %s", f.Machine, arch)
 	}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
-			return fault.New(fault.InvalidInput, "envd: it needs a loader and libraries, which images may lack: link it statically (CGO_ENABLED=0)")
+			return fault.New(fault.InvalidInput, "envd: dynamically linked, and images may lack its loader and libraries: link it statically (CGO_ENABLED=0)")
 		}
 	}
 	return nil

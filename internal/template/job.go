@@ -49,19 +49,19 @@ var Jobs = fsm.Must(fsm.Spec[JobState, JobEvent, fsm.None]{
 	Final:   []JobState{JobReady, JobFailed},
 	Rules: []fsm.Rule[JobState, JobEvent]{
 		{On: OnJobStarted, From: []JobState{JobQueued, JobBuilding}, To: JobBuilding},
-		{On: OnJobReturned, From: []JobState{JobQueued, JobBuilding}, To: JobQueued, Why: "its builder stops; another begins anew"},
-		{On: OnJobBuilt, From: []JobState{JobQueued, JobBuilding}, To: JobBuilt, Why: "an equal artifact may exist already"},
-		{On: OnJobResumed, From: []JobState{JobQueued, JobBuilt, JobDistributing}, To: JobDistributing, Why: "a redo begins here; again after a restart of the master"},
-		{On: OnJobMoving, From: []JobState{JobQueued, JobMigrating}, To: JobMigrating, Why: "again after a restart of the master"},
+		{On: OnJobReturned, From: []JobState{JobQueued, JobBuilding}, To: JobQueued, Why: "its builder stopped; another restarts the build"},
+		{On: OnJobBuilt, From: []JobState{JobQueued, JobBuilding}, To: JobBuilt, Why: "an identical artifact may already exist"},
+		{On: OnJobResumed, From: []JobState{JobQueued, JobBuilt, JobDistributing}, To: JobDistributing, Why: "a redo starts here; repeated after a master restart"},
+		{On: OnJobMoving, From: []JobState{JobQueued, JobMigrating}, To: JobMigrating, Why: "repeated after a master restart"},
 		{On: OnJobDone, From: []JobState{JobDistributing, JobMigrating}, To: JobReady},
 		{On: OnJobFailed, From: []JobState{JobQueued, JobBuilding, JobBuilt, JobDistributing, JobMigrating}, To: JobFailed},
-		{On: OnJobCancelled, From: []JobState{JobQueued, JobBuilding, JobBuilt, JobDistributing, JobMigrating}, To: JobFailed, Why: "somebody asked for its end"},
+		{On: OnJobCancelled, From: []JobState{JobQueued, JobBuilding, JobBuilt, JobDistributing, JobMigrating}, To: JobFailed, Why: "cancellation was requested"},
 		{On: OnJobStalled, From: []JobState{JobQueued, JobBuilding, JobBuilt, JobDistributing, JobMigrating}, To: JobFailed},
 	},
 })
 
 // Active reports whether a job in state s still has work before it: no second
-// job for the same template may begin (spec 3.7, and BUILT counts).
+// job for the same template may begin. A built job is still active.
 func (s JobState) Active() bool { return !Jobs.Final(s) }
 
 // Operation is what a job was asked to do.

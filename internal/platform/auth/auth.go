@@ -52,7 +52,7 @@ func (g gate) check(call, given string) error {
 // Others are answered with fault.Unauthenticated, or fault.TokenUnset when
 // there is no key to compare with.
 func RequireAPIKey(key config.Secret, open bool) func(http.Handler) http.Handler {
-	g := gate{key, open, fault.Unauthenticated, "set PADDOCK_API_KEY on the server, or start it with `paddock up`, which makes a key"}
+	g := gate{key, open, fault.Unauthenticated, "set PADDOCK_API_KEY on the server, or start it with `paddock up`, which generates a key"}
 	return g.require(func(r *http.Request) string {
 		if k := r.Header.Get("X-API-KEY"); k != "" {
 			return k

@@ -37,7 +37,7 @@ type TicketKey struct{ bytes []byte }
 func NewTicketKey(secret config.Secret, salt, use string, thing ...string) (TicketKey, error) {
 	k, err := hkdf.Key(sha256.New, []byte(secret.Reveal()), []byte(salt), "paddock ticket 1\x00"+use+"\x00"+strings.Join(thing, "\x00"), ticketKeyBytes)
 	if err != nil {
-		return TicketKey{}, fault.Wrap(fault.Bug, err, "key of tickets")
+		return TicketKey{}, fault.Wrap(fault.Bug, err, "derive the token signing key")
 	}
 	return TicketKey{k}, nil
 }
@@ -83,7 +83,7 @@ func (k TicketKey) Check(ticket string, now time.Time, what string) error {
 		return fault.New(fault.TokenRejected, "%s", what)
 	}
 	if until := time.Unix(int64(binary.BigEndian.Uint64(b)), 0); !now.Before(until) {
-		return fault.New(fault.TokenExpired, "%s: the token was good until %s", what, until.UTC().Format(time.RFC3339))
+		return fault.New(fault.TokenExpired, "%s: the token expired at %s", what, until.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

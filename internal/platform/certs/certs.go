@@ -96,7 +96,7 @@ func (o *Options) complete() error {
 	case o.Holder != "" && !holderForm.MatchString(o.Holder):
 		return fault.New(fault.InvalidInput, "controller id %q: must be 1-50 letters, digits, '.', '_' or '-'", o.Holder)
 	case o.Life < time.Minute || o.Life > authorityLife:
-		return fault.New(fault.InvalidInput, "certificate life %s: must be 1m to %s", o.Life, authorityLife)
+		return fault.New(fault.InvalidInput, "certificate lifetime %s: must be 1m to %s", o.Life, authorityLife)
 	}
 	for _, h := range o.Hosts {
 		if net.ParseIP(h) == nil && !hostForm.MatchString(h) {

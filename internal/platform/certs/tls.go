@@ -49,7 +49,7 @@ func (f Files) ServerTLS() (*tls.Config, error) {
 
 func (f Files) load() (tls.Certificate, *x509.CertPool, error) {
 	unusable := func(what string, cause error) error {
-		return &fault.Error{Code: fault.BadConfig, Message: what, Cause: cause, Remedy: "name readable PEM files; `paddock certs issue` makes a set"}
+		return &fault.Error{Code: fault.BadConfig, Message: what, Cause: cause, Remedy: "specify readable PEM files; `paddock certs issue` generates a set"}
 	}
 	pair, err := input.KeyPair(f.Cert, f.Key)
 	if err != nil {

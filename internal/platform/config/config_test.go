@@ -152,10 +152,10 @@ log: {level: loud}
 		t.Fatalf("got %v, want bad_config", err)
 	}
 	for _, want := range []string{
-		path + ":1: lgo: no such setting; the nearest is log",
-		path + ":3: master.listne: no such setting; the nearest is master.listen",
+		path + ":1: lgo: unknown setting; did you mean log?",
+		path + ":3: master.listne: unknown setting; did you mean master.listen?",
 		path + `:4: master.create_timeout: "60": must be a duration with its unit, such as 30s or 10m`,
-		path + ":6: cubelet.max_sandboxes: must be one plain value",
+		path + ":6: cubelet.max_sandboxes: must be a single scalar value",
 		`cubelet.heartbeat_interval, from PADDOCK_HEARTBEAT_INTERVAL: "soon": must be a duration`,
 		`data_dir: "relative": must be an absolute path`,
 		`log.level: "loud": must be one of debug, info, warn, error`,
@@ -163,7 +163,7 @@ log: {level: loud}
 		"auth.api_key: (hidden): must be e2b_",
 		"auth.callback_token: (hidden): must be at least 16 characters",
 		"auth.host_token: (hidden): must be at least 16 characters",
-		`master.addr: "http://u:xxxxx@h": must be an http:// or https:// URL without user and password`,
+		`master.addr: "http://u:xxxxx@h": must be an http:// or https:// URL without a username or password`,
 		`templatecenter.insecure_registries: "http://x": must be host`,
 		`cubelet.subnet: "10.0.0.0/8": must be an IPv4 network`,
 		"cubelet.cpu_overcommit: NaN: must be 1 to 20",
@@ -183,10 +183,10 @@ log: {level: loud}
 func TestFilesThatAreNoConfiguration(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"not YAML":     {"a: [", "paddock.yaml"},
-		"a list":       {"- a\n", ":1: the file: must be a list of key: value lines"},
+		"a list":       {"- a\n", ":1: the file: must be a mapping of keys to values"},
 		"two parts":    {"log: {level: info}\n---\nlog: {level: debug}\n", "second document"},
 		"repeated key": {"log: {level: info}\nlog: {level: debug}\n", "already defined"},
-		"an alias":     {"data_dir: &a /x\nredis: {addr: *a}\n", "must be one plain value"},
+		"an alias":     {"data_dir: &a /x\nredis: {addr: *a}\n", "must be a single scalar value"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := config.Load(config.LoadOptions{File: file(t, c.text)})
@@ -222,19 +222,19 @@ func TestOldNames(t *testing.T) {
 			"new wins",
 			[]string{"CUBE_MASTER_ENDPOINT=http://a:1", "CUBE_MASTER_ADDR=http://b:1"},
 			func(c config.Config) string { return c.Master.Addr }, "http://b:1",
-			[]string{"CUBE_MASTER_ENDPOINT is ignored: CUBE_MASTER_ADDR says otherwise and wins"},
+			[]string{"CUBE_MASTER_ENDPOINT is ignored: CUBE_MASTER_ADDR has a different value and takes precedence"},
 		},
 		{
 			"both agree",
 			[]string{"CUBE_MASTER_ENDPOINT=http://a:1", "CUBE_MASTER_ADDR=http://a:1"},
 			func(c config.Config) string { return c.Master.Addr }, "http://a:1",
-			[]string{"CUBE_MASTER_ENDPOINT is the old name of CUBE_MASTER_ADDR and says the same: remove it"},
+			[]string{"CUBE_MASTER_ENDPOINT is the old name of CUBE_MASTER_ADDR and has the same value: remove it"},
 		},
 		{
 			"two old names",
 			[]string{"CUBE_MASTER_ENDPOINT=http://a:1", "CUBE_TEMPLATE_CENTER_MASTER_ENDPOINT=http://b:1"},
 			func(c config.Config) string { return c.Master.Addr }, "http://b:1",
-			[]string{"CUBE_TEMPLATE_CENTER_MASTER_ENDPOINT is the old name of CUBE_MASTER_ADDR: rename it", "CUBE_MASTER_ENDPOINT is ignored: CUBE_TEMPLATE_CENTER_MASTER_ENDPOINT says otherwise and wins"},
+			[]string{"CUBE_TEMPLATE_CENTER_MASTER_ENDPOINT is the old name of CUBE_MASTER_ADDR: rename it", "CUBE_MASTER_ENDPOINT is ignored: CUBE_TEMPLATE_CENTER_MASTER_ENDPOINT has a different value and takes precedence"},
 		},
 		{
 			"empty new is unset",
@@ -277,7 +277,7 @@ func TestOldNames(t *testing.T) {
 			"misspelt",
 			[]string{"PADDOCK_DATADIR=/a"},
 			func(c config.Config) string { return c.DataDir }, "/var/lib/paddock",
-			[]string{"PADDOCK_DATADIR is no setting and has no effect; the nearest is PADDOCK_DATA_DIR"},
+			[]string{"PADDOCK_DATADIR is not a setting and has no effect; did you mean PADDOCK_DATA_DIR?"},
 		},
 		{
 			"without effect",

@@ -30,7 +30,7 @@ func TestEveryKnownNameIsTakenOrTold(t *testing.T) {
 		{"CUBEMASTER_ROOTFS_ARTIFACT_STORE_DIR", "/a", func(c config.Config) string { return c.ArtifactStore.Dir }, "/a", "old name of"},
 		{"CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR", "/w", func(c config.Config) string { return c.TemplateCenter.WorkDir }, "/w", ""},
 		{"CUBEMASTER_ROOTFS_ARTIFACT_DIR", "/w", func(c config.Config) string { return c.TemplateCenter.WorkDir }, "/w", "old name of"},
-		{"CUBE_TEMPLATE_CENTER_LOOP_MOUNT_EXT4_ENABLED", "true", nil, "", "has no effect: images are made without loop devices"},
+		{"CUBE_TEMPLATE_CENTER_LOOP_MOUNT_EXT4_ENABLED", "true", nil, "", "has no effect: images are built without loop devices"},
 		{"CUBEMASTER_LOOP_MOUNT_EXT4_ENABLED", "true", nil, "", "has no effect"},
 		{"CUBE_TEMPLATE_CENTER_MAX_CONCURRENT_BUILDS", "5", func(c config.Config) string { return fmt.Sprint(c.TemplateCenter.MaxConcurrentBuilds) }, "5", ""},
 		{"CUBE_TC_MAX_CONCURRENT_BUILDS", "5", func(c config.Config) string { return fmt.Sprint(c.TemplateCenter.MaxConcurrentBuilds) }, "5", "old name of"},
@@ -63,8 +63,8 @@ func TestEveryKnownNameIsTakenOrTold(t *testing.T) {
 		{"CUBE_MASTER_IMAGE_JOB_RECONCILE_DISABLED", "true", nil, "", "has no effect"},
 		{"CUBE_MASTER_BUILT_STALE_AFTER", "7m", func(c config.Config) string { return c.Master.BuiltStaleAfter.String() }, "7m0s", ""},
 		{"CUBE_AUTO_MIGRATION", "false", func(c config.Config) string { return fmt.Sprint(c.Database.AutoMigrate) }, "false", ""},
-		{"CUBEMASTER_NO_SUCH_THING", "1", nil, "", "is no setting and has no effect"},
-		{"CUBE_MASTER_BUILD_STALE_AFTER", "1", nil, "", "the nearest is CUBE_MASTER_BUILT_STALE_AFTER"},
+		{"CUBEMASTER_NO_SUCH_THING", "1", nil, "", "is not a setting and has no effect"},
+		{"CUBE_MASTER_BUILD_STALE_AFTER", "1", nil, "", "did you mean CUBE_MASTER_BUILT_STALE_AFTER?"},
 	} {
 		l, err := config.Read(config.LoadOptions{Environ: []string{c.name + "=" + c.value}})
 		if err != nil {

@@ -23,8 +23,8 @@ func TestWhatIsNoFileOfRules(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		".": "no regular file", "pipe": "no regular file", "device": "no regular file", "nothing": "no such file",
-		"empty": "it is empty", "blank": "it is empty", "large": "more than 1048576 bytes",
+		".": "not a regular file", "pipe": "not a regular file", "device": "not a regular file", "nothing": "no such file",
+		"empty": "the file is empty", "blank": "the file is empty", "large": "larger than 1048576 bytes",
 	} {
 		if _, err := config.ReadRulesFile(at(name)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)

@@ -22,7 +22,7 @@ func TestSettingsAsPeopleWriteThem(t *testing.T) {
 
 func TestABadURLIsShownWithoutItsPassword(t *testing.T) {
 	for url, want := range map[string]string{
-		"127.0.0.1:8089":     `"127.0.0.1:8089": must be an http:// or https:// URL without user and password, such as http://127.0.0.1:8089`,
+		"127.0.0.1:8089":     `"127.0.0.1:8089": must be an http:// or https:// URL without a username or password, such as http://127.0.0.1:8089`,
 		"http://u:hunter2@h": `"http://u:xxxxx@h"`, "u:hunter2@h:1": `"u:xxxxx@h:1"`, "http://u:hunter2/%@h": `"http://u:xxxxx@h"`,
 	} {
 		l, err := Read(LoadOptions{Environ: []string{"CUBE_MASTER_ADDR=" + url}})

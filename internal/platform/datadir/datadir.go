@@ -73,7 +73,7 @@ func openToOthers(dir string) (bool, error) {
 	}
 	if len(entries) > 0 {
 		if _, err := os.Stat(filepath.Join(dir, secretsName)); err != nil {
-			return true, fmt.Errorf("it holds things that are not ours, and others may read it (mode %04o): choose a directory of its own", info.Mode().Perm())
+			return true, fmt.Errorf("it contains files that are not Paddock's and is accessible to other users (mode %04o): choose a dedicated directory", info.Mode().Perm())
 		}
 	}
 	return true, nil
@@ -118,18 +118,18 @@ func (d *Dir) Lock(role string) (release func() error, err error) {
 	path := filepath.Join(d.Path, role+".lock")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "lock of %s", role)
+		return nil, fault.Wrap(fault.DataDir, err, "lock for %s", role)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		defer func() { _ = f.Close() }() // nothing was written to it
 		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fault.Wrap(fault.DataDir, err, "lock of %s", role)
+			return nil, fault.Wrap(fault.DataDir, err, "lock for %s", role)
 		}
 		return nil, fault.New(fault.DataDirLocked, "%s in %s%s", role, d.Path, owner(path))
 	}
 	// The number helps a person to find the process; the lock is the flock.
 	if err := errors.Join(f.Truncate(0), write(f, strconv.Itoa(os.Getpid())+"\n")); err != nil {
-		return nil, errors.Join(fault.Wrap(fault.DataDir, err, "lock of %s", role), f.Close())
+		return nil, errors.Join(fault.Wrap(fault.DataDir, err, "lock for %s", role), f.Close())
 	}
 	return f.Close, nil
 }
@@ -191,7 +191,7 @@ func (d *Dir) secret(name string, make func() string) (string, error) {
 	}
 	v := strings.TrimSpace(string(b))
 	if v == "" {
-		return "", fmt.Errorf("%s is empty: delete it, and it is made anew", path)
+		return "", fmt.Errorf("%s is empty: delete it to have it regenerated", path)
 	}
 	return v, os.Chmod(path, 0o600)
 }

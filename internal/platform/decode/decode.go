@@ -97,7 +97,7 @@ func fieldError(field, path, problem string) error {
 func ReadBody(body io.ReadCloser, limit int64) ([]byte, error) {
 	b, err := io.ReadAll(http.MaxBytesReader(nil, body, limit))
 	if over, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, fault.New(fault.InvalidInput, "request body is over %d bytes", over.Limit)
+		return nil, fault.New(fault.InvalidInput, "request body is larger than %d bytes", over.Limit)
 	}
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "read the request body")

@@ -57,11 +57,11 @@ func checkSyntax(text []byte) error {
 	err := json.Unmarshal(text, new(struct{})) // only for the message
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		if strings.HasSuffix(syntax.Error(), "after top-level value") {
-			return fault.New(fault.InvalidInput, "request body goes on after its JSON object")
+			return fault.New(fault.InvalidInput, "request body has trailing data after its JSON object")
 		}
-		return fault.Wrap(fault.InvalidInput, err, "request body is not the JSON that this path takes (byte %d)", syntax.Offset)
+		return fault.Wrap(fault.InvalidInput, err, "request body is not valid JSON for this endpoint (byte %d)", syntax.Offset)
 	}
-	return fault.Wrap(fault.InvalidInput, err, "request body is not the JSON that this path takes")
+	return fault.Wrap(fault.InvalidInput, err, "request body is not valid JSON for this endpoint")
 }
 
 // reserve gives the lists and maps in v the capacity that the next value needs.

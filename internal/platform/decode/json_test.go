@@ -57,11 +57,11 @@ func TestErrorsNameTheFieldAndWhatIsExpected(t *testing.T) {
 		`{"small":2147483648}`:             "small must be an integer of at most 32 bits",
 		`{"count":-1}`:                     "count must be an integer from 0 to 4294967295",
 		`{"ratio":1e999}`:                  "ratio must be a number",
-		`{"data":"no base64"}`:             "data must be a string in base64",
+		`{"data":"no base64"}`:             "data must be a base64 string",
 		`{"at":"today"}`:                   "at must be a timestamp",
 		`{"grid":[[],[],[],[]]}`:           "grid has 4 entries, at most 2",
 		`{"gr\u0069d":[[1],[1,2,3,4]]}`:    "grid[1] has 4 entries, at most 3",
-		`{"text":"a",}`:                    "not the JSON that this path takes (byte 13)",
+		`{"text":"a",}`:                    "not valid JSON for this endpoint (byte 13)",
 		`{"pairs":[` + many("{}") + `]}`:   "pairs has too many entries: a request of 900011 bytes may take at most 14697306 bytes",
 		nested(`{"next":`, "{}", "}", 200): "next is nested more than 100 levels deep",
 	} {
@@ -131,14 +131,14 @@ func TestHostileJSONStaysWithinTheBound(t *testing.T) {
 func TestStrictObject(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"a":{"a":[{"a":1},{"a":1e300}]}}`:     "",
-		`{"a":1,"b":2,"\u0041":3}`:              `"a" twice`,
-		`{"a":[{"\ud83d\udc0e":1,"🐎":2}]}`:      "twice",
+		`{"a":1,"b":2,"\u0041":3}`:              `duplicate key "a"`,
+		`{"a":[{"\ud83d\udc0e":1,"🐎":2}]}`:      "duplicate key",
 		`{"a":1e999}`:                           "out of range",
 		`{"a":` + nested("[", "", "]}", 1):      "",
 		`{"a":` + nested("[", "", "]", 4) + "}": "too deeply",
 		"{\"a\":\"\xff\"}":                      "UTF-8",
-		`[]`:                                    "not one JSON object",
-		``:                                      "not one JSON object",
+		`[]`:                                    "not a single JSON object",
+		``:                                      "not a single JSON object",
 	} {
 		err := decode.StrictObject([]byte(body), 4, strings.ToLower)
 		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {

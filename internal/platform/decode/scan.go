@@ -292,7 +292,7 @@ func (s *shape) expected() string {
 	case kindString:
 		return "a string"
 	case kindBytes:
-		return "a string in base64"
+		return "a base64 string"
 	case kindTime:
 		return "a timestamp such as 2026-01-02T15:04:05Z"
 	case kindList:

@@ -13,7 +13,7 @@ import (
 func StrictObject(text []byte, depth int, normalize func(string) string) error {
 	c := &cursor{text: text}
 	if !utf8.Valid(text) || checkSyntax(text) != nil || c.peek() != '{' {
-		return errors.New("it is not one JSON object in UTF-8")
+		return errors.New("not a single JSON object in UTF-8")
 	}
 	return strictValue(c, depth, normalize)
 }
@@ -29,7 +29,7 @@ func strictValue(c *cursor, depth int, normalize func(string) string) error {
 		return nil
 	}
 	if depth == 0 {
-		return errors.New("it is nested too deeply")
+		return errors.New("nested too deeply")
 	}
 	var names []string
 	if first == '{' {
@@ -47,7 +47,7 @@ func strictValue(c *cursor, depth int, normalize func(string) string) error {
 	slices.Sort(names)
 	for i := 1; i < len(names); i++ {
 		if names[i] == names[i-1] {
-			return fmt.Errorf("it has %.64q twice", names[i])
+			return fmt.Errorf("duplicate key %.64q", names[i])
 		}
 	}
 	return nil

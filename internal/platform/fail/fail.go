@@ -60,8 +60,8 @@ func (p plan) known() error {
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		if !slices.Contains(places, name) {
 			errs = append(errs, &fault.Error{
-				Code: fault.BadConfig, Message: fmt.Sprintf("%s: there is no place %q", Variable, name),
-				Remedy: "name one of " + strings.Join(places, ", "),
+				Code: fault.BadConfig, Message: fmt.Sprintf("%s: unknown failpoint %q", Variable, name),
+				Remedy: "use one of " + strings.Join(places, ", "),
 			})
 		}
 	}
@@ -134,7 +134,7 @@ func parse(list string) (plan, error) {
 			n, err = strconv.ParseInt(count, 10, 64)
 		}
 		if name == "" || !slices.Contains([]string{"error", "crash", "hang"}, what) || err != nil || n < 1 {
-			return plan{}, fault.New(fault.BadConfig, "%s: %q: must be place=error, place=crash or place=hang, with an optional @n", Variable, one)
+			return plan{}, fault.New(fault.BadConfig, "%s: %q: must be NAME=error, NAME=crash or NAME=hang, with an optional @n", Variable, one)
 		}
 		all[name] = &place{what: what, after: n - 1, freed: make(chan struct{})}
 	}

@@ -91,7 +91,7 @@ func (d Document) YAML() ([]byte, error) {
 		{Key: "components", Value: yaml.MapSlice{
 			{Key: "schemas", Value: components},
 			{Key: "responses", Value: yaml.MapSlice{{Key: "Refusal", Value: yaml.MapSlice{
-				{Key: "description", Value: "Refused, or failed: the status says how, error.code what."},
+				{Key: "description", Value: "The request was rejected or failed. The status gives the class of the error, and error.code identifies it."},
 				{Key: "content", Value: content("application/json", refusal)},
 			}}}},
 			{Key: "securitySchemes", Value: d.schemes()},
@@ -108,10 +108,10 @@ func (d Document) paths(s *schemas) (yaml.MapSlice, error) {
 	var paths yaml.MapSlice
 	for i, o := range sorted {
 		if i > 0 && sorted[i-1].Path == o.Path && sorted[i-1].Method == o.Method {
-			return nil, fmt.Errorf("%s %s stands twice in the table", o.Method, o.Path)
+			return nil, fmt.Errorf("duplicate route %s %s", o.Method, o.Path)
 		}
 		if _, ok := d.Schemes[o.Security]; !ok && o.Security != "" {
-			return nil, fmt.Errorf("%s %s is guarded by %q, which is no scheme", o.Method, o.Path, o.Security)
+			return nil, fmt.Errorf("%s %s uses unknown security scheme %q", o.Method, o.Path, o.Security)
 		}
 		if i == 0 || sorted[i-1].Path != o.Path {
 			paths = append(paths, yaml.MapItem{Key: o.Path, Value: yaml.MapSlice{}})

@@ -143,15 +143,15 @@ func FromGRPC(err error) error {
 	cause := errors.New(s.Code().String() + ": " + s.Message())
 	switch s.Code() {
 	case codes.Canceled:
-		return fault.Wrap(fault.CallCancelled, context.Canceled, "call of a peer")
+		return fault.Wrap(fault.CallCancelled, context.Canceled, "gRPC call")
 	case codes.DeadlineExceeded:
-		return fault.Wrap(fault.Deadline, context.DeadlineExceeded, "call of a peer")
+		return fault.Wrap(fault.Deadline, context.DeadlineExceeded, "gRPC call")
 	case codes.Unavailable:
-		return fault.Wrap(fault.PeerUnavailable, errors.New(s.Message()), "call of a peer")
+		return fault.Wrap(fault.PeerUnavailable, errors.New(s.Message()), "gRPC call")
 	case codes.Unauthenticated:
-		return fault.Wrap(fault.TokenRejected, cause, "call of a peer")
+		return fault.Wrap(fault.TokenRejected, cause, "gRPC call")
 	}
-	return fault.Wrap(fault.Bug, cause, "call of a peer")
+	return fault.Wrap(fault.Bug, cause, "gRPC call")
 }
 
 // truthful is a refusal that tells what the host holds.

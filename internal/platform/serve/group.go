@@ -92,7 +92,7 @@ func (g group) run(ctx context.Context, services []Named) error {
 	var cause *part
 	select {
 	case cause = <-first:
-		errs = append(errs, fmt.Errorf("%s ended: %w", cause.Name, orClosed(cause.err)))
+		errs = append(errs, fmt.Errorf("%s exited: %w", cause.Name, orClosed(cause.err)))
 	default:
 	}
 	for i := len(parts) - 1; i >= 0; i-- {
@@ -108,13 +108,13 @@ func (g group) run(ctx context.Context, services []Named) error {
 func (g group) start(ctx context.Context, s Named, ended func(*part)) *part {
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p := &part{Named: s, cancel: cancel, done: make(chan struct{})}
-	g.log.DebugContext(ctx, "part starts", slog.String("part", s.Name))
+	g.log.DebugContext(ctx, "starting component", slog.String("part", s.Name))
 	go func() {
 		defer ended(p)
 		defer close(p.done)
 		defer func() {
 			if v := recover(); v != nil {
-				g.log.ErrorContext(ctx, "part panicked", slog.String("part", s.Name), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+				g.log.ErrorContext(ctx, "component panicked", slog.String("part", s.Name), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 				p.err = fault.New(fault.Bug, "panic: %v", v)
 			}
 		}()
@@ -147,18 +147,18 @@ func (g group) halt(ctx context.Context, p *part) error {
 	defer late.Stop()
 	select {
 	case <-late.C:
-		return fault.New(fault.Deadline, "%s did not stop in %s", p.Name, stop)
+		return fault.New(fault.Deadline, "%s did not stop within %s", p.Name, stop)
 	case <-p.done:
 	}
 	if p.err != nil && !errors.Is(p.err, context.Canceled) && !errors.Is(p.err, http.ErrServerClosed) {
-		g.log.WarnContext(ctx, "part stopped badly", slog.String("part", p.Name), logs.Err(p.err))
-		return fmt.Errorf("stop of %s: %w", p.Name, p.err)
+		g.log.WarnContext(ctx, "component stopped with an error", slog.String("part", p.Name), logs.Err(p.err))
+		return fmt.Errorf("stop %s: %w", p.Name, p.err)
 	}
-	g.log.DebugContext(ctx, "part stopped", slog.String("part", p.Name))
+	g.log.DebugContext(ctx, "component stopped", slog.String("part", p.Name))
 	return nil
 }
 
-var errClosed = errors.New("it stopped without being asked")
+var errClosed = errors.New("stopped unexpectedly")
 
 func orClosed(err error) error {
 	if err == nil || errors.Is(err, http.ErrServerClosed) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -65,9 +66,9 @@ func TestGroupEndsWithTheFirst(t *testing.T) {
 		want []string // in the text
 		code *fault.Code
 	}{
-		{"fails", func(context.Context) error { return fault.Wrap(fault.StoreUnavailable, broken, "rows") }, []string{"x ended: rows", "disk on fire"}, fault.StoreUnavailable},
-		{"just returns", func(context.Context) error { return nil }, []string{"x ended: it stopped without being asked"}, fault.Bug},
-		{"panics", func(context.Context) error { panic("ouch") }, []string{"x ended: panic: ouch"}, fault.Bug},
+		{"fails", func(context.Context) error { return fault.Wrap(fault.StoreUnavailable, broken, "rows") }, []string{"x exited: rows", "disk on fire"}, fault.StoreUnavailable},
+		{"just returns", func(context.Context) error { return nil }, []string{"x exited: stopped unexpectedly"}, fault.Bug},
+		{"panics", func(context.Context) error { panic("ouch") }, []string{"x exited: panic: ouch"}, fault.Bug},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := &story{}
@@ -75,12 +76,12 @@ func TestGroupEndsWithTheFirst(t *testing.T) {
 			if err == nil || fault.Of(err) != c.code {
 				t.Fatalf("got %v, want code %s", err, c.code.Name)
 			}
-			for _, w := range append(c.want, "stop of a: a could not flush") {
+			for _, w := range append(c.want, "stop a: a could not flush") {
 				if !strings.Contains(err.Error(), w) {
 					t.Errorf("%q does not say %q", err, w)
 				}
 			}
-			if n := strings.Count(err.Error(), "x"); n != 1 {
+			if n := len(regexp.MustCompile(`\bx\b`).FindAllString(err.Error(), -1)); n != 1 {
 				t.Errorf("%q tells of x %d times", err, n)
 			}
 		})
@@ -114,7 +115,7 @@ func TestGroupWaitsForReadinessWithinABound(t *testing.T) {
 		dead := Named{Name: "a", Service: Func(func(context.Context) error { return errors.New("gone") })}
 		began = time.Now()
 		err = Group(t.Context(), silent, dead, never)
-		if err == nil || !strings.Contains(err.Error(), "a ended: gone") || time.Since(began) != 0 {
+		if err == nil || !strings.Contains(err.Error(), "a exited: gone") || time.Since(began) != 0 {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 	})
@@ -144,7 +145,7 @@ func TestGroupLeavesBehindWhatDoesNotStop(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		err := Group(ctx, silent, s.part("a", nil), stuck)
-		if !errors.Is(err, fault.Deadline) || !strings.Contains(err.Error(), "stuck did not stop in 15s") {
+		if !errors.Is(err, fault.Deadline) || !strings.Contains(err.Error(), "stuck did not stop within 15s") {
 			t.Errorf("got %v", err)
 		}
 		if took := time.Since(began); took != time.Second+partStopTime {

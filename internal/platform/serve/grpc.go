@@ -43,7 +43,7 @@ func NewGRPC(name string, log *slog.Logger, reg prometheus.Registerer, more ...g
 func NewGRPCWith(name string, log *slog.Logger, reg prometheus.Registerer, toStatus func(error) error, more ...grpc.ServerOption) *grpc.Server {
 	c := &calls{log: log, toStatus: toStatus, duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:        "paddock_grpc_request_seconds",
-		Help:        "Duration of gRPC calls by method and code of failure.",
+		Help:        "Duration of gRPC calls by method and error code.",
 		ConstLabels: prometheus.Labels{"face": name},
 		Buckets:     telemetry.Seconds,
 	}, []string{"method", "code"})}

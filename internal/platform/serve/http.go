@@ -37,7 +37,7 @@ func Listen(ctx context.Context, key, addr string) (net.Listener, error) {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fault.Wrap(fault.PortInUse, err, "%s %s", key, addr)
 	case err != nil:
-		return nil, fault.Wrap(fault.BadConfig, err, "%s %q cannot be listened on", key, addr)
+		return nil, fault.Wrap(fault.BadConfig, err, "%s: cannot listen on %q", key, addr)
 	}
 	return l, nil
 }

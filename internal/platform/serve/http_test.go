@@ -305,14 +305,14 @@ func TestAnIllFormedRequestIDIsReplaced(t *testing.T) {
 
 func TestReadJSON(t *testing.T) {
 	for name, c := range map[string]struct{ body, want string }{
-		"good":       {`{"a":1}`, ""},
-		"blank tail": {"{\"a\":1}\n ", ""},
-		"empty":      {"", "is empty"},
-		"no JSON":    {"a=1", "is not the JSON"},
-		"wrong kind": {`{"a":"x"}`, "a must be an integer"},
-		"goes on":    {`{"a":1}{}`, "goes on"},
-		"too large":  {`{"a":1,"b":"` + strings.Repeat("x", 100) + `"}`, "is over 64 bytes"},
-		"large tail": {`{"a":1}` + strings.Repeat(" ", 100), "is over 64 bytes"},
+		"good":          {`{"a":1}`, ""},
+		"blank tail":    {"{\"a\":1}\n ", ""},
+		"empty":         {"", "is empty"},
+		"no JSON":       {"a=1", "is not valid JSON"},
+		"wrong kind":    {`{"a":"x"}`, "a must be an integer"},
+		"trailing data": {`{"a":1}{}`, "trailing data"},
+		"too large":     {`{"a":1,"b":"` + strings.Repeat("x", 100) + `"}`, "is larger than 64 bytes"},
+		"large tail":    {`{"a":1}` + strings.Repeat(" ", 100), "is larger than 64 bytes"},
 	} {
 		var v struct{ A int }
 		err := ReadJSON(httptest.NewRequest("POST", "/", strings.NewReader(c.body)), 64, &v)

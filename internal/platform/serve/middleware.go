@@ -89,10 +89,10 @@ func refuse(rec *recorder, r *http.Request, h http.Handler) {
 	said := &answer{header: rec.Header()}
 	h.ServeHTTP(said, r)
 	if said.status == http.StatusMethodNotAllowed {
-		writeError(rec, r, fault.New(fault.InvalidInput, "%s takes %s, not %s", fault.Clip(r.URL.Path, maxEcho), rec.Header().Get("Allow"), fault.Clip(r.Method, maxEcho)), said.status)
+		writeError(rec, r, fault.New(fault.InvalidInput, "%s allows %s, not %s", fault.Clip(r.URL.Path, maxEcho), rec.Header().Get("Allow"), fault.Clip(r.Method, maxEcho)), said.status)
 		return
 	}
-	WriteError(rec, r, &fault.Error{Code: fault.NoSuchThing, Message: "no such path: " + fault.Clip(r.Method+" "+r.URL.Path, maxEcho), Remedy: "check the address: is it that of the right role?"})
+	WriteError(rec, r, &fault.Error{Code: fault.NoSuchThing, Message: "no such path: " + fault.Clip(r.Method+" "+r.URL.Path, maxEcho), Remedy: "check the path, and that the address belongs to the right role"})
 }
 
 // answer keeps the status of a handler whose body is not wanted.

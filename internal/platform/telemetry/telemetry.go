@@ -33,7 +33,7 @@ var Seconds = prometheus.ExponentialBuckets(0.0005, 4, 10)
 // does not answer, to log instead of to standard error.
 func LogErrors(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
-		log.Warn("traces are lost", slog.String("error", err.Error()))
+		log.Warn("failed to export traces", slog.String("error", err.Error()))
 	}))
 }
 
@@ -58,7 +58,7 @@ func Setup(ctx context.Context, c config.Telemetry, service string) (shutdown fu
 		bound, cancel := context.WithTimeout(ctx, flushTime)
 		defer cancel()
 		if err := provider.Shutdown(bound); err != nil {
-			return fault.Wrap(fault.PeerUnavailable, err, "collector of telemetry.otlp_endpoint")
+			return fault.Wrap(fault.PeerUnavailable, err, "collector at telemetry.otlp_endpoint")
 		}
 		return nil
 	}, nil

@@ -79,7 +79,7 @@ func TestACollectorThatIsAwayIsSaid(t *testing.T) {
 	var out strings.Builder
 	telemetry.LogErrors(slog.New(slog.NewTextHandler(&out, nil)))
 	otel.Handle(errors.New("no route"))
-	if !strings.Contains(out.String(), "traces are lost") || !strings.Contains(out.String(), "no route") {
+	if !strings.Contains(out.String(), "failed to export traces") || !strings.Contains(out.String(), "no route") {
 		t.Errorf("logged %q", out.String())
 	}
 	if _, err := telemetry.Setup(t.Context(), config.Telemetry{OTLPEndpoint: "http://a b", SampleRatio: 1}, "x"); err != nil && !errors.Is(err, fault.BadConfig) {

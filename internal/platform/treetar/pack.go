@@ -214,7 +214,7 @@ func (p *packer) addFile(h *tar.Header, info fs.FileInfo, at inode, several bool
 		p.links[at] = h.Name
 	}
 	if _, err := io.CopyN(p.out, f, h.Size); errors.Is(err, io.EOF) {
-		return fault.New(fault.StateConflict, "file %q became shorter while it was read", h.Name)
+		return fault.New(fault.StateConflict, "file %q was truncated while it was being read", h.Name)
 	} else if err != nil {
 		return fmt.Errorf("file %q: %w", h.Name, err)
 	}

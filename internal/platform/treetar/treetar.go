@@ -53,14 +53,14 @@ func cleanName(name string) (string, error) {
 	case name[0] == '/':
 		return "", fault.New(fault.ArchiveRefused, "entry %q: the name is absolute", name)
 	case strings.ContainsRune(name, 0):
-		return "", fault.New(fault.ArchiveRefused, "entry %q: the name holds a zero byte", name)
+		return "", fault.New(fault.ArchiveRefused, "entry %q: the name contains a NUL byte", name)
 	}
 	var parts []string
 	for part := range strings.SplitSeq(name, "/") {
 		switch part {
 		case "", ".":
 		case "..":
-			return "", fault.New(fault.ArchiveRefused, "entry %q: the name climbs out", name)
+			return "", fault.New(fault.ArchiveRefused, "entry %q: the name escapes the target directory", name)
 		default:
 			parts = append(parts, part)
 		}

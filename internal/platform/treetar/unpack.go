@@ -106,7 +106,7 @@ func (r *reader) Read(p []byte) (int, error) {
 }
 
 func (r *reader) blame(err error) error {
-	return fault.Wrap(fault.ArchiveRefused, err, "the archive cannot be read to its end")
+	return fault.Wrap(fault.ArchiveRefused, err, "the archive is truncated or corrupt")
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
@@ -124,7 +124,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return u.dir(name, h)
 	}
 	if name == "." {
-		return fault.New(fault.ArchiveRefused, "entry %q: only a directory can be the tree itself", h.Name)
+		return fault.New(fault.ArchiveRefused, "entry %q: the archive's root must be a directory", h.Name)
 	}
 	if err := u.parents(name); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	default:
 		format, ok := nodes[h.Typeflag]
 		if !ok || !u.o.Attributes {
-			return fault.New(fault.ArchiveRefused, "entry %q: a device, a pipe, or of an unknown kind", name)
+			return fault.New(fault.ArchiveRefused, "entry %q: devices, pipes and unknown file types are not supported", name)
 		}
 		err = u.node(name, format, h)
 	}
@@ -189,7 +189,7 @@ func (u *unpacker) attribute(f *os.File, h *tar.Header) error {
 func explain(name string, err error) error {
 	var p *fs.PathError
 	if errors.As(err, &p) && p.Err != nil && p.Err.Error() == "path escapes from parent" { // os has no name for it
-		return fault.New(fault.ArchiveRefused, "entry %q: a symbolic link on its way leads out", name)
+		return fault.New(fault.ArchiveRefused, "entry %q: a symbolic link in its path escapes the target directory", name)
 	}
 	if err != nil {
 		return fmt.Errorf("entry %q: %w", name, err)
@@ -228,7 +228,7 @@ func (u *unpacker) mkdir(dir string) (made bool, err error) {
 	case err != nil:
 		return false, err
 	case !info.IsDir():
-		return false, fault.New(fault.ArchiveRefused, "entry %q: a file is where a directory must be", dir)
+		return false, fault.New(fault.ArchiveRefused, "entry %q: exists and is not a directory", dir)
 	}
 	return false, nil
 }
@@ -262,7 +262,7 @@ func (u *unpacker) clear(name string) error {
 		err = u.root.Remove(name)
 	}
 	if err != nil && info != nil && info.IsDir() {
-		return fault.New(fault.ArchiveRefused, "entry %q: a directory that is not empty is in its place", name)
+		return fault.New(fault.ArchiveRefused, "entry %q: would replace a non-empty directory", name)
 	}
 	delete(u.dirs, name)
 	return err
@@ -321,7 +321,7 @@ func (u *unpacker) newFile(name string, h *tar.Header, content io.Reader) error 
 
 func (u *unpacker) symlink(name string, h *tar.Header) error {
 	if h.Linkname == "" || len(h.Linkname) > longestName {
-		return fault.New(fault.ArchiveRefused, "entry %q: the link leads nowhere, or its text is too long", name)
+		return fault.New(fault.ArchiveRefused, "entry %q: the link target is empty or too long", name)
 	}
 	if err := u.clear(name); err != nil {
 		return err
@@ -339,7 +339,7 @@ func (u *unpacker) hardLink(name string, h *tar.Header) error {
 	}
 	switch info, err := u.root.Lstat(target); {
 	case errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() || target == name:
-		return fault.New(fault.ArchiveRefused, "entry %q: a hard link to %q, which is no file of the tree", name, target)
+		return fault.New(fault.ArchiveRefused, "entry %q: hard link target %q is not a file in the tree", name, target)
 	case err != nil:
 		return err
 	}

@@ -100,7 +100,7 @@ func (r *reader) verdict(err error) error {
 		return io.EOF
 	}
 	if errors.Is(err, io.EOF) {
-		err = errors.New("its bytes are of another digest, or cut short")
+		err = errors.New("digest mismatch or truncated file")
 	}
 	err = fault.Wrap(fault.LayerDamaged, err, "layer %s in the cache", k.digest())
 	return errors.Join(err, r.cache.throwOut(r.pin))
@@ -113,7 +113,7 @@ func (c *Cache) throwOut(p *pin) error {
 		delete(c.pins, p.hex)
 	}
 	c.mu.Unlock()
-	c.log.Warn("threw out a damaged layer", "digest", p.digest())
+	c.log.Warn("evicted a corrupt layer", "digest", p.digest())
 	return removeIfIn(p.file, c.blob(p.hex))
 }
 

@@ -78,7 +78,7 @@ func (k key) digest() string { return "sha256:" + k.hex }
 // removed, and so are layers over the quota. Refusals: fault.DataDir.
 func Open(o Options) (*Cache, error) {
 	if o.Dir == "" {
-		return nil, fault.New(fault.DataDir, "layer cache: no directory is named")
+		return nil, fault.New(fault.DataDir, "layer cache: no directory is configured")
 	}
 	c := &Cache{
 		dir: o.Dir, quota: o.Quota, log: o.Log,
@@ -132,7 +132,7 @@ func (c *Cache) Get(ctx context.Context, digest string, size int64, fetch Fetch)
 func keyOf(digest string, size int64) (key, error) {
 	sum, ok := strings.CutPrefix(digest, "sha256:")
 	if !ok || !isHex(sum) || size < 0 {
-		return key{}, fault.New(fault.ImageInvalid, "layer %.200q of %d bytes: no sha256 digest, or no size", digest, size)
+		return key{}, fault.New(fault.ImageInvalid, "layer %.200q of %d bytes: invalid sha256 digest or size", digest, size)
 	}
 	return key{sum, size}, nil
 }
@@ -165,7 +165,7 @@ func (c *Cache) flushSometimes() {
 		return
 	}
 	if err := c.flush(); err != nil {
-		c.log.Warn("last uses of layers were not recorded", "error", err)
+		c.log.Warn("failed to record layer access times", "error", err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 )
 
@@ -37,7 +38,8 @@ func (c *Cache) bring(ctx context.Context, k key, fetch Fetch) (*os.File, error)
 // claim returns the layer if it is there, else an empty file to write it to,
 // which is locked: when another process fetches the layer it waits for that.
 func (c *Cache) claim(ctx context.Context, k key) (part, have *os.File, err error) {
-	for wait := pollFirst; ; wait = min(2*wait, pollMost) {
+	poll := backoff.New(pollFirst, pollMost)
+	for {
 		if have, err := c.have(ctx, k); have != nil || err != nil {
 			return nil, have, err
 		}
@@ -57,8 +59,8 @@ func (c *Cache) claim(ctx context.Context, k key) (part, have *os.File, err erro
 		if err == nil && got {
 			return part, nil, c.restart(part)
 		}
-		if err = errors.Join(err, part.Close()); err == nil {
-			err = pause(ctx, wait)
+		if err = errors.Join(err, part.Close()); err == nil && poll.Wait(ctx) != nil {
+			err = context.Cause(ctx)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -111,7 +113,7 @@ func (c *Cache) keep(ctx context.Context, f *os.File, k key) (bool, error) {
 	if _, err := io.Copy(h, io.NewSectionReader(f, 0, info.Size())); err == nil && hex.EncodeToString(h.Sum(nil)) == k.hex {
 		return false, fault.New(fault.LayerDigest, "layer %s has %d bytes, its manifest says %d", k.digest(), info.Size(), k.size)
 	}
-	c.log.Warn("threw out a damaged layer", "digest", k.digest())
+	c.log.Warn("evicted a corrupt layer", "digest", k.digest())
 	return false, removeIfIn(f, c.blob(k.hex))
 }
 
@@ -165,7 +167,7 @@ type writer struct {
 
 func (w *writer) Write(p []byte) (int, error) {
 	if w.err == nil && int64(len(p)) > w.key.size-w.at {
-		w.err = fault.New(fault.LayerDigest, "layer %s is larger than the %d bytes that its manifest says", w.key.digest(), w.key.size)
+		w.err = fault.New(fault.LayerDigest, "layer %s is larger than the %d bytes in its manifest", w.key.digest(), w.key.size)
 	}
 	if w.err == nil {
 		w.err = fail.Point("blobcache.write")
@@ -190,7 +192,7 @@ func (w *writer) verdict() error {
 	case w.at != w.key.size:
 		return fault.New(fault.LayerDigest, "layer %s ends after %d bytes, its manifest says %d", w.key.digest(), w.at, w.key.size)
 	case sum != w.key.hex:
-		return fault.New(fault.LayerDigest, "layer %s: its bytes have sha256:%s", w.key.digest(), sum)
+		return fault.New(fault.LayerDigest, "layer %s: digest mismatch: got sha256:%s", w.key.digest(), sum)
 	}
 	return nil
 }

@@ -204,6 +204,6 @@ func (c *Cache) sweepOne(path string) error {
 	if free, err := tryLock(f, unix.LOCK_EX); err != nil || !free {
 		return err
 	}
-	c.log.Info("removed a layer that was half written", "bytes_of", filepath.Base(path))
+	c.log.Info("removed a partially written layer", "bytes_of", filepath.Base(path))
 	return removeIfIn(f, path)
 }

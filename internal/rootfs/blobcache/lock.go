@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const (
@@ -19,13 +21,14 @@ const (
 // belongs to the open file: two of one process exclude each other too, and the
 // system frees it when the process dies.
 func lock(ctx context.Context, f *os.File, how int) error {
-	for wait := pollFirst; ; wait = min(2*wait, pollMost) {
+	poll := backoff.New(pollFirst, pollMost)
+	for {
 		got, err := tryLock(f, how)
 		if got || err != nil {
 			return err
 		}
-		if err := pause(ctx, wait); err != nil {
-			return err
+		if poll.Wait(ctx) != nil {
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -41,17 +44,6 @@ func tryLock(f *os.File, how int) (bool, error) {
 		case !errors.Is(err, unix.EINTR):
 			return false, &os.PathError{Op: "flock", Path: f.Name(), Err: err}
 		}
-	}
-}
-
-func pause(ctx context.Context, wait time.Duration) error {
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-t.C:
-		return nil
 	}
 }
 

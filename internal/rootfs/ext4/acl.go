@@ -14,7 +14,7 @@ const (
 	aclNoID     = 0xFFFFFFFF
 )
 
-var errACL = errors.New("not a POSIX ACL that the kernel would take")
+var errACL = errors.New("not a valid POSIX ACL")
 
 // storeACL turns the form of getxattr into the form on disk. For an access ACL
 // it also returns the mode that setting it leaves; one that says no more than

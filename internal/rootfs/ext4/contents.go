@@ -42,7 +42,7 @@ func (c *Contents) Reader() io.Reader { return io.NewSectionReader(c, 0, c.s.Siz
 // ReadAt is io.ReaderAt. Holes read as zeros.
 func (c *Contents) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
-		return 0, fault.New(fault.InvalidInput, "a read before the start of a file")
+		return 0, fault.New(fault.InvalidInput, "read at a negative offset")
 	}
 	done := 0
 	for done < len(p) && off < c.s.Size {
@@ -126,9 +126,9 @@ func parseExtentNode(s Stat, b []byte, above int) (extentHeader, error) {
 	limit := int(le.Uint16(b[4:]))
 	switch {
 	case le.Uint16(b) != extentMagic:
-		return h, damaged("inode %d: no extent header where one must be", s.Inode)
+		return h, damaged("inode %d: missing extent header", s.Inode)
 	case h.entries > limit || extentLen*(limit+1) > len(b):
-		return h, damaged("inode %d: an extent node of %d entries", s.Inode, h.entries)
+		return h, damaged("inode %d: extent node has an invalid entry count %d", s.Inode, h.entries)
 	case above < 0 && h.depth > maxExtentDepth || above >= 0 && (h.depth != above-1 || h.entries == 0):
 		return h, damaged("inode %d: its extent tree has the wrong depth", s.Inode)
 	}
@@ -145,7 +145,7 @@ func (im *Image) parseExtent(s Stat, b []byte) (m mapping, zero bool, err error)
 		m.n, zero = m.n-unwritten, true
 	}
 	if m.n == 0 || !im.inside(m.phys, m.n) {
-		return m, zero, damaged("inode %d: an extent of %d blocks at %d", s.Inode, m.n, m.phys)
+		return m, zero, damaged("inode %d: invalid extent of %d blocks at %d", s.Inode, m.n, m.phys)
 	}
 	return m, zero, nil
 }
@@ -159,7 +159,7 @@ func (im *Image) readExtentBlock(s Stat, blk int64, b []byte) error {
 	}
 	limit := int(le.Uint16(b[4:]))
 	if extentLen*(limit+1)+4 > blockSize {
-		return damaged("inode %d: an extent node of %d entries", s.Inode, limit)
+		return damaged("inode %d: extent node has an invalid entry count %d", s.Inode, limit)
 	}
 	if sum, at := extentSum(inodeSeed(im.seed, s.Inode, s.gen), b, limit); sum != le.Uint32(b[at:]) {
 		return damaged("inode %d: an extent node has a wrong checksum", s.Inode)
@@ -200,7 +200,7 @@ func (im *Image) eachExtent(s Stat, node func(blk int64) error, fn func(m mappin
 					return err
 				}
 				if m.lblk < next {
-					return damaged("inode %d: its extents overlap or go backwards", s.Inode)
+					return damaged("inode %d: its extents overlap or are out of order", s.Inode)
 				}
 				next = m.lblk + m.n
 				if err := fn(m, zero); err != nil {
@@ -210,7 +210,7 @@ func (im *Image) eachExtent(s Stat, node func(blk int64) error, fn func(m mappin
 			}
 			lblk, blk := parseIndex(e)
 			if lblk < next || budget == 0 {
-				return damaged("inode %d: its extents overlap or go backwards", s.Inode)
+				return damaged("inode %d: its extents overlap or are out of order", s.Inode)
 			}
 			budget--
 			if err := node(blk); err != nil {
@@ -221,7 +221,7 @@ func (im *Image) eachExtent(s Stat, node func(blk int64) error, fn func(m mappin
 				return err
 			}
 			if int64(le.Uint32(child[extentLen:])) != lblk {
-				return damaged("inode %d: an extent node does not begin where its index says", s.Inode)
+				return damaged("inode %d: an extent node does not start at the block in its index", s.Inode)
 			}
 			if err := visit(child, h.depth); err != nil {
 				return err

@@ -120,8 +120,8 @@ func TestRepeatedDirectoryBlock(t *testing.T) {
 	s, err = im.Stat(s.Inode)
 	must(t, err)
 	none := func(ext4.Dirent) error { return nil }
-	refused(t, im.ReadDir(s, none), fault.Ext4Damaged, "another place")
-	refused(t, im.Walk(t.Context(), func(string, ext4.Stat) error { return nil }), fault.Ext4Damaged, "another place")
+	refused(t, im.ReadDir(s, none), fault.Ext4Damaged, "referenced more than once")
+	refused(t, im.Walk(t.Context(), func(string, ext4.Stat) error { return nil }), fault.Ext4Damaged, "referenced more than once")
 	_, err = ext4.VerifyUnchecked(t.Context(), im)
 	refused(t, err, fault.Ext4Damaged, "two owners")
 }

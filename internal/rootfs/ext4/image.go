@@ -83,7 +83,7 @@ func Open(r io.ReaderAt, size int64) (*Image, error) {
 	ro, incompat := le.Uint32(b[0x64:]), le.Uint32(b[0x60:])
 	im.info.Features = featureList(le.Uint32(b[0x5C:]), incompat, ro)
 	if incompat&^readable != 0 || ro&0x200 != 0 || incompat&incompatExtents == 0 {
-		return nil, unsupported("an image with the features %s", strings.Join(im.info.Features, " "))
+		return nil, unsupported("unsupported feature set %s", strings.Join(im.info.Features, " "))
 	}
 	if im.csum = ro&roMetadataCsum != 0; im.csum && le.Uint32(b[0x3FC:]) != crc(^uint32(0), b[:0x3FC]) {
 		return nil, damaged("superblock: wrong checksum")
@@ -133,19 +133,19 @@ func (im *Image) readSuper(b []byte) error {
 	n.Label = strings.TrimRight(string(b[0x78:0x88]), "\x00")
 	n.Made = time.Unix(int64(le.Uint32(b[0x108:]))|int64(b[0x276])<<32, 0).UTC()
 	if le.Uint32(b[0x18:]) != 2 {
-		return unsupported("an image with blocks of another size than 4096 bytes")
+		return unsupported("the block size is not 4096 bytes")
 	}
 	switch {
 	case blocks == 0 || blocks > uint64(n.Size/blockSize):
 		return damaged("superblock: %d blocks in a file of %d bytes", blocks, n.Size)
 	case free > blocks || n.FreeInodes > n.Inodes:
-		return damaged("superblock: more is free than there is")
+		return damaged("superblock: free counts exceed the totals")
 	case n.GroupBlocks < 8 || n.GroupBlocks > maxGroupBits || n.GroupBlocks%8 != 0 || le.Uint32(b[0x14:]) != 0:
-		return damaged("superblock: groups of %d blocks", n.GroupBlocks)
+		return damaged("superblock: invalid group size of %d blocks", n.GroupBlocks)
 	case im.iSize != 128 && (im.iSize < inodeSize || im.iSize > blockSize || im.iSize&(im.iSize-1) != 0):
-		return damaged("superblock: inodes of %d bytes", im.iSize)
+		return damaged("superblock: invalid inode size of %d bytes", im.iSize)
 	case im.perG < 1 || im.perG > maxGroupBits || im.perG%8 != 0:
-		return damaged("superblock: groups of %d inodes", im.perG)
+		return damaged("superblock: invalid group size of %d inodes", im.perG)
 	}
 	n.Blocks, n.FreeBlocks = int64(blocks), int64(free)
 	n.Groups = (n.Blocks + n.GroupBlocks - 1) / n.GroupBlocks
@@ -158,10 +158,10 @@ func (im *Image) readSuper(b []byte) error {
 func (im *Image) readGroups() error {
 	size := im.descSize()
 	if size < 32 || size > superSize || size&(size-1) != 0 || im.wide && size < descSize {
-		return damaged("superblock: descriptors of %d bytes", size)
+		return damaged("superblock: invalid descriptor size of %d bytes", size)
 	}
 	if (im.info.Groups*size+blockSize-1)/blockSize >= im.info.Blocks {
-		return damaged("superblock: more groups than the image has room for")
+		return damaged("superblock: too many groups for the image size")
 	}
 	im.groups = make([]group, 0, min(im.info.Groups, 4096))
 	b := make([]byte, blockSize)
@@ -181,7 +181,7 @@ func (im *Image) readGroups() error {
 		}
 		table := (im.perG*im.iSize + blockSize - 1) / blockSize
 		if !im.inside(grp.blockMap, 1) || !im.inside(grp.inodeMap, 1) || !im.inside(grp.table, table) {
-			return damaged("group %d: its tables lie outside of the image", g)
+			return damaged("group %d: its tables are outside the image", g)
 		}
 		im.groups = append(im.groups, grp)
 	}
@@ -235,7 +235,7 @@ func (im *Image) inside(blk, n int64) bool {
 
 func (im *Image) readBlock(blk int64, b []byte) error {
 	if !im.inside(blk, 1) {
-		return damaged("block %d lies outside of the image", blk)
+		return damaged("block %d is outside the image", blk)
 	}
 	return readFull(im.r, b[:blockSize], blk*blockSize)
 }

@@ -130,7 +130,7 @@ func (w *Writer) planDirs(l *layout, at int64) (int64, error) {
 		}
 		s := t.shape(dir, &w.seed, &work)
 		if s.levels > maxDirLevels {
-			return 0, fault.New(fault.ImageUnfit, "%s has more names than an ext4 directory can hold", t.path(Node(i)))
+			return 0, fault.New(fault.ImageUnfit, "%s has more entries than an ext4 directory can hold", t.path(Node(i)))
 		}
 		if s.levels >= largeDirLevels {
 			l.features.incompat |= incompatLargeDir

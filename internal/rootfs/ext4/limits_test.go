@@ -150,7 +150,7 @@ func TestBoundedMemory(t *testing.T) {
 				break
 			}
 		}
-		if refused(t, err, fault.TooMuchMetadata, "take more than"); t.Failed() {
+		if refused(t, err, fault.TooMuchMetadata, "exceed"); t.Failed() {
 			t.Fatal(what)
 		}
 	}

@@ -32,13 +32,13 @@ func (im *Image) ReadDir(dir Stat, fn func(Dirent) error) error {
 // is bounded by what is stored, however large it claims to be.
 func (im *Image) readDir(dir Stat, seen blockSet, fn func(b []byte, first bool) error) error {
 	if !dir.IsDir() {
-		return fault.New(fault.InvalidInput, "inode %d is no directory", dir.Inode)
+		return fault.New(fault.InvalidInput, "inode %d is not a directory", dir.Inode)
 	}
 	if dir.flags&flagExtents == 0 {
 		return unsupported("inode %d: a directory without extents", dir.Inode)
 	}
 	if dir.Size == 0 || dir.Size%blockSize != 0 || dir.Size/blockSize > im.info.Blocks {
-		return damaged("inode %d: a directory of %d bytes", dir.Inode, dir.Size)
+		return damaged("inode %d: invalid directory size of %d bytes", dir.Inode, dir.Size)
 	}
 	b := make([]byte, blockSize)
 	var m mapping
@@ -54,7 +54,7 @@ func (im *Image) readDir(dir Stat, seen blockSet, fn func(b []byte, first bool) 
 		}
 		blk := m.phys + lblk - m.lblk
 		if seen.add(blk, 1) >= 0 {
-			return damaged("inode %d: a block of names that belongs to another place too", dir.Inode)
+			return damaged("inode %d: a directory block is referenced more than once", dir.Inode)
 		}
 		if err := im.readBlock(blk, b); err != nil {
 			return err
@@ -91,7 +91,7 @@ func (im *Image) checkDirBlock(dir Stat, lblk int64, b []byte) error {
 	if at := indexAt(dir, lblk, b); at > 0 {
 		limit, count := int(le.Uint16(b[at:])), int(le.Uint16(b[at+2:]))
 		if count > limit || at+limit*8+8 > blockSize {
-			return damaged("inode %d: an index of %d entries", dir.Inode, count)
+			return damaged("inode %d: directory index has an invalid entry count %d", dir.Inode, count)
 		}
 		if indexSum(seed, b, at) != le.Uint32(b[at+limit*8+4:]) {
 			return damaged("inode %d: an index block has a wrong checksum", dir.Inode)
@@ -100,7 +100,7 @@ func (im *Image) checkDirBlock(dir Stat, lblk int64, b []byte) error {
 	}
 	t := b[blockSize-dirTailLen:]
 	if le.Uint32(t) != 0 || le.Uint16(t[4:]) != dirTailLen || t[6] != 0 || t[7] != 0xDE {
-		return damaged("inode %d: a directory block without its tail", dir.Inode)
+		return damaged("inode %d: a directory block has no checksum tail", dir.Inode)
 	}
 	if crc(seed, b[:blockSize-dirTailLen]) != le.Uint32(t[8:]) {
 		return damaged("inode %d: a directory block has a wrong checksum", dir.Inode)
@@ -112,11 +112,11 @@ func (im *Image) checkDirBlock(dir Stat, lblk int64, b []byte) error {
 func eachName(dir Stat, b []byte, first bool, fn func(Dirent) error) error {
 	for at, i := 0, 0; at < blockSize; i++ {
 		if blockSize-at < 8 {
-			return damaged("inode %d: a directory entry leaves its block", dir.Inode)
+			return damaged("inode %d: a directory entry overruns its block", dir.Inode)
 		}
 		ino, size, n := le.Uint32(b[at:]), int(le.Uint16(b[at+4:])), int(b[at+6])
 		if size < 8 || size%4 != 0 || size > blockSize-at || 8+n > size {
-			return damaged("inode %d: a directory entry of %d bytes", dir.Inode, size)
+			return damaged("inode %d: invalid directory entry size of %d bytes", dir.Inode, size)
 		}
 		name, kind := string(b[at+8:at+8+n]), b[at+7]
 		at += size
@@ -130,7 +130,7 @@ func eachName(dir Stat, b []byte, first bool, fn func(Dirent) error) error {
 			continue
 		}
 		if n == 0 || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
-			return damaged("inode %d: a directory holds the name %.200q", dir.Inode, name)
+			return damaged("inode %d: invalid directory entry name %.200q", dir.Inode, name)
 		}
 		if err := fn(Dirent{name, ino, kind}); err != nil {
 			return err
@@ -156,12 +156,12 @@ func (im *Image) Walk(ctx context.Context, fn func(path string, s Stat) error) e
 		return err
 	}
 	if !root.IsDir() {
-		return damaged("the root is no directory")
+		return damaged("the root is not a directory")
 	}
 	seen, blocks := blockSet{}, blockSet{} // seen are inodes of directories
 	list := func(path string, dir Stat) (level, error) {
 		if seen.add(int64(dir.Inode), 1) >= 0 {
-			return level{}, damaged("%.200q: a directory with two names", path)
+			return level{}, damaged("%.200q: a directory is linked more than once", path)
 		}
 		l := level{path: path}
 		err := im.readDir(dir, blocks, func(b []byte, first bool) error {

@@ -28,7 +28,7 @@ func (im *Image) Xattrs(s Stat) ([]Xattr, error) {
 	slices.SortFunc(out, func(a, b Xattr) int { return cmp.Compare(a.Name, b.Name) })
 	for i := 1; i < len(out); i++ {
 		if out[i].Name == out[i-1].Name {
-			return nil, damaged("inode %d: xattr %.200q is there twice", s.Inode, out[i].Name)
+			return nil, damaged("inode %d: duplicate xattr %.200q", s.Inode, out[i].Name)
 		}
 	}
 	return out, nil
@@ -65,16 +65,16 @@ func eachXattr(s Stat, b, values []byte, fn func(rawXattr) error) error {
 			n = (16 + int(b[0]) + 3) &^ 3
 		}
 		if n == 0 || n > len(b) {
-			return damaged("inode %d: an xattr entry leaves its place", s.Inode)
+			return damaged("inode %d: an xattr entry is out of bounds", s.Inode)
 		}
 		x := rawXattr{index: b[1], name: string(b[16 : 16+int(b[0])]), inode: le.Uint32(b[4:]), size: le.Uint32(b[8:])}
 		if x.size > maxXattrValue {
-			return damaged("inode %d: an xattr of %d bytes", s.Inode, x.size)
+			return damaged("inode %d: invalid xattr size of %d bytes", s.Inode, x.size)
 		}
 		if x.inode == 0 {
 			at := int(le.Uint16(b[2:]))
 			if at > len(values) || int(x.size) > len(values)-at {
-				return damaged("inode %d: an xattr value leaves its place", s.Inode)
+				return damaged("inode %d: an xattr value is out of bounds", s.Inode)
 			}
 			x.value = values[at : at+int(x.size)]
 		}
@@ -84,7 +84,7 @@ func eachXattr(s Stat, b, values []byte, fn func(rawXattr) error) error {
 		b = b[n:]
 	}
 	if len(b) < 4 {
-		return damaged("inode %d: xattr entries without an end", s.Inode)
+		return damaged("inode %d: the xattr list is not terminated", s.Inode)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (im *Image) parseXattrs(s Stat, b, values []byte, left *int, out *[]Xattr) 
 			*out = append(*out, Xattr{p.name + x.name, value})
 			return nil
 		}
-		return damaged("inode %d: an xattr of the unknown class %d", s.Inode, x.index)
+		return damaged("inode %d: unknown xattr name index %d", s.Inode, x.index)
 	})
 }
 

@@ -76,30 +76,30 @@ func TestRefusedEntries(t *testing.T) {
 		"dot":               {".", reg, fault.InvalidInput, `"."`},
 		"dots":              {"..", reg, fault.InvalidInput, `".."`},
 		"slash":             {"a/b", reg, fault.InvalidInput, `"a/b"`},
-		"zero byte":         {"a\x00", reg, fault.InvalidInput, `a\x00`},
+		"NUL byte":          {"a\x00", reg, fault.InvalidInput, `a\x00`},
 		"long name":         {strings.Repeat("n", 256), reg, fault.ImageUnfit, "255 bytes"},
-		"no type":           {"x", ext4.Meta{Mode: 0o644}, fault.InvalidInput, "no file type"},
-		"whiteout type":     {"x", ext4.Meta{Mode: 0o160000}, fault.InvalidInput, "no file type"},
+		"no type":           {"x", ext4.Meta{Mode: 0o644}, fault.InvalidInput, "no valid file type"},
+		"whiteout type":     {"x", ext4.Meta{Mode: 0o160000}, fault.InvalidInput, "no valid file type"},
 		"mode bits":         {"x", ext4.Meta{Mode: 0o1100644}, fault.InvalidInput, "bits"},
 		"major":             {"x", ext4.Meta{Mode: 0o020600, Major: 4096}, fault.ImageUnfit, "4096:0"},
 		"minor":             {"x", ext4.Meta{Mode: 0o060600, Minor: 1 << 20}, fault.ImageUnfit, "0:1048576"},
 		"device on a file":  {"x", ext4.Meta{Mode: 0o100600, Minor: 1}, fault.InvalidInput, "another type"},
 		"target on a file":  {"x", ext4.Meta{Mode: 0o100600, Target: "t"}, fault.InvalidInput, "another type"},
 		"no target":         {"x", ext4.Meta{Mode: 0o120777}, fault.InvalidInput, "empty"},
-		"zero in target":    {"x", ext4.Meta{Mode: 0o120777, Target: "a\x00b"}, fault.InvalidInput, "zero byte"},
+		"zero in target":    {"x", ext4.Meta{Mode: 0o120777, Target: "a\x00b"}, fault.InvalidInput, "NUL byte"},
 		"long target":       {"x", ext4.Meta{Mode: 0o120777, Target: strings.Repeat("t", 4096)}, fault.ImageUnfit, "4095"},
 		"lost+found a file": {"lost+found", reg, fault.ImageUnfit, "directory"},
 		"unknown namespace": {"x", withAttrs(0o100644, attr("foo.bar", "")), fault.ImageUnfit, "foo.bar"},
 		"bare namespace":    {"x", withAttrs(0o100644, attr("user.", "")), fault.ImageUnfit, "user."},
 		"inline data":       {"x", withAttrs(0o100644, attr("system.data", "")), fault.ImageUnfit, "system.data"},
-		"long attr name":    {"x", withAttrs(0o100644, attr("user."+strings.Repeat("n", 256), "")), fault.ImageUnfit, "cannot hold"},
-		"zero in attr name": {"x", withAttrs(0o100644, attr("user.a\x00", "")), fault.ImageUnfit, "cannot hold"},
-		"attr twice":        {"x", withAttrs(0o100644, attr("user.a", "1"), attr("user.a", "2")), fault.InvalidInput, "twice"},
+		"long attr name":    {"x", withAttrs(0o100644, attr("user."+strings.Repeat("n", 256), "")), fault.ImageUnfit, "does not support the xattr name"},
+		"zero in attr name": {"x", withAttrs(0o100644, attr("user.a\x00", "")), fault.ImageUnfit, "does not support the xattr name"},
+		"attr twice":        {"x", withAttrs(0o100644, attr("user.a", "1"), attr("user.a", "2")), fault.InvalidInput, "duplicate xattr"},
 		"large value":       {"x", withAttrs(0o100644, attr("user.a", strings.Repeat("v", 65537))), fault.ImageUnfit, "65537"},
 		"flood of names":    {"x", withAttrs(0o100644, long...), fault.ImageUnfit, "40 xattrs"},
 		"bad ACL":           {"x", withAttrs(0o100644, attr("system.posix_acl_access", "junk")), fault.ImageUnfit, "posix_acl_access"},
-		"default on a file": {"x", withAttrs(0o100644, ext4.Xattr{Name: "system.posix_acl_default", Value: fullACL}), fault.ImageUnfit, "of its type"},
-		"ACL on a symlink":  {"x", ext4.Meta{Mode: 0o120777, Target: "t", Xattrs: []ext4.Xattr{{Name: "system.posix_acl_access", Value: fullACL}}}, fault.ImageUnfit, "of its type"},
+		"default on a file": {"x", withAttrs(0o100644, ext4.Xattr{Name: "system.posix_acl_default", Value: fullACL}), fault.ImageUnfit, "this file type cannot have"},
+		"ACL on a symlink":  {"x", ext4.Meta{Mode: 0o120777, Target: "t", Xattrs: []ext4.Xattr{{Name: "system.posix_acl_access", Value: fullACL}}}, fault.ImageUnfit, "this file type cannot have"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, m := writer(t)
@@ -170,15 +170,15 @@ func TestRefusedTrees(t *testing.T) {
 	refused(t, second(w.Add(f, "x", reg)), fault.InvalidInput, "parent")
 	refused(t, second(w.Add(999, "x", reg)), fault.InvalidInput, "parent")
 	refused(t, second(w.Add(1, "x", reg)), fault.InvalidInput, "lost+found first")
-	refused(t, w.Link(d, "x", d), fault.InvalidInput, "no directory")
-	refused(t, w.Link(d, "x", 999), fault.InvalidInput, "no directory")
+	refused(t, w.Link(d, "x", d), fault.InvalidInput, "non-directory")
+	refused(t, w.Link(d, "x", 999), fault.InvalidInput, "non-directory")
 	refused(t, w.Link(ext4.Root, "lost+found", f), fault.ImageUnfit, "directory")
 	refused(t, w.SetRoot(reg), fault.InvalidInput, "directory")
 	for range 64999 {
 		must(t, w.Link(d, "l", f)) // names are compared later
 	}
 	refused(t, w.Link(d, "m", f), fault.ImageUnfit, "65000")
-	refused(t, second(w.Layout()), fault.InvalidInput, `/d holds the name "l" twice`)
+	refused(t, second(w.Layout()), fault.InvalidInput, `/d contains the name "l" twice`)
 	refused(t, second(w.Finish()), fault.InvalidInput, "twice")
 }
 
@@ -213,13 +213,13 @@ func TestRefusedContents(t *testing.T) {
 		return w, d, w.Stream()
 	}
 	w, d, s := setup()
-	refused(t, s.Copy(d, strings.NewReader("short")), fault.InvalidInput, "less contents than the 10")
-	refused(t, s.Close(), fault.InvalidInput, "less")
+	refused(t, s.Copy(d, strings.NewReader("short")), fault.InvalidInput, "shorter than its declared size of 10")
+	refused(t, s.Close(), fault.InvalidInput, "shorter")
 	refused(t, second(w.Finish()), fault.Bug, "failed")
 
 	_, d, s = setup()
 	must(t, s.Begin(d))
-	refused(t, second(s.Write(make([]byte, 11))), fault.InvalidInput, "more contents")
+	refused(t, second(s.Write(make([]byte, 11))), fault.InvalidInput, "longer than its declared size")
 
 	_, d, s = setup()
 	must(t, s.Copy(d, strings.NewReader("0123456789")))
@@ -248,7 +248,7 @@ func TestRefusedContents(t *testing.T) {
 	w, _ = writer(t)
 	_, err := w.Allot(10, nil)
 	must(t, err)
-	refused(t, second(w.Layout()), fault.Bug, "no inode has")
+	refused(t, second(w.Layout()), fault.Bug, "neither assigned to an inode")
 }
 
 type failing struct{ err error }

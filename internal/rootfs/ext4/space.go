@@ -81,7 +81,7 @@ func (b bits32) has(i uint32) bool { return int(i/64) < len(b) && b[i/64]>>(i%64
 // in one fixed order.
 func (w *Writer) Allot(size int64, segments []Segment) (Data, error) {
 	if size < 0 {
-		return Data{}, fault.New(fault.InvalidInput, "a file of %d bytes", size)
+		return Data{}, fault.New(fault.InvalidInput, "invalid file size of %d bytes", size)
 	}
 	if size > maxFileSize {
 		return Data{}, fault.New(fault.ImageUnfit, "a file of %d bytes: ext4 holds at most %d", size, maxFileSize)
@@ -102,7 +102,7 @@ func (w *Writer) Allot(size int64, segments []Segment) (Data, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.data.maps += int64(len(segs)) * segmentCost; w.data.maps > mapMemory+mapPerFile*int64(w.data.last) {
-		return Data{}, fault.New(fault.TooMuchMetadata, "a file of %d bytes in %d pieces: the maps of holes take more than %d bytes and %d for each file", size, len(segs), mapMemory, mapPerFile)
+		return Data{}, fault.New(fault.TooMuchMetadata, "a file of %d bytes in %d segments: sparse maps exceed %d bytes plus %d per file", size, len(segs), mapMemory, mapPerFile)
 	}
 	if blocks > maxBlocks-int64(w.data.next) {
 		return Data{}, fault.New(fault.ImageUnfit, "the image would have more than %d bytes", maxBlocks*blockSize)
@@ -179,7 +179,7 @@ func (w *Writer) claim(name string, d Data, nd *node) error {
 func (c *contents) allClaimed() error {
 	for id := uint32(1); id <= c.last; id++ {
 		if !c.claimed.has(id) && !c.dropped.has(id) {
-			return fault.New(fault.Bug, "contents were allotted that no inode has and nobody dropped")
+			return fault.New(fault.Bug, "allocated contents were neither assigned to an inode nor dropped")
 		}
 	}
 	return nil
@@ -193,7 +193,7 @@ func mergeSegments(size int64, segments []Segment) (int64, []Segment, error) {
 	lastBlock = -1
 	for _, s := range segments {
 		if s.Offset < end || s.Length < 0 || s.Offset > size || s.Length > size-s.Offset {
-			return 0, nil, fault.New(fault.InvalidInput, "a sparse file of %d bytes: its map is not in order, or leaves the file", size)
+			return 0, nil, fault.New(fault.InvalidInput, "a sparse file of %d bytes: its map is out of order or out of bounds", size)
 		}
 		if s.Length == 0 {
 			continue

@@ -39,7 +39,7 @@ func (s Stat) IsRegular() bool { return s.Mode&modeType == modeRegular }
 // Stat reads an inode.
 func (im *Image) Stat(ino uint32) (Stat, error) {
 	if ino < 1 || int64(ino) > im.info.Inodes {
-		return Stat{}, damaged("inode %d: the image has %d", ino, im.info.Inodes)
+		return Stat{}, damaged("inode %d is out of range: the image has %d", ino, im.info.Inodes)
 	}
 	g, i := int64(ino-1)/im.perG, int64(ino-1)%im.perG
 	b := make([]byte, im.iSize)
@@ -66,7 +66,7 @@ func (im *Image) parseInode(ino uint32, b []byte) (Stat, error) {
 		extra = int(le.Uint16(b[0x80:]))
 	}
 	if extra > len(b)-128 || extra%4 != 0 {
-		return Stat{}, damaged("inode %d: it says that %d bytes of extra fields follow", ino, extra)
+		return Stat{}, damaged("inode %d: invalid extra size of %d bytes", ino, extra)
 	}
 	if im.csum {
 		want := uint32(le.Uint16(b[0x7C:]))
@@ -94,7 +94,7 @@ func (im *Image) parseInode(ino uint32, b []byte) (Stat, error) {
 		s.Major, s.Minor = device(s.body[:])
 	}
 	if s.Size < 0 || s.Size > maxFileSize {
-		return Stat{}, damaged("inode %d: a file of %d bytes", ino, s.Size)
+		return Stat{}, damaged("inode %d: invalid file size of %d bytes", ino, s.Size)
 	}
 	return s, nil
 }
@@ -110,10 +110,10 @@ func device(b []byte) (major, minor uint32) {
 // Target returns the target of a symlink.
 func (im *Image) Target(s Stat) (string, error) {
 	if s.Mode&modeType != modeSymlink {
-		return "", fault.New(fault.InvalidInput, "inode %d is no symlink", s.Inode)
+		return "", fault.New(fault.InvalidInput, "inode %d is not a symlink", s.Inode)
 	}
 	if s.Size < 1 || s.Size > maxTargetLen {
-		return "", damaged("inode %d: a symlink of %d bytes", s.Inode, s.Size)
+		return "", damaged("inode %d: invalid symlink size of %d bytes", s.Inode, s.Size)
 	}
 	b := make([]byte, s.Size)
 	if s.Size <= fastTargetLen && s.flags&flagExtents == 0 {
@@ -128,7 +128,7 @@ func (im *Image) Target(s Stat) (string, error) {
 		}
 	}
 	if strings.IndexByte(string(b), 0) >= 0 {
-		return "", damaged("inode %d: the target of a symlink holds a zero byte", s.Inode)
+		return "", damaged("inode %d: the symlink target contains a NUL byte", s.Inode)
 	}
 	return string(b), nil
 }

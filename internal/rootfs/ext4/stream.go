@@ -154,7 +154,7 @@ func (s *Stream) room() ([]byte, error) {
 		return nil, s.err
 	}
 	if !s.open || s.inSeg == 0 {
-		return nil, s.fail(fault.New(fault.InvalidInput, "a file has more contents than the %d bytes that were announced", s.d.size))
+		return nil, s.fail(fault.New(fault.InvalidInput, "a file is longer than its declared size of %d bytes", s.d.size))
 	}
 	return s.buf[len(s.buf):min(int64(cap(s.buf)), int64(len(s.buf))+s.inSeg)], nil
 }
@@ -183,7 +183,7 @@ func (s *Stream) End() error {
 		return s.fail(fault.New(fault.Bug, "a file's contents end before they began"))
 	}
 	if s.inSeg > 0 {
-		return s.fail(fault.Wrap(fault.InvalidInput, io.ErrUnexpectedEOF, "a file has less contents than the %d bytes that were announced", s.d.size))
+		return s.fail(fault.Wrap(fault.InvalidInput, io.ErrUnexpectedEOF, "a file is shorter than its declared size of %d bytes", s.d.size))
 	}
 	s.open = false
 	if s.d.id == 0 {
@@ -353,7 +353,7 @@ func (w *Writer) WriteAt(d Data, p []byte, off int64) error {
 	}
 	seg, ok := segmentOf(segs, off, int64(len(p)))
 	if !ok {
-		return fault.New(fault.InvalidInput, "bytes %d to %d of a file lie outside of what was announced", off, off+int64(len(p)))
+		return fault.New(fault.InvalidInput, "bytes %d to %d of a file are outside its declared ranges", off, off+int64(len(p)))
 	}
 	end := off + int64(len(p))
 	if w.opts.ElideZeros && (off%blockSize != 0 && off != seg.Offset || end%blockSize != 0 && end != seg.Offset+seg.Length) {

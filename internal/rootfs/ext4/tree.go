@@ -98,10 +98,10 @@ func (w *Writer) Add(parent Node, name string, m Meta) (Node, error) {
 	switch { // nothing is kept of an entry that is refused
 	case parent == Root && name == lostName:
 		if !nd.is(modeDir) {
-			return 0, fault.New(fault.ImageUnfit, "/%s: ext4 needs this name for a directory", lostName)
+			return 0, fault.New(fault.ImageUnfit, "/%s: ext4 reserves this name for a directory", lostName)
 		}
 		if w.tree.lostSet {
-			return 0, fault.New(fault.InvalidInput, "/%s: the name is there twice", lostName)
+			return 0, fault.New(fault.InvalidInput, "/%s: duplicate name", lostName)
 		}
 		w.tree.lostSet = true
 		*w.tree.node(lost) = nd
@@ -144,13 +144,13 @@ func (w *Writer) Link(parent Node, name string, target Node) error {
 		return err
 	}
 	if int(target) >= w.tree.nodes.n || w.tree.node(target).is(modeDir) {
-		return fault.New(fault.InvalidInput, "%.200q: a hard link must lead to an entry that is no directory", name)
+		return fault.New(fault.InvalidInput, "%.200q: a hard link's target must be an existing non-directory", name)
 	}
 	if parent == Root && name == lostName {
-		return fault.New(fault.ImageUnfit, "/%s: ext4 needs this name for a directory", lostName)
+		return fault.New(fault.ImageUnfit, "/%s: ext4 reserves this name for a directory", lostName)
 	}
 	if w.tree.node(target).links >= maxLinks {
-		return fault.New(fault.ImageUnfit, "%.200q: a file has at most %d names on ext4", name, maxLinks)
+		return fault.New(fault.ImageUnfit, "%.200q: ext4 allows at most %d hard links to a file", name, maxLinks)
 	}
 	w.tree.link(parent, name, target)
 	return nil
@@ -163,7 +163,7 @@ func (w *Writer) mayGrow(parent Node, name string) error {
 	case name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00"):
 		return fault.New(fault.InvalidInput, "%.200q cannot be the name of a directory entry", name)
 	case len(name) > maxNameLen:
-		return fault.New(fault.ImageUnfit, "%.200q: a name has at most %d bytes on ext4", name, maxNameLen)
+		return fault.New(fault.ImageUnfit, "%.200q: ext4 allows names of at most %d bytes", name, maxNameLen)
 	case int(parent) >= w.tree.nodes.n || !w.tree.node(parent).is(modeDir):
 		return fault.New(fault.InvalidInput, "%.200q: its parent is not a directory of this image", name)
 	case parent == lost && !w.tree.lostSet:
@@ -171,7 +171,7 @@ func (w *Writer) mayGrow(parent Node, name string) error {
 	case w.tree.dirents.n >= maxNodes:
 		return fault.New(fault.ImageUnfit, "%.200q: more than %d names", name, maxNodes)
 	case w.tree.memory() > treeMemory+treePerName*int64(w.tree.dirents.n):
-		return fault.New(fault.TooMuchMetadata, "%.200q: names, targets and xattrs take more than %d bytes and %d for each name", name, treeMemory, treePerName)
+		return fault.New(fault.TooMuchMetadata, "%.200q: names, targets and xattrs exceed %d bytes plus %d per name", name, treeMemory, treePerName)
 	}
 	return nil
 }
@@ -205,7 +205,7 @@ func (t *tree) link(parent Node, name string, n Node) {
 // encode checks m and packs it.
 func (w *Writer) encode(name string, m Meta) (node, error) {
 	if m.Mode&^(modeType|modePerm) != 0 {
-		return node{}, fault.New(fault.InvalidInput, "%.200q: mode %o has bits that no inode has", name, m.Mode)
+		return node{}, fault.New(fault.InvalidInput, "%.200q: mode %o has invalid bits", name, m.Mode)
 	}
 	if m.Atime.IsZero() {
 		m.Atime = m.Mtime
@@ -242,15 +242,15 @@ func (w *Writer) encodeKind(name string, m Meta, nd *node) error {
 		nd.aux = m.Minor&0xFF | m.Major<<8 | m.Minor&^0xFF<<12
 	case modeSymlink:
 		if m.Target == "" || strings.IndexByte(m.Target, 0) >= 0 {
-			return fault.New(fault.InvalidInput, "%.200q: the target of a symlink is empty or holds a zero byte", name)
+			return fault.New(fault.InvalidInput, "%.200q: the symlink target is empty or contains a NUL byte", name)
 		}
 		if len(m.Target) > maxTargetLen {
-			return fault.New(fault.ImageUnfit, "%.200q: the target of a symlink has at most %d bytes on ext4", name, maxTargetLen)
+			return fault.New(fault.ImageUnfit, "%.200q: ext4 allows symlink targets of at most %d bytes", name, maxTargetLen)
 		}
 		at := w.tree.text.put(m.Target)
 		nd.size, nd.start, nd.blocks = int64(len(m.Target)), uint32(at>>32), uint32(at)
 	default:
-		return fault.New(fault.InvalidInput, "%.200q: mode %o names no file type", name, m.Mode)
+		return fault.New(fault.InvalidInput, "%.200q: mode %o has no valid file type", name, m.Mode)
 	}
 	return nil
 }
@@ -312,7 +312,7 @@ func (t *tree) sortDir(n Node, seed *[4]uint32, keys []sortKey) ([]sortKey, erro
 	})
 	for i, k := range keys {
 		if i > 0 && bytes.Equal(name(keys[i-1]), name(k)) {
-			return keys, fault.New(fault.InvalidInput, "%s holds the name %.200q twice", t.path(n), name(k))
+			return keys, fault.New(fault.InvalidInput, "%s contains the name %.200q twice", t.path(n), name(k))
 		}
 		t.dirents.at(int(k.dirent)).next = 0
 		if i > 0 {

@@ -71,7 +71,7 @@ func (im *Image) verify(ctx context.Context) (Report, error) {
 // claim takes n blocks for one owner.
 func (v *verifier) claim(blk, n int64) error {
 	if !v.im.inside(blk, n) && blk != 0 {
-		return damaged("blocks %d to %d lie outside of the image", blk, blk+n)
+		return damaged("blocks %d to %d are outside the image", blk, blk+n)
 	}
 	if taken := v.owned.add(blk, n); taken >= 0 {
 		return damaged("block %d has two owners", taken)
@@ -149,7 +149,7 @@ func (v *verifier) allInodes() error {
 		if grp.inodeUninit {
 			free += im.perG
 			if int64(grp.freeInodes) != im.perG || grp.dirs != 0 {
-				return damaged("group %d: inodes are in use but their bitmap is not", g)
+				return damaged("group %d: inodes are in use, but the inode bitmap is uninitialized", g)
 			}
 			continue
 		}
@@ -170,12 +170,12 @@ func (v *verifier) allInodes() error {
 			}
 		}
 		if empty != int64(grp.freeInodes) || v.report.Directories-dirs != int64(grp.dirs) {
-			return damaged("group %d: it counts its free inodes or its directories wrong", g)
+			return damaged("group %d: wrong count of free inodes or directories", g)
 		}
 		free += empty
 	}
 	if free != im.info.FreeInodes {
-		return damaged("superblock: it counts %d free inodes, the groups %d", im.info.FreeInodes, free)
+		return damaged("superblock: free inode count is %d, but the groups have %d", im.info.FreeInodes, free)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func (v *verifier) oneInode(ino uint32) error {
 		return err
 	}
 	if (blocks+n)*(blockSize/512) != s.Blocks {
-		return damaged("inode %d: it counts %d sectors, but has %d", ino, s.Blocks, (blocks+n)*(blockSize/512))
+		return damaged("inode %d: sector count is %d, should be %d", ino, s.Blocks, (blocks+n)*(blockSize/512))
 	}
 	switch s.Mode & modeType {
 	case modeDir:
@@ -217,7 +217,7 @@ func (v *verifier) oneInode(ino uint32) error {
 	case modeRegular, modeChar, modeBlock, modeFIFO, modeSocket:
 	default:
 		if ino >= inoFirst {
-			return damaged("inode %d: mode %o names no file type", ino, s.Mode)
+			return damaged("inode %d: mode %o has no valid file type", ino, s.Mode)
 		}
 	}
 	return err
@@ -258,7 +258,7 @@ func (v *verifier) extents(s Stat) (int64, error) {
 		return v.claim(m.phys, m.n)
 	})
 	if err == nil && end > blocksFor(s.Size) && s.Mode&modeType != 0 {
-		return 0, damaged("inode %d: it has blocks behind its end", s.Inode)
+		return 0, damaged("inode %d: has blocks past the end of the file", s.Inode)
 	}
 	return blocks, err
 }
@@ -338,7 +338,7 @@ func (v *verifier) directory(s Stat) error {
 			up := le.Uint32(b[12:])
 			above := v.known(up)
 			if above == nil {
-				return damaged("inode %d: its .. leads to inode %d", s.Inode, up)
+				return damaged("inode %d: .. points to the wrong inode %d", s.Inode, up)
 			}
 			above.names++
 			v.inode(s.Inode).names++
@@ -346,10 +346,10 @@ func (v *verifier) directory(s Stat) error {
 		return eachName(s, b, first, func(e Dirent) error {
 			st := v.known(e.Inode)
 			if st == nil {
-				return damaged("inode %d: the name %.200q leads to inode %d, which is free", s.Inode, e.Name, e.Inode)
+				return damaged("inode %d: entry %.200q points to inode %d, which is free", s.Inode, e.Name, e.Inode)
 			}
 			if st.kind != 0 && st.kind != e.Type || e.Type == 2 && st.kind != 0 {
-				return damaged("inode %d: its names do not agree, or it is a directory with two", e.Inode)
+				return damaged("inode %d: its directory entries disagree on its type, or it is a directory with two entries", e.Inode)
 			}
 			st.kind = e.Type
 			st.names++
@@ -381,16 +381,16 @@ func (st *inodeState) checkLinks(ino int64, refs uint64) error {
 	}
 	if st.holder {
 		if refs == 0 || refs != st.refs || st.names != 0 {
-			return damaged("inode %d: the xattr value in it counts its references wrong", ino)
+			return damaged("inode %d: wrong reference count for its xattr value", ino)
 		}
 		return nil
 	}
 	if ino != inoRoot && st.kind != direntType(st.mode) {
-		return damaged("inode %d: it has no name, or one of another type", ino)
+		return damaged("inode %d: has no directory entry, or one of another type", ino)
 	}
 	many := st.mode&modeType == modeDir && st.links == 1
 	if !many && uint32(st.links) != st.names {
-		return damaged("inode %d: it counts %d links, but has %d", ino, st.links, st.names)
+		return damaged("inode %d: link count is %d, should be %d", ino, st.links, st.names)
 	}
 	return nil
 }
@@ -398,7 +398,7 @@ func (st *inodeState) checkLinks(ino int64, refs uint64) error {
 func (v *verifier) sharing() error {
 	for blk, b := range v.xattrs {
 		if b.refs != b.met {
-			return damaged("xattr block %d: it counts %d inodes, but %d have it", blk, b.refs, b.met)
+			return damaged("xattr block %d: reference count is %d, should be %d", blk, b.refs, b.met)
 		}
 	}
 	return nil
@@ -423,19 +423,19 @@ func (v *verifier) blockMaps() error {
 			blk := from + i
 			used := blk >= im.info.Blocks || v.owned.has(blk)
 			if marked := bitmap[i/8]>>(i%8)&1 == 1; !grp.blockUninit && marked != used {
-				return damaged("block %d: the bitmap says that it is in use: %t", blk, marked)
+				return damaged("block %d: the bitmap wrongly has in use = %t", blk, marked)
 			}
 			if !used {
 				n++
 			}
 		}
 		if n != int64(grp.freeBlocks) {
-			return damaged("group %d: it counts %d free blocks, but has %d", g, grp.freeBlocks, n)
+			return damaged("group %d: free block count is %d, should be %d", g, grp.freeBlocks, n)
 		}
 		free += n
 	}
 	if free != im.info.FreeBlocks {
-		return damaged("superblock: it counts %d free blocks, the groups %d", im.info.FreeBlocks, free)
+		return damaged("superblock: free block count is %d, but the groups have %d", im.info.FreeBlocks, free)
 	}
 	return nil
 }

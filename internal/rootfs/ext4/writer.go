@@ -64,7 +64,7 @@ type Writer struct {
 // New starts an image in file, which it empties.
 func New(file File, o Options) (*Writer, error) {
 	if len(o.Label) > 16 || o.SpareBytes < 0 || o.SpareBytes > maxBlocks*blockSize || o.SpareInodes < 0 || o.SpareInodes > maxNodes {
-		return nil, fault.New(fault.InvalidInput, "options of an ext4 image: a label has at most 16 bytes, spare room is not negative and at most 1 TiB")
+		return nil, fault.New(fault.InvalidInput, "ext4 options: the label must be at most 16 bytes, and spare space must be 0 to 1 TiB")
 	}
 	if o.Time.IsZero() {
 		o.Time = time.Unix(0, 0)

@@ -150,7 +150,7 @@ func (x *xattrSets) intern(name string, mode uint16, list []Xattr) (uint32, uint
 	slices.SortFunc(attrs, compareAttr)
 	for i := range attrs[1:] {
 		if compareAttr(attrs[i], attrs[i+1]) == 0 {
-			return 0, 0, fault.New(fault.InvalidInput, "%.200q: xattr %.200q is there twice", name, attrs[i].name)
+			return 0, 0, fault.New(fault.InvalidInput, "%.200q: duplicate xattr %.200q", name, attrs[i].name)
 		}
 	}
 	key := x.setKey(attrs)
@@ -191,7 +191,7 @@ func storedAttr(name string, mode *uint16, a Xattr) (attr, bool, error) {
 		}
 		kind := *mode & modeType
 		if kind == modeSymlink || p.index == 3 && kind != modeDir {
-			return attr{}, false, fault.New(fault.ImageUnfit, "%.200q: an entry of its type has no %.200q", name, a.Name)
+			return attr{}, false, fault.New(fault.ImageUnfit, "%.200q: this file type cannot have %.200q", name, a.Name)
 		}
 		stored, perm, err := storeACL(a.Value, *mode, p.index == 2)
 		if err != nil {
@@ -200,7 +200,7 @@ func storedAttr(name string, mode *uint16, a Xattr) (attr, bool, error) {
 		*mode = perm
 		return attr{index: p.index, value: stored}, stored != nil, nil
 	}
-	return attr{}, false, fault.New(fault.ImageUnfit, "%.200q: ext4 cannot hold an xattr of the name %.200q", name, a.Name)
+	return attr{}, false, fault.New(fault.ImageUnfit, "%.200q: ext4 does not support the xattr name %.200q", name, a.Name)
 }
 
 func newXattrSets() xattrSets {
@@ -250,7 +250,7 @@ func (x *xattrSets) place(name string, attrs []attr) (xattrSet, error) {
 		}
 		attrs[largest].inode = x.largeIndex(attrs[largest].value) + 1
 	}
-	return xattrSet{}, fault.New(fault.ImageUnfit, "%.200q: its %d xattrs have longer names than an inode and a block can hold", name, len(attrs))
+	return xattrSet{}, fault.New(fault.ImageUnfit, "%.200q: the names of its %d xattrs do not fit in an inode and one block", name, len(attrs))
 }
 
 func (x *xattrSets) largeIndex(value []byte) uint32 {

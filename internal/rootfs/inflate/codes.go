@@ -184,7 +184,7 @@ var order = [19]uint8{16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14,
 func (r *Reader) readCodes() error {
 	lit, dist, lens := int(r.take(5))+257, int(r.take(5))+1, int(r.take(4))+4
 	if lit > maxLit || dist > maxDist {
-		return damaged("a block with codes for %d and %d symbols", lit, dist)
+		return damaged("invalid symbol counts %d and %d in a block header", lit, dist)
 	}
 	var own [19]uint8
 	for _, s := range order[:lens] {
@@ -193,7 +193,7 @@ func (r *Reader) readCodes() error {
 	}
 	var table [1 << lenBits]uint32
 	if !build(table[:], &r.own.deep, lenBits, own[:], lenEntries[:]) {
-		return damaged("the code of a block's lengths")
+		return damaged("invalid code-length code")
 	}
 	var lengths [maxLit + maxDist]uint8
 	for i := 0; i < lit+dist; {
@@ -202,7 +202,7 @@ func (r *Reader) readCodes() error {
 		r.take(uint(e & dropMask))
 		s := e >> valueShift & valueMask
 		if e&isOdd != 0 {
-			return damaged("a length without a code")
+			return damaged("invalid code length symbol")
 		}
 		if s < 16 {
 			lengths[i] = uint8(s)
@@ -214,7 +214,7 @@ func (r *Reader) readCodes() error {
 		switch s {
 		case 16:
 			if i == 0 {
-				return damaged("a length like the one before the first")
+				return damaged("repeat with no previous code length")
 			}
 			value, n = lengths[i-1], 3+int(r.take(2))
 		case 17:
@@ -223,7 +223,7 @@ func (r *Reader) readCodes() error {
 			n = 11 + int(r.take(7))
 		}
 		if i+n > lit+dist {
-			return damaged("more lengths than symbols")
+			return damaged("more code lengths than symbols")
 		}
 		for range n {
 			lengths[i] = value
@@ -231,7 +231,7 @@ func (r *Reader) readCodes() error {
 		}
 	}
 	if !build(r.own.lit[:], &r.own.deep, litBits, lengths[:lit], litEntries[:]) || !build(r.own.dist[:], &r.own.deep, distBits, lengths[lit:lit+dist], distEntries[:]) {
-		return damaged("the codes of a block")
+		return damaged("invalid Huffman codes")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ var (
 	// ErrHeader says that there is no gzip header.
 	ErrHeader = errors.New("no gzip header")
 	// ErrDamaged is in every error about bytes that no compressor writes.
-	ErrDamaged = errors.New("damaged gzip stream")
+	ErrDamaged = errors.New("corrupt gzip stream")
 )
 
 func damaged(format string, args ...any) error {
@@ -244,7 +244,7 @@ func (r *Reader) start() error {
 		size, not := binary.LittleEndian.Uint16(r.in[r.pos:]), binary.LittleEndian.Uint16(r.in[r.pos+2:])
 		r.pos += 4
 		if size != ^not {
-			return damaged("the size of a stored block")
+			return damaged("invalid stored block length")
 		}
 		r.stored, r.state = int(size), inStored
 	case 1:
@@ -253,7 +253,7 @@ func (r *Reader) start() error {
 		r.codes, r.state = &r.own, inCodes
 		return r.readCodes()
 	default:
-		return damaged("a block of a kind that does not exist")
+		return damaged("invalid block type")
 	}
 	return nil
 }
@@ -290,7 +290,7 @@ func (r *Reader) trailer() error {
 		return err
 	}
 	if sum != r.sum || size != r.size {
-		return damaged("its checksum or size is not that of its bytes")
+		return damaged("checksum or size mismatch")
 	}
 	return io.EOF
 }

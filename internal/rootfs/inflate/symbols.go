@@ -57,7 +57,7 @@ func (r *Reader) symbols() error {
 				buf >>= e & 63
 				n -= uint(e & dropMask)
 				if e&isEnd == 0 {
-					return r.spoiled(pos, n, "a symbol without a code")
+					return r.spoiled(pos, n, "invalid literal or length code")
 				}
 				ended = true
 				break
@@ -73,20 +73,20 @@ func (r *Reader) symbols() error {
 		e = dist[buf&(1<<distBits-1)]
 		if e&isOdd != 0 {
 			if e&isPointer == 0 {
-				return r.spoiled(pos, n, "a distance without a code")
+				return r.spoiled(pos, n, "invalid distance code")
 			}
 			buf >>= e & 63
 			n -= uint(e & dropMask)
 			e = dist[uint64(e>>valueShift&valueMask)+buf&(1<<(e>>8&15)-1)]
 			if e&isOdd != 0 {
-				return r.spoiled(pos, n, "a distance without a code")
+				return r.spoiled(pos, n, "invalid distance code")
 			}
 		}
 		back := int(e>>valueShift) + int(buf&(1<<(e&63)-1)>>(e>>8&15))
 		buf >>= e & 63
 		n -= uint(e & dropMask)
 		if back > o {
-			return r.spoiled(pos, n, "a match that begins before the stream")
+			return r.spoiled(pos, n, "distance points before the start of the stream")
 		}
 		from, to := o-back, o+length
 		switch {

@@ -61,7 +61,7 @@ func openArchive(ctx context.Context, p place, r Request, want platform) (*Image
 
 func (a *archive) image(ctx context.Context, p place, want platform) (*Image, error) {
 	if p.digest != "" {
-		return nil, fault.New(fault.ImageRef, "images of a docker archive have tags, no digests")
+		return nil, fault.New(fault.ImageRef, "images in a docker archive are selected by tag, not by digest")
 	}
 	if err := a.scan(ctx); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (a *archive) scan(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			return fault.Wrap(fault.ImageInvalid, err, "the file is no tar archive, or a damaged one")
+			return fault.Wrap(fault.ImageInvalid, err, "the file is corrupt or is not a tar archive")
 		}
 		if n >= maxMembers {
 			return fault.New(fault.ImageInvalid, "the archive has more than %d members", maxMembers)
@@ -121,7 +121,7 @@ func refuseCompressed(r io.ReaderAt) error {
 	}
 	if _, name, _ := magicOf(b); name != "plain" {
 		return &fault.Error{
-			Code: fault.ImageInvalid, Message: "the archive is compressed by " + name,
+			Code: fault.ImageInvalid, Message: "the archive is compressed with " + name,
 			Remedy: "decompress the file first; its layers may stay compressed",
 		}
 	}
@@ -179,7 +179,7 @@ func (a *archive) find(name string) (member, error) {
 		}
 		key = m.link
 	}
-	return member{}, fault.New(fault.ImageInvalid, "the archive's %.200q leads through more than %d links", name, maxLinks)
+	return member{}, fault.New(fault.ImageInvalid, "resolving the archive's %.200q follows more than %d links", name, maxLinks)
 }
 
 func (a *archive) read(name string, limit int64) ([]byte, error) {
@@ -188,7 +188,7 @@ func (a *archive) read(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if m.size > limit {
-		return nil, fault.New(fault.ManifestTooLarge, "the archive's %.200q has %d bytes, at most %d are read", name, m.size, limit)
+		return nil, fault.New(fault.ManifestTooLarge, "the archive's %.200q has %d bytes, the limit is %d", name, m.size, limit)
 	}
 	b := make([]byte, m.size)
 	if _, err := a.file.ReadAt(b, m.offset); err != nil {
@@ -206,9 +206,9 @@ type saved struct {
 
 func (a *archive) list() ([]saved, error) {
 	if _, ok := a.members[manifests]; !ok {
-		remedy := "make it with docker save of docker 1.10 or later"
+		remedy := "create it with docker save, using Docker 1.10 or later"
 		if _, ok := a.members["oci-layout"]; ok {
-			remedy = "it is an OCI layout: unpack it, and name its directory as oci:DIR"
+			remedy = "it is an OCI layout: unpack it and pass its directory as oci:DIR"
 		}
 		return nil, &fault.Error{Code: fault.ImageInvalid, Message: "the archive has no " + manifests, Remedy: remedy}
 	}
@@ -222,10 +222,10 @@ func (a *archive) list() ([]saved, error) {
 func readSaved(b []byte, l Limits) ([]saved, error) {
 	var raw []json.RawMessage
 	if err := json.Unmarshal(b, &raw); err != nil {
-		return nil, fault.Wrap(fault.ImageInvalid, err, "the archive's %s is no JSON list", manifests)
+		return nil, fault.Wrap(fault.ImageInvalid, err, "the archive's %s is not a JSON list", manifests)
 	}
 	if len(raw) > maxImages {
-		return nil, fault.New(fault.ManifestTooLarge, "the archive's %s lists %d images, at most %d are read", manifests, len(raw), maxImages)
+		return nil, fault.New(fault.ManifestTooLarge, "the archive's %s lists %d images, the limit is %d", manifests, len(raw), maxImages)
 	}
 	var list []saved
 	for _, r := range raw {
@@ -244,7 +244,7 @@ func readSaved(b []byte, l Limits) ([]saved, error) {
 			return nil, err
 		}
 		if len(s.layers) > l.Layers {
-			return nil, fault.New(fault.ImageInvalid, "it has %d layers, at most %d are taken", len(s.layers), l.Layers)
+			return nil, fault.New(fault.ImageInvalid, "the image has %d layers, the limit is %d", len(s.layers), l.Layers)
 		}
 		list = append(list, s)
 	}
@@ -263,13 +263,13 @@ func pickSaved(list []saved, tag string) (saved, error) {
 	}
 	switch {
 	case len(list) == 0:
-		return saved{}, fault.New(fault.ImageInvalid, "the archive holds no image")
+		return saved{}, fault.New(fault.ImageInvalid, "the archive contains no image")
 	case len(found) == 0:
 		return saved{}, fault.New(fault.ImageNotFound, "the archive has no image %.200q; it has %s", tag, listed(tags))
 	case len(found) > 1 && tag == "":
-		return saved{}, fault.New(fault.ImageRef, "it holds %d images: add one of :%s", len(found), listed(tags))
+		return saved{}, fault.New(fault.ImageRef, "the archive contains %d images: add one of :%s", len(found), listed(tags))
 	case len(found) > 1:
-		return saved{}, fault.New(fault.ManifestAmbiguous, "the archive has %d images that are called %.200q", len(found), tag)
+		return saved{}, fault.New(fault.ManifestAmbiguous, "the archive has %d images named %.200q", len(found), tag)
 	}
 	return found[0], nil
 }
@@ -345,7 +345,7 @@ func (a *archive) layer(ctx context.Context, name, diffID string) (descriptor, e
 	}
 	c, compressed, known := magicOf(magic)
 	if !known {
-		return descriptor{}, fault.New(fault.LayerMedia, "it is compressed by %s", compressed)
+		return descriptor{}, fault.New(fault.LayerMedia, "unsupported compression %s", compressed)
 	}
 	d := descriptor{size: m.size, digest: diffID, mediaType: "application/vnd.oci.image.layer.v1.tar"}
 	if c != None {
@@ -378,7 +378,7 @@ func (a *archive) manifest(context.Context, string) (document, error) {
 func (a *archive) blob(_ context.Context, digest string, size int64) (io.ReadCloser, error) {
 	m, ok := a.blobs[digest]
 	if !ok || m.size != size {
-		return nil, fault.New(fault.LayerDigest, "the archive has %d bytes of it, its manifest says %d", m.size, size)
+		return nil, fault.New(fault.LayerDigest, "the archive has %d bytes, but the manifest says %d", m.size, size)
 	}
 	return io.NopCloser(io.NewSectionReader(a.file, m.offset, m.size)), nil
 }

@@ -56,18 +56,18 @@ func (c *chooser) in(ctx context.Context, d document, depth int) (*manifest, err
 		return c.follow(ctx, unnamed[0], depth)
 	}
 	if len(others) == 0 {
-		return nil, fault.New(fault.ImagePlatform, "its index names no image for %s", c.want)
+		return nil, fault.New(fault.ImagePlatform, "its index lists no image for %s", c.want)
 	}
-	return nil, fault.New(fault.ImagePlatform, "it has no variant for %s; those it has are for %s", c.want, listed(others))
+	return nil, fault.New(fault.ImagePlatform, "no variant for %s; available platforms: %s", c.want, listed(others))
 }
 
 // follow reads what an index names.
 func (c *chooser) follow(ctx context.Context, d descriptor, depth int) (*manifest, error) {
 	if c.left--; c.left <= 0 {
-		return nil, fault.New(fault.ImageInvalid, "its indexes lead through more than %d documents", maxDocuments)
+		return nil, fault.New(fault.ImageInvalid, "its indexes refer to more than %d documents", maxDocuments)
 	}
 	if d.size > c.limits.Manifest {
-		return nil, fault.New(fault.ManifestTooLarge, "manifest %s has %d bytes, at most %d are read", d.digest, d.size, c.limits.Manifest)
+		return nil, fault.New(fault.ManifestTooLarge, "manifest %s has %d bytes, the limit is %d", d.digest, d.size, c.limits.Manifest)
 	}
 	got, err := c.from.manifest(ctx, d.digest)
 	if err != nil {
@@ -150,7 +150,7 @@ func quoted(s string) string {
 // whole reads a small thing to its end and verifies it.
 func whole(ctx context.Context, from origin, d descriptor, limit int64) ([]byte, error) {
 	if d.size > limit {
-		return nil, fault.New(fault.ManifestTooLarge, "its config is %d bytes, at most %d are read", d.size, limit)
+		return nil, fault.New(fault.ManifestTooLarge, "its config has %d bytes, the limit is %d", d.size, limit)
 	}
 	r, err := from.blob(ctx, d.digest, d.size)
 	if err != nil {

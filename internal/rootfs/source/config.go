@@ -53,11 +53,11 @@ func readDiffIDs(m map[string]json.RawMessage, l Limits) ([]string, error) {
 		return nil, err
 	}
 	if len(ids) > l.Layers {
-		return nil, fault.New(fault.ImageInvalid, "its config names %d layers, at most %d are taken", len(ids), l.Layers)
+		return nil, fault.New(fault.ImageInvalid, "its config lists %d layers, the limit is %d", len(ids), l.Layers)
 	}
 	for i, id := range ids {
 		if !digestForm.MatchString(id) {
-			return nil, fault.New(fault.ImageInvalid, "its config names layer %d as %.200q, which is no sha256 digest", i+1, id)
+			return nil, fault.New(fault.ImageInvalid, "its config lists layer %d as %.200q, which is not a sha256 digest", i+1, id)
 		}
 	}
 	return ids, nil
@@ -92,7 +92,7 @@ func readRun(m map[string]json.RawMessage, l Limits) (Config, error) {
 			return c, err
 		}
 		if len(s) > f.most || strings.ContainsRune(s, 0) {
-			return c, fault.New(fault.ImageConfigBad, "its %s %.200q has %d bytes, of at most %d, or a NUL", f.name, s, len(s), f.most)
+			return c, fault.New(fault.ImageConfigBad, "its %s %.200q (%d bytes) exceeds %d bytes or contains a NUL", f.name, s, len(s), f.most)
 		}
 		*f.to = s
 	}
@@ -133,17 +133,17 @@ func isDefault(name string, raw json.RawMessage) bool {
 // allow bounds a list of strings that will be given to a program.
 func (l Limits) allow(what string, list []string) error {
 	if len(list) > l.ConfigItems {
-		return fault.New(fault.ImageConfigBad, "its %s has %d items, at most %d are taken", what, len(list), l.ConfigItems)
+		return fault.New(fault.ImageConfigBad, "its %s has %d items, the limit is %d", what, len(list), l.ConfigItems)
 	}
 	var bytes int64
 	for _, s := range list {
 		bytes += int64(len(s))
 		if strings.ContainsRune(s, 0) {
-			return fault.New(fault.ImageConfigBad, "its %s has %.200q, which holds a NUL", what, s)
+			return fault.New(fault.ImageConfigBad, "its %s has %.200q, which contains a NUL", what, s)
 		}
 	}
 	if bytes > l.ConfigBytes {
-		return fault.New(fault.ImageConfigBad, "its %s has %d bytes, at most %d are taken", what, bytes, l.ConfigBytes)
+		return fault.New(fault.ImageConfigBad, "its %s has %d bytes, the limit is %d", what, bytes, l.ConfigBytes)
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func readSet(m map[string]json.RawMessage, field, item string, most int, l Limit
 	var list []string
 	for name := range members {
 		if len(name) > most {
-			return nil, fault.New(fault.ImageConfigBad, "its %s %.200q has %d bytes, at most %d are taken", item, name, len(name), most)
+			return nil, fault.New(fault.ImageConfigBad, "its %s %.200q has %d bytes, the limit is %d", item, name, len(name), most)
 		}
 		list = append(list, name)
 	}
@@ -172,10 +172,10 @@ func checkLabels(m map[string]json.RawMessage, l Limits) error {
 		return err
 	}
 	if len(labels) > l.ConfigItems {
-		return fault.New(fault.ImageConfigBad, "it has %d labels, at most %d are taken", len(labels), l.ConfigItems)
+		return fault.New(fault.ImageConfigBad, "the image has %d labels, the limit is %d", len(labels), l.ConfigItems)
 	}
 	if n := int64(len(m["Labels"])); n > l.ConfigBytes {
-		return fault.New(fault.ImageConfigBad, "its labels have %d bytes, at most %d are taken", n, l.ConfigBytes)
+		return fault.New(fault.ImageConfigBad, "its labels have %d bytes, the limit is %d", n, l.ConfigBytes)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (c imageConfig) fits(want platform) error {
 		have.arch, have.variant = want.arch, want.variant
 	}
 	if fit(want, have) == 0 {
-		return fault.New(fault.ImagePlatform, "it is for %s, not for %s", quoted(have.String()), want)
+		return fault.New(fault.ImagePlatform, "the image is for %s, not for %s", quoted(have.String()), want)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (d *decompressed) start(c Compression) error {
 	}
 	is, name, known := magicOf(magic)
 	if !known || is != c {
-		return fault.New(fault.LayerMedia, "it should be compressed by %s, but its bytes are %s", c, name)
+		return fault.New(fault.LayerMedia, "the media type specifies %s compression, but the data is %s", c, name)
 	}
 	switch c {
 	case Gzip:
@@ -101,7 +101,7 @@ func (d *decompressed) Read(p []byte) (n int, err error) {
 		case err != nil:
 			d.err = d.blame(err)
 		case d.tooMuch():
-			d.err = fault.New(fault.TooCompressed, "%d of its bytes have become %d: more than %d times as many, which is the ratio limit", d.used(), d.out, d.limits.Ratio)
+			d.err = fault.New(fault.TooCompressed, "%d bytes decompressed to %d, which exceeds the ratio limit of %d", d.used(), d.out, d.limits.Ratio)
 		}
 	}
 	if n > 0 && errors.Is(d.err, io.EOF) {
@@ -130,7 +130,7 @@ func (d *decompressed) blame(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errCutShort
 	default:
-		err = fault.Wrap(fault.LayerArchive, err, "its compressed bytes are damaged")
+		err = fault.Wrap(fault.LayerArchive, err, "the compressed data is corrupt")
 	}
 	return Cause(d.in, err)
 }
@@ -165,7 +165,7 @@ func (m *members) next() (err error) {
 		err = m.gz.Reset(m.from)
 	}
 	if err != nil && !first {
-		return fault.New(fault.LayerTrailing, "bytes follow its gzip stream")
+		return fault.New(fault.LayerTrailing, "trailing data after the gzip stream")
 	}
 	return err
 }

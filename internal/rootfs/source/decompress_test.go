@@ -124,32 +124,32 @@ func TestWhatDecompressRefuses(t *testing.T) {
 		want   *fault.Code
 		says   string
 	}{
-		{"plain for gzip", a, source.Gzip, fault.LayerMedia, "its bytes are plain"},
-		{"plain for zstd", a, source.Zstd, fault.LayerMedia, "its bytes are plain"},
-		{"zstd for gzip", z, source.Gzip, fault.LayerMedia, "its bytes are zstd"},
-		{"gzip for zstd", g, source.Zstd, fault.LayerMedia, "its bytes are gzip"},
-		{"gzip for plain", g, source.None, fault.LayerMedia, "its bytes are gzip"},
-		{"zstd for plain", z, source.None, fault.LayerMedia, "its bytes are zstd"},
-		{"xz for plain", []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46"), source.None, fault.LayerMedia, "its bytes are xz"},
-		{"bzip2 for gzip", []byte("BZh91AY&SYxx"), source.Gzip, fault.LayerMedia, "its bytes are bzip2"},
+		{"plain for gzip", a, source.Gzip, fault.LayerMedia, "the data is plain"},
+		{"plain for zstd", a, source.Zstd, fault.LayerMedia, "the data is plain"},
+		{"zstd for gzip", z, source.Gzip, fault.LayerMedia, "the data is zstd"},
+		{"gzip for zstd", g, source.Zstd, fault.LayerMedia, "the data is gzip"},
+		{"gzip for plain", g, source.None, fault.LayerMedia, "the data is gzip"},
+		{"zstd for plain", z, source.None, fault.LayerMedia, "the data is zstd"},
+		{"xz for plain", []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46"), source.None, fault.LayerMedia, "the data is xz"},
+		{"bzip2 for gzip", []byte("BZh91AY&SYxx"), source.Gzip, fault.LayerMedia, "the data is bzip2"},
 		{"nothing for gzip", nil, source.Gzip, fault.LayerMedia, "plain"},
 		{"half a magic", g[:1], source.Gzip, fault.LayerMedia, "plain"},
 
-		{"half a gzip header", g[:5], source.Gzip, fault.LayerArchive, "middle"},
-		{"half a gzip stream", g[:len(g)/2], source.Gzip, fault.LayerArchive, "middle"},
-		{"gzip without its sum", g[:len(g)-8], source.Gzip, fault.LayerArchive, "middle"},
-		{"gzip without all of its sum", g[:len(g)-1], source.Gzip, fault.LayerArchive, "middle"},
-		{"gzip of another size", flip(g, -1), source.Gzip, fault.LayerArchive, "damaged"},
-		{"gzip of another sum", flip(g, -8), source.Gzip, fault.LayerArchive, "damaged"},
+		{"half a gzip header", g[:5], source.Gzip, fault.LayerArchive, "truncated"},
+		{"half a gzip stream", g[:len(g)/2], source.Gzip, fault.LayerArchive, "truncated"},
+		{"gzip without its sum", g[:len(g)-8], source.Gzip, fault.LayerArchive, "truncated"},
+		{"gzip without all of its sum", g[:len(g)-1], source.Gzip, fault.LayerArchive, "truncated"},
+		{"gzip of another size", flip(g, -1), source.Gzip, fault.LayerArchive, "corrupt"},
+		{"gzip of another sum", flip(g, -8), source.Gzip, fault.LayerArchive, "corrupt"},
 		{"damaged gzip", flip(g, len(g)/2), source.Gzip, fault.LayerArchive, ""},
-		{"half a zstd header", z[:5], source.Zstd, fault.LayerArchive, "middle"},
-		{"half a zstd stream", z[:len(z)/2], source.Zstd, fault.LayerArchive, "middle"},
-		{"zstd without its sum", z[:len(z)-4], source.Zstd, fault.LayerArchive, "middle"},
-		{"zstd without all of its sum", z[:len(z)-1], source.Zstd, fault.LayerArchive, "middle"},
-		{"zstd of another sum", flip(z, -1), source.Zstd, fault.LayerArchive, "damaged"},
+		{"half a zstd header", z[:5], source.Zstd, fault.LayerArchive, "truncated"},
+		{"half a zstd stream", z[:len(z)/2], source.Zstd, fault.LayerArchive, "truncated"},
+		{"zstd without its sum", z[:len(z)-4], source.Zstd, fault.LayerArchive, "truncated"},
+		{"zstd without all of its sum", z[:len(z)-1], source.Zstd, fault.LayerArchive, "truncated"},
+		{"zstd of another sum", flip(z, -1), source.Zstd, fault.LayerArchive, "corrupt"},
 		{"damaged zstd", flip(z, len(z)/2), source.Zstd, fault.LayerArchive, ""},
-		{"half a frame without data", join(z, skippable(100)[:50]), source.Zstd, fault.LayerArchive, "middle"},
-		{"half a header of such", join(z, skippable(100)[:6]), source.Zstd, fault.LayerArchive, "middle"},
+		{"half a frame without data", join(z, skippable(100)[:50]), source.Zstd, fault.LayerArchive, "truncated"},
+		{"half a header of such", join(z, skippable(100)[:6]), source.Zstd, fault.LayerArchive, "truncated"},
 
 		{"a byte after gzip", join(g, []byte{0}), source.Gzip, fault.LayerTrailing, ""},
 		{"zeros after gzip", join(g, make([]byte, 512)), source.Gzip, fault.LayerTrailing, ""},
@@ -209,7 +209,7 @@ func TestWhatGrowsTooMuch(t *testing.T) {
 		case c.want == nil && err != nil:
 			t.Errorf("%s: %v", name, err)
 		case c.want != nil:
-			refused(t, err, c.want, "more than 200 times")
+			refused(t, err, c.want, "exceeds the ratio limit of 200")
 			if len(got) > 3<<19 {
 				t.Errorf("%s: %d bytes came out", name, len(got))
 			}

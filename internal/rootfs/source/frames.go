@@ -32,7 +32,7 @@ const (
 
 // errCutShort is not io.ErrUnexpectedEOF, which the decoder takes for the end
 // where a frame might begin.
-var errCutShort = fault.New(fault.LayerArchive, "its compressed bytes end in the middle")
+var errCutShort = fault.New(fault.LayerArchive, "the compressed data is truncated")
 
 const (
 	frameHeader = 18 // bytes at most: magic, descriptor, window, dictionary, size
@@ -78,7 +78,7 @@ func (f *frames) frame() error {
 	case isSkippable(b):
 		return f.skip()
 	case len(b) < 4 || !isFrame(b[:4]):
-		return fault.New(fault.LayerTrailing, "bytes follow its zstd stream")
+		return fault.New(fault.LayerTrailing, "trailing data after the zstd stream")
 	case len(b) < 6:
 		return errCutShort
 	}
@@ -106,7 +106,7 @@ func (f *frames) frame() error {
 		window = base + base/8*uint64(b[5]&7)
 	}
 	if window > uint64(f.window) {
-		return fault.New(fault.LayerWindow, "its zstd stream asks for a window of %d bytes, at most %d are given", window, f.window)
+		return fault.New(fault.LayerWindow, "its zstd stream needs a window of %d bytes, the limit is %d", window, f.window)
 	}
 	f.section, f.at = n+dictionary+size, atBlock
 	return nil

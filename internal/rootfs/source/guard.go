@@ -26,7 +26,9 @@ const (
 // plainError is what guard answers to a request that would travel in the clear.
 type plainError struct{ host string }
 
-func (e *plainError) Error() string { return "plain HTTP to " + e.host + ", which is not listed" }
+func (e *plainError) Error() string {
+	return "plain HTTP to " + e.host + ", which is not listed as an insecure registry"
+}
 
 // guard is the way to one registry and to where it leads. Each request passes
 // it, also those that follow a redirect or ask for a token:
@@ -67,8 +69,8 @@ func (g *guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = fromAlias(r)
 	if r.URL.Scheme != "https" && r.URL.Scheme != "http" {
 		return nil, &fault.Error{
-			Code: fault.RegistryRedirect, Message: fmt.Sprintf("the registry leads to an address of the kind %.40q, which no registry has", r.URL.Scheme),
-			Remedy: "look at what the registry answers: it may not be one",
+			Code: fault.RegistryRedirect, Message: fmt.Sprintf("the registry redirected to a URL with the unsupported scheme %.40q", r.URL.Scheme),
+			Remedy: "check that the address belongs to a container registry",
 		}
 	}
 	// Behind a proxy nothing is dialled here, but an address can still be told.
@@ -131,8 +133,8 @@ func (g *guard) allows(address string) bool {
 
 func refused(address string, ip netip.Addr) error {
 	return &fault.Error{
-		Code: fault.RegistryRedirect, Message: "the registry leads to " + quoted(address) + ", which is at the private address " + ip.String(),
-		Remedy: "list " + quoted(address) + " in templatecenter.insecure_registries if it is meant so",
+		Code: fault.RegistryRedirect, Message: "the registry redirected to " + quoted(address) + ", which resolves to the private address " + ip.String(),
+		Remedy: "list " + quoted(address) + " in templatecenter.insecure_registries if you trust it",
 	}
 }
 

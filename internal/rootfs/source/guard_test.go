@@ -189,7 +189,7 @@ func TestRedirectsEnd(t *testing.T) {
 		return true
 	})
 	err := readAll(t, request(host+"/app:1"))
-	refused(t, err, fault.RegistryDown, "led on")
+	refused(t, err, fault.RegistryDown, "redirects")
 	if strings.Contains(err.Error(), "secret") {
 		t.Errorf("the error tells what signs an address: %v", err)
 	}

@@ -121,7 +121,7 @@ func (ix *index) pick(p place, want platform) (descriptor, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) == 0 && p.tag == "" && p.digest != "":
-		return descriptor{}, fault.New(fault.ImageNotFound, "the layout's index does not name %s; it has %s", p.digest, listed(tags))
+		return descriptor{}, fault.New(fault.ImageNotFound, "the layout's index does not list %s; it has %s", p.digest, listed(tags))
 	case len(found) == 0:
 		return descriptor{}, fault.New(fault.ImageNotFound, "the layout has no image %.200q; it has %s", p.tag, listed(tags))
 	}
@@ -137,7 +137,7 @@ func onlyFitting(found []descriptor, want platform, tags []string) (descriptor, 
 		}
 	}
 	if len(fitting) != 1 {
-		return descriptor{}, fault.New(fault.ImageRef, "it holds %d images that may be meant: add one of :%s, or an @digest", len(found), listed(tags))
+		return descriptor{}, fault.New(fault.ImageRef, "the layout contains %d matching images: add one of :%s, or an @digest", len(found), listed(tags))
 	}
 	return fitting[0], nil
 }
@@ -168,7 +168,7 @@ func (l *layout) manifest(_ context.Context, digest string) (document, error) {
 	}
 	sum := sha256.Sum256(b)
 	if got := "sha256:" + hex.EncodeToString(sum[:]); got != digest {
-		return document{}, fault.New(fault.ImageInvalid, "manifest %s: its bytes have %s", digest, got)
+		return document{}, fault.New(fault.ImageInvalid, "manifest %s: digest mismatch: got %s", digest, got)
 	}
 	return document{bytes: b, digest: digest}, nil
 }
@@ -179,7 +179,7 @@ func (l *layout) blob(_ context.Context, digest string, size int64) (io.ReadClos
 		return nil, err
 	}
 	if has != size {
-		return nil, errors.Join(fault.New(fault.LayerDigest, "the layout has %d bytes of it, its manifest says %d", has, size), f.Close())
+		return nil, errors.Join(fault.New(fault.LayerDigest, "the layout has %d bytes, but the manifest says %d", has, size), f.Close())
 	}
 	return f, nil
 }
@@ -194,7 +194,7 @@ func (l *layout) read(name string, limit int64) ([]byte, error) {
 	}
 	defer f.Close()
 	if size > limit {
-		return nil, fault.New(fault.ManifestTooLarge, "its %s has %d bytes, at most %d are read", path.Base(name), size, limit)
+		return nil, fault.New(fault.ManifestTooLarge, "its %s has %d bytes, the limit is %d", path.Base(name), size, limit)
 	}
 	return io.ReadAll(io.LimitReader(f, limit))
 }
@@ -230,7 +230,7 @@ func (l *layout) file(name string) (*os.File, int64, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !os.SameFile(before, info) {
-		err = fault.New(fault.ImageInvalid, "its %s was changed while it was opened", name)
+		err = fault.New(fault.ImageInvalid, "its %s changed while it was being opened", name)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())

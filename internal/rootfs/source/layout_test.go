@@ -117,7 +117,7 @@ func TestLayoutsThatAreRefused(t *testing.T) {
 			return instead(d+"/index.json", func(f string) error { return os.Symlink("oci-layout", f) })
 		}, fault.ImageInvalid, "not a regular file"},
 		"no manifest":      {func(d string) error { return os.Remove(path(d, manifest)) }, fault.ImageInvalid, ""},
-		"another manifest": {func(d string) error { return put(path(d, manifest), `{}`) }, fault.ImageInvalid, "its bytes have"},
+		"another manifest": {func(d string) error { return put(path(d, manifest), `{}`) }, fault.ImageInvalid, "digest mismatch"},
 		"manifest by a pipe": {func(d string) error {
 			return instead(path(d, manifest), func(f string) error { return syscall.Mkfifo(f, 0o644) })
 		}, fault.ImageInvalid, "not a regular file"},
@@ -127,7 +127,7 @@ func TestLayoutsThatAreRefused(t *testing.T) {
 		"no layer":        {func(d string) error { return os.Remove(path(d, layer)) }, fault.ImageInvalid, ""},
 		"a shorter layer": {func(d string) error { return os.Truncate(path(d, layer), 9) }, fault.LayerDigest, "9 bytes"},
 		"a longer layer":  {func(d string) error { return os.Truncate(path(d, layer), 1<<20) }, fault.LayerDigest, "1048576 bytes"},
-		"another layer":   {func(d string) error { return put(path(d, layer), strings.Repeat("x", len(plain[0]))) }, fault.LayerDigest, "its bytes have"},
+		"another layer":   {func(d string) error { return put(path(d, layer), strings.Repeat("x", len(plain[0]))) }, fault.LayerDigest, "digest mismatch"},
 		"layer by a link": {func(d string) error {
 			return instead(path(d, layer), func(f string) error { return os.Symlink(secret, f) })
 		}, fault.ImageInvalid, "not a regular file"},

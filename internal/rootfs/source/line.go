@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 const (
@@ -94,12 +95,8 @@ func (l *line) steadily(do func() error) error {
 		if l.tries++; l.tries >= lineTries {
 			return err
 		}
-		wait := time.NewTimer(backoff << (l.tries - 1))
-		select {
-		case <-l.ctx.Done():
-			wait.Stop()
+		if backoff.Sleep(l.ctx, backoff.Delay(retryDelay, idleTime, l.tries-1)) != nil {
 			return context.Cause(l.ctx)
-		case <-wait.C:
 		}
 	}
 }
@@ -108,7 +105,7 @@ func (l *line) steadily(do func() error) error {
 func (l *line) connect() error {
 	ctx, cancel := context.WithCancelCause(l.ctx)
 	l.conn, l.cancel = ctx, cancel
-	silent := fault.New(fault.RegistryDown, "registry %s: no byte for %s", l.repo.RegistryStr(), idleTime)
+	silent := fault.New(fault.RegistryDown, "registry %s: no data received for %s", l.repo.RegistryStr(), idleTime)
 	l.idle = time.AfterFunc(idleTime, func() { cancel(silent) })
 	h := http.Header{}
 	if l.at > 0 {
@@ -131,11 +128,11 @@ func (l *line) place(resp *http.Response) error {
 	if resp.StatusCode == http.StatusPartialContent {
 		from = l.at
 		if got := resp.Header.Get("Content-Range"); !strings.HasPrefix(got, fmt.Sprintf("bytes %d-", l.at)) {
-			return fault.New(fault.RegistryDown, "registry %s: asked for bytes from %d, it sent %.100q", l.repo.RegistryStr(), l.at, got)
+			return fault.New(fault.RegistryDown, "registry %s: requested bytes from offset %d, got range %.100q", l.repo.RegistryStr(), l.at, got)
 		}
 	}
 	if n := resp.ContentLength; n >= 0 && n != l.size-from {
-		return fault.New(fault.LayerDigest, "the registry has %d bytes of it, its manifest says %d", n+from, l.size)
+		return fault.New(fault.LayerDigest, "the registry has %d bytes, but the manifest says %d", n+from, l.size)
 	}
 	// A registry that begins anew is read to where the line broke.
 	for skip := l.at - from; skip > 0; {

@@ -145,7 +145,7 @@ func TestLayersThatDoNotCome(t *testing.T) {
 			_ = http.NewResponseController(w).Flush()
 			_, _ = w.Write(append(layer[:size:size], 1))
 		}, fault.LayerDigest, "larger"},
-		{"other bytes", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) }, fault.LayerDigest, "its bytes have sha256:"},
+		{"other bytes", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) }, fault.LayerDigest, "digest mismatch: got sha256:"},
 		{"other bytes after a break", func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Range") == "" {
 				w.Header().Set("Content-Length", strconv.Itoa(size))
@@ -155,7 +155,7 @@ func TestLayersThatDoNotCome(t *testing.T) {
 			w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", size/2, size-1, size))
 			w.WriteHeader(http.StatusPartialContent)
 			_, _ = w.Write(make([]byte, size/2))
-		}, fault.LayerDigest, "its bytes have sha256:"},
+		}, fault.LayerDigest, "digest mismatch: got sha256:"},
 		{"bytes from elsewhere after a break", func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Range") == "" {
 				w.Header().Set("Content-Length", strconv.Itoa(size))
@@ -164,7 +164,7 @@ func TestLayersThatDoNotCome(t *testing.T) {
 			}
 			w.Header().Set("Content-Range", fmt.Sprintf("bytes 5-%d/%d", size-1, size))
 			w.WriteHeader(http.StatusPartialContent)
-		}, fault.RegistryDown, "it sent"},
+		}, fault.RegistryDown, "got range"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.ofLayer(layer, c.f)
@@ -193,7 +193,7 @@ func TestASilentRegistry(t *testing.T) {
 			<-r.Context().Done()
 		})
 		_, err := read(t, resolve(t, request(host+"/app:1")), 0)
-		refused(t, err, fault.RegistryDown, "no byte for 200ms")
+		refused(t, err, fault.RegistryDown, "no data received for 200ms")
 	}
 }
 

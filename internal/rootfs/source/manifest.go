@@ -54,9 +54,9 @@ func readDocument(d document, l Limits) (*manifest, *index, error) {
 	}
 	switch {
 	case version == 1 || has("fsLayers") || has("signatures"):
-		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest is of schema 1, which names its layers by what docker made of them")
+		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest uses Docker schema 1, which is not supported")
 	case version != 2:
-		return nil, nil, fault.New(fault.ImageInvalid, "its manifest is of schema %d, not 2", version)
+		return nil, nil, fault.New(fault.ImageInvalid, "its manifest has schema version %d, not 2", version)
 	case has("manifests") && (has("layers") || has("config")):
 		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest has both manifests and layers or a config")
 	}
@@ -72,11 +72,11 @@ func readDocument(d document, l Limits) (*manifest, *index, error) {
 		got, err := readIndex(m)
 		return nil, got, err
 	case strings.HasPrefix(mediaType, schema1):
-		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest is a %.200q, but not of schema 1", mediaType)
+		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest has media type %.200q, but is not schema 1", mediaType)
 	case isManifest(mediaType) || isIndex(mediaType):
-		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest is not what its media type %.200q says", mediaType)
+		return nil, nil, fault.New(fault.ManifestAmbiguous, "its manifest does not match its media type %.200q", mediaType)
 	}
-	return nil, nil, fault.New(fault.ImageInvalid, "its manifest is a %.200q, which is none of an image", mediaType)
+	return nil, nil, fault.New(fault.ImageInvalid, "its manifest has media type %.200q, which is not an image type", mediaType)
 }
 
 // agreedType returns the media type that the document itself and who served it
@@ -88,11 +88,11 @@ func agreedType(m map[string]json.RawMessage, served string) (string, error) {
 	}
 	switch {
 	case own == "" && served == "":
-		return "", fault.New(fault.ManifestAmbiguous, "neither its manifest nor who served it says its media type")
+		return "", fault.New(fault.ManifestAmbiguous, "neither the manifest nor its source specifies a media type")
 	case own == "":
 		return served, nil
 	case served != "" && own != served:
-		return "", fault.New(fault.ManifestAmbiguous, "its manifest is a %.200q by itself, but was served as %.200q", own, served)
+		return "", fault.New(fault.ManifestAmbiguous, "its manifest declares media type %.200q, but was served as %.200q", own, served)
 	}
 	return own, nil
 }
@@ -103,14 +103,14 @@ func readManifest(m map[string]json.RawMessage, digest string, l Limits) (*manif
 		return nil, err
 	}
 	if !isConfig(config.mediaType) {
-		return nil, fault.New(fault.ImageInvalid, "its config is a %.200q, so it holds something else than files", config.mediaType)
+		return nil, fault.New(fault.ImageInvalid, "its config has media type %.200q, so it is not a container image", config.mediaType)
 	}
 	list, err := value[[]json.RawMessage]("manifest", m, "layers")
 	if err != nil {
 		return nil, err
 	}
 	if len(list) > l.Layers {
-		return nil, fault.New(fault.ImageInvalid, "it has %d layers, at most %d are taken", len(list), l.Layers)
+		return nil, fault.New(fault.ImageInvalid, "the image has %d layers, the limit is %d", len(list), l.Layers)
 	}
 	got := &manifest{digest: digest, config: config}
 	for i, raw := range list {
@@ -129,7 +129,7 @@ func readIndex(m map[string]json.RawMessage) (*index, error) {
 		return nil, err
 	}
 	if len(list) > maxIndex {
-		return nil, fault.New(fault.ManifestTooLarge, "its index lists %d manifests, at most %d are read", len(list), maxIndex)
+		return nil, fault.New(fault.ManifestTooLarge, "its index lists %d manifests, the limit is %d", len(list), maxIndex)
 	}
 	got := &index{}
 	for i, raw := range list {
@@ -158,7 +158,7 @@ func readDescriptor(what string, raw []byte) (descriptor, error) {
 		return d, err
 	}
 	if !digestForm.MatchString(d.digest) || d.size < 0 {
-		return d, fault.New(fault.ImageInvalid, "its %s has digest %.200q and size %d: no sha256, or no size", what, d.digest, d.size)
+		return d, fault.New(fault.ImageInvalid, "its %s has digest %.200q and size %d: invalid sha256 digest or size", what, d.digest, d.size)
 	}
 	urls, err := value[[]string](what, m, "urls")
 	if err != nil {

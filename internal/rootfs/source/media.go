@@ -58,15 +58,15 @@ func isConfig(mediaType string) bool { return mediaType == dockerConfig || media
 func compressionOf(d descriptor) (Compression, error) {
 	switch {
 	case d.elsewhere:
-		return None, fault.New(fault.LayerForeign, "it names URLs to fetch it from")
+		return None, fault.New(fault.LayerForeign, "the layer has external URLs")
 	case strings.HasPrefix(d.mediaType, dockerForeign), strings.HasPrefix(d.mediaType, ociForeign):
-		return None, fault.New(fault.LayerForeign, "its media type %.200q says that registries do not keep it", d.mediaType)
+		return None, fault.New(fault.LayerForeign, "media type %.200q marks the layer as non-distributable", d.mediaType)
 	case strings.HasSuffix(d.mediaType, "+encrypted"):
-		return None, fault.New(fault.LayerMedia, "it is encrypted (%.200q)", d.mediaType)
+		return None, fault.New(fault.LayerMedia, "the layer is encrypted (%.200q)", d.mediaType)
 	}
 	c, ok := layerTypes[d.mediaType]
 	if !ok {
-		return None, fault.New(fault.LayerMedia, "its media type %.200q is none of a tar archive, plain or compressed by gzip or zstd", d.mediaType)
+		return None, fault.New(fault.LayerMedia, "media type %.200q is not an uncompressed, gzip or zstd tar archive", d.mediaType)
 	}
 	return c, nil
 }

@@ -21,7 +21,7 @@ func platformOf(s string) (platform, error) {
 	}
 	parts := strings.Split(s, "/")
 	if len(parts) < 2 || len(parts) > 3 || parts[0] == "" || parts[1] == "" {
-		return platform{}, fault.New(fault.InvalidInput, "platform %.200q: write it as linux/amd64 or linux/arm/v7", s)
+		return platform{}, fault.New(fault.InvalidInput, "platform %.200q: use the form linux/amd64 or linux/arm/v7", s)
 	}
 	p := platform{os: parts[0], arch: parts[1]}
 	if len(parts) == 3 {

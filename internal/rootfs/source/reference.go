@@ -42,8 +42,8 @@ func kindOf(r Request) (kind, place, error) {
 	}
 	if !r.Local {
 		return k, place{}, &fault.Error{
-			Code: fault.ImageRef, Message: "images of this machine's files are not taken here",
-			Remedy: "push the image to a registry, or build it with `paddock image build`; an image that is called oci is docker.io/library/oci",
+			Code: fault.ImageRef, Message: "local image files are not accepted here",
+			Remedy: "push the image to a registry, or build it with `paddock image build`; for an image named oci, use docker.io/library/oci",
 		}
 	}
 	p, err := placeOf(text)
@@ -55,12 +55,12 @@ func placeOf(text string) (place, error) {
 	if at := strings.LastIndex(text, "@sha256:"); at >= 0 {
 		text, p.digest = text[:at], text[at+1:]
 		if !digestForm.MatchString(p.digest) {
-			return place{}, fault.New(fault.ImageRef, "%.200q is no sha256 digest", p.digest)
+			return place{}, fault.New(fault.ImageRef, "%.200q is not a sha256 digest", p.digest)
 		}
 	}
 	p.path, p.tag, _ = strings.Cut(text, ":")
 	if p.path == "" {
-		return place{}, fault.New(fault.ImageRef, "it names no file or directory")
+		return place{}, fault.New(fault.ImageRef, "the reference has no file or directory path")
 	}
 	return p, nil
 }
@@ -78,12 +78,12 @@ func parse(r Request) (name.Reference, error) {
 	ref, err := name.ParseReference(text)
 	if err != nil {
 		if _, lower := name.ParseReference(strings.ToLower(text)); lower == nil {
-			return nil, fault.New(fault.ImageRef, "an image name must be in lower case")
+			return nil, fault.New(fault.ImageRef, "an image name must be lowercase")
 		}
-		return nil, fault.Wrap(fault.ImageRef, err, "it cannot be read")
+		return nil, fault.Wrap(fault.ImageRef, err, "cannot parse the reference")
 	}
 	if d, ok := ref.(name.Digest); ok && !digestForm.MatchString(d.DigestStr()) {
-		return nil, fault.New(fault.ImageRef, "%.200q is no sha256 digest", d.DigestStr())
+		return nil, fault.New(fault.ImageRef, "%.200q is not a sha256 digest", d.DigestStr())
 	}
 	registry := ref.Context().RegistryStr()
 	listed := config.InsecureRegistry(r.InsecureRegistries, registry)
@@ -100,8 +100,8 @@ func parse(r Request) (name.Reference, error) {
 // did not met a registry that offers nothing else.
 func notListed(code *fault.Code, registry string) error {
 	return &fault.Error{
-		Code: code, Message: "registry " + registry + " speaks plain HTTP and is not listed",
-		Remedy: "add " + registry + " to templatecenter.insecure_registries, give `paddock image build` --insecure-registry " + registry + ", or serve it over HTTPS",
+		Code: code, Message: "registry " + registry + " uses plain HTTP and is not listed as an insecure registry",
+		Remedy: "add " + registry + " to templatecenter.insecure_registries, run `paddock image build` with --insecure-registry " + registry + ", or serve it over HTTPS",
 	}
 }
 

@@ -76,11 +76,11 @@ func (o *registry) login(ctx context.Context, a Auth) error {
 	if a == (Auth{}) {
 		var err error
 		if auth, err = authn.Resolve(ctx, authn.DefaultKeychain, o.repo); err != nil {
-			return fault.Wrap(fault.ImageDenied, err, "credentials of %s", o.repo.RegistryStr())
+			return fault.Wrap(fault.ImageDenied, err, "credentials for %s", o.repo.RegistryStr())
 		}
 	}
 	steady := transport.NewRetry(o.guard,
-		transport.WithRetryBackoff(transport.Backoff{Duration: backoff, Factor: 2, Steps: lineTries}),
+		transport.WithRetryBackoff(transport.Backoff{Duration: retryDelay, Factor: 2, Steps: lineTries}),
 		transport.WithRetryPredicate(isBroken),
 		transport.WithRetryStatusCodes(again...))
 	t, err := transport.NewWithContext(ctx, o.repo.Registry, auth, steady, []string{o.repo.Scope(transport.PullScope)})
@@ -89,7 +89,7 @@ func (o *registry) login(ctx context.Context, a Auth) error {
 	}
 	o.client = &http.Client{Transport: t, CheckRedirect: func(_ *http.Request, via []*http.Request) error {
 		if len(via) >= maxRedirects {
-			return fmt.Errorf("it was led on %d times", maxRedirects)
+			return fmt.Errorf("stopped after %d redirects", maxRedirects)
 		}
 		return nil
 	}}
@@ -109,7 +109,7 @@ func isBroken(err error) bool {
 // briefly bounds a question whose answer is small. A line that brings a layer
 // bounds itself.
 func (o *registry) briefly(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, answerTime, fault.New(fault.RegistryDown, "registry %s: no whole answer within %s", o.repo.RegistryStr(), answerTime))
+	return context.WithTimeoutCause(ctx, answerTime, fault.New(fault.RegistryDown, "registry %s: no complete response within %s", o.repo.RegistryStr(), answerTime))
 }
 
 // manifest reads a manifest or index by tag or digest.
@@ -125,12 +125,12 @@ func (o *registry) manifest(ctx context.Context, identifier string) (document, e
 		return document{}, o.fault(ctx, err)
 	}
 	if int64(len(b)) > o.limits.Manifest {
-		return document{}, fault.New(fault.ManifestTooLarge, "manifest %.200q is larger than the %d bytes that are read", identifier, o.limits.Manifest)
+		return document{}, fault.New(fault.ManifestTooLarge, "manifest %.200q is larger than the limit of %d bytes", identifier, o.limits.Manifest)
 	}
 	sum := sha256.Sum256(b)
 	d := document{b, servedType(resp.Header.Get("Content-Type")), "sha256:" + hex.EncodeToString(sum[:])}
 	if digestForm.MatchString(identifier) && d.digest != identifier {
-		return document{}, fault.New(fault.ImageInvalid, "manifest %s: its bytes have %s", identifier, d.digest)
+		return document{}, fault.New(fault.ImageInvalid, "manifest %s: digest mismatch: got %s", identifier, d.digest)
 	}
 	return d, nil
 }
@@ -174,8 +174,8 @@ func (o *registry) fault(ctx context.Context, err error) error {
 	if errors.As(err, &plain) && (plain.host != o.repo.RegistryStr() || errors.Is(err, http.ErrSchemeMismatch)) {
 		if o.guard.tlsOnly {
 			return &fault.Error{
-				Code: fault.RegistryDown, Message: "the reference says https://, but " + plain.host + " speaks plain HTTP",
-				Remedy: "serve the registry over HTTPS, or leave https:// out to allow plain HTTP to a host in templatecenter.insecure_registries",
+				Code: fault.RegistryDown, Message: "the reference says https://, but " + plain.host + " uses plain HTTP",
+				Remedy: "serve the registry over HTTPS, or omit https:// to allow plain HTTP to a host in templatecenter.insecure_registries",
 			}
 		}
 		return notListed(fault.RegistryDown, plain.host)
@@ -230,7 +230,7 @@ func (b brief) Error() string {
 // The pace of trying again, and how long a line may be silent. Tests change
 // them.
 var (
-	backoff    = 200 * time.Millisecond
+	retryDelay = 200 * time.Millisecond
 	idleTime   = time.Minute     // without a byte, the registry is taken for away
 	answerTime = 2 * time.Minute // for a whole manifest, or a login, with all tries
 )

@@ -135,8 +135,8 @@ func TestReferencesThatAreRefused(t *testing.T) {
 		{name: "no registry", ref: strings.TrimPrefix(web.URL, "http://") + "/app", want: fault.RegistryDown},
 		{name: "plain HTTP asked and not listed", ref: "http://" + host + "/app:1", change: func(r *source.Request) { r.InsecureRegistries = nil }, want: fault.ImageRef, says: "not listed"},
 		{name: "plain HTTP tried and not listed", ref: host + "/app:1", change: func(r *source.Request) { r.InsecureRegistries = []string{"127.0.0.1:1"} }, want: fault.RegistryDown, says: "not listed"},
-		{name: "files where they are not allowed", ref: "oci:/etc", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRef, says: "not taken"},
-		{name: "archives where they are not allowed", ref: "docker-archive:/etc/passwd", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRef, says: "not taken"},
+		{name: "files where they are not allowed", ref: "oci:/etc", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRef, says: "not accepted"},
+		{name: "archives where they are not allowed", ref: "docker-archive:/etc/passwd", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRef, says: "not accepted"},
 		{name: "no path", ref: "oci::tag", want: fault.ImageRef},
 		{name: "layout by a bad digest", ref: "oci:/x@sha256:12", want: fault.ImageRef},
 	} {
@@ -227,7 +227,7 @@ func TestARegistryThatKeepsOneWaiting(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		_, err := source.Resolve(ctx, request(ref))
 		cancel()
-		refused(t, err, fault.RegistryDown, "no whole answer")
+		refused(t, err, fault.RegistryDown, "no complete response")
 	}
 }
 

@@ -203,11 +203,11 @@ func (im *Image) setLayers(list []descriptor, diffIDs []string, l Limits) error 
 		}
 		im.Layers = append(im.Layers, Layer{Digest: d.digest, DiffID: diffIDs[i], Size: d.size, Compression: compression})
 		if d.size > l.Compressed-im.CompressedBytes {
-			return fault.New(fault.TooManyBytes, "its layers are more than %d bytes as they travel", l.Compressed)
+			return fault.New(fault.TooManyBytes, "its compressed layers exceed %d bytes", l.Compressed)
 		}
 		im.CompressedBytes += d.size
 		if compression == None && d.digest != diffIDs[i] {
-			return layerNaming(i, d.digest, fault.New(fault.LayerDigest, "it is not compressed, but the config names it %s", diffIDs[i]))
+			return layerNaming(i, d.digest, fault.New(fault.LayerDigest, "the layer is uncompressed, but the config has the different diff id %s", diffIDs[i]))
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (v *verified) Read(p []byte) (int, error) {
 	}
 	n, err := v.from.Read(p)
 	if int64(n) > v.left {
-		v.err = fault.New(fault.LayerDigest, "%s is larger than the %d bytes that it should have", v.digest, v.size)
+		v.err = fault.New(fault.LayerDigest, "%s is larger than the expected %d bytes", v.digest, v.size)
 		return 0, v.err
 	}
 	v.left -= int64(n)
@@ -49,7 +49,7 @@ func (v *verified) verdict() error {
 	case v.left > 0:
 		return fault.New(fault.LayerDigest, "%s ends after %d of %d bytes", v.digest, v.size-v.left, v.size)
 	case sum != v.digest:
-		return fault.New(fault.LayerDigest, "%s: its bytes have %s", v.digest, sum)
+		return fault.New(fault.LayerDigest, "%s: digest mismatch: got %s", v.digest, sum)
 	}
 	return io.EOF
 }

@@ -20,13 +20,13 @@ func object(what string, raw []byte, known ...string) (map[string]json.RawMessag
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		return fault.Wrap(fault.ImageInvalid, err, "its %s is no JSON object", what)
+		return fault.Wrap(fault.ImageInvalid, err, "its %s is not a JSON object", what)
 	}
 	switch t, err := dec.Token(); {
 	case err != nil:
 		return nil, broken(err)
 	case t != json.Delim('{'):
-		return nil, fault.New(fault.ImageInvalid, "its %s is no JSON object", what)
+		return nil, fault.New(fault.ImageInvalid, "its %s is not a JSON object", what)
 	}
 	members := map[string]json.RawMessage{}
 	for dec.More() {
@@ -51,18 +51,18 @@ func object(what string, raw []byte, known ...string) (map[string]json.RawMessag
 		return nil, broken(err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, fault.New(fault.ManifestAmbiguous, "its %s is followed by other bytes", what)
+		return nil, fault.New(fault.ManifestAmbiguous, "its %s has trailing data", what)
 	}
 	return members, nil
 }
 
 func unambiguous(what, name string, members map[string]json.RawMessage, known []string) error {
 	if _, twice := members[name]; twice {
-		return fault.New(fault.ManifestAmbiguous, "its %s names %.200q twice", what, name)
+		return fault.New(fault.ManifestAmbiguous, "its %s has the duplicate key %.200q", what, name)
 	}
 	for _, k := range known {
 		if name != k && strings.EqualFold(name, k) {
-			return fault.New(fault.ManifestAmbiguous, "its %s has %.200q for %q", what, name, k)
+			return fault.New(fault.ManifestAmbiguous, "its %s has key %.200q, which differs only in case from %q", what, name, k)
 		}
 	}
 	return nil

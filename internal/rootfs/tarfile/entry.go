@@ -57,13 +57,13 @@ func typeOf(h *header, name []byte) (Type, error) {
 		return Regular, nil
 	case '0', '7', 'S':
 		if slash {
-			return 0, flawed(fault.LayerArchive, "its name ends in a slash, and it is no directory")
+			return 0, flawed(fault.LayerArchive, "its name ends in a slash, but it is not a directory")
 		}
 		return Regular, nil
 	case '1', '2', '3', '4', '5', '6':
 		return Link + Type(c-'1'), nil
 	default:
-		return 0, flawed(fault.LayerType, "it has the typeflag %q", c)
+		return 0, flawed(fault.LayerType, "unsupported typeflag %q", c)
 	}
 }
 
@@ -72,7 +72,7 @@ func (r *Reader) numbers(h *header, e *Entry) error {
 	rec := &r.rec
 	mode, ok := number(h.mode())
 	if !ok {
-		return flawed(fault.LayerArchive, "its mode is no number: %q", h.mode())
+		return flawed(fault.LayerArchive, "its mode is not a number: %q", h.mode())
 	}
 	e.Mode = uint32(mode & 0o7777)
 	var err error
@@ -87,7 +87,7 @@ func (r *Reader) numbers(h *header, e *Entry) error {
 	}
 	if e.Type == CharDevice || e.Type == BlockDevice {
 		if !h.posix() && !h.gnu() {
-			return flawed(fault.LayerArchive, "a %s in the format V7, which has no device numbers", e.Type)
+			return flawed(fault.LayerArchive, "a %s in V7 format, which has no device numbers", e.Type)
 		}
 		if e.Major, err = id("major number", h.major(), rec.has(hasMajor), rec.major); err != nil {
 			return err
@@ -97,7 +97,7 @@ func (r *Reader) numbers(h *header, e *Entry) error {
 		}
 	}
 	if h.gnu() && !(gnuTime(h.gnuAtime()) && gnuTime(h.gnuCtime())) {
-		return flawed(fault.LayerArchive, "its access or change time is no number")
+		return flawed(fault.LayerArchive, "its access or change time is not a number")
 	}
 	return r.sizes(h, e)
 }
@@ -115,11 +115,11 @@ func id(what string, b []byte, recorded bool, n int64) (uint32, error) {
 	if !recorded {
 		var ok bool
 		if n, ok = number(b); !ok {
-			return 0, flawed(fault.LayerArchive, "its %s is no number: %q", what, b)
+			return 0, flawed(fault.LayerArchive, "its %s is not a number: %q", what, b)
 		}
 	}
 	if n < 0 || n > math.MaxUint32 {
-		return 0, flawed(fault.LayerArchive, "its %s is %d, which is not in 0 to %d", what, n, uint32(math.MaxUint32))
+		return 0, flawed(fault.LayerArchive, "its %s is %d, outside the range 0 to %d", what, n, uint32(math.MaxUint32))
 	}
 	return uint32(n), nil
 }
@@ -129,12 +129,12 @@ func (rec *records) modTime(h *header) (time.Time, error) {
 	if !rec.has(hasMtime) {
 		var ok bool
 		if sec, ok = number(h.mtime()); !ok {
-			return time.Time{}, flawed(fault.LayerArchive, "its time is no number: %q", h.mtime())
+			return time.Time{}, flawed(fault.LayerArchive, "its modification time is not a number: %q", h.mtime())
 		}
 		nsec = 0
 	}
 	if sec > maxTime || sec < -maxTime {
-		return time.Time{}, flawed(fault.LayerArchive, "its time is %d seconds from 1970", sec)
+		return time.Time{}, flawed(fault.LayerArchive, "its modification time is out of range: %d seconds from 1970", sec)
 	}
 	return time.Unix(sec, nsec).UTC(), nil
 }
@@ -158,11 +158,11 @@ func (r *Reader) size(h *header) (int64, error) {
 	n, ok := r.rec.size, r.rec.has(hasSize)
 	if !ok {
 		if n, ok = number(h.size()); !ok {
-			return 0, flawed(fault.LayerArchive, "its size is no number: %q", h.size())
+			return 0, flawed(fault.LayerArchive, "its size is not a number: %q", h.size())
 		}
 	}
 	if n < 0 || n > maxSize {
-		return 0, flawed(fault.LayerArchive, "its size is %d, which is not in 0 to %d", n, int64(maxSize))
+		return 0, flawed(fault.LayerArchive, "its size is %d, outside the range 0 to %d", n, int64(maxSize))
 	}
 	return n, nil
 }
@@ -221,11 +221,11 @@ func (r *Reader) clean(what string, code *fault.Code, name []byte) ([]byte, erro
 		depth++
 		switch {
 		case string(part) == "..":
-			return nil, flawed(code, `%s has a part ".."`, what)
+			return nil, flawed(code, `%s has a ".." component`, what)
 		case len(part) > l.Name:
-			return nil, flawed(code, "%s has a part of %d bytes, %.200q; the limit is %d", what, len(part), part, l.Name)
+			return nil, flawed(code, "%s has a component of %d bytes, %.200q; the limit is %d", what, len(part), part, l.Name)
 		case depth > l.Depth:
-			return nil, flawed(code, "%s has more than %d parts", what, l.Depth)
+			return nil, flawed(code, "%s has more than %d components", what, l.Depth)
 		}
 		if len(out) > 0 {
 			out = append(out, '/')
@@ -254,7 +254,7 @@ func (r *Reader) linkname(h *header, t Type) (string, error) {
 	}
 	if t == Symlink {
 		if len(target) == 0 || len(target) > maxTarget {
-			return "", flawed(fault.LayerArchive, "a symbolic link with a target of %d bytes, which is not in 1 to %d", len(target), maxTarget)
+			return "", flawed(fault.LayerArchive, "a symbolic link with a target of %d bytes, outside the range 1 to %d", len(target), maxTarget)
 		}
 		return string(target), nil
 	}

@@ -57,7 +57,7 @@ func (r *Reader) extension(h *header) (bool, error) {
 		kind = kindLink
 	case 'g':
 		if r.rec.kinds != 0 {
-			return false, flawed(fault.LayerArchive, "a global header stands between an extended header and its entry")
+			return false, flawed(fault.LayerArchive, "a global header comes between an extended header and its entry")
 		}
 		// It is no part of the entry: it has the whole limit for itself.
 		defer r.begin()
@@ -65,7 +65,7 @@ func (r *Reader) extension(h *header) (bool, error) {
 		return false, nil
 	}
 	if r.rec.kinds&kind != 0 {
-		return false, flawed(fault.LayerArchive, "two extended headers of the kind %q stand before one entry", h.typeflag())
+		return false, flawed(fault.LayerArchive, "two extended headers of type %q precede one entry", h.typeflag())
 	}
 	r.rec.kinds |= kind
 	data, err := r.extended(h)
@@ -86,7 +86,7 @@ func (r *Reader) extension(h *header) (bool, error) {
 // long takes a GNU long name or target.
 func (rec *records) long(kind uint8, value []byte) error {
 	if len(value) == 0 {
-		return flawed(fault.LayerArchive, "an empty long name stands before it")
+		return flawed(fault.LayerArchive, "its GNU long name or link target is empty")
 	}
 	if kind == kindName {
 		rec.longName = value
@@ -101,7 +101,7 @@ func (rec *records) long(kind uint8, value []byte) error {
 func (r *Reader) extended(h *header) ([]byte, error) {
 	n, ok := number(h.size())
 	if !ok || n < 0 {
-		return nil, flawed(fault.LayerArchive, "the size of its extended header is no number: %q", h.size())
+		return nil, flawed(fault.LayerArchive, "the size of its extended header is not a number: %q", h.size())
 	}
 	if n > r.limits.HeaderBytes-int64(len(r.ext)) {
 		return nil, flawed(fault.LayerArchive, "its extended headers have more than %d bytes", r.limits.HeaderBytes)
@@ -166,7 +166,7 @@ func (rec *records) take(key, value []byte, global bool, l *Limits) error {
 		return flawed(fault.LayerArchive, "a PAX record with a NUL in its key: %.200q", key)
 	}
 	if used && global {
-		return flawed(fault.LayerArchive, "a global header before it has a record that is one entry's own: %.200q", key)
+		return flawed(fault.LayerArchive, "a preceding global header has the per-entry record %.200q", key)
 	}
 	return err
 }
@@ -204,7 +204,7 @@ func (o *ownership) number(key, value []byte, bit uint8, n *int64) error {
 	}
 	v, ok := decimal(value)
 	if !ok {
-		return flawed(fault.LayerArchive, "its PAX record %s is no number: %.60q", key, value)
+		return flawed(fault.LayerArchive, "its PAX record %s is not a number: %.60q", key, value)
 	}
 	o.set |= bit
 	*n = v
@@ -244,7 +244,7 @@ func (o *ownership) time(value []byte) error {
 		}
 	}
 	if !ok {
-		return flawed(fault.LayerArchive, "its PAX record mtime is no time: %.60q", value)
+		return flawed(fault.LayerArchive, "its PAX record mtime is not a valid time: %.60q", value)
 	}
 	if negative {
 		sec, nano = -sec, -nano

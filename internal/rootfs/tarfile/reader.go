@@ -111,7 +111,7 @@ func (r *Reader) Finish() error {
 		n, err := r.read(b)
 		if !bytes.Equal(b[:n], zeros[:n]) {
 			at := r.pos - int64(len(bytes.TrimLeft(b[:n], "\x00")))
-			return fault.New(fault.LayerTrailing, "the archive ends at byte %d and more than zeros follows at byte %d", from, at)
+			return fault.New(fault.LayerTrailing, "the archive ends at byte %d, but non-zero data follows at byte %d", from, at)
 		}
 		if r.pos-from > maxPadding {
 			return fault.New(fault.LayerTrailing, "the archive ends at byte %d and more than %d zero bytes follow", from, maxPadding)
@@ -137,7 +137,7 @@ func (r *Reader) next() (*Entry, error) {
 	for {
 		h, err := r.header()
 		if atEnd(err) && r.rec.kinds != 0 {
-			return nil, flawed(fault.LayerArchive, "the archive ends behind an extended header")
+			return nil, flawed(fault.LayerArchive, "the archive ends after an extended header")
 		}
 		if err != nil {
 			return nil, err
@@ -189,7 +189,7 @@ func (r *Reader) endMarker(h *header) error {
 	case err != nil:
 		return err
 	case h.sum() != 0:
-		return flawed(fault.LayerArchive, "one zero block at byte %d, where two end the archive, and more behind it", r.pos-2*blockSize)
+		return flawed(fault.LayerArchive, "a lone zero block at byte %d is followed by more data", r.pos-2*blockSize)
 	}
 	return io.EOF
 }
@@ -264,7 +264,7 @@ func atEnd(err error) bool {
 // broken is the error of a source that ended, or failed, within the archive.
 func (r *Reader) broken(err error) error {
 	if atEnd(err) || fault.Of(err) == fault.Bug && errors.Is(err, io.ErrUnexpectedEOF) {
-		return flawed(fault.LayerArchive, "the archive is cut off at byte %d", r.pos)
+		return flawed(fault.LayerArchive, "the archive is truncated at byte %d", r.pos)
 	}
 	return err
 }
@@ -297,5 +297,5 @@ func (r *Reader) blame(err error) error {
 	case fault.Of(err) != fault.Bug:
 		return fault.New(fault.Of(err), "read an archive at byte %d: %v", r.pos, err)
 	}
-	return fault.New(fault.LayerArchive, "the archive is cut off at byte %d: %v", r.pos, err)
+	return fault.New(fault.LayerArchive, "the archive is truncated at byte %d: %v", r.pos, err)
 }

@@ -148,7 +148,7 @@ func TestTrailing(t *testing.T) {
 		behind io.Reader
 		says   string
 	}{
-		"another archive": {bytes.NewReader(a), "ends at byte 2048 and more than zeros follows at byte 2048"},
+		"another archive": {bytes.NewReader(a), "ends at byte 2048, but non-zero data follows at byte 2048"},
 		"a late byte":     {io.MultiReader(padding(100000), bytes.NewReader([]byte{7, 0})), "at byte 102048"},
 		"a flood":         {padding(16<<20 + 1), "16777216 zero bytes"},
 	} {

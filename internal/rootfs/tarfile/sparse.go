@@ -50,7 +50,7 @@ func (g *gnuRecords) take(name, value []byte) error {
 func (o *optional) set(name, value []byte) error {
 	o.n, o.given = decimal(value)
 	if !o.given {
-		return flawed(fault.LayerArchive, "its PAX record GNU.sparse.%s is no number: %.60q", name, value)
+		return flawed(fault.LayerArchive, "its PAX record GNU.sparse.%s is not a number: %.60q", name, value)
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (o *optional) set(name, value []byte) error {
 func (g *gnuRecords) half(name, value []byte) error {
 	n, ok := decimal(value)
 	if !ok || g.begun != (string(name) == "numbytes") {
-		return flawed(fault.LayerArchive, "its PAX record GNU.sparse.%s is no number, or at the wrong place: %.60q", name, value)
+		return flawed(fault.LayerArchive, "its PAX record GNU.sparse.%s is not a number or is out of order: %.60q", name, value)
 	}
 	if g.begun = !g.begun; g.begun {
 		g.offset = n
@@ -86,7 +86,7 @@ func (m *sparseMap) add(offset, length int64) error {
 		return flawed(fault.LayerArchive, "its sparse map has more than %d ranges", m.limit)
 	}
 	if offset < m.end || length < 0 || length > m.size-offset {
-		return flawed(fault.LayerArchive, "its sparse map has %d bytes at %d behind a range that ends at %d, in a file of %d", length, offset, m.end, m.size)
+		return flawed(fault.LayerArchive, "its sparse map has an invalid range of %d bytes at %d, after a range that ends at %d, in a file of %d bytes", length, offset, m.end, m.size)
 	}
 	if last := len(m.list) - 1; length > 0 && last >= 0 && offset == m.end {
 		m.list[last].Length += length
@@ -105,14 +105,14 @@ func (r *Reader) sparse(h *header, e *Entry) error {
 		return nil
 	}
 	if e.Type != Regular || old && (g.seen || !h.gnu()) {
-		return flawed(fault.LayerArchive, "a sparse map where none can be: %s, typeflag %q", e.Type, h.typeflag())
+		return flawed(fault.LayerArchive, "a sparse map is not allowed on a %s with typeflag %q", e.Type, h.typeflag())
 	}
 	m := sparseMap{limit: r.limits.Segments, list: []Segment{}}
 	if err := r.readMap(h, &m); err != nil {
 		return err
 	}
 	if m.stored != r.left {
-		return flawed(fault.LayerArchive, "its sparse map has %d bytes, and %d follow", m.stored, r.left)
+		return flawed(fault.LayerArchive, "its sparse map covers %d bytes, but %d follow", m.stored, r.left)
 	}
 	e.Size, e.Segments, r.stored = m.size, m.list, m.stored
 	return nil
@@ -130,7 +130,7 @@ func (r *Reader) readMap(h *header, m *sparseMap) error {
 	case version == "1.0" && g.list == nil && g.pairs == nil && !g.begun:
 		return r.storedMap(m)
 	case version != "." && version != "0.0" && version != "0.1":
-		return flawed(fault.LayerArchive, "its sparse map has the version %.20q, or two maps", version)
+		return flawed(fault.LayerArchive, "its sparse map has the unsupported version %.20q, or there are two maps", version)
 	}
 	return g.recordedMap(m)
 }
@@ -138,10 +138,10 @@ func (r *Reader) readMap(h *header, m *sparseMap) error {
 // fileSize takes the size of the whole file, which has two names.
 func (g *gnuRecords) fileSize(m *sparseMap) error {
 	if !g.size.given && !g.realSize.given || g.size.given && g.realSize.given && g.size.n != g.realSize.n {
-		return flawed(fault.LayerArchive, "its sparse map comes without the file's size, or with two")
+		return flawed(fault.LayerArchive, "its sparse file size is missing or given twice")
 	}
 	if m.size = max(g.size.n, g.realSize.n); m.size > maxSize {
-		return flawed(fault.LayerArchive, "its size is %d, which is not in 0 to %d", m.size, int64(maxSize))
+		return flawed(fault.LayerArchive, "its size is %d, outside the range 0 to %d", m.size, int64(maxSize))
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (g *gnuRecords) fileSize(m *sparseMap) error {
 // recordedMap is the map of versions 0.0 and 0.1.
 func (g *gnuRecords) recordedMap(m *sparseMap) error {
 	if g.begun || g.pairs != nil && g.list != nil {
-		return flawed(fault.LayerArchive, "its sparse map ends with an offset, or it has two")
+		return flawed(fault.LayerArchive, "its sparse map ends with an offset that has no length, or there are two maps")
 	}
 	for _, p := range g.pairs {
 		if err := m.add(p.Offset, p.Length); err != nil {
@@ -162,7 +162,7 @@ func (g *gnuRecords) recordedMap(m *sparseMap) error {
 			field, more, found := bytes.Cut(rest, []byte{','})
 			n, ok := decimal(field)
 			if !ok || found && len(more) == 0 {
-				return flawed(fault.LayerArchive, "its sparse map is no list of pairs of numbers: %.60q", rest)
+				return flawed(fault.LayerArchive, "its sparse map is not a list of number pairs: %.60q", rest)
 			}
 			pair[i], rest = n, more
 		}
@@ -171,7 +171,7 @@ func (g *gnuRecords) recordedMap(m *sparseMap) error {
 		}
 	}
 	if !g.blocks.given || g.blocks.n != int64(m.count) {
-		return flawed(fault.LayerArchive, "its sparse map has %d ranges, and says another number or none", m.count)
+		return flawed(fault.LayerArchive, "its sparse map has %d ranges, but the declared count is different or missing", m.count)
 	}
 	return nil
 }
@@ -226,12 +226,12 @@ func (l *lines) number() (int64, error) {
 		}
 		break
 	}
-	return 0, flawed(fault.LayerArchive, "its sparse map is no list of numbers")
+	return 0, flawed(fault.LayerArchive, "its sparse map is not a list of numbers")
 }
 
 func (l *lines) load() error {
 	if l.r.left < blockSize {
-		return flawed(fault.LayerArchive, "its sparse map does not end within its contents")
+		return flawed(fault.LayerArchive, "its sparse map extends past the entry's data")
 	}
 	n, err := l.r.fill(l.block[:])
 	l.r.left -= int64(n)
@@ -247,7 +247,7 @@ func (l *lines) load() error {
 func (r *Reader) oldMap(h *header, m *sparseMap) error {
 	var ok bool
 	if m.size, ok = number(h.gnuRealSize()); !ok || m.size < 0 || m.size > maxSize {
-		return flawed(fault.LayerArchive, "its real size is no number in 0 to %d: %q", int64(maxSize), h.gnuRealSize())
+		return flawed(fault.LayerArchive, "its real size is not a number from 0 to %d: %q", int64(maxSize), h.gnuRealSize())
 	}
 	more := h.gnuExtended() != 0
 	if err := m.fields(h.gnuSparse(), more); err != nil {
@@ -278,7 +278,7 @@ func (m *sparseMap) fields(b []byte, more bool) error {
 		offset, ok1 := number(b[:12])
 		length, ok2 := number(b[12:24])
 		if ended || !ok1 || !ok2 || b[0] == 0 || b[12] == 0 {
-			return flawed(fault.LayerArchive, "its sparse map has a range that is no pair of numbers, or stands behind its end: %q", b[:24])
+			return flawed(fault.LayerArchive, "its sparse map has a range that is not a pair of numbers or follows the terminator: %q", b[:24])
 		}
 		if err := m.add(offset, length); err != nil {
 			return err

@@ -39,7 +39,7 @@ func (rec *records) libarchive(name, value []byte, l *Limits) error {
 	value = bytes.TrimRight(value, "=")
 	decoded, err := base64.RawStdEncoding.AppendDecode(nil, value)
 	if err != nil {
-		return flawed(fault.LayerXattr, "the value of the extended attribute %.200q is no base 64", plain)
+		return flawed(fault.LayerXattr, "the value of the extended attribute %.200q is not valid base64", plain)
 	}
 	return rec.attribute(xattr{plain, decoded, formLibarchive}, l)
 }
@@ -80,7 +80,7 @@ func hex(c byte) (byte, bool) {
 // attribute keeps a. An archiver may write each attribute once in each form.
 func (rec *records) attribute(a xattr, l *Limits) error {
 	if len(a.name) == 0 || len(a.name) > maxXattrName || bytes.IndexByte(a.name, 0) >= 0 {
-		return flawed(fault.LayerXattr, "an extended attribute's name has %d bytes, not 1 to %d, or a NUL: %.200q", len(a.name), maxXattrName, a.name)
+		return flawed(fault.LayerXattr, "an extended attribute's name (%d bytes) must have 1 to %d bytes and no NUL: %.200q", len(a.name), maxXattrName, a.name)
 	}
 	for i := range rec.xattrs {
 		b := &rec.xattrs[i]
@@ -88,13 +88,13 @@ func (rec *records) attribute(a xattr, l *Limits) error {
 			continue
 		}
 		if b.forms&a.forms != 0 || !bytes.Equal(a.value, b.value) {
-			return flawed(fault.LayerXattr, "it has the extended attribute %.200q twice", a.name)
+			return flawed(fault.LayerXattr, "duplicate extended attribute %.200q", a.name)
 		}
 		b.forms |= a.forms
 		return nil
 	}
 	if len(rec.xattrs) == l.Xattrs {
-		return flawed(fault.LayerXattr, "it has more than %d extended attributes", l.Xattrs)
+		return flawed(fault.LayerXattr, "more than %d extended attributes", l.Xattrs)
 	}
 	if rec.xattrBytes += len(a.name) + len(a.value); rec.xattrBytes > l.XattrBytes {
 		return flawed(fault.LayerXattr, "its extended attributes have more than %d bytes", l.XattrBytes)

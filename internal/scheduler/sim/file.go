@@ -34,6 +34,7 @@ type Event struct {
 	Scope      []host.ID           `json:"distribution_scope,omitempty"`
 	Terms      []scheduler.Term    `json:"affinity,omitempty"` // one of them must hold
 	Life       time.Duration       `json:"life,omitempty"`     // 0: it stays
+	Lifetime   time.Duration       `json:"lifetime,omitempty"` // alias of Life in a file; Read moves it there
 	Deadline   time.Duration       `json:"deadline,omitempty"` // after At; 0: none
 	// Refused: where it was recorded no host took it, so nobody knows how long
 	// it would have lived.
@@ -105,7 +106,7 @@ func strict(line []byte, v any) error {
 		return input.JSONError(err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("something follows the object")
+		return errors.New("trailing data after the object")
 	}
 	return nil
 }
@@ -119,11 +120,15 @@ func Read(r io.Reader) ([]Event, error) {
 		if err := strict(line, &e); err != nil {
 			return err
 		}
+		if e.Life != 0 && e.Lifetime != 0 && e.Life != e.Lifetime {
+			return errors.New("lifetime conflicts with life; they are the same field, so remove one")
+		}
+		e.Life, e.Lifetime = cmp.Or(e.Life, e.Lifetime), 0
 		if err := e.check(all); err != nil {
 			return err
 		}
 		if seen[e.Sandbox] {
-			return fmt.Errorf("sandbox %.64q is asked for twice", e.Sandbox)
+			return fmt.Errorf("duplicate sandbox %.64q", e.Sandbox)
 		}
 		seen[e.Sandbox] = true
 		all = append(all, e)
@@ -134,15 +139,15 @@ func Read(r io.Reader) ([]Event, error) {
 func (e *Event) check(before []Event) error {
 	switch {
 	case e.Sandbox == "":
-		return errors.New("no sandbox")
+		return errors.New("no sandbox id")
 	case len(before) > 0 && e.At < before[len(before)-1].At || e.At < 0:
 		return fmt.Errorf("at %s: goes back in time", e.At)
 	case e.At > maxAt:
 		return fmt.Errorf("at %s: a trace is at most %s long", e.At, maxAt)
 	case e.Life < 0 || e.Deadline < 0 || e.Template < 0 || !amounts(e.Size, 0):
-		return errors.New("a value is under 0")
+		return errors.New("a value is negative")
 	case e.Life > maxLife || e.Deadline > maxLife || !amounts(e.Size, maxAmount):
-		return errors.New("a value is beyond all bounds")
+		return errors.New("a value is too large")
 	case len(e.Sandbox) > maxName || len(e.Tenant) > maxName || len(e.Kind) > maxName || len(e.TemplateID) > maxName || len(e.Artifact) > maxName:
 		return fmt.Errorf("a name is longer than %d bytes", maxName)
 	}
@@ -217,9 +222,9 @@ func ReadFleet(r io.Reader) ([]host.Facts, error) {
 		}
 		switch {
 		case m.ID == "" || len(m.ID) > maxName || seen[m.ID]:
-			return fmt.Errorf("node_id %.64q: must be there, short, and no other line's", m.ID)
+			return fmt.Errorf("node_id %.64q: must be set, unique and at most 256 bytes", m.ID)
 		case !amounts(m.Capacity, maxAmount) || !amounts(m.Allocatable, maxAmount) || m.MaxSandboxes < 0 || m.CreateLimit < 0 || m.MaxSandboxes > maxAmount || m.CreateLimit > maxAmount:
-			return errors.New("a value is under 0, or beyond all bounds")
+			return errors.New("a value is negative or too large")
 		}
 		seen[m.ID] = true
 		all = append(all, host.Facts{

@@ -33,19 +33,19 @@ func TestFleetsComeBackWhole(t *testing.T) {
 func TestBadFilesAreRefused(t *testing.T) {
 	long := strings.Repeat("x", 300)
 	for name, text := range map[string]string{
-		"unknown field":           `{"sandbox":"a","colour":"red"}`,
-		"something follows":       `{"sandbox":"a"}{}`,
-		"the JSON ends too early": `{"sandbox":`,
-		"one JSON object":         "[\n",
-		"CR alone":                `{"sandbox":"a"}` + "\r" + `{"sandbox":"b"}`,
-		"must be a whole number":  `{"sandbox":"a","at":"soon"}`,
-		"asked for twice":         `{"sandbox":"a"}` + "\n" + `{"sandbox":"a"}`,
-		"at most 744h":            `{"sandbox":"a","at":2700000000000000}`,
-		"beyond all bounds":       `{"sandbox":"a","resources":{"mem_bytes":9000000000000000000}}`,
-		"longer than 256":         `{"sandbox":"a","tenant":"` + long + `"}`,
-		"operator":                `{"sandbox":"a","affinity":[[{"key":"zone","operator":"Near","values":["x"]}]]}`,
-		"longer than":             strings.Repeat(" ", 2<<20),
-		"line 2: the mistakes":    `{"sandbox":"a"}` + "\n" + `{"sandbox":"b","life":-1}`,
+		"unknown field":                `{"sandbox":"a","colour":"red"}`,
+		"trailing data":                `{"sandbox":"a"}{}`,
+		"unexpected end of JSON input": `{"sandbox":`,
+		"one JSON object":              "[\n",
+		"CR line endings":              `{"sandbox":"a"}` + "\r" + `{"sandbox":"b"}`,
+		"must be a whole number":       `{"sandbox":"a","at":"soon"}`,
+		"duplicate sandbox":            `{"sandbox":"a"}` + "\n" + `{"sandbox":"a"}`,
+		"at most 744h":                 `{"sandbox":"a","at":2700000000000000}`,
+		"too large":                    `{"sandbox":"a","resources":{"mem_bytes":9000000000000000000}}`,
+		"longer than 256":              `{"sandbox":"a","tenant":"` + long + `"}`,
+		"operator":                     `{"sandbox":"a","affinity":[[{"key":"zone","operator":"Near","values":["x"]}]]}`,
+		"longer than":                  strings.Repeat(" ", 2<<20),
+		"line 2: the mistakes":         `{"sandbox":"a"}` + "\n" + `{"sandbox":"b","life":-1}`,
 	} {
 		want, _, _ := strings.Cut(name, ":") // the rest tells two of them apart
 		if got, err := sim.Read(strings.NewReader(text)); !errors.Is(err, fault.InvalidInput) || !strings.Contains(err.Error(), want) {
@@ -53,11 +53,11 @@ func TestBadFilesAreRefused(t *testing.T) {
 		}
 	}
 	for name, text := range map[string]string{
-		"node_id":           `{"ready":true}`,
-		"no other line's":   `{"node_id":"a"}` + "\n" + `{"node_id":"a"}`,
-		"under 0":           `{"node_id":"a","allocatable":{"slots":-1}}`,
-		"unknown field":     `{"node_id":"a","colour":"red"}`,
-		"something follows": `{"node_id":"a"} x`,
+		"node_id":       `{"ready":true}`,
+		"unique":        `{"node_id":"a"}` + "\n" + `{"node_id":"a"}`,
+		"negative":      `{"node_id":"a","allocatable":{"slots":-1}}`,
+		"unknown field": `{"node_id":"a","colour":"red"}`,
+		"trailing data": `{"node_id":"a"} x`,
 	} {
 		if _, err := sim.ReadFleet(strings.NewReader(text)); !errors.Is(err, fault.InvalidInput) || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "fleet, line") {
 			t.Errorf("%s: got %v", name, err)

@@ -129,7 +129,7 @@ type play struct {
 func (r Run) Do() (Result, error) {
 	p := &play{Run: r, rng: rand.New(rand.NewPCG(r.Seed, 0x7275)), hosts: map[host.ID]*truth{}, waiting: map[string]*create{}, waits: map[string][]time.Duration{}, asked: map[string]int{}, served: map[string]int{}, affinity: map[int]*scheduler.Affinity{}}
 	if r.Masters < 1 || r.InFlight < 1 || r.Report < batches || r.Create <= 0 || r.Timeout <= 0 || len(r.Hosts) == 0 || !(r.Lost >= 0 && r.Lost <= 1) {
-		return Result{}, fault.New(fault.BadConfig, "simulation: it needs hosts, masters, creates in flight, positive times, and a share of lost replies within 0 and 1")
+		return Result{}, fault.New(fault.BadConfig, "simulation: hosts, masters, creates in flight and durations must be positive, and the fraction of lost replies must be between 0 and 1")
 	}
 	var err error
 	if p.scheduler, err = scheduler.New(r.Config); err != nil {
@@ -168,7 +168,7 @@ func (r Run) Do() (Result, error) {
 	}
 	p.play()
 	if p.left > 0 {
-		return Result{}, fault.New(fault.CallCancelled, "simulation: stopped with %d creates to go", p.left)
+		return Result{}, fault.New(fault.CallCancelled, "simulation: stopped with %d creates remaining", p.left)
 	}
 	return p.finish(), nil
 }

@@ -158,7 +158,7 @@ func TestTenThousandHosts(t *testing.T) {
 
 func TestBadTracesAndRunsAreRefused(t *testing.T) {
 	for name, text := range map[string]string{
-		"line 1": "x", "no sandbox": `{"at":1}`, "back in time": `{"at":2,"sandbox":"a"}` + "\n" + `{"at":1,"sandbox":"b"}`, "under 0": `{"sandbox":"a","life":-1}`,
+		"line 1": "x", "no sandbox": `{"at":1}`, "back in time": `{"at":2,"sandbox":"a"}` + "\n" + `{"at":1,"sandbox":"b"}`, "negative": `{"sandbox":"a","life":-1}`,
 	} {
 		if _, err := sim.Read(strings.NewReader(text)); !errors.Is(err, fault.InvalidInput) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: got %v", name, err)
