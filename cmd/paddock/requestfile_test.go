@@ -30,7 +30,7 @@ func TestRequestScalarsAreTakenAsWritten(t *testing.T) {
 
 func TestRequestMistakesNameFileLineAndField(t *testing.T) {
 	for text, want := range map[string]string{
-		"labels: {}\n---\nalias: a":                                  ":2: the file holds a second document",
+		"labels: {}\n---\nalias: a":                                  ":2: the file has a second document",
 		"labels:\n  a: Caf\xe9":                                      ":2: the text is not UTF-8",
 		"{\n\"labels\": {\"a\": \"Caf\xe9\"}}":                       ":2: the text is not UTF-8",
 		"containers:\n- command: sleep 1000":                         ":2: containers.command: must be a list",

@@ -134,15 +134,15 @@ func TestWhoMayNotWaitIsToldWhenToComeAgain(t *testing.T) {
 			t.Errorf("%d, Retry-After %q", w.Code, w.Header().Get("Retry-After"))
 		}
 	}
-	refuse(t.Context(), "a", scheduler.ShedTenant, "1 creates of tenant \"a\" wait already; try again in 1s")
+	refuse(t.Context(), "a", scheduler.ShedTenant, "1 creates of tenant \"a\" are already queued; try again in 1s")
 	late, cancel := context.WithDeadline(t.Context(), time.Now().Add(10*time.Millisecond))
 	defer cancel()
-	refuse(late, "b", scheduler.ShedLate, "its time is up")
+	refuse(late, "b", scheduler.ShedLate, "the request times out")
 	short, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
 	defer cancel()
 	refuse(short, "b", "time_up", "its time was up after")
 	c.send("b", "", 1)
-	refuse(t.Context(), "c", scheduler.ShedTotal, "2 creates wait already")
+	refuse(t.Context(), "c", scheduler.ShedTotal, "2 creates are already queued")
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	must(t, g.Adopt(scheduler.QueueConfig{PerTenant: 5, Total: 10, InFlight: 1}))

@@ -94,7 +94,7 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 		{cubeapi.PathSandboxBatch, `{"requests":[` + entries + `]}`, "requests has 340000 entries, at most 1000"},
 		{cubeapi.PathSandboxPreview, `{"containers":[` + entries + `]}`, "containers has 340000 entries, at most 1"},
 		{cubeapi.PathSandbox, `{"containers":[{"resources":{"cpu":2}}]}`, "containers[0].resources.cpu must be a string, not the number 2"},
-		{cubeapi.PathSandbox, strings.Repeat(" ", 1<<20+1), "request body is over 1048576 bytes"},
+		{cubeapi.PathSandbox, strings.Repeat(" ", 1<<20+1), "request body is larger than 1048576 bytes"},
 		{cubeapi.PathSandbox + "?" + strings.Repeat("a&", 10_000), "{}", "the query has 10001 parameters, at most 10000"},
 	} {
 		w := sendWithin(t, m, c.want, http.MethodPost, c.path, "application/json", []byte(c.body))

@@ -89,7 +89,7 @@ func TestABadFileOfRulesStopsTheStart(t *testing.T) {
 	if !errors.Is(err, fault.BadConfig) {
 		t.Fatal(err)
 	}
-	for _, want := range []string{path, `line 2: scheduler.least_select_name: pick "best" is unknown`, "line 3: scheduler.colour: no such key"} {
+	for _, want := range []string{path, `line 2: scheduler.least_select_name: strategy "best" is unknown`, "line 3: scheduler.colour: unknown key"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("it does not say %q: %v", want, err)
 		}
@@ -124,7 +124,7 @@ func TestTheLastGoodRulesHold(t *testing.T) {
 		r.LookAtRules()
 	}
 	got := r.show()
-	if got.Good || got.Hash != second.Hash || got.Rules != second.Rules || !strings.Contains(got.Error, `pick "best" is unknown`) || got.ErrorAt == "" {
+	if got.Good || got.Hash != second.Hash || got.Rules != second.Rules || !strings.Contains(got.Error, `strategy "best" is unknown`) || got.ErrorAt == "" {
 		t.Errorf("with a bad file: %+v", got)
 	}
 	must(t, os.Remove(r.path))

@@ -30,7 +30,7 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 			req.Header = r.admin.header.Clone()
 			req.Header.Set(headerKey, uuid.NewString())
 			err := decodetest.Within(len(body), func() { r.handler.ServeHTTP(w, req) })
-			if err != nil || w.Code == http.StatusUnauthorized || w.Code >= 500 || strings.Contains(w.Body.String(), "request body is over") {
+			if err != nil || w.Code == http.StatusUnauthorized || w.Code >= 500 || strings.Contains(w.Body.String(), "request body is larger than") {
 				t.Errorf("%s %s, %s: %v: %d %.200s", rt.Method, rt.Path, name, err, w.Code, w.Body)
 			}
 		}
