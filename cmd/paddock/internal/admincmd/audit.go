@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
+// AuditCommand returns `paddock audit`.
 func AuditCommand(a *cli.App) *cobra.Command {
 	var subject string
 	var limit int

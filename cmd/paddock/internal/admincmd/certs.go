@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 )
 
+// CertsCommand returns `paddock certs`.
 func CertsCommand(a *cli.App) *cobra.Command {
 	var dir string
 	var o certs.Options

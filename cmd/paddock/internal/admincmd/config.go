@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
+// ConfigCommand returns `paddock config`.
 func ConfigCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "config", Short: "Inspect the configuration"}
 	c.AddCommand(&cobra.Command{

@@ -65,6 +65,7 @@ func (f finding) status() string {
 	return "note"
 }
 
+// DoctorCommand returns `paddock doctor`.
 func DoctorCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "doctor", Short: "Check that this machine can run Paddock", Args: cli.Args(0, 0),
@@ -237,11 +238,11 @@ func portOwner(address string) (pid int, name string) {
 }
 
 func checkResources(c config.Config) []finding {
-	can := c.DataDir + " is writable"
+	detail := c.DataDir + " is writable"
 	if _, err := os.Stat(c.DataDir); err != nil {
-		can = c.DataDir + " can be created"
+		detail = c.DataDir + " can be created"
 	}
-	list := []finding{findingFromError("data directory", datadir.Look(c.DataDir), can, "choose a writable directory that only Paddock uses, with --data-dir")}
+	list := []finding{findingFromError("data directory", datadir.Look(c.DataDir), detail, "choose a writable directory that only Paddock uses, with --data-dir")}
 	for _, d := range []struct{ key, path string }{{"templatecenter.work_dir", c.TemplateCenter.WorkDir}, {"artifact_store.dir", c.ArtifactStore.Dir}} {
 		if inside, err := filepath.Rel(c.DataDir, d.path); err != nil || !filepath.IsLocal(inside) {
 			list = append(list, findingFromError(d.key, unix.Access(datadir.Existing(d.path), unix.W_OK), d.path+" is writable", "choose a writable directory for "+d.key))
@@ -253,13 +254,13 @@ func checkResources(c config.Config) []finding {
 	return append(list, checkAmount("memory", "available", memory, err, minMemory, recommendedMemory, "stop other programs, or use a machine with more memory"))
 }
 
-// checkAmount fails below least, and adds a note below good.
-func checkAmount(check, what string, have int64, err error, least, good int64, remedy string) finding {
+// checkAmount fails below minimum, and adds a note below good.
+func checkAmount(check, what string, have int64, err error, minimum, good int64, remedy string) finding {
 	if err != nil {
 		return newFinding(check, false, err.Error(), remedy)
 	}
-	f := newFinding(check, have >= good, fmt.Sprintf("%d MiB %s; %d MiB required, %d MiB recommended", have>>20, what, least>>20, good>>20), remedy)
-	f.Needed = f.OK || have < least
+	f := newFinding(check, have >= good, fmt.Sprintf("%d MiB %s; %d MiB required, %d MiB recommended", have>>20, what, minimum>>20, good>>20), remedy)
+	f.Needed = f.OK || have < minimum
 	return f
 }
 

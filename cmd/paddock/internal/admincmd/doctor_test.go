@@ -13,7 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 )
 
-func TestRoomIsJudged(t *testing.T) {
+func TestCheckAmount(t *testing.T) {
 	for _, c := range []struct {
 		have int64
 		err  error
@@ -33,7 +33,7 @@ func TestRoomIsJudged(t *testing.T) {
 	}
 }
 
-// A port may be free, ours, or somebody's, who is then named.
+// A port is free, held by Paddock, or held by another process, which is then named.
 func TestPorts(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	clitest.Must(t, err)

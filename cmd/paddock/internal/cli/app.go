@@ -59,15 +59,16 @@ func (a *App) newClient() (*client.Client, error) {
 	}
 	if address == "" || key == "" {
 		dir := cmp.Or(a.DataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
-		left, err := datadir.ReadClient(dir)
+		saved, err := datadir.ReadClient(dir)
 		if err != nil && address == "" {
 			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
 		}
-		address, key = cmp.Or(address, left.Address), cmp.Or(key, left.APIKey)
+		address, key = cmp.Or(address, saved.Address), cmp.Or(key, saved.APIKey)
 	}
 	return client.New(address, key, client.WithWarningHandler(a.Warn)), nil
 }
 
+// WithClient calls do with a client of the master.
 func (a *App) WithClient(do func(*client.Client) error) error {
 	api, err := a.newClient()
 	if err != nil {

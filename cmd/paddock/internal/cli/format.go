@@ -6,6 +6,7 @@ import (
 	"strings"
 )
 
+// OrDash returns s, or a dash for an empty table cell.
 func OrDash(s string) string {
 	if s == "" {
 		return "-"
@@ -15,6 +16,7 @@ func OrDash(s string) string {
 
 func JoinOrDash(list []string) string { return OrDash(strings.Join(list, ",")) }
 
+// FormatLabels returns key=value pairs, sorted and separated by commas.
 func FormatLabels(labels map[string]string) string {
 	var words []string
 	for _, key := range slices.Sorted(maps.Keys(labels)) {

@@ -44,6 +44,7 @@ func (p *ProgressLine) Draw(percent int, key, text string) {
 	}
 }
 
+// End moves past the bar, so that other output starts on a new line.
 func (p *ProgressLine) End() {
 	if p.terminal && p.last != "" {
 		fmt.Fprintln(p.w)

@@ -58,10 +58,10 @@ func ReadRequestFile[T any](a *App, name string) (*RequestFile, error) {
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "--file %s", name)
 	}
-	tree, wrong := input.Tree(text)
+	tree, invalid := input.Tree(text)
 	switch {
-	case wrong != nil:
-		f.addError(wrong.Line, "", "%s", wrong.Message)
+	case invalid != nil:
+		f.addError(invalid.Line, "", "%s", invalid.Message)
 	case tree.Form == input.Null:
 		f.addError(tree.Line, "", "the file is empty")
 	case tree.Form != input.Map:
@@ -181,7 +181,7 @@ func (f *RequestFile) object(n *input.Node, path string, t reflect.Type) map[str
 				key = name
 			}
 		}
-		if _, twice := out[key]; twice {
+		if _, duplicate := out[key]; duplicate {
 			f.addError(entry.Line, at, "duplicate field")
 			continue
 		}
@@ -229,8 +229,8 @@ func (f *RequestFile) check(n *input.Node, path, field string) {
 	case slices.Contains([]string{"mem", "shm", "writable_layer_size", "size_limit"}, field):
 		_, err = sandbox.Bytes(n.Value, "")
 	}
-	if wrong := (*fault.Error)(nil); errors.As(err, &wrong) {
-		f.addError(n.Line, path, "%s", wrong.Message)
+	if invalid := (*fault.Error)(nil); errors.As(err, &invalid) {
+		f.addError(n.Line, path, "%s", invalid.Message)
 	}
 }
 

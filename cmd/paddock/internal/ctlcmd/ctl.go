@@ -70,6 +70,7 @@ type ctl struct {
 	timeout time.Duration
 }
 
+// Command returns `paddock ctl`.
 func Command(a *cli.App) *cobra.Command {
 	t := &ctl{App: a}
 	c := &cobra.Command{
@@ -110,9 +111,9 @@ func (t *ctl) command(m protoreflect.MethodDescriptor) *cobra.Command {
 	verb := ctlVerbs[m.Name()]
 	c := &cobra.Command{Use: verb.use, Short: verb.short, Aliases: []string{string(m.Name())}, GroupID: string(m.Parent().Name()), Args: cli.Args(0, 0)}
 	addRequestFlags(c, m.Input())
-	var every time.Duration
+	var interval time.Duration
 	if m.Name() == "RenewLease" {
-		c.Flags().DurationVar(&every, "interval", 0, "keep renewing at this interval until interrupted")
+		c.Flags().DurationVar(&interval, "interval", 0, "keep renewing at this interval until interrupted")
 		cli.AliasFlag(c.Flags(), "interval", "every")
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -130,11 +131,11 @@ func (t *ctl) command(m protoreflect.MethodDescriptor) *cobra.Command {
 			return t.watchSignals(ctx, client, request)
 		}
 		for {
-			if err := t.call(ctx, client, m, request); err != nil || every <= 0 {
+			if err := t.call(ctx, client, m, request); err != nil || interval <= 0 {
 				return err
 			}
-			if backoff.Sleep(ctx, every) != nil {
-				return nil
+			if backoff.Sleep(ctx, interval) != nil {
+				return nil //nolint:nilerr // an interrupt is the normal way to stop
 			}
 		}
 	}

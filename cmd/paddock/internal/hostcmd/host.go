@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 )
 
+// Command returns `paddock host`.
 func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "host", Short: "Inspect and manage hosts"}
 	list := &cobra.Command{

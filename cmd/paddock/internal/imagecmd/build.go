@@ -105,10 +105,10 @@ func buildImage(ctx context.Context, a *cli.App, b buildOptions) (err error) {
 		return err
 	}
 	b.request.Limits, b.request.Policy = rootfs.LimitsOf(l.TemplateCenter.ImageLimits), rootfs.PolicyOf(l.TemplateCenter.ImagePolicy)
-	beside := filepath.Dir(b.out)
+	outDir := filepath.Dir(b.out)
 	if b.request.WorkDir == "" {
-		b.request.WorkDir = beside
-	} else if err := checkSameFilesystem(b.request.WorkDir, beside); err != nil {
+		b.request.WorkDir = outDir
+	} else if err := checkSameFilesystem(b.request.WorkDir, outDir); err != nil {
 		return err
 	}
 	scratch, remove, err := makeScratch(b.request.WorkDir)
@@ -269,10 +269,10 @@ func (l *buildProgress) event(e rootfs.Event) {
 	l.line.Draw(percent, key, fmt.Sprintf("%3d%% %-14s %d/%d MiB, %d/%d layers", percent, e.Phase, e.DoneBytes>>20, e.TotalBytes>>20, e.DoneLayers, e.TotalLayers))
 }
 
-func (l *buildProgress) end(whole bool) {
+func (l *buildProgress) end(succeeded bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if whole {
+	if succeeded {
 		l.line.Draw(100, "done", "100% done")
 	}
 	l.line.End()

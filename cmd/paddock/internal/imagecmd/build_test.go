@@ -70,8 +70,8 @@ func container(t *testing.T, layers ...[]string) v1.Image {
 
 var twoLayers = [][]string{{"etc/passwd", "root:x:0:0\n", "bin@", "usr/bin", "usr/bin/sh", "old"}, {"usr/bin/sh", "new", "etc/.wh.passwd", ""}}
 
-// laidOut writes an image as an OCI layout and returns its reference.
-func laidOut(t *testing.T, im v1.Image) string {
+// writeLayout writes an image as an OCI layout and returns its reference.
+func writeLayout(t *testing.T, im v1.Image) string {
 	t.Helper()
 	dir := t.TempDir()
 	p, err := layout.Write(dir, empty.Index)
@@ -119,7 +119,7 @@ func files(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// build builds and returns the answer.
+// build runs `image build` and returns its output.
 func build(t *testing.T, args ...string) buildResult {
 	t.Helper()
 	got := paddock.Run(t, append([]string{"image", "build", "-o", "json"}, args...)...)
@@ -137,7 +137,7 @@ func TestBuildGivesTheSameBytesFromEverySource(t *testing.T) {
 	tag, err := name.NewTag("app:1")
 	clitest.Must(t, err)
 	clitest.Must(t, tarball.WriteToFile(archive, tag, im))
-	local := laidOut(t, im)
+	local := writeLayout(t, im)
 	out, receipt, cache := filepath.Join(dir, "app.ext4"), filepath.Join(dir, "app.json"), filepath.Join(t.TempDir(), "cache")
 	first := build(t, "--image", local, "--out", out, "--receipt", receipt)
 	for _, args := range [][]string{
@@ -166,19 +166,17 @@ func TestBuildGivesTheSameBytesFromEverySource(t *testing.T) {
 	}
 }
 
-// TestBuildTakesWhatTheServerTakes: some builders write names with a slash
-// before them, and the template centre drops it unless it is told not to.
-func TestBuildTakesWhatTheServerTakes(t *testing.T) {
+// Some builders write absolute names. The template center accepts them by default.
+func TestBuildAcceptsAbsoluteNames(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "app.ext4")
-	build(t, "--image", laidOut(t, container(t, []string{"/bin/tool", "text"})), "--out", out)
+	build(t, "--image", writeLayout(t, container(t, []string{"/bin/tool", "text"})), "--out", out)
 	if got := paddock.Run(t, "image", "inspect", out, "--cat", "/bin/tool"); got.Stdout != "text" {
 		t.Errorf("%+v", got)
 	}
 }
 
-// TestAPlainRegistryIsRefusedWithTheFlagThatAllowsIt: here is no configuration
-// in which it could be listed.
-func TestAPlainRegistryIsRefusedWithTheFlagThatAllowsIt(t *testing.T) {
+// The remedy names the flag, because no setting allows plain HTTP for this command.
+func TestPlainHTTPRegistryErrorNamesTheFlag(t *testing.T) {
 	s, ref := registryWith(t, container(t, twoLayers...))
 	d := paddock.Fails(t, fault.RegistryDown, "image", "build", "--image", ref, "--out", filepath.Join(t.TempDir(), "app.ext4"))
 	if !strings.Contains(d.Remedy, "--insecure-registry "+s.host) {
@@ -197,9 +195,8 @@ func TestACachedLayerIsNotFetchedAgain(t *testing.T) {
 	}
 }
 
-// TestBuildTakesLimitsAndPolicyOfTheConfiguration, as a template centre does.
-func TestBuildTakesLimitsAndPolicyOfTheConfiguration(t *testing.T) {
-	ref := laidOut(t, container(t, []string{"/etc/passwd", "a slash before the name"}, twoLayers[1]))
+func TestBuildAppliesConfiguredLimitsAndPolicy(t *testing.T) {
+	ref := writeLayout(t, container(t, []string{"/etc/passwd", "a slash before the name"}, twoLayers[1]))
 	args := []string{"image", "build", "--image", ref, "--out", filepath.Join(t.TempDir(), "app.ext4")}
 	if got := paddock.Run(t, args...); got.Exit != 0 {
 		t.Errorf("%+v", got)
@@ -226,16 +223,16 @@ func TestBuildTakesLimitsAndPolicyOfTheConfiguration(t *testing.T) {
 	})
 }
 
-func TestAReceiptWithNothingPutInHasAnEmptyList(t *testing.T) {
-	ref := laidOut(t, container(t, []string{"dev/x", "", "proc/x", "", "sys/x", "", "etc/x", "", "tmp/x", ""}))
+func TestReceiptListsAreNeverNull(t *testing.T) {
+	ref := writeLayout(t, container(t, []string{"dev/x", "", "proc/x", "", "sys/x", "", "etc/x", "", "tmp/x", ""}))
 	got := paddock.Run(t, "image", "build", "-o", "json", "--image", ref, "--out", filepath.Join(t.TempDir(), "app.ext4"))
 	if got.Exit != 0 || !strings.Contains(got.Stdout, `"injected": []`) || !strings.Contains(got.Stdout, `"not_written": []`) {
 		t.Errorf("%+v", got)
 	}
 }
 
-func TestBuildPutsCertificatesIn(t *testing.T) {
-	ref, dir := laidOut(t, container(t, twoLayers...)), t.TempDir()
+func TestBuildAddsCertificates(t *testing.T) {
+	ref, dir := writeLayout(t, container(t, twoLayers...)), t.TempDir()
 	ca := filepath.Join(dir, "ca.pem")
 	clitest.Must(t, os.WriteFile(ca, certificate(t), 0o600))
 	args := []string{"--image", ref, "--out", filepath.Join(dir, "app.ext4")}
@@ -249,7 +246,7 @@ func TestBuildPutsCertificatesIn(t *testing.T) {
 	paddock.Fails(t, fault.InvalidInput, append([]string{"image", "build", "--egress-ca", filepath.Join(dir, "none")}, args...)...)
 }
 
-// certificate is one in PEM.
+// certificate returns a self-signed certificate in PEM.
 func certificate(t *testing.T) []byte {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(rand.Reader)
@@ -259,8 +256,8 @@ func certificate(t *testing.T) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-func TestBuildTalksOnStandardErrorOnly(t *testing.T) {
-	got := paddock.Run(t, "image", "build", "--image", laidOut(t, container(t, twoLayers...)), "--out", filepath.Join(t.TempDir(), "app.ext4"))
+func TestBuildProgressGoesToStderr(t *testing.T) {
+	got := paddock.Run(t, "image", "build", "--image", writeLayout(t, container(t, twoLayers...)), "--out", filepath.Join(t.TempDir(), "app.ext4"))
 	if got.Exit != 0 || !strings.Contains(got.Stdout, "sha256:") || strings.Contains(got.Stdout, "%") {
 		t.Errorf("%+v", got)
 	}
@@ -269,7 +266,7 @@ func TestBuildTalksOnStandardErrorOnly(t *testing.T) {
 	}
 }
 
-func TestBuildAsksWithTheCredentialsOfStandardInput(t *testing.T) {
+func TestBuildReadsPasswordFromStdin(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	s, ref := registryWith(t, container(t, twoLayers...))
 	guard := func(w http.ResponseWriter, r *http.Request) bool {
@@ -290,10 +287,10 @@ func TestBuildAsksWithTheCredentialsOfStandardInput(t *testing.T) {
 	}
 }
 
-func TestAFailedBuildLeavesNothingAndSpoilsNothing(t *testing.T) {
+func TestFailedBuildCleansUpAndKeepsOldOutput(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
-	good := laidOut(t, container(t, twoLayers...))
-	hostile := laidOut(t, container(t, twoLayers[0], []string{"../up", "x"}))
+	good := writeLayout(t, container(t, twoLayers...))
+	hostile := writeLayout(t, container(t, twoLayers[0], []string{"../up", "x"}))
 	dir := t.TempDir()
 	out, receipt := filepath.Join(dir, "app.ext4"), filepath.Join(dir, "app.json")
 	clitest.Must(t, os.WriteFile(out, []byte("before"), 0o600))
@@ -354,8 +351,8 @@ func TestAStoppedBuildLeavesNothing(t *testing.T) {
 	}
 }
 
-// A registry that gives a byte now and then never looks as if it hung.
-func TestABuildHasAnEnd(t *testing.T) {
+// A registry that trickles bytes never triggers the stall detection.
+func TestBuildTimeout(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	t.Setenv("PADDOCK_BUILD_TIMEOUT", "700ms")
 	s, ref := registryWith(t, container(t, twoLayers...))
@@ -381,7 +378,7 @@ func TestABuildHasAnEnd(t *testing.T) {
 	}
 }
 
-func TestTheShellCompletesWhatImageTakes(t *testing.T) {
+func TestImageCompletion(t *testing.T) {
 	for args, want := range map[string]string{
 		"image ":                    "build",
 		"image build --platform ":   "linux/arm64",

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
 
+// Command returns `paddock image`.
 func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "image", Short: "Build and inspect ext4 images, without a server"}
 	c.AddCommand(buildCommand(a), inspectCommand(a))

@@ -89,7 +89,7 @@ drwxr-xr-x    2     0     0        4096 2024-02-29T12:00:00.000000001Z /usr/lib
 -rwsr-xr-x+   2     0     0           0 2024-02-29T12:00:00.000000001Z /usr/su2
 `
 
-func TestATreeIsListedAsLsDoesIt(t *testing.T) {
+func TestTreeListing(t *testing.T) {
 	file := sample(t)
 	want := strings.SplitAfter(listing, "\n")
 	for _, c := range []struct {
@@ -130,7 +130,7 @@ func TestATreeKeepsEveryByteInJSON(t *testing.T) {
 	}
 }
 
-func TestInspectSaysWhatAnImageIs(t *testing.T) {
+func TestInspectSummary(t *testing.T) {
 	file := sample(t)
 	got := paddock.Run(t, "image", "inspect", file, "-o", "json")
 	var i imageInfo
@@ -147,7 +147,7 @@ func TestInspectSaysWhatAnImageIs(t *testing.T) {
 	}
 }
 
-func TestAFileIsWrittenOut(t *testing.T) {
+func TestCat(t *testing.T) {
 	file := sample(t)
 	for _, path := range []string{"/usr/lib/os-release", "etc/os-release", "/etc/release", "/lib/os-release", "/../lib/../lib/os-release"} {
 		if got := paddock.Run(t, "image", "inspect", file, "--cat", path); got.Exit != 0 || got.Stdout != "NAME=sample\n" {
@@ -159,7 +159,7 @@ func TestAFileIsWrittenOut(t *testing.T) {
 	}
 }
 
-func TestInspectRefusesWithACode(t *testing.T) {
+func TestInspectErrorCodes(t *testing.T) {
 	file, dir := sample(t), t.TempDir()
 	junk := filepath.Join(dir, "junk")
 	clitest.Must(t, os.WriteFile(junk, bytes.Repeat([]byte("junk"), 1<<20), 0o600))
@@ -215,7 +215,7 @@ func sign(t *testing.T, file string, edit func(*rootfs.Receipt)) string {
 	return path
 }
 
-func TestAWholeImageVerifies(t *testing.T) {
+func TestIntactImageVerifies(t *testing.T) {
 	file := sample(t)
 	got := paddock.Run(t, "image", "inspect", file, "--verify", sign(t, file, nil), "-o", "json")
 	var c verifyResult
@@ -230,7 +230,7 @@ func TestAWholeImageVerifies(t *testing.T) {
 	}
 }
 
-func TestVerifySaysWhereTheFirstDamageIs(t *testing.T) {
+func TestVerifyLocatesDamage(t *testing.T) {
 	flip := func(offsets ...int64) func(*testing.T, *os.File) {
 		return func(t *testing.T, f *os.File) {
 			for _, off := range offsets {

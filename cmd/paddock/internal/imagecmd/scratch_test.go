@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestWhatAKilledBuildLeftIsRemoved(t *testing.T) {
+func TestOrphanedScratchIsRemoved(t *testing.T) {
 	dir := t.TempDir()
 	old := func(name string) string {
 		path := filepath.Join(dir, name)

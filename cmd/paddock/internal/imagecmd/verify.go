@@ -98,11 +98,11 @@ func compareSums(have rootfs.Sums, want *rootfs.Receipt) (chunks int64, err erro
 	if err != nil {
 		return 0, err
 	}
-	meant, err := chunkRuns(want.Chunks)
+	expected, err := chunkRuns(want.Chunks)
 	if err != nil {
 		return 0, err
 	}
-	total, differ, first := differences(got, meant)
+	total, differ, first := differences(got, expected)
 	damaged := func(format string, args ...any) error {
 		return &fault.Error{Code: fault.ArtifactCorrupt, Message: fmt.Sprintf(format, args...), Remedy: "rebuild the image, or copy it again from an intact source"}
 	}

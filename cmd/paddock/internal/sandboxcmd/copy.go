@@ -62,7 +62,7 @@ func remotePath(s string) (id, path string, ok bool) {
 }
 
 // upload sends a file, or standard input, into a sandbox.
-func upload(ctx context.Context, a *cli.App, api *client.Client, source, box, target string) error {
+func upload(ctx context.Context, a *cli.App, api *client.Client, source, sandboxID, target string) error {
 	in := io.NopCloser(a.Stdin)
 	var o client.FileOptions
 	if source != "-" {
@@ -82,9 +82,9 @@ func upload(ctx context.Context, a *cli.App, api *client.Client, source, box, ta
 	}
 	defer in.Close()
 	local := &localReader{from: in}
-	resp, err := api.WriteFileWithOptions(ctx, box, target, local, o)
-	if own := local.failure(); own != nil {
-		return fault.Wrap(fault.InvalidInput, own, "source")
+	resp, err := api.WriteFileWithOptions(ctx, sandboxID, target, local, o)
+	if localErr := local.failure(); localErr != nil {
+		return fault.Wrap(fault.InvalidInput, localErr, "source")
 	}
 	if err == nil && o.Mode != nil && *o.Mode != 0o644 && !resp.ModeSupported {
 		cli.Printf(a.Stderr, "warning: the file was copied without its mode %04o: the sandbox's guest or the server is too old to set it; use chmod in the sandbox\n", *o.Mode)
@@ -93,10 +93,10 @@ func upload(ctx context.Context, a *cli.App, api *client.Client, source, box, ta
 }
 
 // download copies a file or a directory out of a sandbox.
-func download(ctx context.Context, a *cli.App, api *client.Client, box, source, target string) error {
-	file, err := api.OpenFile(ctx, box, source)
+func download(ctx context.Context, a *cli.App, api *client.Client, sandboxID, source, target string) error {
+	file, err := api.OpenFile(ctx, sandboxID, source)
 	if errors.Is(err, fault.FileIsDirectory) && target != "-" {
-		return downloadTree(ctx, api, box, source, target)
+		return downloadTree(ctx, api, sandboxID, source, target)
 	}
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func download(ctx context.Context, a *cli.App, api *client.Client, box, source, 
 	}
 	if info, err := os.Stat(target); err == nil && info.IsDir() {
 		if _, last := filepath.Split(target); last != "" && last != "." && last != ".." {
-			return fault.New(fault.InvalidInput, "target %q is a directory, but %s:%s is not: name a file in it, or end it with a slash", target, box, source)
+			return fault.New(fault.InvalidInput, "target %q is a directory, but %s:%s is not: name a file in it, or end it with a slash", target, sandboxID, source)
 		}
 		target = strings.TrimSuffix(target, "/") + "/" + filepath.Base(source)
 	}
@@ -147,15 +147,15 @@ func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error 
 	return nil
 }
 
-func writeFile(path string, how int, mode fs.FileMode, fill func(io.Writer) error) error {
-	f, err := os.OpenFile(path, how, mode)
+func writeFile(path string, flag int, mode fs.FileMode, fill func(io.Writer) error) error {
+	f, err := os.OpenFile(path, flag, mode)
 	if err != nil {
 		return targetError(err)
 	}
 	local := &localWriter{to: f}
 	err = fill(local)
-	if late := f.Close(); local.err == nil {
-		local.err = late
+	if closeErr := f.Close(); local.err == nil {
+		local.err = closeErr
 	}
 	if local.err != nil {
 		return targetError(local.err)

@@ -33,8 +33,7 @@ func listDir(t *testing.T, dir string) string {
 	return strings.Join(names, " ")
 }
 
-// TestDownloadTouchesOnlyItsTarget: what lies beside it stays, a link goes on
-// leading where it led, and a file keeps its mode.
+// Neighboring files, symlinks and the mode of an existing file are preserved.
 func TestDownloadTouchesOnlyItsTarget(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -60,8 +59,7 @@ func TestDownloadTouchesOnlyItsTarget(t *testing.T) {
 	}
 }
 
-// TestDownloadRefusesADirectory with a code, and leaves nothing.
-func TestDownloadRefusesADirectory(t *testing.T) {
+func TestDownloadRejectsADirectory(t *testing.T) {
 	dir := t.TempDir()
 	for _, target := range []string{dir, dir + "/", filepath.Join(dir, "not", "there"), ""} {
 		err := saveFile(target, nil, writes("x"))

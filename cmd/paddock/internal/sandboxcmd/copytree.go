@@ -13,7 +13,7 @@ import (
 )
 
 // uploadTree copies the contents of the directory source to target in the sandbox.
-func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, box, target string) error {
+func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, sandboxID, target string) error {
 	root, err := os.OpenRoot(source)
 	if err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "source")
@@ -21,19 +21,19 @@ func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, box
 	defer root.Close()
 	out, in := io.Pipe()
 	packed := make(chan error, 1)
-	left := 0
+	skipped := 0
 	go func() { // exits when the tree is sent or the pipe is closed
 		var err error
-		left, err = treetar.Pack(ctx, in, root, treetar.PackOptions{})
+		skipped, err = treetar.Pack(ctx, in, root, treetar.PackOptions{})
 		in.CloseWithError(err)
 		packed <- err
 	}()
-	err = api.WriteArchive(ctx, box, target, out)
+	err = api.WriteArchive(ctx, sandboxID, target, out)
 	out.CloseWithError(err)
-	if own := <-packed; own != nil && !errors.Is(own, err) && !errors.Is(own, io.ErrClosedPipe) {
-		return fault.Wrap(fault.InvalidInput, own, "source")
+	if packErr := <-packed; packErr != nil && !errors.Is(packErr, err) && !errors.Is(packErr, io.ErrClosedPipe) {
+		return fault.Wrap(fault.InvalidInput, packErr, "source")
 	}
-	reportSkipped(a, left)
+	reportSkipped(a, skipped)
 	return err
 }
 
@@ -46,7 +46,7 @@ func reportSkipped(a *cli.App, n int) {
 
 // downloadTree copies the contents of source in the sandbox to the directory target. The archive is
 // untrusted and cannot write outside target.
-func downloadTree(ctx context.Context, api *client.Client, box, source, target string) error {
+func downloadTree(ctx context.Context, api *client.Client, sandboxID, source, target string) error {
 	if err := os.MkdirAll(target, 0o777); err != nil { // before umask
 		return targetError(err)
 	}
@@ -58,7 +58,7 @@ func downloadTree(ctx context.Context, api *client.Client, box, source, target s
 	out, in := io.Pipe()
 	read := make(chan error, 1)
 	go func() { // exits when the archive is received or the pipe is closed
-		err := api.ReadArchive(ctx, box, source, in)
+		err := api.ReadArchive(ctx, sandboxID, source, in)
 		in.CloseWithError(err)
 		read <- err
 	}()

@@ -213,7 +213,7 @@ func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 
 // exitError converts the command's result to this process's exit status.
 func (s *session) exitError(cause error, exit client.ExecExit, err error) error {
-	var own cli.ExitStatus
+	var status cli.ExitStatus
 	select {
 	case <-s.outputClosed:
 		if !errors.Is(s.outputErr, syscall.EPIPE) && !errors.Is(s.outputErr, io.ErrClosedPipe) {
@@ -223,8 +223,8 @@ func (s *session) exitError(cause error, exit client.ExecExit, err error) error 
 	default:
 	}
 	switch {
-	case err != nil && errors.As(cause, &own):
-		return own
+	case err != nil && errors.As(cause, &status):
+		return status
 	case err != nil:
 		return err
 	case exit.Signal != "":

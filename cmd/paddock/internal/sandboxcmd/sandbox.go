@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/templatecmd"
 )
 
+// Command returns `paddock sandbox`.
 func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "sandbox", Aliases: []string{"sbx"}, Short: "Create, use and manage sandboxes"}
 	var q client.SandboxQuery

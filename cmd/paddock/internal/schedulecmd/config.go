@@ -83,13 +83,13 @@ func checkRules(a *cli.App, file string) error {
 	if err != nil {
 		return err
 	}
-	whole, err := rules.YAML()
+	text, err := rules.YAML()
 	if err != nil {
 		return err
 	}
 	if a.Output == "json" {
-		return a.Show(map[string]any{"rules": string(whole), "warnings": warnings}, nil)
+		return a.Show(map[string]any{"rules": string(text), "warnings": warnings}, nil)
 	}
-	_, err = a.Stdout.Write(whole)
+	_, err = a.Stdout.Write(text)
 	return err
 }

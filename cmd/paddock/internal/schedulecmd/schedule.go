@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
+// Command returns `paddock schedule`.
 func Command(a *cli.App) *cobra.Command {
 	var w requestFlags
 	var q client.ScheduleQuery

@@ -27,8 +27,8 @@ import (
 
 var paddock = clitest.Program(Command)
 
-// startMaster is a master with a template called app and a fleet in which everything
-// is wrong that can be, but for three hosts.
+// startMaster starts a master with a template called app and a fleet in which all but
+// three hosts are ineligible, each for a different reason.
 func startMaster(t *testing.T) (address string) {
 	t.Helper()
 	ctx := t.Context()
@@ -101,9 +101,9 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// TestADryRunReadsWell drives the command line against a master, its store and
+// TestDryRunOutput drives the command line against a master, its store and
 // its scheduler.
-func TestADryRunReadsWell(t *testing.T) {
+func TestDryRunOutput(t *testing.T) {
 	address := startMaster(t)
 	dry := func(stdin string, words ...string) (code int, stdout, stderr string) {
 		var out, errs bytes.Buffer

@@ -41,6 +41,7 @@ type simResult struct {
 	sim.Result
 }
 
+// SimCommand returns `paddock sim`.
 func SimCommand(a *cli.App) *cobra.Command {
 	s := simFlags{run: sim.Defaults()}
 	c := &cobra.Command{

@@ -120,7 +120,7 @@ func (p *process) controlTLS(log *slog.Logger) (*tls.Config, error) {
 				log.WarnContext(ctx, "failed to renew certificates", logs.Err(err))
 			}
 		}
-		return nil
+		return nil //nolint:nilerr // shutdown
 	})})
 	return dir.Server().ServerTLS()
 }

@@ -242,17 +242,17 @@ func (p *process) openMaster(ctx context.Context, l net.Listener) error {
 // resolveOpenGuests replaces auth.open_guests: auto with the value that this database
 // calls for, and warns if guests are open.
 func (p *process) resolveOpenGuests(ctx context.Context, db *store.Store) error {
-	why := "it is set in the configuration"
+	reason := "it is set in the configuration"
 	if p.cfg.Auth.GuestsAuto() {
 		upgraded, err := db.UpgradedFrom(ctx, 1)
 		if err != nil {
 			return err
 		}
-		p.cfg.Auth.OpenGuests, why = strconv.FormatBool(upgraded), "this installation was upgraded from a release whose guests needed no token"
+		p.cfg.Auth.OpenGuests, reason = strconv.FormatBool(upgraded), "this installation was upgraded from a release whose guests needed no token"
 	}
 	if p.cfg.Auth.GuestsOpen() {
 		p.log.WarnContext(ctx, "auth.open_guests is on: anyone who reaches the proxy and knows a sandbox's id is root in it. "+
-			"To turn it off, set auth.open_guests: false or PADDOCK_OPEN_GUESTS=false", slog.String("reason", why))
+			"To turn it off, set auth.open_guests: false or PADDOCK_OPEN_GUESTS=false", slog.String("reason", reason))
 	}
 	return nil
 }

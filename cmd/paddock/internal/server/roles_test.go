@@ -23,8 +23,8 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-// stallingProxy stands before a registry and keeps the second half of each blob over
-// a MiB back until the test ends.
+// stallingProxy proxies a registry, and withholds the second half of each blob over
+// 1 MiB until the test ends.
 func stallingProxy(t *testing.T, registry string) string {
 	t.Helper()
 	ended := make(chan struct{})
@@ -60,9 +60,9 @@ func (h *stalledBody) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// In one process without Redis, what the builder writes on its board is seen
-// at once: here no report of it ever reaches the master.
-func TestRolesOfOneProcessShareTheBoard(t *testing.T) {
+// In one process without Redis, the master reads build progress from the shared cache.
+// The test drops the template center's reports to prove it.
+func TestRolesOfOneProcessShareProgress(t *testing.T) {
 	nowhere := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("{}")) }))
 	t.Cleanup(nowhere.Close)
 	body := make([]byte, 4<<20)

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
+// CommitCommand returns `commit`, a subcommand of both `tpl` and `sandbox`.
 func CommitCommand(a *cli.App) *cobra.Command {
 	var r client.CommitRequest
 	var background bool

@@ -163,7 +163,7 @@ func cancelCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cli.Printf(a.Stderr, "job cancelled: %s\n", j.JobID)
+			cli.Printf(a.Stderr, "job canceled: %s\n", j.JobID)
 			if a.Output == "table" {
 				return nil
 			}

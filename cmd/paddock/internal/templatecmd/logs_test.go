@@ -15,7 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
+func TestFollowSurvivesMasterRestart(t *testing.T) {
 	for name, follow := range map[string]func(a *cli.App, api *client.Client) error{
 		"logs": func(a *cli.App, api *client.Client) error { return printJobLogs(t.Context(), a, api, "job-1", true) },
 		"build-watch": func(a *cli.App, api *client.Client) error {
@@ -56,7 +56,7 @@ func TestWhoFollowsAJobOutlastsAMasterThatStartsAgain(t *testing.T) {
 	}
 }
 
-func TestWhoFollowsAtAWrongAddressIsToldAtOnce(t *testing.T) {
+func TestFollowFailsFastAtWrongAddress(t *testing.T) {
 	url := "http://" + service.FreeAddr(t)
 	var out bytes.Buffer
 	a := &cli.App{Stdout: &out, Stderr: &out, Output: "table"}

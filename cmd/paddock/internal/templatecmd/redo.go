@@ -53,11 +53,11 @@ func redoCommand(a *cli.App) *cobra.Command {
 }
 
 func printRedoPlan(w io.Writer, p *client.RedoPlan) {
-	does := "reuse the artifact: "
+	action := "reuse the artifact: "
 	if p.Rebuild {
-		does = "rebuild: "
+		action = "rebuild: "
 	}
-	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d keep running\n", p.TemplateID, p.TemplateState, p.RedoMode, does, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
+	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d keep running\n", p.TemplateID, p.TemplateState, p.RedoMode, action, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
 	if len(p.Templates) > 0 {
 		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
+// Command returns `paddock tpl`.
 func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "tpl", Aliases: []string{"template"}, Short: "Build and manage templates"}
 	alias := &cobra.Command{
