@@ -100,7 +100,7 @@ func TestCommonCommandsHaveExamples(t *testing.T) {
 
 var (
 	// invocation matches the arguments of paddock in a shell line, up to an unquoted operator.
-	invocation = regexp.MustCompile(`(?:^|[ (])paddock((?: +(?:'[^']*'|[^ '|;&<>()]+))+)`)
+	invocation = regexp.MustCompile(`(?:^|[ (])paddock((?: +(?:'[^']*'|[^ '|;&<>()#]+))+)`)
 	shellWord  = regexp.MustCompile(`'[^']*'|[^ ]+`)
 )
 

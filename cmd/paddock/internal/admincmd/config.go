@@ -22,7 +22,7 @@ environment variable, the command line, or other settings. Secrets are hidden. W
 output is a configuration file. If the configuration has errors, all are listed and the exit
 status is nonzero.`,
 		Example: `  paddock config show
-  paddock config show -o yaml > paddock.yaml`,
+  paddock config show -o yaml > effective.yaml`,
 		RunE: func(*cobra.Command, []string) error {
 			l, err := a.Load()
 			for _, n := range l.Notices {

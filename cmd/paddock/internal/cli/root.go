@@ -49,7 +49,7 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 	c := &cobra.Command{
 		Use: "paddock", Short: "Self-hosted sandboxes for AI agents",
 		Version: a.Version, SilenceErrors: true, SilenceUsage: true,
-		Example: `  paddock up
+		Example: `  paddock up   # leave it running, and continue in another terminal
   paddock tpl create-from-image --image registry.example/app:1 --alias app
   id=$(paddock sandbox create app)
   paddock sandbox exec $id -- uname -a
