@@ -33,7 +33,7 @@ func (l loggedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 	conn, info, err := l.TransportCredentials.ServerHandshake(raw)
 	probe := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) // a health check only connects
 	if err != nil && !probe && l.limit.Allow() {
-		l.log.WarnContext(context.Background(), "TLS handshake of a controller failed", "peer", raw.RemoteAddr().String(), "error", err)
+		l.log.WarnContext(context.Background(), "TLS handshake with a controller failed", "peer", raw.RemoteAddr().String(), "error", err)
 	}
 	return conn, info, err
 }

@@ -118,7 +118,7 @@ func (s *server) certificate(ctx context.Context) (*x509.Certificate, error) {
 	}
 	chains := info.State.VerifiedChains
 	if len(chains) == 0 || !slices.ContainsFunc(chains[0][0].URIs, func(u *url.URL) bool { return u.String() == s.Identity }) {
-		return nil, fault.New(fault.ServiceForbidden, "the client certificate does not carry control.controller_identity")
+		return nil, fault.New(fault.ServiceForbidden, "the client certificate does not contain the identity set in control.controller_identity")
 	}
 	return chains[0][0], nil
 }
@@ -162,7 +162,7 @@ func single(ctx context.Context, key string, required bool) (string, error) {
 		return "", nil
 	}
 	if len(values) != 1 || strings.TrimSpace(values[0]) == "" || len(values[0]) > maxMetadata || !utf8.ValidString(values[0]) {
-		return "", fault.New(fault.InvalidInput, "metadata %s must be one value of 1 to %d bytes, not blank", key, maxMetadata)
+		return "", fault.New(fault.InvalidInput, "metadata %s must be a single non-blank value of 1 to %d bytes", key, maxMetadata)
 	}
 	return values[0], nil
 }

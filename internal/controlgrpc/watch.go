@@ -60,7 +60,7 @@ func (w watcher) Send(s ws.Signal) error {
 	case err := <-sent:
 		return hungUp(err)
 	case <-time.After(sendTime):
-		return fault.New(fault.WatchUnavailable, "the stream was not read for %s", sendTime)
+		return fault.New(fault.WatchUnavailable, "the client did not read from the stream for %s", sendTime)
 	}
 }
 

@@ -102,7 +102,7 @@ func (s *Store) Control(ctx context.Context, req ControlRequest) error {
 // replay is answered although versions have moved on.
 func (t *txn) pipeline(ctx context.Context, req ControlRequest) (err error) {
 	if req.Controller == "" {
-		return fault.New(fault.ServiceForbidden, "the caller has no controller id")
+		return fault.New(fault.ServiceForbidden, "the request has no controller ID")
 	}
 	if !req.class.fenced {
 		return req.run(ctx, t)
@@ -127,7 +127,7 @@ func (t *txn) pipeline(ctx context.Context, req ControlRequest) (err error) {
 	case !req.class.replayed || req.Submission == "":
 		err = apply()
 	case !workspace.ValidID(req.Submission):
-		err = fault.New(fault.InvalidSubmission, "submission id of %d bytes", len(req.Submission))
+		err = fault.New(fault.InvalidSubmission, "invalid submission ID of %d bytes", len(req.Submission))
 	default:
 		err = t.once(ctx, controlNamespace, req.Submission, req, req.answer, apply)
 	}
@@ -151,7 +151,7 @@ const (
 // limited returns p with its limit, which is usual when it has none.
 func limited(p Page, usual, most int) (Page, error) {
 	if p.Limit < 0 || p.Limit > most {
-		return p, fault.New(fault.InvalidLimit, "limit %d is not 1 to %d", p.Limit, most)
+		return p, fault.New(fault.InvalidLimit, "limit %d must be between 1 and %d", p.Limit, most)
 	}
 	p.Limit = cmp.Or(p.Limit, usual)
 	return p, nil
@@ -159,7 +159,7 @@ func limited(p Page, usual, most int) (Page, error) {
 
 func checkSkip(n int) error {
 	if n > MaxSkip {
-		return fault.New(fault.InvalidLimit, "%d ids to skip, of at most %d", n, MaxSkip)
+		return fault.New(fault.InvalidLimit, "%d IDs to skip exceed the limit of %d", n, MaxSkip)
 	}
 	return nil
 }

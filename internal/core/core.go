@@ -108,7 +108,7 @@ func (s *Store) transact(ctx context.Context, writes bool, fn func(context.Conte
 		}
 	}
 	if errors.Is(err, store.ErrLostRace) { // every time: that is load, and no fault of the caller's version
-		return fault.New(fault.StoreUnavailable, "too many writers at once (%s)", err.Error())
+		return fault.New(fault.StoreUnavailable, "too many concurrent writers (%s)", err.Error())
 	}
 	if err == nil && writes {
 		t.publish()

@@ -40,7 +40,7 @@ func (g *gate) pass(ctx context.Context, of workspace.TenantID, wait time.Durati
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-late:
-			return fault.New(fault.StoreUnavailable, "too many requests at once: this one waited for %s", wait)
+			return fault.New(fault.StoreUnavailable, "too many concurrent requests: timed out after waiting %s", wait)
 		}
 	}
 	return fn()

@@ -73,7 +73,7 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 		return err
 	})
 	if err != nil && fault.Of(err) == fault.Bug && s.Log != nil { // no caller may ever see it
-		s.Log.ErrorContext(ctx, "group commit", "calls", len(group), "error", err)
+		s.Log.ErrorContext(ctx, "group commit failed", "calls", len(group), "error", err)
 	}
 	// An error of COMMIT itself leaves the outcome unknown. Run again, a call might
 	// be refused for what it wrote, so its caller gets that error.
@@ -89,7 +89,7 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 }
 
 // errRepeat leaves a call out of its group.
-var errRepeat = fault.New(fault.SubmissionReused, "only the pipeline answers what may be a replay")
+var errRepeat = fault.New(fault.SubmissionReused, "a possible replay cannot join a group commit")
 
 // writeGroup returns the txn of each call, which is nil for those that are left
 // out. It need not look at the lease or at old submissions as pipeline does: the

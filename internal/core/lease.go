@@ -64,7 +64,7 @@ func (c AcquireLease) run(ctx context.Context, t *txn) (lease.Lease, error) {
 			return l, err
 		}
 		if held && (!newcomer || !strings.HasPrefix(l.Holder, holderOf(t.from.Controller))) {
-			return l, fault.New(fault.LeaseHeld, "epoch %d lasts until %s", l.Epoch, l.Until.UTC().Format(time.RFC3339))
+			return l, fault.New(fault.LeaseHeld, "the lease is held at epoch %d until %s", l.Epoch, l.Until.UTC().Format(time.RFC3339))
 		}
 		if l.Epoch > 0 {
 			err = t.remember(ctx, l.Holder)

@@ -13,10 +13,10 @@ import (
 const scrapeTime = 5 * time.Second
 
 var (
-	leaseEpoch = prometheus.NewDesc("paddock_control_lease_epoch", "Epoch of the controller lease; it grows with each handover.", nil, nil)
-	leaseLeft  = prometheus.NewDesc("paddock_control_lease_remaining_seconds", "Time left of the controller lease; 0 if nobody holds it.", nil, nil)
-	groups     = prometheus.NewDesc("paddock_control_groups_total", "Transactions that writes of the controller tried to share.", nil, nil)
-	groupCalls = prometheus.NewDesc("paddock_control_group_calls_total", "Writes that joined a group: committed in it, or left to run alone.",
+	leaseEpoch = prometheus.NewDesc("paddock_control_lease_epoch", "Epoch of the controller lease. It increases with each handover.", nil, nil)
+	leaseLeft  = prometheus.NewDesc("paddock_control_lease_remaining_seconds", "Time until the controller lease expires, or 0 if it has no holder.", nil, nil)
+	groups     = prometheus.NewDesc("paddock_control_groups_total", "Group commits attempted for controller writes.", nil, nil)
+	groupCalls = prometheus.NewDesc("paddock_control_group_calls_total", "Controller writes that joined a group commit, by whether they committed with the group or ran alone.",
 		[]string{"outcome"}, nil)
 )
 

@@ -20,7 +20,7 @@ func (c RegisterNode) run(ctx context.Context, t *txn) (*workspace.Node, error) 
 	}
 	a, _, err := owned(ctx, t, workspacedb.Effects, workspace.EffectID(c.Sandbox))
 	if errors.Is(err, fault.NoSuchThing) {
-		err = fault.New(fault.NoSuchThing, "sandbox %.64q; its id is that of its ensure effect", c.Sandbox)
+		err = fault.New(fault.NoSuchThing, "sandbox %.64q (use the ID of its ensure effect)", c.Sandbox)
 	}
 	if err != nil {
 		return nil, err

@@ -212,7 +212,7 @@ func (RecordProvisioningFact) class() class { return writing }
 
 func (c RecordProvisioningFact) run(ctx context.Context, t *txn) (f ProvisioningFact, err error) {
 	if (c.Effect == "") == (c.Execution == "") {
-		return f, fault.New(fault.InvalidInput, "a fact is of one effect or of one execution")
+		return f, fault.New(fault.InvalidInput, "a provisioning fact must describe exactly one effect or one execution")
 	}
 	s, err := t.scope(ctx, c.Operation)
 	if err != nil {

@@ -29,7 +29,7 @@ func (s *Store) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		if err := s.Sweep(ctx); err != nil && ctx.Err() == nil && s.Log != nil {
-			s.Log.WarnContext(ctx, "sweep of workspaces", "error", err)
+			s.Log.WarnContext(ctx, "failed to sweep workspaces", "error", err)
 		}
 	}
 }

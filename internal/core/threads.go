@@ -66,7 +66,7 @@ func (ClaimThreadCommands) class() class { return reading }
 
 func (c ClaimThreadCommands) run(ctx context.Context, t *txn) (list []AddressedCommand, err error) {
 	if c.Limit < 1 || c.Limit > maxCommands {
-		return nil, fault.New(fault.InvalidLimit, "limit %d is not 1 to %d", c.Limit, maxCommands)
+		return nil, fault.New(fault.InvalidLimit, "limit %d must be between 1 and %d", c.Limit, maxCommands)
 	}
 	if err := checkSkip(len(c.Skip)); err != nil {
 		return nil, err

@@ -55,7 +55,7 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 			return err
 		}
 		if !workspace.ValidID(by.Key) {
-			return fault.New(fault.InvalidSubmission, "idempotency key of %d bytes", len(by.Key))
+			return fault.New(fault.InvalidSubmission, "invalid idempotency key of %d bytes", len(by.Key))
 		}
 		return t.once(ctx, "workspace-api", by, []any{actionOf(req), req}, &answer, func() (err error) {
 			if answer, err = req.run(ctx, t); err != nil {
@@ -66,7 +66,7 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 	}
 	err := s.users.pass(ctx, by.Tenant, cmp.Or(s.CallTime, callTime), func() error { return s.transact(ctx, may.writes, serve) })
 	if errors.Is(err, fault.SubmissionReused) {
-		err = fault.New(fault.IdempotencyConflict, "key %q", by.Key)
+		err = fault.New(fault.IdempotencyConflict, "idempotency key %q", by.Key)
 	}
 	if err != nil {
 		return none, err
@@ -76,14 +76,14 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 
 // errNoMember does not tell a stranger whether the tenant exists.
 var errNoMember = &fault.Error{
-	Code: fault.NoSuchThing, Message: "there is no such tenant, or the user is no active member of it",
-	Remedy: "have one of its administrators add the user, or create the tenant",
+	Code: fault.NoSuchThing, Message: "the tenant does not exist, or the user is not an active member of it",
+	Remedy: "ask an administrator of the tenant to add the user, or create the tenant",
 }
 
 func (t *txn) admit(ctx context.Context, by Caller, may access) error {
 	switch t.by = (workspace.Member{Tenant: by.Tenant, User: by.User}); {
 	case !workspace.ValidID(by.User):
-		return fault.New(fault.Unauthenticated, "the credential names no user of 1 to %d bytes", workspace.MaxID)
+		return fault.New(fault.Unauthenticated, "the credential must identify a user with an ID of 1 to %d bytes", workspace.MaxID)
 	case may.stranger:
 		return nil
 	case !workspace.IsUUID(by.Tenant):

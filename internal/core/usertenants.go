@@ -67,7 +67,7 @@ func (SetMember) access() access { return administering }
 
 func (c SetMember) run(ctx context.Context, t *txn) (*workspace.Member, error) {
 	if !workspace.ValidID(c.User) {
-		return nil, fault.New(fault.InvalidInput, "a user's id has 1 to %d bytes", workspace.MaxID)
+		return nil, fault.New(fault.InvalidInput, "a user ID must be 1 to %d bytes long", workspace.MaxID)
 	}
 	m, err := workspacedb.Members.Lock(ctx, t.u, workspacedb.MemberKey(t.by.Tenant, c.User))
 	if err != nil && !errors.Is(err, fault.NoSuchThing) {

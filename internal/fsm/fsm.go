@@ -121,7 +121,7 @@ func build[S, E ~string, F any](spec Spec[S, E, F]) (*Machine[S, E, F], []string
 type RefusedError struct{ Machine, State, Event string }
 
 func (e *RefusedError) Error() string {
-	return fmt.Sprintf("%s in state %s refuses %s", e.Machine, e.State, e.Event)
+	return fmt.Sprintf("%s in state %s does not allow %s", e.Machine, e.State, e.Event)
 }
 
 // Unwrap makes every refusal a fault.StateConflict.

@@ -31,7 +31,7 @@ func (s *Scope) facts() (f OperationFacts) {
 // whole refuses to go on with only some of the operation's Workspaces.
 func (s *Scope) whole() error {
 	if len(s.Workspaces) != len(s.Op.Workspaces) {
-		return fault.New(fault.Bug, "operation %s with %d of its %d Workspaces", s.Op.ID, len(s.Workspaces), len(s.Op.Workspaces))
+		return fault.New(fault.Bug, "operation %s was loaded with %d of its %d Workspaces", s.Op.ID, len(s.Workspaces), len(s.Op.Workspaces))
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (s *Scope) finish() error {
 		switch a.W.State {
 		case Starting:
 			if !a.Node.ready(s.Now) {
-				return fault.New(fault.NodeNotReady, "open workspace %s", a.W.ID)
+				return fault.New(fault.NodeNotReady, "cannot open workspace %s", a.W.ID)
 			}
 			a.move(OnOpened)
 			s.Project.move(s.Change, OnProjectOpened)

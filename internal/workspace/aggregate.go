@@ -101,7 +101,7 @@ type Aggregate struct {
 // first from the Workspace's pointer, and MySQL has no key against that (ADR 0014).
 func (a *Aggregate) requireVacant(vacant bool, what string) {
 	if !vacant && a.Defect == nil {
-		a.Defect = fault.New(fault.Bug, "workspace %s has an unfinished %s already", a.W.ID, what)
+		a.Defect = fault.New(fault.Bug, "workspace %s already has an unfinished %s", a.W.ID, what)
 	}
 }
 
@@ -135,9 +135,9 @@ func (a *Aggregate) Settle() {
 func CheckVersion(sent, current int64) error {
 	switch {
 	case sent <= 0:
-		return fault.New(fault.VersionRequired, "version %d", sent)
+		return fault.New(fault.VersionRequired, "version %d must be positive", sent)
 	case sent != current:
-		return fault.New(fault.VersionConflict, "version %d, now %d", sent, current)
+		return fault.New(fault.VersionConflict, "requested version %d, but the current version is %d", sent, current)
 	}
 	return nil
 }

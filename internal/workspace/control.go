@@ -40,9 +40,9 @@ var Controls = fsm.Must(fsm.Spec[ControlState, ControlEvent, fsm.None]{
 	States:  []ControlState{ControlIdle, ControlAcquiring, ControlHeld, ControlMaintenance, ControlDraining, ControlReconciling},
 	Rules: []fsm.Rule[ControlState, ControlEvent]{
 		{On: OnControlAcquired, From: []ControlState{ControlIdle}, To: ControlAcquiring},
-		{On: OnControlBound, From: []ControlState{ControlAcquiring}, To: ControlHeld, Why: "the Node confirmed, or there is no sandbox"},
+		{On: OnControlBound, From: []ControlState{ControlAcquiring}, To: ControlHeld, Why: "confirmed by the Node, or no sandbox exists"},
 		{On: OnControlReserved, From: []ControlState{ControlIdle, ControlAcquiring, ControlHeld, ControlMaintenance, ControlDraining, ControlReconciling}, To: ControlMaintenance},
-		{On: OnControlWithdrawn, From: []ControlState{ControlAcquiring, ControlHeld, ControlMaintenance}, To: ControlDraining, Why: "released, expired, finished"},
+		{On: OnControlWithdrawn, From: []ControlState{ControlAcquiring, ControlHeld, ControlMaintenance}, To: ControlDraining, Why: "released, expired or finished"},
 		{On: OnControlForced, From: []ControlState{ControlIdle, ControlAcquiring, ControlHeld, ControlMaintenance, ControlDraining, ControlReconciling}, To: ControlReconciling},
 		{On: OnControlDrained, From: []ControlState{ControlDraining, ControlReconciling}, To: ControlIdle},
 	},
@@ -136,7 +136,7 @@ func (a *Aggregate) settleControl() {
 func (a *Aggregate) Acquire(by UserID, version int64) error {
 	w := a.W
 	if w.Control.State != ControlIdle {
-		return fault.New(fault.RuntimeControlHeld, "the control of workspace %s is %s", w.ID, w.Control.State)
+		return fault.New(fault.RuntimeControlHeld, "the runtime control of workspace %s is %s", w.ID, w.Control.State)
 	}
 	if err := CheckVersion(version, w.Control.Version); err != nil {
 		return err
@@ -178,9 +178,9 @@ type Acknowledgement struct {
 func (a *Aggregate) checkTarget(node NodeInstanceID, epoch ControlEpoch) error {
 	switch c := a.W.Control; {
 	case c.Epoch != epoch:
-		return fault.New(fault.StaleRuntimeControl, "control epoch %d, now %d", epoch, c.Epoch)
+		return fault.New(fault.StaleRuntimeControl, "requested control epoch %d, but the current epoch is %d", epoch, c.Epoch)
 	case !a.Node.ready(a.Now) || a.Node.ID != node:
-		return fault.New(fault.StaleNode, "node %.64q is not the connected one of workspace %s", node, a.W.ID)
+		return fault.New(fault.StaleNode, "node %.64q is not the connected Node of workspace %s", node, a.W.ID)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (a *Aggregate) checkTarget(node NodeInstanceID, epoch ControlEpoch) error {
 func (a *Aggregate) Acknowledge(k Acknowledgement) error {
 	c := &a.W.Control
 	if c.Version != k.ControlVersion || c.State == ControlIdle {
-		return fault.New(fault.StaleRuntimeControl, "control version %d, now %d and %s", k.ControlVersion, c.Version, c.State)
+		return fault.New(fault.StaleRuntimeControl, "acknowledged control version %d, but the control is at version %d and is %s", k.ControlVersion, c.Version, c.State)
 	}
 	if err := a.checkTarget(k.Node, k.ControlEpoch); err != nil {
 		return err
@@ -201,7 +201,7 @@ func (a *Aggregate) Acknowledge(k Acknowledgement) error {
 	foreign := slices.ContainsFunc(k.Unfinished, func(id ExecutionID) bool { return a.Pending() == nil || a.Pending().ID != id })
 	switch {
 	case c.closing() && !k.InputClosed:
-		return fault.New(fault.InputClosureRequired, "the control is %s", c.State)
+		return fault.New(fault.InputClosureRequired, "the runtime control is %s", c.State)
 	case c.closing():
 		c.InputClosed = len(k.Unfinished) == 0
 	case c.State == ControlHeld: // what is unfinished is the user's

@@ -131,7 +131,7 @@ func (s *Scope) Plan(kind EffectKind, id ID) (*Effect, error) {
 	e.State = Effects.Initial()
 	switch due, has := effectOf[s.Op.Step]; {
 	case !has || kind != due:
-		return nil, fault.New(fault.InvalidStep, "effect %.64q at step %s", kind, s.Op.Step)
+		return nil, fault.New(fault.InvalidStep, "cannot plan effect %.64q at step %s", kind, s.Op.Step)
 	case kind == SandboxTerminate && w.Sandbox == nil:
 		return nil, fault.New(fault.NoCurrentSandbox, "workspace %s", id)
 	case kind == SandboxTerminate:
@@ -169,7 +169,7 @@ func (s *Scope) note(id EffectID, r EffectReport) (*Effect, error) {
 	}
 	e := s.Effects[i]
 	if err := e.note(s.Change, r); err != nil {
-		return nil, fmt.Errorf("effect %s, which is %s: %w", e.ID, e.State, err)
+		return nil, fmt.Errorf("effect %s in state %s: %w", e.ID, e.State, err)
 	}
 	return e, nil
 }
@@ -219,7 +219,7 @@ func clip(text string) string { return strings.ToValidUTF8(text[:min(len(text), 
 
 func (s *Scope) abandoned() error {
 	if s.Op.State != OpFailed || s.Op.ErrorCode != ReasonAbandoned {
-		return fault.New(fault.StateConflict, "operation %s is no abandoned creation", s.Op.ID)
+		return fault.New(fault.StateConflict, "operation %s is not an abandoned create operation", s.Op.ID)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ var Executions = fsm.Must(fsm.Spec[ExecutionState, ExecutionEvent, fsm.None]{
 	Rules: []fsm.Rule[ExecutionState, ExecutionEvent]{
 		{On: OnExecutionReported, From: []ExecutionState{ExecutionPending}, To: ExecutionSettled},
 		{On: OnExecutionSandboxGone, From: []ExecutionState{ExecutionPending}, To: ExecutionAbandoned},
-		{On: OnExecutionReportedLate, From: []ExecutionState{ExecutionPending, ExecutionAbandoned}, To: ExecutionSettled, Why: "a provisioning fact"},
+		{On: OnExecutionReportedLate, From: []ExecutionState{ExecutionPending, ExecutionAbandoned}, To: ExecutionSettled, Why: "reported as a provisioning fact"},
 	},
 })
 
@@ -105,7 +105,7 @@ type Execution struct {
 // Check refuses a dispatch that is wrong whatever is stored.
 func (d Dispatch) Check() error {
 	if !ValidID(d.ID) || !ValidID(d.NodeID) || outcomes[d.Input.Kind] == nil {
-		return fault.New(fault.InvalidDispatch, "a dispatch has an input, and execution and node ids of 1 to %d bytes", MaxID)
+		return fault.New(fault.InvalidDispatch, "a dispatch must have an input, and execution and node IDs of 1 to %d bytes", MaxID)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (d Dispatch) Check() error {
 // CheckRepeat refuses d unless it is the dispatch that e was registered by.
 func (e *Execution) CheckRepeat(d Dispatch) error {
 	if e.Owner != d.Owner || e.NodeID != d.NodeID || !same(e.Input, d.Input) {
-		return fault.New(fault.DispatchConflict, "execution %q is registered with other content; its id must be unique in the deployment", e.ID)
+		return fault.New(fault.DispatchConflict, "execution %q is already registered with different content; its ID must be unique in the deployment", e.ID)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (a *Aggregate) DispatchStep(d Dispatch, epoch lease.Epoch, p *Project) (*Ex
 		due, done = &Input{Kind: Clone, Clone: &CloneSpec{Repository: p.Repository, Branch: a.W.Ref}}, CloneReady
 	}
 	if last := a.lastOfOperation(); last.endedIn(done) {
-		return nil, fault.New(fault.DispatchConflict, "execution %q has done step %s", last.ID, o.Step)
+		return nil, fault.New(fault.DispatchConflict, "execution %q has already completed step %s", last.ID, o.Step)
 	}
 	return a.register(d, epoch, *due)
 }
@@ -173,7 +173,7 @@ func (a *Aggregate) DispatchWork(d Dispatch, epoch lease.Epoch) (*Execution, err
 	r := a.Run
 	switch {
 	case !r.Offers() || r.Work.Due.After(a.Now):
-		return nil, fault.New(fault.DispatchConflict, "run %s, which is %s, offers no work", r.ID, r.State)
+		return nil, fault.New(fault.DispatchConflict, "run %s is %s and has no work to dispatch", r.ID, r.State)
 	case !a.W.AdmissionOpen():
 		return nil, fault.New(fault.ExecutionClosed, "workspace %s is %s", a.W.ID, a.W.State)
 	case !a.W.Control.maintainedBy(d.Owner):
@@ -198,15 +198,15 @@ func (a *Aggregate) DispatchWork(d Dispatch, epoch lease.Epoch) (*Execution, err
 func (a *Aggregate) register(d Dispatch, epoch lease.Epoch, due Input) (*Execution, error) {
 	switch {
 	case !same(d.Input, due) && due.Kind == Clone:
-		return nil, fault.New(fault.DispatchConflict, "the clone that is due is of repository %q, branch %q", due.Clone.Repository, due.Clone.Branch)
+		return nil, fault.New(fault.DispatchConflict, "expected a clone of repository %q, branch %q", due.Clone.Repository, due.Clone.Branch)
 	case !same(d.Input, due):
-		return nil, fault.New(fault.DispatchConflict, "the input is not the %s that is due", due.Kind)
+		return nil, fault.New(fault.DispatchConflict, "the input does not match the expected %s input", due.Kind)
 	case a.ForceStop != nil:
 		return nil, a.notForced()
 	case a.Node == nil || a.Node.NodeID != d.NodeID:
-		return nil, fault.New(fault.DispatchConflict, "node %q is not the registered one of workspace %s", d.NodeID, a.W.ID)
+		return nil, fault.New(fault.DispatchConflict, "node %q is not the registered Node of workspace %s", d.NodeID, a.W.ID)
 	case !a.Node.ready(a.Now):
-		return nil, fault.New(fault.DispatchConflict, "node %q is disconnected or silent: report its status first", d.NodeID)
+		return nil, fault.New(fault.DispatchConflict, "node %q is disconnected or has missed its heartbeat: report its status first", d.NodeID)
 	case a.Pending() != nil:
 		return nil, fault.New(fault.DispatchConflict, "execution %q is pending", a.Pending().ID)
 	}

@@ -64,7 +64,7 @@ func (a *Aggregate) RequestForceStop(by Member, version int64, reason string, im
 	case !by.Admin:
 		return nil, fault.New(fault.AdminRequired, "force stop of workspace %s", a.W.ID)
 	case strings.TrimSpace(reason) == "" || utf8.RuneCountInString(reason) > maxForceReason:
-		return nil, fault.New(fault.InvalidInput, "reason must have 1 to %d characters", maxForceReason)
+		return nil, fault.New(fault.InvalidInput, "reason must be 1 to %d characters long", maxForceReason)
 	case !impactConfirmed:
 		return nil, fault.New(fault.ForceStopImpactConfirmationRequired, "force stop of workspace %s", a.W.ID)
 	}
@@ -116,7 +116,7 @@ func (a *Aggregate) ConfirmForceStop(f *ForceStop, c Confirmation) error {
 	case c.Effect != "" && (f.Effect == nil || f.Effect.ID != c.Effect):
 		return fault.New(fault.ForceStopTargetUnknown, "effect %.64q", c.Effect)
 	case f.Effect != nil && (c.Effect == "" || !c.Terminated || !c.LateEnsureFenced):
-		return fault.New(fault.TerminationUnconfirmed, "sandbox %s must be terminated and its ensure fenced", f.Effect.Sandbox)
+		return fault.New(fault.TerminationUnconfirmed, "sandbox %s must be terminated, and its ensure effect must be fenced", f.Effect.Sandbox)
 	case f.Effect != nil:
 		move(a.Change, Effects, f.Effect.ID, &f.Effect.State, OnEffectSucceeded)
 	}

@@ -101,15 +101,15 @@ func CheckRepository(address string) error {
 	_, password := u.User.Password()
 	switch {
 	case strings.ContainsAny(address, `?#\`) || strings.ContainsFunc(address, blank):
-		return refuse("must have no query, fragment, backslash or space")
+		return refuse("must not contain a query, fragment, backslash or space")
 	case strings.ContainsFunc(u.User.Username()+u.Host+u.Path, unicode.IsControl): // Git decodes them
-		return refuse("must have no escaped control character")
+		return refuse("must not contain an escaped control character")
 	case u.Hostname() == "" || strings.Trim(u.Path, "/") == "":
 		return refuse("must have a host and a path")
 	case password || u.Scheme == "https" && u.User != nil:
-		return refuse("must hold no credentials: give a credential reference")
+		return refuse("must not contain credentials: use a credential reference")
 	case strings.HasPrefix(u.Hostname(), "-") || strings.HasPrefix(u.User.Username(), "-"):
-		return refuse("must have no host or user that begins with a dash")
+		return refuse("must not have a host or user that begins with a dash")
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func checkBranch(what, name string) error {
 		bad = bad || part == "" || strings.HasPrefix(part, ".") || strings.HasSuffix(part, ".lock")
 	}
 	if bad {
-		return fault.New(fault.InvalidInput, "%s, %.64q, is not the name of a branch", what, name)
+		return fault.New(fault.InvalidInput, "%s %.64q is not a valid branch name", what, name)
 	}
 	return nil
 }

@@ -84,9 +84,9 @@ type Registration struct {
 func (r Registration) Check() error {
 	switch {
 	case r.Generation <= 0 || !ValidID(r.NodeID) || !ValidID(r.Incarnation):
-		return fault.New(fault.InvalidNodeReport, "generation must be positive, node and incarnation ids 1 to %d bytes", MaxID)
+		return fault.New(fault.InvalidNodeReport, "the generation must be positive, and the node and incarnation IDs must be 1 to %d bytes long", MaxID)
 	case r.Protocol != NodeProtocol:
-		return fault.New(fault.UnsupportedProtocol, "protocol %d", r.Protocol)
+		return fault.New(fault.UnsupportedProtocol, "protocol version %d", r.Protocol)
 	}
 	return nil
 }
@@ -97,11 +97,11 @@ func (a *Aggregate) Register(r Registration, known *Node) (*Node, error) {
 	w := a.W
 	switch {
 	case w.Generation != r.Generation:
-		return nil, fault.New(fault.StaleNode, "generation %d, now %d", r.Generation, w.Generation)
+		return nil, fault.New(fault.StaleNode, "reported generation %d, but the current generation is %d", r.Generation, w.Generation)
 	case !w.Sandbox.Live() || w.Sandbox.ID != r.Sandbox:
 		return nil, fault.New(fault.StaleSandbox, "sandbox %s", r.Sandbox)
 	case known != nil && (known.NodeID != r.NodeID || known.State == NodeEnded):
-		return nil, fault.New(fault.StaleNode, "node %s has ended, or has another id", known.ID)
+		return nil, fault.New(fault.StaleNode, "node %s has ended, or was registered with a different node ID", known.ID)
 	case known != nil && known.ModelProxy != r.ModelProxy:
 		return nil, fault.New(fault.NodeCapabilityConflict, "node %s", known.ID)
 	case known != nil:
@@ -110,7 +110,7 @@ func (a *Aggregate) Register(r Registration, known *Node) (*Node, error) {
 	case w.Desired != DesiredRunning && !a.quiescing():
 		return nil, fault.New(fault.ExecutionClosed, "workspace %s is %s", w.ID, w.State)
 	case w.Sandbox.NodeID != r.NodeID:
-		return nil, fault.New(fault.NodeIdentityMismatch, "node %q in the sandbox of %q", r.NodeID, w.Sandbox.NodeID)
+		return nil, fault.New(fault.NodeIdentityMismatch, "node %q does not match the sandbox's node %q", r.NodeID, w.Sandbox.NodeID)
 	case a.Node != nil:
 		return nil, fault.New(fault.NodeAlreadyRegistered, "node %s", a.Node.ID)
 	}
@@ -137,7 +137,7 @@ func (a *Aggregate) ReportStatus(n *Node, version int64, state NodeState, initia
 	case err != nil:
 		return err
 	case state != NodeConnected && state != NodeDisconnected:
-		return fault.New(fault.InvalidNodeState, "connection %.64q", state)
+		return fault.New(fault.InvalidNodeState, "connection state %.64q", state)
 	case !initialized:
 		return fault.New(fault.InitializationRegression, "node %s", n.ID)
 	case state == NodeDisconnected:
@@ -200,7 +200,7 @@ func (a *Aggregate) ReportIdle(n *Node, r IdleReport) error {
 	case err != nil:
 		return err
 	case a.W.AdmissionOpen() || a.W.AdmissionEpoch != r.AdmissionEpoch:
-		return fault.New(fault.StaleAdmission, "admission epoch %d, now %d", r.AdmissionEpoch, a.W.AdmissionEpoch)
+		return fault.New(fault.StaleAdmission, "reported admission epoch %d, but the current epoch is %d", r.AdmissionEpoch, a.W.AdmissionEpoch)
 	case !IsUUID(r.Operation):
 		return fault.New(fault.OperationRequired, "operation %.64q", r.Operation)
 	case !a.quiescing() || a.Op.ID != r.Operation:

@@ -50,7 +50,7 @@ var Operations = fsm.Must(fsm.Spec[OperationState, OperationEvent, OperationFact
 		{On: OnOpBlocked, From: []OperationState{OpRunning}, To: OpBlocked},
 		{On: OnOpRetryAsked, From: []OperationState{OpRetryWait, OpBlocked}, To: OpQueued},
 		{On: OnOpFinished, From: []OperationState{OpRunning}, To: OpSucceeded},
-		{On: OnOpFailed, From: []OperationState{OpQueued, OpRunning, OpRetryWait, OpBlocked}, To: OpFailed, Why: "busy Node, force stop, given up"},
+		{On: OnOpFailed, From: []OperationState{OpQueued, OpRunning, OpRetryWait, OpBlocked}, To: OpFailed, Why: "busy Node, force stop or abandoned"},
 	},
 	Guards: map[string]func(OperationFacts) error{"reconciled": reconciled},
 })
@@ -62,7 +62,7 @@ type OperationFacts struct {
 
 func reconciled(f OperationFacts) error {
 	if f.Unreconciled > 0 {
-		return fault.New(fault.ReconcileRequired, "%d effects of an earlier epoch", f.Unreconciled)
+		return fault.New(fault.ReconcileRequired, "%d effects were last recorded in an earlier epoch", f.Unreconciled)
 	}
 	return nil
 }
@@ -226,11 +226,11 @@ func (o *Operation) CheckClaim(epoch lease.Epoch, version int64) error {
 func (o *Operation) Defer(c *Change, to OperationState, why Reason, delay time.Duration) error {
 	switch retries, known := deferReasons[why]; {
 	case to != OpRetryWait && to != OpBlocked, known && !retries && to != OpBlocked:
-		return fault.New(fault.InvalidOperationState, "defer to %.64q for %.64q", to, why)
+		return fault.New(fault.InvalidOperationState, "cannot defer to state %.64q for reason %.64q", to, why)
 	case !known:
-		return fault.New(fault.InvalidErrorCode, "reason %.64q", why)
+		return fault.New(fault.InvalidErrorCode, "unknown reason %.64q", why)
 	case delay < time.Second || delay > maxRetryDelay:
-		return fault.New(fault.InvalidRetryDelay, "delay %s", delay)
+		return fault.New(fault.InvalidRetryDelay, "retry delay %s", delay)
 	}
 	if o.ErrorCode = why; o.Deferred.IsZero() {
 		o.Deferred = c.Now

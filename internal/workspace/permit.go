@@ -70,7 +70,7 @@ func (a *Aggregate) PermitExecution(l lease.Lease, node NodeInstanceID, epoch Co
 	case err != nil:
 		return Binding{}, err
 	case c.State != ControlMaintenance || !c.Confirmed:
-		return Binding{}, fault.New(fault.RuntimeControlRequired, "workspace %s has no confirmed maintenance", a.W.ID)
+		return Binding{}, fault.New(fault.RuntimeControlRequired, "workspace %s is not under confirmed maintenance control", a.W.ID)
 	case e == nil || e.ID != id || e.Owner != c.Owner:
 		return Binding{}, fault.New(fault.StaleExecution, "execution %.64q", id)
 	case e.Input.OfRun() && !a.Run.takes(e.Input.Kind), !e.Input.OfRun() && !a.Op.runsAt(l.Epoch):

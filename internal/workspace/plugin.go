@@ -45,11 +45,11 @@ func (p Plugin) Check() error {
 	downloads := p.Targets
 	switch {
 	case !pluginForm.MatchString(p.ID):
-		return fault.New(fault.InvalidInput, "plugin id %.64q must be namespace/identifier, in lowercase", p.ID)
+		return fault.New(fault.InvalidInput, "plugin ID %.64q must be namespace/identifier, in lowercase", p.ID)
 	case (p.Universal == nil) == (len(p.Targets) == 0) || len(p.Targets) > maxTargets:
 		return fault.New(fault.InvalidInput, "plugin %s must have a universal download or 1 to %d targets", p.ID, maxTargets)
 	case p.Agent != nil && (!ValidID(p.Agent.AgentID) || !ValidID(p.Agent.DeclarationDigest)):
-		return fault.New(fault.InvalidInput, "the agent configuration of plugin %s must have an id and a digest", p.ID)
+		return fault.New(fault.InvalidInput, "the agent configuration of plugin %s must have an ID and a digest", p.ID)
 	case p.Universal != nil:
 		downloads = []Download{*p.Universal}
 	}
@@ -59,7 +59,7 @@ func (p Plugin) Check() error {
 			return fault.New(fault.InvalidInput, "each download of plugin %s must have an http(s) URL of at most 1024 bytes without credentials, and a SHA-256", p.ID)
 		}
 		if p.Universal == nil && !ValidID(d.Target) || p.Universal != nil && d.Target != "" {
-			return fault.New(fault.InvalidInput, "plugin %s: every download but a universal one names its target", p.ID)
+			return fault.New(fault.InvalidInput, "plugin %s: every download except a universal one must specify its target", p.ID)
 		}
 	}
 	return checkName("the plugin's version", p.Version)
@@ -75,7 +75,7 @@ func (t *Tenant) Select(p Plugin) error {
 	case selected:
 		t.Plugins[at] = p
 	case len(t.Plugins) >= maxPlugins:
-		return fault.New(fault.LimitReached, "%d plugins are selected", len(t.Plugins))
+		return fault.New(fault.LimitReached, "%d plugins are already selected", len(t.Plugins))
 	default:
 		t.Plugins = slices.Insert(t.Plugins, at, p)
 	}
@@ -178,13 +178,13 @@ var pluginFailures = []Reason{"download_failed", "checksum_mismatch", "no_matchi
 // checkItems holds items, sorted by id, against the plan.
 func checkItems(in Input, items []PluginItem) error {
 	if len(items) != len(in.Plugins) {
-		return fault.New(fault.InvalidPluginEvidence, "%d items for %d plugins", len(items), len(in.Plugins))
+		return fault.New(fault.InvalidPluginEvidence, "the result has %d items for %d plugins", len(items), len(in.Plugins))
 	}
 	for i, p := range in.Plugins {
 		want := PluginItem{ID: p.ID, Outcome: PluginInstalled, Version: p.Version}
 		switch got := items[i]; {
 		case got.Outcome == PluginFailed && !slices.Contains(pluginFailures, got.Reason):
-			return fault.New(fault.InvalidResult, "plugin %s: reason %.64q", p.ID, got.Reason)
+			return fault.New(fault.InvalidResult, "plugin %s: invalid reason %.64q", p.ID, got.Reason)
 		case got.Outcome == PluginFailed:
 			want = PluginItem{ID: p.ID, Outcome: PluginFailed, Reason: got.Reason}
 		case in.Kind == RemovePlugins:

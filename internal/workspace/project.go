@@ -125,7 +125,7 @@ func (p *Project) addWorkspace(c *Change, by UserID, kind Kind, title, ref strin
 // them: each must be without an operation and without a user.
 func (p *Project) Delete(c *Change, by Member, version int64, all []*Aggregate) (*Operation, error) {
 	if !by.Admin && by.User != p.Owner {
-		return nil, fault.New(fault.AdminRequired, "delete project %s of another user", p.ID)
+		return nil, fault.New(fault.AdminRequired, "cannot delete project %s, which belongs to another user", p.ID)
 	}
 	if err := CheckVersion(version, p.Version); err != nil {
 		return nil, err
@@ -138,7 +138,7 @@ func (p *Project) Delete(c *Change, by Member, version int64, all []*Aggregate) 
 			return nil, err
 		}
 		if a.W.Control.State != ControlIdle {
-			return nil, fault.New(fault.ResourceInUse, "the control of workspace %s is %s", a.W.ID, a.W.Control.State)
+			return nil, fault.New(fault.ResourceInUse, "the runtime control of workspace %s is %s", a.W.ID, a.W.Control.State)
 		}
 		a.want(OnDesiredDeleteAsked, OnDeleteAsked)
 	}

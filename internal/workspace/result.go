@@ -98,11 +98,11 @@ func (e *Execution) receive(c *Change, r Receipt) error {
 func (e *Execution) checkResult(r Result) error {
 	switch known := reasons[r.Outcome]; {
 	case r.Outcome == "" || !ValidID(r.Node.NodeID) || len(r.Node.Incarnation) > MaxID:
-		return fault.New(fault.InvalidResult, "a result has an outcome and names its Node")
+		return fault.New(fault.InvalidResult, "a result must have an outcome and identify its Node")
 	case r.Node.NodeID != e.NodeID || !slices.Contains(outcomes[e.Input.Kind], r.Outcome):
-		return fault.New(fault.ResultConflict, "%.64s of node %q for a %s on %q", r.Outcome, r.Node.NodeID, e.Input.Kind, e.NodeID)
+		return fault.New(fault.ResultConflict, "outcome %.64s from node %q does not match a %s execution on node %q", r.Outcome, r.Node.NodeID, e.Input.Kind, e.NodeID)
 	case known != nil && !slices.Contains(known, r.Reason):
-		return fault.New(fault.InvalidResult, "reason %.64q of %s", r.Reason, r.Outcome)
+		return fault.New(fault.InvalidResult, "invalid reason %.64q for outcome %s", r.Reason, r.Outcome)
 	case r.Outcome == CloneReady && !commitForm.MatchString(r.Commit):
 		return fault.New(fault.InvalidResult, "commit %.80q is not 40 or 64 hex digits", r.Commit)
 	case r.Outcome == PluginsResult:
@@ -137,7 +137,7 @@ func (a *Aggregate) noteResult(e *Execution, r Result, on ExecutionEvent) (first
 // no receipt, so the Node's own event is still to be taken over.
 func (a *Aggregate) RecordQueried(e *Execution, r Result) error {
 	if e.Input.OfRun() {
-		return fault.New(fault.InvalidReceipt, "a queried result of a %s", e.Input.Kind)
+		return fault.New(fault.InvalidReceipt, "a %s execution does not accept a queried result", e.Input.Kind)
 	}
 	_, err := a.noteResult(e, r, OnExecutionReported)
 	return err
@@ -155,7 +155,7 @@ type TerminalEvent struct {
 // check is refused with *UnverifiedError until there is a verdict on it.
 func (a *Aggregate) TakeOver(e *Execution, t TerminalEvent, kept *Receipt, v Verdict) error {
 	if len(t.Event) == 0 || len(t.Event) > MaxEvent || t.Sequence == 0 && e.Input.Kind != Clone {
-		return fault.New(fault.InvalidReceipt, "event %d of %d bytes", t.Sequence, len(t.Event))
+		return fault.New(fault.InvalidReceipt, "invalid event with sequence %d and %d bytes", t.Sequence, len(t.Event))
 	}
 	first, err := a.noteResult(e, t.Result, OnExecutionReported)
 	if err != nil {

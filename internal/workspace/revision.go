@@ -92,7 +92,7 @@ var Deliveries = fsm.Must(fsm.Spec[DeliveryState, DeliveryEvent, fsm.None]{
 	Rules: []fsm.Rule[DeliveryState, DeliveryEvent]{
 		{On: OnDeliveryVerified, From: []DeliveryState{DeliveryPending}, To: DeliverySaved},
 		{On: OnDeliveryFoundUnchanged, From: []DeliveryState{DeliveryPending}, To: DeliveryUnchanged},
-		{On: OnDeliveryAttemptFailed, From: []DeliveryState{DeliveryPending}, To: DeliveryPending, Why: "tried again with new keys"},
+		{On: OnDeliveryAttemptFailed, From: []DeliveryState{DeliveryPending}, To: DeliveryPending, Why: "retried with new object keys"},
 		{On: OnDeliveryGivenUp, From: []DeliveryState{DeliveryPending}, To: DeliveryFailed},
 		{On: OnDeliveryLeftOut, From: []DeliveryState{DeliveryPending}, To: DeliverySkipped, Why: "no session, no object store, or a deleted run"},
 	},
@@ -131,11 +131,11 @@ func (s *DeliverySpec) check(o Outcome, d *Declaration) error {
 	case d == nil || !commitForm.MatchString(d.FinalCommit):
 		return fault.New(fault.InvalidResult, "the Revision has no final commit")
 	case d.BaseCommit != s.BaseCommit || d.Ref != s.Ref || !declares(d.History, s.HistoryKey):
-		return fault.New(fault.ResultConflict, "base commit, ref or history are not those of the delivery")
+		return fault.New(fault.ResultConflict, "the base commit, ref or history does not match the delivery")
 	case o == RevisionDelivered && (d.FinalCommit == s.BaseCommit || d.Bundle.Size == 0 || !declares(d.Bundle, s.BundleKey)):
-		return fault.New(fault.ResultConflict, "a delivered Revision has a new commit and the delivery's bundle")
+		return fault.New(fault.ResultConflict, "a delivered Revision must have a new commit and the delivery's bundle")
 	case o == RevisionUnchanged && (d.Bundle != StoredObject{} || d.FinalCommit != s.BaseCommit && !s.Prior.endsAt(d.FinalCommit)):
-		return fault.New(fault.ResultConflict, "an unchanged Revision ends at the base or the prior commit, and has no bundle")
+		return fault.New(fault.ResultConflict, "an unchanged Revision must end at the base or the prior commit, and must not have a bundle")
 	}
 	return nil
 }
@@ -199,13 +199,13 @@ func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 func (a *Aggregate) mayGrant(e *Execution, kind ExecutionKind) error {
 	switch {
 	case e.Input.Kind != kind:
-		return fault.New(fault.DispatchConflict, "execution %q is no %s", e.ID, kind)
+		return fault.New(fault.DispatchConflict, "execution %q is not of kind %s", e.ID, kind)
 	case e != a.Pending():
 		return fault.New(fault.DeliveryAlreadySettled, "execution %q is %s", e.ID, e.State)
 	case a.ForceStop != nil:
 		return a.notForced()
 	case !a.W.AdmissionOpen() || !a.Run.takes(kind):
-		return fault.New(fault.ExecutionClosed, "run %s is %s, its Workspace %s", a.Run.ID, a.Run.State, a.W.State)
+		return fault.New(fault.ExecutionClosed, "run %s is %s and its Workspace is %s", a.Run.ID, a.Run.State, a.W.State)
 	case !a.Node.ready(a.Now):
 		return fault.New(fault.StaleNode, "workspace %s has no connected Node", a.W.ID)
 	}
@@ -236,7 +236,7 @@ func (a *Aggregate) Download(e *Execution) (StoredObject, error) {
 		return StoredObject{}, err
 	}
 	if e.Input.Session.Prior == nil {
-		return StoredObject{}, fault.New(fault.DispatchConflict, "session %q resumes from no Revision", e.ID)
+		return StoredObject{}, fault.New(fault.DispatchConflict, "session %q has no prior Revision", e.ID)
 	}
 	return e.Input.Session.Prior.Bundle, nil
 }

@@ -42,11 +42,11 @@ var Runs = fsm.Must(fsm.Spec[RunState, RunEvent, fsm.None]{
 	Final:   []RunState{RunDone},
 	Rules: []fsm.Rule[RunState, RunEvent]{
 		{On: OnRunProvisioned, From: []RunState{RunProvisioning}, To: RunStarting},
-		{On: OnRunSpoke, From: []RunState{RunStarting}, To: RunRunning, Why: "the first record"},
+		{On: OnRunSpoke, From: []RunState{RunStarting}, To: RunRunning, Why: "first record received"},
 		{On: OnRunSessionEnded, From: []RunState{RunStarting, RunRunning}, To: RunDelivering},
 		{On: OnRunSettled, From: []RunState{RunProvisioning, RunStarting, RunRunning, RunDelivering}, To: RunReleasing},
 		{On: OnRunReleased, From: []RunState{RunReleasing}, To: RunDone, Why: "its Workspace is deleted"},
-		{On: OnRunGivenUp, From: []RunState{RunReleasing}, To: RunDone, Why: "with a residual"},
+		{On: OnRunGivenUp, From: []RunState{RunReleasing}, To: RunDone, Why: "resources may remain"},
 	},
 })
 
@@ -210,7 +210,7 @@ func (a *Aggregate) NewRun(t *Tenant, spec RunSpec, prompt []string, prior *Run)
 	case err != nil:
 		return nil, err
 	case spec.Kind != IssueRun && spec.Kind != WorkflowRun:
-		return nil, fault.New(fault.InvalidInput, "kind of run %.64q", spec.Kind)
+		return nil, fault.New(fault.InvalidInput, "unknown run kind %.64q", spec.Kind)
 	case !selected:
 		return nil, fault.New(fault.InvalidInput, "agent %.64q is not among the tenant's selected plugins", spec.Plugin)
 	case prior != nil && (prior.Project != w.Project || prior.Delivery.Revision == nil):
@@ -331,7 +331,7 @@ func (a *Aggregate) abandon(by UserID, why Reason) {
 		return
 	}
 	r.Residual = true
-	a.force(by, fmt.Sprintf("run %s was given up: %s", r.ID, why))
+	a.force(by, fmt.Sprintf("run %s was abandoned: %s", r.ID, why))
 }
 
 // giveUpDelivery ends a run that is delivering, by force if its Node may be at that.
@@ -350,7 +350,7 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 	r := a.Run
 	switch {
 	case force && !by.Admin:
-		return fault.New(fault.AdminRequired, "force run %s to end", r.ID)
+		return fault.New(fault.AdminRequired, "cannot force run %s to end", r.ID)
 	case r.Settled():
 		return nil
 	}
@@ -371,7 +371,7 @@ func (a *Aggregate) CancelRun(by Member, force bool) error {
 func (a *Aggregate) DeleteRun(by Member, version int64) error {
 	r := a.Run
 	if !by.Admin && by.User != r.Actor {
-		return fault.New(fault.AdminRequired, "delete run %s of another user", r.ID)
+		return fault.New(fault.AdminRequired, "cannot delete run %s, which belongs to another user", r.ID)
 	}
 	if err := CheckVersion(version, r.Version); err != nil {
 		return err

@@ -28,7 +28,7 @@ func (m *Member) Active() bool { return m != nil && !m.Disabled }
 // NewTenant adds a tenant whose administrator is its founder.
 func NewTenant(c *Change, id TenantID, name, slug string, founder UserID) (*Tenant, error) {
 	if !slugForm.MatchString(slug) || IsUUID(slug) {
-		return nil, fault.New(fault.InvalidInput, "slug %.64q must be 1 to 63 lowercase letters, digits and dashes, and no UUID", slug)
+		return nil, fault.New(fault.InvalidInput, "slug %.64q must be 1 to 63 lowercase letters, digits and dashes, and must not be a UUID", slug)
 	}
 	if err := checkName("name", name); err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ var Threads = fsm.Must(fsm.Spec[ThreadState, ThreadEvent, fsm.None]{
 	Final:   []ThreadState{ThreadEnded},
 	Rules: []fsm.Rule[ThreadState, ThreadEvent]{
 		{On: OnThreadSpoke, From: []ThreadState{ThreadPending, ThreadActive, ThreadIdle}, To: ThreadActive},
-		{On: OnThreadTurnEnded, From: []ThreadState{ThreadPending, ThreadActive, ThreadIdle}, To: ThreadIdle, Why: "and no turn is queued"},
+		{On: OnThreadTurnEnded, From: []ThreadState{ThreadPending, ThreadActive, ThreadIdle}, To: ThreadIdle, Why: "no turn is queued"},
 		{On: OnThreadEndAsked, From: []ThreadState{ThreadPending, ThreadActive, ThreadIdle}, To: ThreadEnding},
 		{On: OnThreadClosed, From: []ThreadState{ThreadPending, ThreadActive, ThreadIdle, ThreadEnding}, To: ThreadEnded},
 	},
@@ -204,7 +204,7 @@ func (a *Aggregate) command(turn *Turn, end Reason) {
 func checkContent(blocks []string) error {
 	all := strings.Join(blocks, "")
 	if len(blocks) > maxBlocks || slices.Contains(blocks, "") || all == "" || !utf8.ValidString(all) || utf8.RuneCountInString(all) > MaxTurn {
-		return fault.New(fault.InvalidCommand, "a message has 1 to %d blocks of text, none empty, and at most %d characters", maxBlocks, MaxTurn)
+		return fault.New(fault.InvalidCommand, "a message must have 1 to %d non-empty text blocks and at most %d characters", maxBlocks, MaxTurn)
 	}
 	return nil
 }
@@ -251,11 +251,11 @@ func (a *Aggregate) Delivered(c *Command, to ExecutionID) error {
 // is never a reason: the Node would send it for ever, and nothing after it.
 func CheckBatch(events []SessionEvent) error {
 	if len(events) == 0 || len(events) > MaxBatch {
-		return fault.New(fault.InvalidEvent, "%d events", len(events))
+		return fault.New(fault.InvalidEvent, "batch of %d events", len(events))
 	}
 	for i, v := range events {
 		if v.Sequence == 0 || len(v.Record) > MaxRecord || len(v.Turn) > MaxTurnID {
-			return fault.New(fault.InvalidEvent, "event %d, with a record of %d bytes and a turn id of %d", v.Sequence, len(v.Record), len(v.Turn))
+			return fault.New(fault.InvalidEvent, "invalid event with sequence %d, a record of %d bytes and a turn ID of %d bytes", v.Sequence, len(v.Record), len(v.Turn))
 		}
 		if i > 0 && v.Sequence != events[i-1].Sequence+1 {
 			return fault.New(fault.ReceiptConflict, "event %d follows %d in the batch", v.Sequence, events[i-1].Sequence)
@@ -270,7 +270,7 @@ func (a *Aggregate) TakeOverRecord(e *Execution, v SessionEvent, kept *Receipt) 
 	receipt := Receipt{Execution: e.ID, Sequence: v.Sequence, Bytes: v.Record, Turn: v.Turn, Truncated: v.Truncated}
 	switch {
 	case e.Input.Kind != AgentSession:
-		return fault.New(fault.DispatchConflict, "execution %q is no session", e.ID)
+		return fault.New(fault.DispatchConflict, "execution %q is not an agent session", e.ID)
 	case v.Sequence <= e.Sequence:
 		return receipt.checkRepeat(kept)
 	case e.State != ExecutionPending:

@@ -177,7 +177,7 @@ func (a *Aggregate) Request(kind OperationKind, by Member, version int64, sessio
 	case kind == AdministrativeStop && !by.Admin:
 		return nil, fault.New(fault.AdminRequired, "administrative stop of workspace %s", w.ID)
 	case kind == DeleteWorkspace && w.Kind == Main:
-		return nil, fault.New(fault.StateConflict, "workspace %s is the main one and is deleted only with its Project", w.ID)
+		return nil, fault.New(fault.StateConflict, "workspace %s is the main Workspace and can be deleted only with its Project", w.ID)
 	}
 	if err := cmp.Or(CheckVersion(version, w.Version), a.unoccupied()); err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func (a *Aggregate) Request(kind OperationKind, by Member, version int64, sessio
 		return nil, fault.Wrap(fault.ResourceUnavailable, err, "%s of workspace %s", kind, w.ID)
 	}
 	if kind != AdministrativeStop && (w.Control.State != ControlHeld || !w.Control.of(by.User, session)) {
-		return nil, fault.New(fault.RuntimeControlRequired, "%s of workspace %s, whose control is %s", kind, w.ID, w.Control.State)
+		return nil, fault.New(fault.RuntimeControlRequired, "%s of workspace %s: its runtime control is %s", kind, w.ID, w.Control.State)
 	}
 	a.want(r.desired, r.observed)
 	return begin(kind, by.User, a), nil

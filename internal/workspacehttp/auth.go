@@ -81,7 +81,7 @@ func (a *authenticator) addKey(entry string) error {
 		return errors.New("must be DIGEST:TENANT:USER, where DIGEST is the key's SHA-256 in hex")
 	}
 	if _, taken := a.keys[[sha256.Size]byte(digest)]; taken {
-		return errors.New("this key has a user already")
+		return errors.New("this key is already assigned to a user")
 	}
 	a.keys[[sha256.Size]byte(digest)] = identity{workspace.UserID(parts[2]), core.TenantOf(parts[1])}
 	return nil
@@ -100,7 +100,7 @@ func readPublicKeys(path string) (set jwt.VerificationKeySet, err error) {
 	for len(set.Keys) == 0 || len(bytes.TrimSpace(rest)) > 0 {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil || block.Type != "PUBLIC KEY" {
-			return set, errors.New("must hold PEM blocks of type PUBLIC KEY and nothing else")
+			return set, errors.New("must contain only PEM blocks of type PUBLIC KEY")
 		}
 		key, err := x509.ParsePKIXPublicKey(block.Bytes)
 		if err != nil {
@@ -157,7 +157,7 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 func (a *authenticator) throughGateway(serviceToken, userToken string) (identity, error) {
 	c, err := a.verify(serviceToken, a.gateways)
 	if err == nil && c.Role != roleGateway {
-		err = errors.New("its role is not " + roleGateway)
+		err = errors.New("the role claim is not " + roleGateway)
 	}
 	if err != nil {
 		return identity{}, badToken("gateway", err)
@@ -170,16 +170,16 @@ func (a *authenticator) user(token, gateway string) (identity, error) {
 	c, err := a.verify(token, a.users)
 	switch {
 	case c.Role == roleGateway: // whoever signed it: both kinds may have one key
-		err = errors.New("it is a gateway's token, which goes with its user's in " + headerUserToken)
+		err = errors.New("a gateway token must be accompanied by a user token in " + headerUserToken)
 	case err != nil:
 	case c.Caller != gateway:
-		err = errors.New("its caller is not who presents it")
+		err = errors.New("the caller claim does not match the sender")
 	case c.Tenant != "":
 		return identity{workspace.UserID(c.Subject), core.TenantOf(c.Tenant)}, nil
 	case gateway != "":
 		return identity{user: workspace.UserID(c.Subject)}, nil
 	default:
-		err = errors.New("it names no tenant")
+		err = errors.New("the tenant claim is missing")
 	}
 	return identity{}, badToken("user", err)
 }
@@ -187,26 +187,26 @@ func (a *authenticator) user(token, gateway string) (identity, error) {
 func (a *authenticator) verify(token string, keys jwt.VerificationKeySet) (c claims, err error) {
 	switch {
 	case len(keys.Keys) == 0:
-		return c, errors.New("this server has no keys for such tokens")
+		return c, errors.New("the server has no keys to verify this kind of token")
 	case len(token) > maxToken:
-		return c, errors.New("it is too long")
+		return c, errors.New("the token is too long")
 	}
 	switch parsed, err := a.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return keys, nil }); {
 	case err != nil:
 		return c, err
 	case parsed.Header["crit"] != nil: // RFC 7515, 4.1.11
-		return c, errors.New("it has a critical extension, and this server knows none")
+		return c, errors.New("critical header extensions are not supported")
 	case c.IssuedAt == nil || c.ExpiresAt.Sub(c.IssuedAt.Time) > a.maxLife:
-		return c, errors.New("it must have an iat at most " + a.maxLife.String() + " before its exp")
+		return c, errors.New("the iat claim is required and must be at most " + a.maxLife.String() + " before exp")
 	case !workspace.ValidID(c.Subject):
-		return c, errors.New("its sub is missing or too long")
+		return c, errors.New("the sub claim is missing or too long")
 	}
 	return c, nil
 }
 
 func badToken(whose string, cause error) error {
 	return &fault.Error{
-		Code: fault.Unauthenticated, Message: "the " + whose + "'s token", Cause: cause,
-		Remedy: "send a new token that fits the server's workspace_api.jwt settings",
+		Code: fault.Unauthenticated, Message: "invalid " + whose + " token", Cause: cause,
+		Remedy: "send a new token that satisfies the server's workspace_api.jwt settings",
 	}
 }

@@ -90,7 +90,7 @@ func (r *request) decode(into any) error {
 	}
 	unknown, err := decode.JSON(body, into)
 	if len(unknown) > 0 {
-		return badField(fault.UnknownField, unknown[0], "is no field of this request")
+		return badField(fault.UnknownField, unknown[0], "is not a field of this request")
 	}
 	if wrong, ok := errors.AsType[*decode.FieldError](err); ok && wrong.Field != "" {
 		return fieldError{err, wrong.Field}

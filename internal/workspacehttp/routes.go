@@ -28,15 +28,15 @@ func routes() []route {
 	const ok, created, accepted = http.StatusOK, http.StatusCreated, http.StatusAccepted
 	return slices.Concat(
 		tagged("tenants",
-			write(post, atTenants, created, "Create a tenant and its space; the caller is its administrator", createTenant, showTenant),
+			write(post, atTenants, created, "Create a tenant and its space, with the caller as administrator", createTenant, showTenant),
 			read(atTenant, "Get a tenant", getTenant, showTenant),
 			read(atTenant+"/members", "List members", listMembers, showMembers).paged(),
 			write(put, atTenant+"/members/{user}", ok, "Add or change a member (administrators)", setMember, showMember),
 		),
 		tagged("plugins",
-			read(atSpace+"/plugins/catalog", "List the catalog", listCatalog, showCatalog).paged(),
+			read(atSpace+"/plugins/catalog", "List the plugin catalog", listCatalog, showCatalog).paged(),
 			write(post, atSpace+"/plugins/catalog", created, "Publish a plugin version (administrators)", publishPlugin, showCatalogEntry),
-			read(atSpace+"/plugins", "Get the selection", getTenant, showSelection),
+			read(atSpace+"/plugins", "Get the selected plugins", getTenant, showSelection),
 			write(post, atSpace+"/plugins", ok, "Select a plugin (administrators)", selectPlugin, showSelection),
 			write(del, atSpace+"/plugins", ok, "Deselect a plugin (administrators)", deselectPlugin, showSelection),
 		),
@@ -52,7 +52,7 @@ func routes() []route {
 		tagged("operations",
 			read(atProject+"/operations", "List a Project's operations", listOperations, showOperations).paged(),
 			read(atOperation, "Get an operation", getOperation, showOperation),
-			write(post, atOperation+"/retry", accepted, "Queue a waiting or blocked operation", retryOperation, showOperation),
+			write(post, atOperation+"/retry", accepted, "Retry a waiting or blocked operation", retryOperation, showOperation),
 		),
 		tagged("workspaces",
 			write(post, atProject+"/workspaces", accepted, "Create a Workspace", createWorkspace, showChange),
@@ -62,13 +62,13 @@ func routes() []route {
 			write(post, atWorkspace+"/stop", accepted, "Stop a Workspace", change(workspace.Stop), showChange),
 			write(post, atWorkspace+"/restart", accepted, "Restart a Workspace", change(workspace.Restart), showChange),
 			write(del, atWorkspace, accepted, "Delete a Workspace and its data", change(workspace.DeleteWorkspace), showChange),
-			write(post, atWorkspace+"/administrative-stop", accepted, "Stop without the control (administrators)", adminStop, showChange),
-			write(post, atWorkspace+"/force-stop", accepted, "Stop even a busy Workspace (administrators)", forceStop, showForceStop),
+			write(post, atWorkspace+"/administrative-stop", accepted, "Stop a Workspace without a control session (administrators)", adminStop, showChange),
+			write(post, atWorkspace+"/force-stop", accepted, "Force a Workspace to stop, even if it is busy (administrators)", forceStop, showForceStop),
 			read(atWorkspace+"/force-stop", "Get the latest force stop", getForceStop, showForceStop),
 		),
 		tagged("control",
-			read(atWorkspace+"/control", "Get who controls a Workspace", getWorkspace, showControl),
-			write(post, atWorkspace+"/control/acquire", ok, "Begin a control session", acquireControl, showControl),
+			read(atWorkspace+"/control", "Get a Workspace's runtime control", getWorkspace, showControl),
+			write(post, atWorkspace+"/control/acquire", ok, "Start a control session", acquireControl, showControl),
 			write(post, atWorkspace+"/control/renew", ok, "Extend a control session", renewControl, showControl),
 			write(post, atWorkspace+"/control/release", ok, "End a control session", releaseControl, showControl),
 		),
@@ -121,7 +121,7 @@ func write[R core.Request[A], In, A, Out any](
 		return ask(r, in)
 	}, show)
 	rt.Method, rt.Status, rt.In, rt.maxBody = method, []int{status}, openapi.JSON(new(In)), maxBody
-	rt.Params = []openapi.Param{{Name: headerKey, Header: true, Required: true, What: "1 to 200 bytes; a repeat gets the first answer"}}
+	rt.Params = []openapi.Param{{Name: headerKey, Header: true, Required: true, What: "1 to 200 bytes; repeating a key replays the first response"}}
 	return rt
 }
 
@@ -132,7 +132,7 @@ func retiredClones() route {
 			Status: []int{fault.RuntimeScopeRequired.HTTPStatus()}, Out: openapi.JSON(Refusal{}),
 		},
 		run: func(*request, *core.Store) (any, error) {
-			return nil, fault.New(fault.RuntimeScopeRequired, "clone for a tenant")
+			return nil, fault.New(fault.RuntimeScopeRequired, "cannot clone a repository for a tenant")
 		},
 	}
 }
@@ -140,7 +140,7 @@ func retiredClones() route {
 func (rt route) paged() route {
 	rt.Params = []openapi.Param{
 		{Name: "limit", Type: "integer", What: "1 to 100; default 50"},
-		{Name: "after", What: "nextCursor of the previous page, which is empty on the last"},
+		{Name: "after", What: "nextCursor of the previous page; the last page has an empty nextCursor"},
 	}
 	return rt
 }

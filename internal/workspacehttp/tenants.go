@@ -32,7 +32,7 @@ func createTenant(r *request, in CreateTenantRequest) core.CreateTenant {
 	// Or any user of a gateway could administer a tenant that others' credentials name.
 	if r.by.Tenant = core.TenantOf(in.Slug); r.by.Tenant != r.who.tenant {
 		r.reject(&fault.Error{
-			Code: fault.TenantForbidden, Message: "only a credential that names a tenant can create it",
+			Code: fault.TenantForbidden, Message: "creating a tenant requires a credential for that tenant",
 			Remedy: "add a key for the new slug to workspace_api.keys, or use a token with it as the tenant claim",
 		})
 	}

@@ -51,7 +51,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 	for path, allowed := range methods {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(allowed, ", "))
-			refuse(w, r, http.StatusMethodNotAllowed, fault.New(fault.InvalidInput, "%s takes %s", path, strings.Join(allowed, ", ")))
+			refuse(w, r, http.StatusMethodNotAllowed, fault.New(fault.InvalidInput, "%s allows only %s", path, strings.Join(allowed, ", ")))
 		})
 	}
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
@@ -76,10 +76,10 @@ func ensureTenant(ctx context.Context, o Options) error {
 func Document() ([]byte, error) {
 	d := openapi.Document{
 		Title: "Paddock Workspace API", Refusal: Refusal{},
-		What: "Projects, Workspaces and agent runs. A tenant, and its one space, is named by its id or its slug. See docs/guides/workspaces.md.",
+		What: "Projects, Workspaces and agent runs. A tenant and its single space are identified by ID or slug. See docs/guides/workspaces.md.",
 		Schemes: map[string]openapi.Scheme{"user": {
 			Headers: []string{"Authorization", headerAPIKey},
-			What:    "An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in " + headerUserToken + ".",
+			What:    "An API key, or a JWT as the bearer token. A gateway sends its own JWT as the bearer token and the user's JWT in " + headerUserToken + ".",
 		}},
 		Enums: []openapi.Enum{
 			openapi.EnumOf(workspace.Projects.States()...), openapi.EnumOf(workspace.Workspaces.States()...), openapi.EnumOf(workspace.Desires.States()...),
@@ -155,7 +155,7 @@ func refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
 	detail := serve.NoteError(w, r, err)
 	if code := fault.Of(err); status >= http.StatusInternalServerError { // a database's words name its address and account
 		detail.Message, detail.Cause = code.Meaning+": "+code.Name, code.Meaning
-		detail.Remedy = "try again later, or give the operator the request id: the server's log has the cause"
+		detail.Remedy = "try again later, or give the request ID to the operator, who can find the cause in the server's log"
 	}
 	body := Refusal{Code: detail.Code, Params: map[string]string{}, RequestID: logs.RequestID(r.Context()), Error: detail}
 	if e, ok := errors.AsType[fieldError](err); ok {

@@ -133,9 +133,9 @@ func (h *Hub) subscribe() (*inbox, error) {
 	defer h.mu.Unlock()
 	switch {
 	case h.Draining():
-		return nil, fault.New(fault.WatchUnavailable, "this server is stopping")
+		return nil, fault.New(fault.WatchUnavailable, "the server is shutting down")
 	case len(h.watchers) >= maxWatchers:
-		return nil, fault.New(fault.WatchUnavailable, "%d streams are open", maxWatchers)
+		return nil, fault.New(fault.WatchUnavailable, "the limit of %d open streams is reached", maxWatchers)
 	}
 	in := &inbox{signals: make(chan workspace.Signal, buffer), lease: make(chan workspace.Signal, 1)}
 	h.watchers[in] = struct{}{}

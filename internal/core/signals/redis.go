@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -71,10 +72,8 @@ func (h *Hub) keepListening(ctx context.Context, client *redis.Client, origin st
 		if wasUp := h.relayed.Swap(false); (wasUp || first) && ctx.Err() == nil {
 			h.options.Log.WarnContext(ctx, "Redis is unavailable: polling for signals", logs.Err(err))
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, redisRetry) != nil {
 			return
-		case <-time.After(redisRetry):
 		}
 	}
 }

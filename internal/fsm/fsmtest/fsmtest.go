@@ -17,11 +17,7 @@ import (
 // With UPDATE=1 in the environment it writes the file instead.
 func Diagram[S, E ~string, F any](t *testing.T, m *fsm.Machine[S, E, F], path string) {
 	t.Helper()
-	article := "a "
-	if strings.ContainsAny(m.Name()[:1], "aeiou") {
-		article = "an "
-	}
-	want := "# The life of " + article + strings.ReplaceAll(m.Name(), "_", " ") + "\n\nPrinted from the table in the code; do not edit. `UPDATE=1 go test ./...` writes it anew.\n\n```mermaid\n" + m.Mermaid() + "```\n"
+	want := "# State machine: " + strings.ReplaceAll(m.Name(), "_", " ") + "\n\nGenerated from the transition table in the code; do not edit. To regenerate it, run `UPDATE=1 go test ./...`.\n\n```mermaid\n" + m.Mermaid() + "```\n"
 	if os.Getenv("UPDATE") == "1" {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
