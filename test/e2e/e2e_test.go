@@ -278,6 +278,9 @@ func TestLifeOfASandbox(t *testing.T) {
 				t.Errorf("delete in use: %d %s", code, errs)
 			}
 			c.must("sandbox", "delete", id, other)
+			if len(roles) == 1 {
+				c.runGoExample(registry + "/box:1")
+			}
 			c.must("tpl", "delete", "box")
 			if out := c.must("tpl", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
 				t.Errorf("templates left: %s", out)

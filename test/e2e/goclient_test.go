@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// runGoExample runs the main example of package client against the cluster, as
+// a program of its own.
+func (c *cluster) runGoExample(image string) {
+	c.t.Helper()
+	check := func(err error) {
+		c.t.Helper()
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	example, err := os.ReadFile("../../client/example_test.go")
+	check(err)
+	program := filepath.Join(c.t.TempDir(), "main.go")
+	source := strings.NewReplacer("package client_test", "package main", "func Example()", "func main()").Replace(string(example))
+	check(os.WriteFile(program, []byte(source), 0o600))
+
+	data, err := os.ReadFile(filepath.Join(c.data[0], "cli.json"))
+	check(err)
+	var settings map[string]string
+	check(json.Unmarshal(data, &settings))
+
+	cmd := exec.CommandContext(c.t.Context(), "go", "run", program)
+	cmd.Env = append(os.Environ(), "PADDOCK_ADDRESS="+settings["address"], "PADDOCK_API_KEY="+settings["api_key"], "IMAGE="+image)
+	const want = "changed\nexit code 0\noriginal\n"
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
+		c.t.Errorf("the Go example printed %q (%v), want %q\n%s", out, err, want, c.logs())
+	}
+}
