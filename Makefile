@@ -1,45 +1,56 @@
-# Every target installs what it needs and this machine lacks.
+# Each target installs the tools it needs, except test-short, which needs only Go.
 SHELL := /bin/bash
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 GO_BUILD := CGO_ENABLED=0 go build -trimpath
 
-.PHONY: help setup build demo up test check generate bench clean
+.PHONY: help setup build demo up test-short test test-slice test-long check generate bench clean
 
-help: ## Show this
-	@sed -n 's/^\([a-z]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
+help: ## List the targets
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 
-setup: ## Install packages, tools and the runtime
+setup: ## Install packages, tools and the sandbox runtime
 	@scripts/setup.sh test
 	@scripts/setup.sh check
 
-build: ## Build paddock, the guest and the runtime into bin/
+build: ## Build paddock, the guest agent and the runtime into bin/
 	@scripts/setup.sh run
 	@$(GO_BUILD) -ldflags "-s -w -X main.version=$(VERSION)" -o bin/paddock ./cmd/paddock
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-guest ./cmd/paddock-guest
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-vminit ./cmd/paddock-vminit
 	@$(GO_BUILD) -o bin/pushimage ./test/pushimage
 
-demo: build ## A real image becomes a running sandbox [IMAGE=ref] [ROLES=split]
+demo: build ## Build a template from an image and run a sandbox [IMAGE=ref] [ROLES=split]
 	@IMAGE="$(IMAGE)" ROLES="$(ROLES)" scripts/demo.sh
 
-up: build ## Run everything in one process until Ctrl-C
+up: build ## Run all roles in one process until Ctrl-C
 	@bin/paddock up
 
-test: build ## Set up what the tests need and run all of them
-	@scripts/setup.sh test
-	@scripts/test.sh
+test-short: ## Run the tests that need no root and no services [PKG=./dir/...]
+	@CGO_ENABLED=0 go test -short -trimpath -vet=off $(or $(PKG),./...)
 
-check: ## Formatting, linters, generated code, modules
+test: build ## Run the unit and integration tests with the race detector [PKG=./dir/...]
+	@scripts/setup.sh test
+	@scripts/test.sh $(PKG)
+
+test-slice: build ## Run a seeded slice of the long tests, as CI does [TEST_SEED=n]
+	@scripts/setup.sh test
+	@scripts/test-long.sh slice
+
+test-long: build ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
+	@scripts/setup.sh test
+	@scripts/test-long.sh long
+
+check: ## Check formatting, lint, generated code and modules
 	@scripts/setup.sh check
 	@scripts/check.sh
 
-generate: ## Write generated code and documents anew
+generate: ## Regenerate code and reference documents
 	@scripts/setup.sh check
 	@scripts/generate.sh
 
-bench: build ## Print the published figures
+bench: build ## Run the benchmarks behind the published figures
 	@scripts/setup.sh bench
 	@scripts/bench.sh
 
-clean: ## Remove what was built here
+clean: ## Remove build output, installed tools and caches
 	@rm -rf bin .tools .cache

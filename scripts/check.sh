@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What can be said of the code without running it.
+# Static checks: formatting, generated code, compatibility, linters, vulnerabilities.
 . "$(dirname "$0")/lib.sh"
 cd "$ROOT"
 PATH=$TOOLS/node_modules/.bin:$PATH
@@ -9,20 +9,20 @@ formatted() {
 	out=$(git ls-files '*.go' | grep -v '\.pb\.go$\|\.connect\.go$' | xargs gofumpt -l)
 	[ -z "$out" ] || { echo "run gofumpt -w on: $out"; return 1; }
 }
-# Generating elsewhere also finds files whose .proto is gone.
+# Generating into a temporary directory also finds files whose .proto is gone.
 generated() (
 	out=$(mktemp -d)
 	trap 'rm -rf "$out"' EXIT
 	buf lint && buf generate -o "$out" || return 1
-	for dir in internal/*pb; do
-		diff -rq -x '*_test.go' -x testdata "$dir" "$out/$dir" || { echo "generated code is stale: run make generate"; return 1; }
+	for dir in internal/*pb control/*pb; do
+		diff -rq -x '*_test.go' -x testdata -x doc.go "$dir" "$out/$dir" || { echo "generated code is stale: run make generate"; return 1; }
 	done
 )
 tidy() {
 	for dir in . tools tools/runsc; do (cd $dir && go mod tidy -diff) || return 1; done
 }
-# vulnerable DATABASE: its exit code is 3 for findings. Those in the standard
-# library are cured by the toolchain, not here.
+# vulnerable DATABASE: govulncheck exits with 3 if it has findings. Those in the
+# standard library are ignored, because only a newer toolchain fixes them.
 vulnerable() {
 	local out
 	out=$(govulncheck -db "file://$1" ./... 2>&1) && return
@@ -41,5 +41,5 @@ quiet "staticcheck" staticcheck ./...
 if db=$("$ROOT/scripts/vulndb.sh"); then
 	quiet "govulncheck" vulnerable "$db"
 else
-	say "govulncheck left out: its database is out of reach"
+	say "skipping govulncheck: cannot download its database"
 fi

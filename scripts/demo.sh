@@ -69,7 +69,7 @@ interrupted() {
 	trap '' INT TERM HUP PIPE
 	set +e
 	if [ $status -lt 128 ]; then
-		say "the end of the logs:"
+		say "last lines of the logs:"
 		tail -n 20 "$work"/*.log >&2 2>/dev/null
 	fi
 	if [ -n "${create_sent:-}" ]; then
@@ -81,7 +81,7 @@ interrupted() {
 	fi
 	stop
 	left=$(leftovers)
-	[ -z "$left" ] || die "left behind, with its data directory in $data: $left"
+	[ -z "$left" ] || die "cleanup is incomplete (data directory: $data): $left"
 	rm -rf "$work"
 	exit $status
 }
@@ -115,9 +115,9 @@ await "the master" 20 test -s "$data/cli.json"
 healthy() { paddock host list -o json 2>/dev/null | grep -q '"health": "healthy"'; }
 await "a healthy host" 20 healthy
 
-say "image $image becomes a template"
+say "building a template from image $image"
 paddock tpl create-from-image --image "$image" --alias demo --writable-layer-size 1Gi >"$work/job.txt"
-say "a sandbox of it"
+say "creating a sandbox from the template"
 create_sent=1
 paddock sandbox create demo --label "$label" -o json >"$work/sandbox.json"
 id=$(sed -n 's/^  "sandbox_id": "\(.*\)",*$/\1/p' "$work/sandbox.json" | head -n 1)
@@ -136,11 +136,11 @@ cat "$work/out"
 timed paddock sandbox exec "$id" -- python3 -c 'import sys; print("python", sys.version.split()[0], "says", 6 * 7)'
 python=$ms
 cat "$work/out"
-grep -q 'says 42' "$work/out" || die "python did not say 42"
+grep -q 'says 42' "$work/out" || die "python did not print 42"
 echo "written at $(date -u +%FT%TZ)" >"$work/in.txt"
 paddock sandbox cp "$work/in.txt" "$id:/root/notes/hello.txt"
 paddock sandbox cp "$id:/root/notes/hello.txt" "$work/back.txt"
-cmp "$work/in.txt" "$work/back.txt" || die "the file came back different"
+cmp "$work/in.txt" "$work/back.txt" || die "the downloaded file differs from the uploaded one"
 
 printf '\n%-22s %s\n' phase time
 sed -n 's/^\(pulling\|unpacking\|building_ext4\|storing\|distributing\|registering\): *\(.*\)$/\1 \2/p' "$work/job.txt" | while read -r p t; do printf '%-22s %s\n' "$p" "$t"; done
@@ -151,7 +151,7 @@ paddock tpl delete demo
 # The bytes go after the answer, by the outbox.
 # A directory of artifacts keeps its name.
 bytes_gone() { [ -z "$(find "$data/artifacts" -type f ! -name .store-id)" ]; }
-await "the end of the artifact's bytes" 15 bytes_gone
+await "the deletion of the artifact's files" 15 bytes_gone
 stop
 trap - EXIT
 
@@ -161,5 +161,5 @@ left=$(
 	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -path "$data/cubelet/revision" 2>/dev/null || true
 )
 rm -rf "$work"
-[ -z "$left" ] || die "left behind: $left"
-say "done; nothing is left behind"
+[ -z "$left" ] || die "cleanup is incomplete: $left"
+say "done; everything was cleaned up"

@@ -7,7 +7,7 @@ export PATH=$TOOLS/bin:$ROOT/bin:/usr/sbin:/sbin:$PATH
 say() { printf '==> %s\n' "$*"; }
 die() { printf 'error: %s\n' "$*" >&2; exit 1; }
 
-# quiet NAME COMMAND...: one line when it works, the log when it does not.
+# quiet NAME COMMAND...: prints one line on success, and the command's output on failure.
 quiet() {
 	local name=$1 log began=$SECONDS
 	shift
@@ -21,7 +21,7 @@ quiet() {
 	say "$name ($((SECONDS - began)) s)"
 }
 
-# free_port: a port of the loopback that nobody listens on.
+# free_port: prints an unused loopback port.
 free_port() {
 	# Below the ephemeral ports, which any connection may take. Each call runs in a
 	# subshell of its own, so its pid keeps it from repeating the calls before.
@@ -30,15 +30,26 @@ free_port() {
 		p=$((21000 + (BASHPID + try * 997) % 11000))
 		(exec 3<>"/dev/tcp/127.0.0.1/$p") 2>/dev/null || { echo "$p"; return; }
 	done
-	die "no port is free"
+	die "no free port"
 }
 
-# await WHAT SECONDS COMMAND...: until the command works.
+# await WHAT SECONDS COMMAND...: retries the command until it succeeds.
 await() {
 	local what=$1 end=$((SECONDS + $2))
 	shift 2
 	until "$@" >/dev/null 2>&1; do
-		[ $SECONDS -lt $end ] || die "$what did not come"
+		[ $SECONDS -lt $end ] || die "timed out waiting for $what"
 		sleep 0.05
 	done
+}
+
+# isolate_tests ARGS...: restarts the calling script in a network namespace that has
+# only loopback. `setup.sh test` has already downloaded everything the tests need.
+isolate_tests() {
+	if [ "${PADDOCK_TEST_SCRIPT_PID:-}" != $$ ]; then
+		PADDOCK_TEST_SCRIPT_PID=$$ exec unshare --net "$BASH" "$0" "$@"
+	fi
+	ip link set lo up
+	cd "$ROOT"
+	export PADDOCK_BIN=$ROOT/bin GOPROXY=off GOTOOLCHAIN=local
 }

@@ -14,7 +14,7 @@ test | bench | check) programs=test ;;
 esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/runsc/go.mod") # the highest of our modules
 
-[ "$(id -u)" = 0 ] || die "run as root: packages are installed, and sandboxes need mounts and namespaces"
+[ "$(id -u)" = 0 ] || die "run as root: this script installs packages, and sandboxes need mounts and namespaces"
 command -v go >/dev/null || die "Go is missing: install $GO_NEEDED or newer from https://go.dev/dl"
 have=$(GOTOOLCHAIN=local go env GOVERSION)
 [ "$(printf '%s\n' "$GO_NEEDED" "$have" | sort -V | head -n 1)" = "$GO_NEEDED" ] || die "$have is too old: install $GO_NEEDED or newer from https://go.dev/dl"
@@ -42,7 +42,7 @@ runsc=$ROOT/bin/runsc
 pin=$(cat "$ROOT"/tools/runsc/* "$ROOT/scripts/runsc.sh" | sha256sum | cut -c1-16)-$(go env GOVERSION)
 if ! [ -x "$runsc" ] || [ "$(cat "$runsc.stamp" 2>/dev/null)" != "$pin" ]; then
 	rm -f "$runsc" "$runsc.stamp" # they may be links to another checkout's
-	say "building gVisor; with empty Go caches, it and Paddock each take minutes"
+	say "building gVisor; with empty Go caches, gVisor and Paddock each take several minutes"
 	quiet "tool runsc" "$ROOT/scripts/runsc.sh" "$runsc"
 	echo "$pin" >"$runsc.stamp"
 fi
@@ -64,7 +64,7 @@ modules() {
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 # A shallow clone cannot build the last release. The other tests can still run.
-[ "$level" != test ] || "$ROOT/scripts/released.sh" || say "the last release is not built, so test/compat/upgrade will fail"
+[ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the last release, so test/compat/upgrade will fail"
 if [ "$level" = check ]; then
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	tool tools honnef.co/go/tools/cmd/staticcheck "$TOOLS/bin/staticcheck"

@@ -1,26 +1,21 @@
 #!/usr/bin/env bash
-# Runs every test, in a network namespace that has only loopback: `setup.sh test`
-# has downloaded what they need. The tests start their own servers.
+# Runs the unit and integration tests with the race detector. The tests start their
+# own servers.
+# usage: test.sh [PACKAGE... [GO-TEST-FLAG...]]
 . "$(dirname "$0")/lib.sh"
-if [ "${PADDOCK_TEST_SCRIPT_PID:-}" != $$ ]; then
-	PADDOCK_TEST_SCRIPT_PID=$$ exec unshare --net "$ROOT/scripts/test.sh" "$@"
-fi
-ip link set lo up
-cd "$ROOT"
-export PADDOCK_BIN=$ROOT/bin GOPROXY=off GOTOOLCHAIN=local
-# The longest packages start first, so that none of them runs alone at the end.
-packages=("$@")
-[ $# -gt 0 ] || packages=(./test/e2e ./internal/master ./internal/cubelet ./...)
-# The pure Go SQLite is full of pointer arithmetic: checking each is a third of
-# the time of what uses it, and finds nothing of ours. Do not add -race=false for
-# it: the detector then reports false races on values that pass through sync.Map.
-go test -race '-gcflags=modernc.org/...=-d=checkptr=0' -count=1 -timeout 60m "${packages[@]}"
-# The random tests ran a few seeds above. Their full counts are affordable only
-# without the race detector.
-if [ $# -eq 0 ]; then
-	GOGC=400 MODEL_HISTORIES=10000 go test -count=1 -timeout 45m ./test/model
-	GOGC=400 WALKS=200 go test -count=1 -run TestRandomWalk ./internal/workspace
-	for target in FuzzJSON FuzzProto FuzzProtoJSON; do
-		go test -run '^$' -fuzz "^$target\$" -fuzztime 20000x ./internal/platform/decode
-	done
-fi
+isolate_tests "$@"
+
+# The slowest packages start first, so that none of them runs alone at the end.
+[ $# -gt 0 ] || set -- ./internal/master ./test/e2e ./internal/cubelet ./...
+
+# SQLite and its libc are C translated to Go. They work on memory outside the Go heap,
+# which the detector ignores, yet instrumenting them costs most of a database test's time.
+# Do not add a package that uses sync.Map or atomic.Pointer, such as the driver
+# modernc.org/sqlite: the linker may keep its uninstrumented copy of that generic code for
+# the whole program, and the detector then reports false races.
+uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
+
+# By default each race-enabled process sleeps for a second when it exits.
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+# `make check` runs vet. Many tests mostly wait, so one more package runs than there are CPUs.
+go test -race "${uninstrumented[@]}" -trimpath -vet=off -p $(($(nproc) + 1)) -count=1 -timeout 30m "$@"

@@ -4,5 +4,5 @@
 . "$(dirname "$0")/lib.sh"
 cd "$ROOT/tools"
 dir=$(go mod download -json golang.org/x/vulndb@latest | sed -n 's/^\t"Dir": "\(.*\)",*$/\1/p')
-[ -d "$dir/data/osv" ] || die "the vulnerability reports could not be fetched"
+[ -d "$dir/data/osv" ] || die "failed to download the vulnerability database"
 echo "$dir/data/osv"

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	ws "github.com/paddock-dev/paddock/internal/workspace"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // Every scenario runs on both databases, by a clock that only the test moves:
@@ -104,6 +105,7 @@ func onSQLite(t *testing.T, story func(rig)) {
 
 func onMariaDB(t *testing.T, story func(rig)) {
 	t.Run("MariaDB", func(t *testing.T) {
+		tier.Integration(t)
 		dsn, err := sharedMariaDB()
 		w := &world{T: t, now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
 		w.ok(err)

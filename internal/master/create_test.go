@@ -479,9 +479,11 @@ func TestADeleteWinsOverACreate(t *testing.T) {
 
 // A create that takes long is no lost one: nobody ends it while it is made.
 func TestASlowCreateIsLeftAlone(t *testing.T) {
-	t.Parallel() // it waits for a minute
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
-		r, hosts := ready(t, dsn, 1, plenty, patient)
+		t.Parallel()
+		// Below a minute, Quicken keeps the short quiet period that this test waits out.
+		r, hosts := ready(t, dsn, 1, plenty, func(c *config.Config) { c.Master.CreateTimeout = 59 * time.Second })
 		r.process() // another master, which sweeps too
 		goOn := make(chan struct{})
 		hosts[0].set(func(h *fakeHost) { h.create = func(context.Context) error { <-goOn; return nil } })

@@ -204,7 +204,7 @@ func (h *fakeHost) beat(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(30 * time.Millisecond):
+		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

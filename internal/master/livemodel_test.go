@@ -12,18 +12,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// lifeSeeds are those of the model of lives: one, or as many as MODEL_SEEDS says.
-func lifeSeeds(t *testing.T) (seeds []uint64) {
-	n := 1
+// lifeSeeds returns n seeds, or as many as MODEL_SEEDS says.
+func lifeSeeds(t *testing.T, n int) (seeds []uint64) {
 	if given := os.Getenv("MODEL_SEEDS"); given != "" {
 		var err error
 		n, err = strconv.Atoi(given)
 		must(t, err)
 	}
 	for i := range n {
-		seeds = append(seeds, 20261201+uint64(i))
+		seeds = append(seeds, 20261200+tier.Seed(t)+uint64(i))
 	}
 	return seeds
 }
@@ -34,7 +34,7 @@ func lifeSeeds(t *testing.T) (seeds []uint64) {
 // that nobody deleted, none is left that somebody did, and each remembers what
 // was its own.
 func TestLivesAgainstTheModel(t *testing.T) {
-	for _, seed := range lifeSeeds(t) {
+	for _, seed := range lifeSeeds(t, tier.Size(1, 2, 20)) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) { livesModel(t, dsn, seed) })
 		})

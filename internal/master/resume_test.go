@@ -141,7 +141,7 @@ func TestAStartWaitsForItsHosts(t *testing.T) {
 	tried := make(chan struct{})
 	go func() { // a few sweeps
 		defer close(tried)
-		<-time.After(150 * time.Millisecond) // only that nothing happens is waited for
+		<-time.After(5 * r.cfg.Master.SweepInterval) // only that nothing happens is waited for
 	}()
 	wait(t, "some sweeps", tried)
 	if now, err := r.api.Job(t.Context(), j.JobID); err != nil || now.Status != "BUILT" {

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -113,7 +114,7 @@ type running struct {
 // onBoth runs a test on each database that the system supports.
 func onBoth(t *testing.T, test func(t *testing.T, dsn string)) {
 	t.Run("sqlite", func(t *testing.T) { test(t, sqlite(t)) })
-	t.Run("mariadb", func(t *testing.T) { test(t, service.MariaDB(t)) })
+	t.Run("mariadb", func(t *testing.T) { test(t, storetest.MigratedMySQL(t, service.KeptMariaDB)) })
 }
 
 func sqlite(t *testing.T) string { return storetest.MigratedSQLite(t, service.SQLiteFile(t)) }
@@ -133,7 +134,7 @@ func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	c.Auth = config.Auth{APIKey: apiKey, CallbackToken: callbackToken, HostToken: hostToken}
 	c.Master.Addr, c.Master.DownloadBaseURL, c.Master.TemplateCenterAddr = r.front.URL, r.front.URL, r.center.front.URL
 	c.Master.CreateTimeout, c.Master.DistributeTimeout = 6*time.Second, 6*time.Second
-	c.Master.SweepInterval, c.Master.BuiltStaleAfter = 30*time.Millisecond, 300*time.Millisecond
+	c.Master.SweepInterval, c.Master.BuiltStaleAfter = 100*time.Millisecond, 300*time.Millisecond
 	c.Master.HostStaleAfter = 30 * time.Second // a loaded machine makes nobody sick
 	for _, f := range change {
 		f(&c)
@@ -242,13 +243,12 @@ func refused(t *testing.T, err error, code *fault.Code) {
 // eventually waits for a condition.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	late, look := time.After(time.Minute), time.NewTicker(5*time.Millisecond)
-	defer look.Stop()
-	for !holds() {
+	late := time.After(time.Minute)
+	for poll := backoff.New(5*time.Millisecond, 40*time.Millisecond); !holds(); {
 		select {
 		case <-late:
 			t.Fatalf("it never came to be: %s", what)
-		case <-look.C:
+		case <-time.After(poll.Next()):
 		}
 	}
 }

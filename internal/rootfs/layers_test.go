@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // archive is a layer's tar stream of the given entries. A file's content
@@ -84,6 +86,7 @@ func xattr(h tar.Header, name, value string) tar.Header {
 // makes it.
 func sparse(t *testing.T, name string, parts map[int64]string) []byte {
 	t.Helper()
+	tier.Integration(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -58,7 +58,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 func databases(t *testing.T, test func(t *testing.T, db *store.Store)) {
 	for name, dsn := range map[string]func(*testing.T) string{
 		"sqlite":  sqlite,
-		"mariadb": func(t *testing.T) string { return service.MariaDB(t) },
+		"mariadb": func(t *testing.T) string { return storetest.MigratedMySQL(t, service.KeptMariaDB) },
 	} {
 		t.Run(name, func(t *testing.T) { test(t, open(t, dsn(t))) })
 	}

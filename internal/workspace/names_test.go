@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 var (
@@ -70,6 +71,7 @@ func FuzzCheckRepository(f *testing.F) {
 }
 
 func FuzzCheckBranch(f *testing.F) {
+	tier.Integration(f)
 	seed(f, goodBranches, badBranches)
 	f.Fuzz(func(t *testing.T, name string) {
 		if aBranch(name) != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/fsm"
 	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // TestRandomWalk applies rules in random order to one Project in memory. No rule
@@ -24,9 +25,9 @@ import (
 // cooperative controller must be able to end everything. WALKS and WALK_SEED set
 // the number of walks and the first seed.
 func TestRandomWalk(t *testing.T) {
-	const fullRun = 200 // as in scripts/test.sh; so many walks must raise every event
-	walks, errWalks := strconv.ParseUint(cmp.Or(os.Getenv("WALKS"), "3"), 10, 64)
-	from, errSeed := strconv.ParseUint(cmp.Or(os.Getenv("WALK_SEED"), "1"), 10, 64)
+	const fullRun = 200 // so many walks must raise every event
+	walks, errWalks := strconv.ParseUint(cmp.Or(os.Getenv("WALKS"), fmt.Sprint(tier.Size(3, fullRun, fullRun))), 10, 64)
+	from, errSeed := strconv.ParseUint(cmp.Or(os.Getenv("WALK_SEED"), fmt.Sprint(tier.Seed(t))), 10, 64)
 	if err := cmp.Or(errWalks, errSeed); err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,7 @@ func sqlite(tb testing.TB) string { return storetest.MigratedSQLite(tb, service.
 
 func onBothDatabases(t *testing.T, test func(*testing.T, *rig)) {
 	t.Run("sqlite", func(t *testing.T) { test(t, newRig(t, sqlite(t))) })
-	t.Run("mariadb", func(t *testing.T) { test(t, newRig(t, service.MariaDB(t))) })
+	t.Run("mariadb", func(t *testing.T) { test(t, newRig(t, storetest.MigratedMySQL(t, service.KeptMariaDB))) })
 }
 
 func keyEntry(key, tenant, user string) string {

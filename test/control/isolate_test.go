@@ -1,5 +1,11 @@
 package control_test
 
-import "github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
+import (
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/test/tier"
+)
 
-func init() { networktest.IsolateProcess() }
+func init() {
+	tier.IntegrationPackage()
+	networktest.IsolateProcess()
+}

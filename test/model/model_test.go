@@ -16,22 +16,24 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
-// fullRun is the number of histories that scripts/test.sh asks for. From there on,
+// fullRun is the number of histories in make test-long. From there on,
 // a case that was not reached is a failure.
 const fullRun = 10_000
 
-// seeds returns one seed for every so many histories that the environment asks for.
-func seeds(t *testing.T, every int) (list []int, full bool) {
-	setting := func(name, usual string) int {
-		n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), usual), 10, 40)
+// seeds returns one seed for every so many histories. MODEL_HISTORIES and
+// MODEL_SEED override their number and the first seed.
+func seeds(t *testing.T, histories, every int) (list []int, full bool) {
+	setting := func(name string, usual any) int {
+		n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), fmt.Sprint(usual)), 10, 40)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		return int(n)
 	}
-	from, n := setting("MODEL_SEED", "1"), setting("MODEL_HISTORIES", "6")
+	from, n := setting("MODEL_SEED", tier.Seed(t)), setting("MODEL_HISTORIES", histories)
 	for i := range max(1, (n+every-1)/every) {
 		list = append(list, from+i)
 	}
@@ -62,7 +64,7 @@ func (h *history) image(file string) []byte {
 }
 
 func TestSQLite(t *testing.T) {
-	all, full := seeds(t, 1)
+	all, full := seeds(t, tier.Size(6, 2000, fullRun), 1)
 	reached := newCoverage(t, len(all), full, essentialCases, rareCases, everyWrite())
 	var migrated []byte
 	onSQLite(t, nil, func(t *testing.T, file string) {
@@ -89,7 +91,7 @@ func TestSQLite(t *testing.T) {
 }
 
 func TestMariaDB(t *testing.T) {
-	all, full := seeds(t, 200)
+	all, full := seeds(t, tier.Size(6, 2000, fullRun), 200)
 	reached := newCoverage(t, len(all), full, essentialCases, []string{"fault database_restart cut_off overtaken"})
 	server := service.OwnMariaDB(t)
 	for _, seed := range all {

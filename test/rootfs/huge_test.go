@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/rootfs"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // umoci would write every zero of these files; the model says what they are.
@@ -19,6 +20,7 @@ import (
 // TestHugeFile has a file of over 4 GiB in each form of a sparse map, with
 // bytes on both sides of 2 and of 4 GiB and at its end.
 func TestHugeFile(t *testing.T) {
+	tier.Long(t)
 	work := workspace(t)
 	const size = 5<<30 + 12345
 	segs := []segment{{0, 1}, {1<<31 - 3, 6}, {1<<32 - 4097, 8194}, {1<<32 + 1<<20, 1}, {size - 2, 2}}
@@ -89,6 +91,7 @@ func sameHuge(path string, b body) error {
 // TestHugeDirectory has 200,000 names in one directory, in two layers, and
 // takes some away again.
 func TestHugeDirectory(t *testing.T) {
+	tier.Long(t)
 	work := workspace(t)
 	const names = 200_000
 	s := stack{{compression: gzipd}, {compression: gzipd}}

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const inOwnMounts = "PADDOCK_TEST_OWN_MOUNTS"
@@ -16,6 +18,7 @@ const inOwnMounts = "PADDOCK_TEST_OWN_MOUNTS"
 // they end, also killed by their time limit, the kernel takes every mount and
 // loop device with them.
 func TestMain(m *testing.M) {
+	tier.IntegrationPackage()
 	if os.Getenv(inOwnMounts) != "" {
 		os.Exit(m.Run())
 	}

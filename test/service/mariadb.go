@@ -68,6 +68,20 @@ func MariaDB(tb testing.TB) (dsn string) {
 	return m.database(tb)
 }
 
+// KeptMariaDB is like MariaDB, but the database lasts until the test process ends.
+func KeptMariaDB(tb testing.TB) (dsn string) {
+	tb.Helper()
+	tier.Integration(tb)
+	m, err := shared()
+	if err == nil {
+		_, dsn, err = m.create()
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return dsn
+}
+
 // MariaDBServer is a server of one test alone, which may stop it.
 type MariaDBServer struct {
 	DSN string // of a fresh database

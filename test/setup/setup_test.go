@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // programs returns files that print how they were called.
@@ -155,6 +157,7 @@ func TestEveryInstallForbidsRemoval(t *testing.T) {
 
 // TestSuiteHasNoNetwork runs scripts/test.sh with a go command that reports its surroundings.
 func TestSuiteHasNoNetwork(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	s := &system{t, t.TempDir()}
 	write(t, s.path("tools/bin/go"), "#!/bin/sh\necho $GOPROXY $(ip -brief link show up | cut -d' ' -f1) $(ip -brief link | wc -l)\nreadlink /proc/self/ns/net\n")

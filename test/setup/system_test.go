@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // deb describes a package. Files are executable, and DEBIAN/postinst is one of them.
@@ -39,6 +41,7 @@ func write(t *testing.T, path, text string) {
 // newSystem returns a system on which nothing is installed and apt offers packages.
 func newSystem(t *testing.T, packages ...deb) *system {
 	t.Helper()
+	tier.Integration(t)
 	s := &system{t, t.TempDir()}
 	for _, dir := range []string{
 		"repo", "etc/apt/apt.conf.d", "etc/apt/preferences.d", "var/lib/apt/lists/partial", "var/cache/apt/archives/partial",

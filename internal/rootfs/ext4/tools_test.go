@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // item is an entry of a tree that a test writes and then looks for. Its parent
@@ -158,6 +159,7 @@ func must(t testing.TB, err error) {
 // run runs a program and returns what it printed.
 func run(t testing.TB, name string, args ...string) (string, error) {
 	t.Helper()
+	tier.Integration(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)

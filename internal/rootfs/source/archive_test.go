@@ -19,6 +19,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // item is a member of an archive: a file, or what its header says.
@@ -304,6 +305,7 @@ func TestArchivesThatAreRefused(t *testing.T) {
 
 // A sparse member lies in the file in another way than it reads.
 func TestASparseLayerIsRefused(t *testing.T) {
+	tier.Integration(t)
 	plain := make([]byte, 1<<20)
 	copy(plain, archiveOf(t, "a", "1"))
 	dir := t.TempDir()

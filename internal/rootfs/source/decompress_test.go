@@ -17,6 +17,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // text is n bytes that shrink to about a third, as programs do.
@@ -250,6 +251,7 @@ func TestReadsAreLarge(t *testing.T) {
 
 // What the reference program makes is read, at each of its levels.
 func TestTheReferenceCompressor(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	plain := text(1 << 20)
 	file := filepath.Join(t.TempDir(), "plain")

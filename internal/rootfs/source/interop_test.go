@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // pushed puts an image of docker's types into a real registry.
@@ -58,6 +59,7 @@ func pushed(t *testing.T, host string, plain ...[]byte) string {
 // copyImage has another program carry an image.
 func copyImage(t *testing.T, args ...string) {
 	t.Helper()
+	tier.Integration(t)
 	args = append([]string{"--insecure-policy", "copy", "--quiet", "--src-tls-verify=false", "--dest-tls-verify=false"}, args...)
 	skopeo, err := service.Program("skopeo")
 	if err != nil {

@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Runs the tests that call tier.Slice, tier.Long or tier.Size (see test/tier), then fuzzes
+# the decoders, all without the race detector. TEST_SEED sets the first seed.
+# usage: test-long.sh slice|long
+. "$(dirname "$0")/lib.sh"
+isolate_tests "$@"
+case ${1:-} in
+slice) calls='Slice|Size' inputs=2000 ;;
+long) calls='Slice|Size|Long' inputs=20000 ;;
+*) die "usage: test-long.sh slice|long" ;;
+esac
+export TEST_TIER=$1 CGO_ENABLED=0 GOGC=400
+
+# Prints "DIRECTORY TEST" for each test function that makes one of the calls.
+find_tests() {
+	grep -rlE --include='*_test.go' --exclude-dir='.?*' "tier\.($calls)\(" . | xargs awk -v call="tier[.]($calls)[(]" '
+		/^func / { name = $2; sub(/\(.*/, "", name) }
+		$0 ~ call && $1 != "//" {
+			if (name !~ /^Test/) { print FILENAME ":" FNR ": move this call into the Test function" >"/dev/stderr"; exit 1 }
+			dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name
+		}' | sort -u
+}
+tests=$(find_tests)
+mapfile -t packages < <(cut -d' ' -f1 <<<"$tests" | uniq)
+go test -trimpath -vet=off -count=1 -timeout 60m -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
+
+# go test fuzzes one target at a time.
+for target in FuzzJSON FuzzProto FuzzProtoJSON; do
+	quiet "$target" go test -trimpath -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "${inputs}x" ./internal/platform/decode
+done
