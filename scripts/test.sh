@@ -13,7 +13,7 @@ isolate_tests "$@"
 # Do not add a package that uses sync.Map or atomic.Pointer, such as the driver
 # modernc.org/sqlite: the linker may keep its uninstrumented copy of that generic code for
 # the whole program, and the detector then reports false races.
-uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
+uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc,memory}=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0)
 
 # By default each race-enabled process sleeps for a second when it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"

@@ -34,7 +34,7 @@ func (m *Master) Quicken() {
 	m.lifecycle.Timings.PauseMinBackoff = 50 * time.Millisecond
 	m.lifecycle.Timings.TerminatedRetention = time.Hour
 	m.lifecycle.Timings.TransitionStaleAfter = 500 * time.Millisecond
-	m.outbox.Timings.PollInterval = 20 * time.Millisecond
+	m.outbox.Timings.PollInterval = 200 * time.Millisecond
 	m.pruner.Timings.FailedRetention = time.Hour
 	m.pruner.Timings.TerminatedRetention = time.Hour
 	m.reconciler.Timings.OrphanGrace = 200 * time.Millisecond
@@ -60,7 +60,7 @@ func (m *Master) Quicken() {
 	m.templates.Timings.PrivateDispatchTimeout = 500 * time.Millisecond
 	m.templates.Timings.RedispatchAfter = 200 * time.Millisecond
 	m.templates.Timings.StartupGrace = 0
-	m.placer.Timings.ReloadInterval = 10 * time.Millisecond
+	m.placer.Timings.ReloadInterval = 50 * time.Millisecond
 	if m.create.CreateTimeout >= time.Minute { // a test that is patient with creates is so with their signs of life
 		m.Patient()
 	}
