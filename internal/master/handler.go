@@ -19,11 +19,11 @@ import (
 func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
 	own := []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMasterHealth, Tag: "health", Summary: "The process answers.", Out: openapi.JSON(cubeapi.Envelope{})},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMasterHealth, Tag: "health", Summary: "Liveness check.", Out: openapi.JSON(cubeapi.Envelope{})},
 			Handler:   m.serveHealth,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: "health", Summary: "Prometheus text.", Out: openapi.Bytes("text/plain")},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: "health", Summary: "Metrics in the Prometheus text format.", Out: openapi.Bytes("text/plain")},
 			Handler:   metrics.ServeHTTP,
 		},
 		{
@@ -42,10 +42,10 @@ func document(table []httpapi.Route) openapi.Document {
 		Title: "Paddock master", What: "The control plane of templates, sandboxes and hosts.", Refusal: cubeapi.Envelope{},
 		Schemes: map[string]openapi.Scheme{
 			httpapi.AuthAPIKey:        {Headers: []string{cubeapi.HeaderAPIKey, "Authorization"}, What: "The API key of users."},
-			httpapi.AuthJobToken:      {Headers: []string{cubeapi.HeaderCallbackToken}, What: "A short-lived token of one job, or the token that master and template centre share."},
-			httpapi.AuthRoleToken:     {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token that master and template centre share."},
-			httpapi.AuthHostToken:     {Headers: []string{cubeapi.HeaderHostToken}, What: "The token that masters and cubelets share."},
-			httpapi.AuthArtifactToken: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for the bytes of one artifact."},
+			httpapi.AuthJobToken:      {Headers: []string{cubeapi.HeaderCallbackToken}, What: "A short-lived token for one job, or the token shared by the master and the template center."},
+			httpapi.AuthRoleToken:     {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token shared by the master and the template center."},
+			httpapi.AuthHostToken:     {Headers: []string{cubeapi.HeaderHostToken}, What: "The token shared by masters and cubelets."},
+			httpapi.AuthArtifactToken: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for downloading one artifact."},
 		},
 	}
 	for _, r := range table {
@@ -80,15 +80,14 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 			h = audit.WithActor(h)
 		}
 		if r.Mode == httpapi.FullDuplex {
-			h = httpapi.EnableFullDuplex(h) // around the gate, whose refusal must not wait for the input either
+			h = httpapi.EnableFullDuplex(h) // outside authentication, whose rejection must not wait for the input either
 		}
 		mux.Handle(r.Method+" "+r.Path, h)
 	}
 	return serve.NewMiddleware("master", d.Log, d.Metrics).Wrap(mux), nil
 }
 
-// serveHealth needs no database: an outage there must not get this process
-// killed.
+// serveHealth does not use the database, whose outage must not get this process killed.
 func (m *Master) serveHealth(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, cubeapi.OK(httpapi.RequestID(r)))
 }

@@ -102,7 +102,7 @@ func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
 			if want := `paddock_timeout_pause_failures_total{code="host_unreachable"} 4`; !strings.Contains(metrics.Body.String(), want) {
 				t.Errorf("the metrics lack %s", want)
 			}
-			if n := strings.Count(r.said.String(), "could not be paused; it is tried again"); n != failures {
+			if n := strings.Count(r.said.String(), "failed to pause a timed-out sandbox; will retry"); n != failures {
 				t.Errorf("%d warnings for %d failures", n, failures)
 			}
 		})

@@ -3,59 +3,44 @@ package access
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// useTell is the longest time between two notes that a sandbox is used.
-const useTell = 5 * time.Second
+// activityInterval is the longest time between two activity records of a sandbox in use.
+const activityInterval = 5 * time.Second
 
-// use is reach for a caller who uses the sandbox until done is called: its
-// timeout does not come meanwhile, and begins anew at the end.
+// use returns the host client of a running sandbox and keeps the sandbox from timing out until done
+// is called, which restarts its idle timer.
 func (svc *Service) use(ctx context.Context, id string) (client hostpb.HostServiceClient, of host.ID, done func(), err error) {
-	client, s, err := svc.find(ctx, id)
+	client, s, err := svc.runningHost(ctx, id)
 	if err != nil {
 		return nil, s.HostID, nil, err
 	}
 	if s.Life.Timeout <= 0 {
 		return client, s.HostID, func() {}, nil
 	}
-	// Whoever uses it may go away; what is noted then is noted all the same.
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	svc.used(ctx, s.ID)
-	var work sync.WaitGroup
-	work.Go(func() {
-		tick := time.NewTicker(min(useTell, s.Life.Timeout/3+time.Millisecond))
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				svc.used(ctx, s.ID)
-			}
-		}
-	})
-	return client, s.HostID, func() {
-		cancel()
-		work.Wait()
-		svc.used(context.WithoutCancel(ctx), s.ID)
-	}, nil
+	// Record activity even if the caller disconnects.
+	ctx = context.WithoutCancel(ctx)
+	record := func(ctx context.Context) { svc.recordActivity(ctx, s.ID) }
+	record(ctx)
+	stop := background.Every(ctx, min(activityInterval, s.Life.Timeout/3+time.Millisecond), record)
+	return client, s.HostID, func() { stop(); record(ctx) }, nil
 }
 
-// used notes that a sandbox is used. What cannot be noted ends nothing yet: the
-// next note may come through.
-func (svc *Service) used(ctx context.Context, id sandbox.ID) {
-	bounded, cancel := context.WithTimeout(ctx, useTell)
+// recordActivity restarts a sandbox's idle timer. A failure is only logged, since the next call may
+// succeed.
+func (svc *Service) recordActivity(ctx context.Context, id sandbox.ID) {
+	bounded, cancel := context.WithTimeout(ctx, activityInterval)
 	defer cancel()
 	err := svc.DB.Update(bounded, func(tx *store.Tx) error { return sandboxdb.PutOff(bounded, tx, id, tx.Now) })
 	if err != nil && ctx.Err() == nil {
-		svc.Log.WarnContext(ctx, "a use of a sandbox was not noted", slog.String("sandbox_id", string(id)), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to record sandbox activity", slog.String("sandbox_id", string(id)), slog.String("error", err.Error()))
 	}
 }

@@ -19,24 +19,23 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 const (
-	defaultExec = time.Minute
-	maxExec     = 24 * time.Hour
-	maxExecBody = 64 << 20
-	chunk       = 64 << 10
-	lastSignal  = 64
-	signalTime  = 10 * time.Second
-	// lingerTime is how long the input of a command that ended is still taken.
+	defaultExecTimeout = time.Minute
+	maxExecTimeout     = 24 * time.Hour
+	maxExecBody        = 64 << 20
+	chunkSize          = 64 << 10
+	lastSignal         = 64
+	signalTimeout      = 10 * time.Second
+	// lingerTime is how long input is still accepted after a command exits.
 	lingerTime = time.Second
 )
 
-// serveExec runs a command and streams what it says, one JSON object a line.
-// A refusal before the first line has its HTTP status; a later one is a line.
+// serveExec runs a command and streams its events as JSON lines. An error before the first line
+// sets the HTTP status; a later one is sent as a line.
 func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) {
 	c, err := readExec(r)
 	if err == nil {
@@ -53,18 +52,18 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// command is what to run, and what it reads.
+// command is an exec request with its input.
 type command struct {
 	cubeapi.ExecRequest
-	input io.Reader // nil: nothing
-	live  bool      // the input comes while the command runs
+	input io.Reader // nil for no input
+	live  bool      // the input is streamed while the command runs
 }
 
 func (c command) timeout() time.Duration {
 	if c.TimeoutMS > 0 {
 		return time.Duration(c.TimeoutMS) * time.Millisecond
 	}
-	return defaultExec
+	return defaultExecTimeout
 }
 
 // deadlineSkew is how much earlier than the master the host or the guest may see a
@@ -93,7 +92,7 @@ func readExec(r *http.Request) (c command, err error) {
 		}
 		return c, err
 	}
-	body := bufio.NewReaderSize(r.Body, chunk)
+	body := bufio.NewReaderSize(r.Body, chunkSize)
 	line, err := readLine(body, cubeapi.MaxExecLine)
 	if err != nil {
 		return c, err
@@ -102,10 +101,10 @@ func readExec(r *http.Request) (c command, err error) {
 		return c, fmt.Errorf("first line: %w", err)
 	}
 	if len(c.Stdin) > 0 {
-		return c, fault.New(fault.InvalidInput, "stdin comes after the first line, not in it")
+		return c, fault.New(fault.InvalidInput, "send stdin after the first line, not in it")
 	}
 	if c.Detach {
-		return c, fault.New(fault.InvalidInput, "detach: a command that nobody waits for has no input")
+		return c, fault.New(fault.InvalidInput, "detach: a detached command cannot have input")
 	}
 	c.input, c.live = body, true
 	return c, nil
@@ -118,11 +117,11 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 		line.Write(part)
 		switch {
 		case line.Len() > limit:
-			return nil, fault.New(fault.InvalidInput, "the first line is over %d bytes", limit)
+			return nil, fault.New(fault.InvalidInput, "the first line exceeds %d bytes", limit)
 		case err == nil:
 			return line.Bytes(), nil
 		case !errors.Is(err, bufio.ErrBufferFull):
-			return nil, fault.Wrap(fault.InvalidInput, err, "the body has no whole first line")
+			return nil, fault.Wrap(fault.InvalidInput, err, "the body has no complete first line")
 		}
 	}
 }
@@ -131,18 +130,18 @@ func checkExec(r cubeapi.ExecRequest) error {
 	switch {
 	case len(r.Command) == 0 || r.Command[0] == "":
 		return fault.New(fault.InvalidInput, "command is missing")
-	case r.TimeoutMS < 0 || r.TimeoutMS > maxExec.Milliseconds():
-		return fault.New(fault.InvalidInput, "timeout_ms %d: 0 to %d", r.TimeoutMS, maxExec.Milliseconds())
+	case r.TimeoutMS < 0 || r.TimeoutMS > maxExecTimeout.Milliseconds():
+		return fault.New(fault.InvalidInput, "timeout_ms %d: must be 0 to %d", r.TimeoutMS, maxExecTimeout.Milliseconds())
 	case r.Detach && (len(r.Stdin) > 0 || r.Terminal != nil):
-		return fault.New(fault.InvalidInput, "detach: a command that nobody waits for has no stdin and no terminal")
+		return fault.New(fault.InvalidInput, "detach: a detached command cannot have stdin or a terminal")
 	}
 	if n := programSize(r); n > maxProgram {
-		return fault.New(fault.InvalidInput, "command, envs, cwd and user take %d bytes, at most %d", n, maxProgram)
+		return fault.New(fault.InvalidInput, "command, envs, cwd and user take %d bytes; the limit is %d", n, maxProgram)
 	}
 	return checkTerminal(r.Terminal)
 }
 
-// maxProgram is more than a kernel starts by default, and fits one message to a host.
+// maxProgram exceeds the kernel's default limit for exec, and fits in one message to a host.
 const maxProgram = 3 << 20
 
 // programSize counts as the kernel does: each string with its terminator and its pointer.
@@ -162,12 +161,12 @@ const terminalMax = 10_000
 
 func checkTerminal(t *cubeapi.TerminalSize) error {
 	if t != nil && (t.Columns == 0 || t.Rows == 0 || t.Columns > terminalMax || t.Rows > terminalMax) {
-		return fault.New(fault.InvalidInput, "terminal of %d columns and %d rows: each is 1 to %d", t.Columns, t.Rows, terminalMax)
+		return fault.New(fault.InvalidInput, "terminal of %d columns and %d rows: each must be 1 to %d", t.Columns, t.Rows, terminalMax)
 	}
 	return nil
 }
 
-func terminalOut(t *cubeapi.TerminalSize) *hostpb.TerminalSize {
+func terminalToProto(t *cubeapi.TerminalSize) *hostpb.TerminalSize {
 	if t == nil {
 		return nil
 	}
@@ -193,8 +192,8 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 	fed := make(chan struct{})
 	go func() { // c.end waits for it
 		defer close(fed)
-		if !feed(stream, c) {
-			cancel() // who gives the input went away, and so does who reads the output
+		if !sendInput(stream, c) {
+			cancel() // the client disconnected
 		}
 	}()
 	began := false
@@ -210,60 +209,60 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 	for {
 		event := execEvent(e)
 		if lines.Encode(event) != nil || flush.Flush() != nil || event.Exit != nil {
-			return nil // the caller went away, or it is over
+			return nil // the client disconnected, or the command exited
 		}
 		if e, err = stream.Recv(); e.GetExited().GetSignalNumber() == int32(syscall.SIGKILL) {
 			err = c.timedOut(ctx) // the guest kills the command at the deadline
 		}
 		if err != nil {
 			if c.Detach && errors.Is(err, io.EOF) {
-				return nil // it runs, and no more is to be said
+				return nil // a detached command sends no more events
 			}
 			d := fault.DetailOf(cmp.Or(c.timedOut(ctx), execFault(ctx, err, id)))
-			_ = lines.Encode(cubeapi.ExecEvent{Error: &d}) // a caller that went away reads no more
-			_ = flush.Flush()                              // nor does it then
+			_ = lines.Encode(cubeapi.ExecEvent{Error: &d}) // the client may have disconnected
+			_ = flush.Flush()
 			return nil
 		}
 	}
 }
 
-// end waits until the input is read no more. A caller that was told of the end
-// stops sending by itself; one that does not is left.
-func (c command) end(w http.ResponseWriter, fed <-chan struct{}, told bool) {
+// end waits for the input goroutine. A client that has seen the response gets lingerTime to stop
+// sending; then its read is interrupted.
+func (c command) end(w http.ResponseWriter, fed <-chan struct{}, responded bool) {
 	if c.live {
-		patience := time.Duration(0)
-		if told {
-			patience = lingerTime
+		wait := time.Duration(0)
+		if responded {
+			wait = lingerTime
 		}
 		select {
 		case <-fed:
-		case <-time.After(patience):
-			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // wakes the read
+		case <-time.After(wait):
+			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // interrupts the read
 		}
 	}
 	<-fed
 }
 
-// execFault words the end of a stream that had no exit.
+// execFault returns the error for a stream that ended without an exit event.
 func execFault(ctx context.Context, err error, id host.ID) error {
 	if errors.Is(err, io.EOF) {
-		return fault.New(fault.GuestUnreachable, "host %s: the answer of the command broke off", id)
+		return fault.New(fault.GuestUnreachable, "host %s: the command's output ended unexpectedly", id)
 	}
 	return hostconn.Error(ctx, err, id)
 }
 
-// feed sends the command and its input, beside the output: a command may answer
-// before it has read all. It reports whether the input came to its end. Another
-// failure here shows in the answers; the stream's context ends it.
-func feed(stream hostpb.HostService_ExecClient, c command) (whole bool) {
-	start := &hostpb.ExecStart{SandboxId: c.SandboxID, Command: c.Command, Envs: c.Envs, Cwd: c.Cwd, User: c.User, Stdin: c.input != nil, Terminal: terminalOut(c.Terminal), Detach: c.Detach}
+// sendInput sends the command and its input. It runs concurrently with the output, because a
+// command may write before it has read everything. It reports whether the input reached its end;
+// other failures appear on the receiving side.
+func sendInput(stream hostpb.HostService_ExecClient, c command) (complete bool) {
+	start := &hostpb.ExecStart{SandboxId: c.SandboxID, Command: c.Command, Envs: c.Envs, Cwd: c.Cwd, User: c.User, Stdin: c.input != nil, Terminal: terminalToProto(c.Terminal), Detach: c.Detach}
 	sent := stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_Start{Start: start}}) == nil
 	if c.input != nil {
-		buffer := make([]byte, chunk)
+		buffer := make([]byte, chunkSize)
 		for {
 			n, err := c.input.Read(buffer)
 			if n > 0 && sent {
-				// A process that is gone takes no more; what comes is dropped.
+				// After the process exits, further input is dropped.
 				sent = stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_Stdin{Stdin: buffer[:n]}}) == nil
 			}
 			if err == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
@@ -276,57 +275,9 @@ func feed(stream hostpb.HostService_ExecClient, c command) (whole bool) {
 		sent = sent && stream.Send(&hostpb.ExecRequest{Message: &hostpb.ExecRequest_CloseStdin{CloseStdin: true}}) == nil
 	}
 	if sent {
-		_ = stream.CloseSend() // it only says that no more input comes
+		_ = stream.CloseSend() // errors appear on the receiving side
 	}
 	return true
-}
-
-// serveSignal sends a signal to a process that exec started.
-func (svc *Service) serveSignal(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.ExecSignalRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil && (req.Signal < 1 || req.Signal > lastSignal) {
-		err = fault.New(fault.InvalidInput, "signal %d: 1 to %d", req.Signal, lastSignal)
-	}
-	if err == nil {
-		err = svc.signal(r.Context(), req)
-	}
-	httpapi.Respond(w, r, req.RequestID, err)
-}
-
-func (svc *Service) signal(ctx context.Context, req cubeapi.ExecSignalRequest) error {
-	client, id, err := svc.reach(ctx, req.SandboxID)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, signalTime)
-	defer cancel()
-	_, err = client.Signal(ctx, &hostpb.SignalRequest{SandboxId: req.SandboxID, Pid: req.PID, Signal: int32(req.Signal)}) //nolint:gosec // it was checked
-	return hostconn.Error(ctx, err, id)
-}
-
-// serveResize changes the size of the terminal of a process that exec started.
-func (svc *Service) serveResize(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.ExecResizeRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = checkTerminal(&req.Terminal)
-	}
-	if err == nil {
-		err = svc.resize(r.Context(), req)
-	}
-	httpapi.Respond(w, r, req.RequestID, err)
-}
-
-func (svc *Service) resize(ctx context.Context, req cubeapi.ExecResizeRequest) error {
-	client, id, err := svc.reach(ctx, req.SandboxID)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, signalTime)
-	defer cancel()
-	_, err = client.ResizeTerminal(ctx, &hostpb.ResizeTerminalRequest{SandboxId: req.SandboxID, Pid: req.PID, Terminal: terminalOut(&req.Terminal)})
-	return hostconn.Error(ctx, err, id)
 }
 
 func execEvent(m *hostpb.ExecResponse) cubeapi.ExecEvent {

@@ -56,12 +56,12 @@ func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) {
 	}
 	for e := first; ; {
 		if _, err := w.Write(e.GetData()); err != nil {
-			return // the caller went away
+			return // the client disconnected
 		}
 		if e, err = stream.Recv(); errors.Is(err, io.EOF) {
 			return
 		} else if err != nil {
-			panic(http.ErrAbortHandler) // a file cut short must not look whole
+			panic(http.ErrAbortHandler) // a truncated file must not look complete
 		}
 	}
 }
@@ -99,17 +99,17 @@ func writeTarget(q url.Values) (*hostpb.WriteFileTarget, error) {
 
 func (svc *Service) serveWrite(w http.ResponseWriter, r *http.Request) {
 	target, err := writeTarget(r.URL.Query())
-	var answer *hostpb.WriteFileResponse
+	var resp *hostpb.WriteFileResponse
 	if err == nil {
-		answer, err = svc.write(r.Context(), target, r.Body)
+		resp, err = svc.write(r.Context(), target, r.Body)
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
 	serve.WriteJSON(w, http.StatusOK, cubeapi.FileAnswer{
-		Envelope: cubeapi.OK(httpapi.RequestID(r)), Path: cmp.Or(answer.GetPath(), target.GetPath()),
-		WrittenBytes: answer.GetWrittenBytes(), ModeSupported: answer.GetModeSupported(),
+		Envelope: cubeapi.OK(httpapi.RequestID(r)), Path: cmp.Or(resp.GetPath(), target.GetPath()),
+		WrittenBytes: resp.GetWrittenBytes(), ModeSupported: resp.GetModeSupported(),
 	})
 }
 
@@ -121,13 +121,13 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 	defer done()
 	svc.Audit.RecordAccess(ctx, audit.ActionFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // an upload that breaks off must not look whole
+	defer cancel() // an interrupted upload must not look complete
 	stream, err := client.WriteFile(ctx)
 	if err != nil {
 		return nil, hostconn.Error(ctx, err, id)
 	}
 	err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}})
-	buffer := make([]byte, chunk)
+	buffer := make([]byte, chunkSize)
 	for err == nil {
 		n, end := data.Read(buffer)
 		if n > 0 {
@@ -140,7 +140,7 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 			return nil, fault.Wrap(fault.CallCancelled, end, "upload of %s", target.GetPath())
 		}
 	}
-	// The reason for a failed send is in the answer.
-	answer, err := stream.CloseAndRecv()
-	return answer, hostconn.Error(ctx, err, id)
+	// The response carries the cause of a failed send.
+	resp, err := stream.CloseAndRecv()
+	return resp, hostconn.Error(ctx, err, id)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
-// serveForward carries one connection to a port of a sandbox. A refusal has its
-// HTTP status; what breaks off later ends the answer unfinished.
+// serveForward proxies one connection to a sandbox's port. An error before it opens sets the HTTP
+// status; a later one aborts the response.
 func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	port, err := strconv.Atoi(q.Get("port"))
@@ -33,7 +33,7 @@ func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// forward carries one connection. An error means that nothing was sent to w yet.
+// forward returns an error only if nothing was sent to w yet.
 func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID string, port int32) error {
 	client, id, done, err := svc.use(r.Context(), sandboxID)
 	if err != nil {
@@ -48,7 +48,7 @@ func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID st
 	}
 	target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port, Loopback: true}
 	if err := stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Target{Target: target}}); err != nil && !errors.Is(err, io.EOF) {
-		return hostconn.Error(ctx, err, id) // else the answer says why
+		return hostconn.Error(ctx, err, id) // after io.EOF, Recv returns the cause
 	}
 	if _, err := stream.Recv(); err != nil {
 		return hostconn.Error(ctx, err, id)
@@ -57,25 +57,25 @@ func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID st
 	w.WriteHeader(http.StatusOK)
 	flush := http.NewResponseController(w)
 	if flush.Flush() != nil {
-		return nil // the caller went away
+		return nil // the client disconnected
 	}
 	serve.AllowIdle(r)
 	sent := make(chan struct{})
 	go func() { // waited for below
 		defer close(sent)
-		if !carry(stream, r.Body) {
-			cancel() // who sends went away, and so does who reads
+		if !sendData(stream, r.Body) {
+			cancel() // the client disconnected
 		}
 	}()
 	defer func() {
 		cancel()
-		_ = flush.SetReadDeadline(time.Unix(1, 0)) // wakes the read of what nobody takes any more
+		_ = flush.SetReadDeadline(time.Unix(1, 0)) // interrupts the read
 		<-sent
 	}()
 	for {
 		e, err := stream.Recv()
 		if err != nil {
-			panic(http.ErrAbortHandler) // a connection that broke off must not look closed
+			panic(http.ErrAbortHandler) // a broken connection must not look closed
 		}
 		if e.GetClosed() {
 			return nil
@@ -86,17 +86,17 @@ func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID st
 	}
 }
 
-// carry sends what comes on; whole is false when that broke off.
-func carry(stream hostpb.HostService_ForwardClient, from io.Reader) (whole bool) {
-	buffer := make([]byte, chunk)
-	for taken := true; ; {
+// sendData copies from to the stream, and reports whether from reached its end.
+func sendData(stream hostpb.HostService_ForwardClient, from io.Reader) (complete bool) {
+	buffer := make([]byte, chunkSize)
+	for accepted := true; ; {
 		n, err := from.Read(buffer)
-		if n > 0 && taken {
-			// A port that takes no more is told by the answers.
-			taken = stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Data{Data: buffer[:n]}}) == nil
+		if n > 0 && accepted {
+			// The receiving side reports a port that stopped accepting data.
+			accepted = stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Data{Data: buffer[:n]}}) == nil
 		}
 		if err == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
-			_ = stream.CloseSend() // it only says that no more comes
+			_ = stream.CloseSend() // errors appear on the receiving side
 			return true
 		}
 		if err != nil {

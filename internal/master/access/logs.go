@@ -15,8 +15,8 @@ import (
 
 const maxTail = 1 << 20 // lines
 
-// serveLogs streams what a sandbox's first program wrote. A refusal before the
-// first byte has its HTTP status; a stream that breaks off later is cut.
+// serveSandboxLogs streams the output of a sandbox's start command. An error before the first byte
+// sets the HTTP status; a later one aborts the response.
 func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) {
 	if err := svc.sandboxLogs(w, r); err != nil {
 		serve.WriteError(w, r, err)
@@ -29,7 +29,7 @@ func (svc *Service) sandboxLogs(w http.ResponseWriter, r *http.Request) error {
 	var err error
 	if given := q.Get("tail"); given != "" {
 		if tail, err = strconv.Atoi(given); err != nil || tail < 0 || tail > maxTail {
-			return fault.New(fault.InvalidInput, "tail %.20q: 0 to %d lines", given, maxTail)
+			return fault.New(fault.InvalidInput, "tail %.20q: must be 0 to %d lines", given, maxTail)
 		}
 	}
 	if given := q.Get("follow"); given != "" {
@@ -37,7 +37,7 @@ func (svc *Service) sandboxLogs(w http.ResponseWriter, r *http.Request) error {
 			return fault.New(fault.InvalidInput, "follow %.20q: must be true or false", given)
 		}
 	}
-	client, at, err := svc.holder(r.Context(), q.Get("sandbox_id"))
+	client, at, err := svc.liveHost(r.Context(), q.Get("sandbox_id"))
 	if err != nil {
 		return err
 	}
@@ -56,12 +56,12 @@ func (svc *Service) sandboxLogs(w http.ResponseWriter, r *http.Request) error {
 	flush := http.NewResponseController(w)
 	for err == nil {
 		if _, gone := w.Write(part.GetData()); gone != nil || flush.Flush() != nil {
-			return nil // the caller went away
+			return nil // the client disconnected
 		}
 		part, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		panic(http.ErrAbortHandler) // so that nobody takes what came for the whole
+		panic(http.ErrAbortHandler) // truncated output must not look complete
 	}
 	return nil
 }

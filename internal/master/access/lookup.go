@@ -10,14 +10,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// reach returns the host client of a sandbox that runs.
-func (svc *Service) reach(ctx context.Context, id string) (hostpb.HostServiceClient, host.ID, error) {
-	client, s, err := svc.find(ctx, id)
-	return client, s.HostID, err
-}
-
-// find is reach with what the rows say of the sandbox.
-func (svc *Service) find(ctx context.Context, id string) (hostpb.HostServiceClient, sandbox.Sandbox, error) {
+// runningHost returns the host client and the row of a running sandbox.
+func (svc *Service) runningHost(ctx context.Context, id string) (hostpb.HostServiceClient, sandbox.Sandbox, error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, sandbox.Sandbox{}, err
 	}
@@ -28,16 +22,12 @@ func (svc *Service) find(ctx context.Context, id string) (hostpb.HostServiceClie
 	if s.State != sandbox.Running {
 		return nil, s, lifecycle.StateError(s)
 	}
-	f, err := svc.DB.Host(ctx, s.HostID)
-	if err != nil {
-		return nil, s, err
-	}
-	client, err := svc.Hosts.Client(f)
+	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
 	return client, s, err
 }
 
-// holder returns the host client of a sandbox that has not ended.
-func (svc *Service) holder(ctx context.Context, id string) (hostpb.HostServiceClient, host.ID, error) {
+// liveHost returns the host client of a sandbox that has not terminated.
+func (svc *Service) liveHost(ctx context.Context, id string) (hostpb.HostServiceClient, host.ID, error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, "", err
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// serveRoute tells a proxy where a sandbox is.
 func (svc *Service) serveRoute(w http.ResponseWriter, r *http.Request) {
 	given := r.URL.Query().Get("sandbox_id")
 	err := spec.CheckSandboxID(given)
@@ -26,15 +25,11 @@ func (svc *Service) serveRoute(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		route, err = svc.viewRoute(r.Context(), sandbox.ID(given))
 	}
-	answerRoute(w, r, route, err)
+	respondRoute(w, r, route, err)
 }
 
-func answerRoute(w http.ResponseWriter, r *http.Request, route cubeapi.Route, err error) {
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.RouteAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Route: &route})
+func respondRoute(w http.ResponseWriter, r *http.Request, route cubeapi.Route, err error) {
+	httpapi.Reply(w, r, cubeapi.RouteAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Route: &route}, err)
 }
 
 func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Route, err error) {
@@ -86,7 +81,7 @@ func optedOutOfToken(s sandbox.Sandbox) bool {
 	return json.Unmarshal(s.Request, &r) == nil && r.Secure != nil && !*r.Secure
 }
 
-// serveWake wakes a sandbox because somebody wants to reach it.
+// serveWake resumes a paused sandbox for which a proxy has received traffic.
 func (svc *Service) serveWake(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.WakeRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
@@ -100,5 +95,5 @@ func (svc *Service) serveWake(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		route, err = svc.viewRoute(r.Context(), sandbox.ID(req.SandboxID))
 	}
-	answerRoute(w, r, route, err)
+	respondRoute(w, r, route, err)
 }

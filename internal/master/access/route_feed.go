@@ -12,44 +12,42 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
 const (
-	feedKept  = 4096                   // events of which a proxy may have missed
-	feedLook  = 100 * time.Millisecond // between two looks at the rows while somebody listens
-	feedLap   = 5 * time.Second        // how long after its date a change may be committed
-	feedWait  = 30 * time.Second       // at most for one answer
-	feedAtAll = 1000                   // rows of one look; with more of them everything may have changed
+	feedRetention    = 4096                   // events kept for proxies that fall behind
+	feedPollInterval = 100 * time.Millisecond // between polls of the rows while a proxy waits
+	feedOverlap      = 5 * time.Second        // how long after its timestamp a change may commit
+	feedMaxWait      = 30 * time.Second       // longest wait of one request
+	feedPageSize     = 1000                   // rows per poll; a full page resets the feed
 )
 
-// changeFeed numbers the changes of sandboxes' rows, of all masters, as one process
-// sees them. Rows are dated before they are committed: a look goes back, and
-// knows what it has seen by its version.
+// changeFeed numbers the changes that any master makes to sandbox rows, as this process sees them.
+// Rows get their timestamp before they commit, so polls overlap and use versions to skip
+// duplicates.
 type changeFeed struct {
 	id string
 
-	look sync.Mutex // held while the rows are looked at
-	at   time.Time  // the last time
-	from time.Time  // the database's time of the last look
-	seen map[sandbox.ID]sandboxdb.Change
+	polling sync.Mutex // held during a poll
+	at      time.Time  // of the last poll
+	from    time.Time  // the database's time at the last poll
+	seen    map[sandbox.ID]sandboxdb.Change
 
 	mu     sync.Mutex
 	next   int64
-	events []sandbox.ID // the last is next-1
-	reset  int64        // what is before this is not known
+	events []sandbox.ID // the last has the number next-1
+	reset  int64        // events before this number are unknown
 }
 
 func newFeed() *changeFeed {
 	return &changeFeed{id: id.New("feed-"), seen: map[sandbox.ID]sandboxdb.Change{}}
 }
 
-// behind returns the changes behind a number; whole is false when there may be
-// others.
-func (f *changeFeed) behind(after int64) (list []sandbox.ID, next int64, whole bool) {
+// since returns the changes after a number. complete is false if some may be missing.
+func (f *changeFeed) since(after int64) (list []sandbox.ID, next int64, complete bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	first := f.next - int64(len(f.events))
@@ -68,29 +66,29 @@ func (f *changeFeed) add(list []sandbox.ID, all bool) {
 		f.next++
 		f.reset, f.events = f.next, nil
 	}
-	if more := len(f.events) - feedKept; more > 0 {
+	if more := len(f.events) - feedRetention; more > 0 {
 		f.events = append([]sandbox.ID(nil), f.events[more:]...)
 	}
 }
 
-// watch looks at the rows, unless somebody has just done so.
-func (svc *Service) watch(ctx context.Context) error {
+// pollChanges reads changed rows, unless another request has just done so.
+func (svc *Service) pollChanges(ctx context.Context) error {
 	f := svc.feed
-	f.look.Lock()
-	defer f.look.Unlock()
-	if time.Since(f.at) < feedLook {
+	f.polling.Lock()
+	defer f.polling.Unlock()
+	if time.Since(f.at) < feedPollInterval {
 		return nil
 	}
 	var list []sandboxdb.Change
 	var now time.Time
-	idle := f.from.IsZero() || time.Since(f.at) > feedLap
+	idle := f.from.IsZero() || time.Since(f.at) > feedOverlap
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		now = tx.Now
 		from := f.from
 		if idle {
 			from = now
 		}
-		list, err = sandboxdb.ChangedSince(ctx, tx, from.Add(-feedLap), feedAtAll)
+		list, err = sandboxdb.ChangedSince(ctx, tx, from.Add(-feedOverlap), feedPageSize)
 		return err
 	})
 	if err != nil {
@@ -104,24 +102,19 @@ func (svc *Service) watch(ctx context.Context) error {
 		}
 	}
 	for id, c := range f.seen {
-		if c.At.Before(now.Add(-2 * feedLap)) {
+		if c.At.Before(now.Add(-2 * feedOverlap)) {
 			delete(f.seen, id)
 		}
 	}
-	f.add(fresh, idle || len(list) == feedAtAll)
+	f.add(fresh, idle || len(list) == feedPageSize)
 	f.at, f.from = time.Now(), now
 	return nil
 }
 
-// serveRouteEvents tells a proxy what changed behind what it knows, as soon as
-// something has.
+// serveRouteEvents is a long poll for the changes after a proxy's position in the feed.
 func (svc *Service) serveRouteEvents(w http.ResponseWriter, r *http.Request) {
-	answer, err := svc.routeEvents(r)
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp, err := svc.routeEvents(r)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func (svc *Service) routeEvents(r *http.Request) (a cubeapi.RouteEvents, err error) {
@@ -131,30 +124,30 @@ func (svc *Service) routeEvents(r *http.Request) (a cubeapi.RouteEvents, err err
 		after, err = 0, nil
 	}
 	if err != nil || after < 0 {
-		return a, fault.New(fault.InvalidInput, "after %.20q: must be a number that this feed gave", q.Get("after"))
+		return a, fault.New(fault.InvalidInput, "after %.20q: must be a number returned by this feed", q.Get("after"))
 	}
-	patience := 0
+	wait := 0
 	if given := q.Get("wait"); given != "" {
-		if patience, err = strconv.Atoi(given); err != nil || patience < 0 {
-			return a, fault.New(fault.InvalidInput, "wait %.20q: must be seconds", given)
+		if wait, err = strconv.Atoi(given); err != nil || wait < 0 {
+			return a, fault.New(fault.InvalidInput, "wait %.20q: must be a number of seconds", given)
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), min(feedWait, time.Duration(patience)*time.Second+time.Millisecond))
+	ctx, cancel := context.WithTimeout(r.Context(), min(feedMaxWait, time.Duration(wait)*time.Second+time.Millisecond))
 	defer cancel()
 	a = cubeapi.RouteEvents{Envelope: cubeapi.OK(httpapi.RequestID(r)), Feed: svc.feed.id, SandboxIDs: []string{}}
 	for {
-		if err := svc.watch(context.WithoutCancel(r.Context())); err != nil {
+		if err := svc.pollChanges(context.WithoutCancel(r.Context())); err != nil {
 			return a, err
 		}
-		list, next, whole := svc.feed.behind(after)
+		list, next, complete := svc.feed.since(after)
 		a.Next = next
-		if a.Reset = !whole || q.Get("feed") != svc.feed.id; a.Reset {
+		if a.Reset = !complete || q.Get("feed") != svc.feed.id; a.Reset {
 			return a, nil
 		}
 		for _, id := range list {
 			a.SandboxIDs = append(a.SandboxIDs, string(id))
 		}
-		if len(list) > 0 || backoff.Sleep(ctx, feedLook) != nil {
+		if len(list) > 0 || backoff.Sleep(ctx, feedPollInterval) != nil {
 			return a, nil
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -24,29 +23,24 @@ import (
 
 const maxUsageIDs = 1000
 
-// serveUsage answers what sandboxes use, as their hosts say now.
 func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
-	answer := cubeapi.UsageAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := cubeapi.UsageAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	ids := r.URL.Query()["sandbox_id"]
 	var err error
 	for _, id := range ids {
 		err = errors.Join(err, spec.CheckSandboxID(id))
 	}
 	if len(ids) > maxUsageIDs {
-		err = fault.New(fault.InvalidInput, "%d sandboxes, at most %d", len(ids), maxUsageIDs)
+		err = fault.New(fault.InvalidInput, "%d sandboxes; the limit is %d", len(ids), maxUsageIDs)
 	}
 	if err == nil {
-		answer.Data, answer.Partial, err = svc.usage(r.Context(), ids)
+		resp.Data, resp.Partial, err = svc.usage(r.Context(), ids)
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	httpapi.Reply(w, r, resp, err)
 }
 
-// usage asks the hosts of these sandboxes, or of all that run. Those that did
-// not answer are named; of one sandbox alone that is the answer.
+// usage queries the hosts of the given sandboxes, or of all running ones. partial lists the hosts
+// that failed; if all failed, that is an error.
 func (svc *Service) usage(ctx context.Context, ids []string) (all []cubeapi.Usage, partial []string, err error) {
 	byHost := map[host.ID][]string{}
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
@@ -89,7 +83,7 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []cubeapi.Usag
 			return nil
 		})
 	}
-	_ = group.Wait() // each failure is noted
+	_ = group.Wait() // failures are collected above
 	if len(partial) == len(byHost) && last != nil {
 		return nil, nil, last
 	}
@@ -103,8 +97,8 @@ func (svc *Service) usageOn(ctx context.Context, at host.ID, ids []string) (list
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	answer, err := client.StatSandboxes(bounded, &hostpb.StatSandboxesRequest{SandboxIds: ids})
-	for _, u := range answer.GetSandboxes() {
+	resp, err := client.StatSandboxes(bounded, &hostpb.StatSandboxesRequest{SandboxIds: ids})
+	for _, u := range resp.GetSandboxes() {
 		list = append(list, cubeapi.Usage{
 			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUUS: u.GetCpuUs(), MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
 			DiskBytes: u.GetDiskBytes(), DiskLimitBytes: u.GetDiskLimitBytes(), RxBytes: u.GetRxBytes(), TxBytes: u.GetTxBytes(), Processes: u.GetProcesses(), OOMKills: u.GetOomKills(),

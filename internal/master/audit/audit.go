@@ -14,14 +14,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// What the audit log calls the changes that users ask for.
+// The actions in the audit log.
 const (
 	ActionTemplateCreate      = "template.create"
 	ActionTemplateDelete      = "template.delete"
@@ -59,9 +58,8 @@ const (
 
 type actorKey struct{}
 
-// WithActor notes who calls, for what is written of it: which key by a fingerprint
-// that tells keys apart and gives none away, and from where. Work that goes on
-// behind the call keeps it.
+// WithActor identifies the caller for the audit log, by a fingerprint of its key and by its
+// address. Background work started by the call inherits the actor.
 func WithActor(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), actorKey{}, actorOf(r))))
@@ -73,21 +71,20 @@ func actorOf(r *http.Request) string {
 	if key == "" {
 		_, key, _ = strings.Cut(r.Header.Get("Authorization"), " ")
 	}
-	who := "anonymous"
+	actor := "anonymous"
 	if key != "" {
 		sum := sha256.Sum256([]byte("paddock audit " + key))
-		who = "key-" + hex.EncodeToString(sum[:])[:12]
+		actor = "key-" + hex.EncodeToString(sum[:])[:12]
 	}
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		host = r.RemoteAddr
 	}
-	return who + "@" + host
+	return actor + "@" + host
 }
 
-// Record notes a change that a user asked for, in the transaction that makes it.
-// detail is pairs of a name and a value, and must hold no secret. What the system
-// does by itself has no actor and is not noted.
+// Record writes an audit entry in the transaction of the change. detail holds name and value pairs,
+// and must contain no secret. Nothing is recorded if ctx has no actor.
 func Record(ctx context.Context, tx *store.Tx, action, subject string, detail ...string) error {
 	e, ok := auditEntry(ctx, action, subject, detail...)
 	if !ok {
@@ -96,7 +93,7 @@ func Record(ctx context.Context, tx *store.Tx, action, subject string, detail ..
 	return templatedb.AddAudit(ctx, tx, e)
 }
 
-// auditEntry returns the entry for an action; ok is false if no user asked for it.
+// auditEntry returns the entry for an action; ok is false if ctx has no actor.
 func auditEntry(ctx context.Context, action, subject string, detail ...string) (e template.AuditEntry, ok bool) {
 	actor, ok := ctx.Value(actorKey{}).(string)
 	e = template.AuditEntry{Actor: actor, Action: action, Subject: subject, RequestID: logs.RequestID(ctx)}
@@ -118,36 +115,31 @@ func RecordCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 }
 
 func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
-	answer := cubeapi.AuditAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.AuditEntry{}}
+	resp := cubeapi.AuditAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.AuditEntry{}}
 	l.flush(r.Context())
 	limit, after, err := httpapi.ParsePage(r)
 	if err == nil {
 		err = l.db.View(r.Context(), func(tx *store.Tx) error {
 			list, err := templatedb.ListAudit(r.Context(), tx, r.URL.Query().Get("subject"), after.Place, limit+1)
-			answer.Data = answer.Data[:0]
+			resp.Data = resp.Data[:0]
 			for i, e := range list {
 				if i == limit {
 					last := list[limit-1]
-					answer.NextCursor = httpapi.Cursor{Place: templatedb.Place{At: last.At, ID: last.ID}}.String()
+					resp.NextCursor = httpapi.Cursor{Place: templatedb.Place{At: last.At, ID: last.ID}}.String()
 					break
 				}
-				answer.Data = append(answer.Data, cubeapi.AuditEntry{ID: e.ID, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
+				resp.Data = append(resp.Data, cubeapi.AuditEntry{ID: e.ID, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
 			}
 			return err
 		})
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	httpapi.Reply(w, r, resp, err)
 }
 
-// Routes returns the HTTP routes that the Log serves.
 func (l *Log) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "What users changed, newest first.", Params: []openapi.Param{httpapi.Query("subject", "only of this template, alias or host"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(cubeapi.AuditAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(cubeapi.AuditAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   l.serveAudit,
 		},
 	}

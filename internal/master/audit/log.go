@@ -38,7 +38,7 @@ func NewLog(db *store.Store, log *slog.Logger) *Log {
 	return &Log{db: db, log: log, wake: make(chan struct{}, 1)}
 }
 
-// RecordAccess queues an entry. Its arguments are those of audit.
+// RecordAccess queues an entry. Its arguments are those of Record.
 func (l *Log) RecordAccess(ctx context.Context, action, sandboxID string, detail ...string) {
 	e, ok := auditEntry(ctx, action, sandboxID, detail...)
 	if !ok {

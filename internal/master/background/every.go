@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Every calls do each interval until ctx ends or the returned function is
-// called, which waits for a call that is under way.
+// Every calls do at each interval until ctx ends or stop is called. stop waits for a call in
+// progress.
 func Every(ctx context.Context, interval time.Duration, do func(ctx context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup

@@ -4,6 +4,7 @@ package background
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // Group runs background tasks and stops them together.
@@ -24,6 +25,13 @@ func NewGroup() *Group {
 
 // Context returns a context that Stop cancels.
 func (g *Group) Context() context.Context { return g.ctx }
+
+// Detach returns a context with the values of ctx that ends only at the timeout or at Stop.
+func (g *Group) Detach(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	unhook := context.AfterFunc(g.ctx, cancel)
+	return ctx, func() { unhook(); cancel() }
+}
 
 // Go runs task in a goroutine, unless the group has stopped. The task's context has
 // the values of ctx, such as the trace and request ID, but only Stop cancels it.

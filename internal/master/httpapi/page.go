@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	pageDefault = 100
-	pageMost    = 1000
+	defaultPageSize = 100
+	maxPageSize     = 1000
 )
 
 // endOfTime is later than any row.
 var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Cursor is where a page ended. Pending: among the templates that only a job
-// tells of, which come last.
+// Cursor is the position at which a page ended. Pending marks a position among the templates that
+// exist only as jobs, which are listed last.
 type Cursor struct {
 	templatedb.Place
 	Pending bool `json:",omitempty"`
@@ -29,12 +29,12 @@ type Cursor struct {
 func (c Cursor) String() string {
 	b, err := json.Marshal(c)
 	if err != nil {
-		panic(err) // a time and two plain values
+		panic(err) // these fields always encode
 	}
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ParsePage reads what page of a list a request asks for.
+// ParsePage returns the page size and the cursor of a list request.
 func ParsePage(r *http.Request) (limit int, after Cursor, err error) {
 	if limit, err = ParseLimit(r); err != nil {
 		return 0, after, err
@@ -45,7 +45,7 @@ func ParsePage(r *http.Request) (limit int, after Cursor, err error) {
 			err = json.Unmarshal(b, &after)
 		}
 		if err != nil || after.ID == "" || after.At.IsZero() {
-			return 0, after, fault.New(fault.InvalidInput, "cursor: it is none that this list gave")
+			return 0, after, fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
 	return limit, after, nil
@@ -55,16 +55,15 @@ func ParsePage(r *http.Request) (limit int, after Cursor, err error) {
 func ParseLimit(r *http.Request) (limit int, err error) {
 	given := r.URL.Query().Get("limit")
 	if given == "" {
-		return pageDefault, nil
+		return defaultPageSize, nil
 	}
-	if limit, err = strconv.Atoi(given); err != nil || limit < 1 || limit > pageMost {
-		return 0, fault.New(fault.InvalidInput, "limit %.20q: must be 1 to %d", given, pageMost)
+	if limit, err = strconv.Atoi(given); err != nil || limit < 1 || limit > maxPageSize {
+		return 0, fault.New(fault.InvalidInput, "limit %.20q: must be 1 to %d", given, maxPageSize)
 	}
 	return limit, nil
 }
 
-// OrFirst is the cursor, or that of the beginning of what only jobs tell of when
-// nothing of it was shown yet.
+// OrFirst encodes the cursor. An empty one points to the first template that exists only as a job.
 func (c Cursor) OrFirst() string {
 	if c.ID == "" {
 		c.At, c.ID = endOfTime, "~"

@@ -15,10 +15,10 @@ import (
 // MaxBodyBytes bounds an ordinary request body.
 const MaxBodyBytes = 1 << 20
 
-// maxWords bounds the words of a failure that a row keeps.
-const maxWords = 4096
+// maxStoredError bounds an error message that is stored in a row.
+const maxStoredError = 4096
 
-// UnknownFieldWarnings tell of what in a request has no effect.
+// UnknownFieldWarnings returns a warning for each ignored field of a request.
 func UnknownFieldWarnings(unknown []string) (list []string) {
 	for _, f := range unknown {
 		list = append(list, fmt.Sprintf("unknown field %q was ignored", f))
@@ -29,7 +29,7 @@ func UnknownFieldWarnings(unknown []string) (list []string) {
 // RequestID returns the ID that the middleware gave the request.
 func RequestID(r *http.Request) string { return logs.RequestID(r.Context()) }
 
-// ResponseID takes the request id that a body carries, or makes one.
+// ResponseID returns the request ID given in the body, or else a generated one.
 func ResponseID(r *http.Request, given string) string {
 	if given != "" {
 		return given
@@ -40,17 +40,22 @@ func ResponseID(r *http.Request, given string) string {
 	return id.New("req-")
 }
 
-// Respond sends an envelope and nothing else.
+// Respond sends err, or an envelope with no data.
 func Respond(w http.ResponseWriter, r *http.Request, id string, err error) {
+	Reply(w, r, cubeapi.OK(ResponseID(r, id)), err)
+}
+
+// Reply sends err, or body as JSON.
+func Reply(w http.ResponseWriter, r *http.Request, body any, err error) {
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.OK(ResponseID(r, id)))
+	serve.WriteJSON(w, http.StatusOK, body)
 }
 
 // Clip shortens an error message to the length that a row stores.
-func Clip(s string) string { return fault.Clip(s, maxWords) }
+func Clip(s string) string { return fault.Clip(s, maxStoredError) }
 
 // Timestamp formats a time for a response.
 func Timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }

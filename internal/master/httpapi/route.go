@@ -11,18 +11,17 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
-// Who may call a route: the names of the schemes of the document. A route
-// without one is open to anybody.
+// The authentication schemes of routes, as named in the OpenAPI document. A route without one is
+// public.
 const (
 	AuthAPIKey        = "apiKey"
 	AuthRoleToken     = "roleToken"
 	AuthJobToken      = "jobToken"
 	AuthHostToken     = "hostToken"
-	AuthArtifactToken = "artifactToken" // checked by the template centre
+	AuthArtifactToken = "artifactToken" // checked by the template center
 )
 
-// Route is one operation of the API: its OpenAPI description and its handler. After
-// adding one, run `UPDATE=1 go test ./internal/master`.
+// Route is one operation of the API: its OpenAPI description and its handler.
 type Route struct {
 	openapi.Operation
 	Handler http.HandlerFunc
@@ -41,8 +40,8 @@ const (
 
 // The paging parameters that ParsePage reads.
 var (
-	LimitParam  = openapi.Param{Name: "limit", What: "rows of a page: 1 to 1000, 100 when absent", Type: "integer"}
-	CursorParam = Query("cursor", "next_cursor of the page before")
+	LimitParam  = openapi.Param{Name: "limit", What: "page size, 1 to 1000; the default is 100", Type: "integer"}
+	CursorParam = Query("cursor", "the value of next_cursor from the previous page")
 )
 
 // Query describes an optional query parameter.
@@ -53,16 +52,16 @@ func Query(name, description string) openapi.Param {
 // Required describes a required query parameter.
 func Required(name string) openapi.Param { return openapi.Param{Name: name, Required: true} }
 
-// EnableFullDuplex lets a handler answer while it still reads: also a refusal must not
-// wait for the end of an input that a person types.
+// EnableFullDuplex lets a handler respond while it still reads the request. Even a rejection must
+// not wait for the end of interactive input.
 func EnableFullDuplex(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if kind := r.Header.Get("Content-Type"); kind == cubeapi.ContentExecInput || kind == cubeapi.ContentForward {
 			if err := http.NewResponseController(w).EnableFullDuplex(); err != nil {
-				serve.WriteError(w, r, fault.Wrap(fault.InvalidInput, err, "input beside the output: use HTTP/1.1"))
+				serve.WriteError(w, r, fault.Wrap(fault.InvalidInput, err, "streaming input requires HTTP/1.1"))
 				return
 			}
-			// What is left of the input must never be read as a next request.
+			// Unread input must never be parsed as the next request.
 			w.Header().Set("Connection", "close")
 		}
 		next.ServeHTTP(w, r)

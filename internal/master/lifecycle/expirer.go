@@ -20,7 +20,6 @@ type Expirer struct {
 	Lifecycle transitioner
 }
 
-// SweepSteps returns the steps that the Expirer adds to the sweep.
 func (ex *Expirer) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Lock: "paddock_master_expired", Run: ex.sweepExpired},
@@ -30,19 +29,17 @@ func (ex *Expirer) SweepSteps() []sweep.Step {
 // transitioner is the part of Service that the Expirer uses.
 type transitioner interface {
 	TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
-	intend(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error)
-	outOfPauses(attempts int) bool
+	beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error)
+	pauseAttemptsExhausted(attempts int) bool
 }
 
-// sweepExpired ends or pauses sandboxes whose time is up.
+// sweepExpired pauses or terminates the sandboxes whose idle timeout has passed.
 func (ex *Expirer) sweepExpired(ctx context.Context) error {
-	var list []sandbox.Sandbox
-	err := ex.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
+	list, err := masterdb.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 			States:    []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Running},
 			ExpiredBy: tx.Now, Limit: sweep.BatchSize, OldestFirst: true,
 		})
-		return err
 	})
 	errs := []error{err}
 	for _, s := range list {
@@ -56,13 +53,12 @@ func (ex *Expirer) sweepExpired(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// expire does to one sandbox what is to follow from its time being up, unless
-// somebody used it meanwhile. The wish and its message are one commit: neither is
-// lost, and a host that is away is told when it is back.
+// expire applies a sandbox's on_timeout action, unless it was used in the meantime. The transition
+// and its outbox message commit together, so an unavailable host is called when it returns.
 func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 	return ex.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if err != nil || !timed(s) {
+		if err != nil || !idleTimerRuns(s) {
 			return err
 		}
 		over, err := sandboxdb.TakeExpired(ctx, tx, id, s.State)
@@ -74,10 +70,10 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 			return err
 		}
 		s.Life.Wish = s.Life.Wish.TimedOut(s.ExpiresAt)
-		// The last attempt gives up the memory to save the files; the first never does.
-		last := s.Life.Wish.Tries > 0 && ex.Lifecycle.outOfPauses(s.Life.Wish.Tries+1)
+		// The last attempt drops the memory to save the files. The first attempt never does.
+		last := s.Life.Wish.Tries > 0 && ex.Lifecycle.pauseAttemptsExhausted(s.Life.Wish.Tries+1)
 		s.ExpiresAt, s.Life.WithMemory = time.Time{}, !last
-		_, err = ex.Lifecycle.intend(ctx, tx, s, sandbox.OnPauseAsked, 0)
+		_, err = ex.Lifecycle.beginTransition(ctx, tx, s, sandbox.OnPauseAsked, 0)
 		return err
 	})
 }

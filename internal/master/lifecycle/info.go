@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -28,19 +27,15 @@ const inspectTimeout = 2 * time.Second
 
 func (svc *Service) serveInfo(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	answer, err := svc.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false")
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer.Envelope = cubeapi.OK(httpapi.RequestID(r))
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp, err := svc.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false")
+	resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
+	httpapi.Reply(w, r, resp, err)
 }
 
 // info describes a sandbox from its row and, with inspect, from what its host reports now.
-func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (answer cubeapi.SandboxAnswer, err error) {
+func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (resp cubeapi.SandboxAnswer, err error) {
 	if err := spec.CheckSandboxID(id); err != nil {
-		return answer, err
+		return resp, err
 	}
 	var s sandbox.Sandbox
 	var f host.Facts
@@ -58,24 +53,24 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 		return err
 	})
 	var exit *hostpb.StartExit
-	if err == nil && inspect && responsive && slices.Contains(holdsStill, s.State) {
+	if err == nil && inspect && responsive && slices.Contains(stable, s.State) {
 		s, exit, err = svc.inspect(ctx, s, f)
 	}
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
-	shown := sandboxView(s)
+	view := sandboxView(s)
 	if tokens {
-		shown = ViewWithTokens(s)
+		view = ViewWithTokens(s)
 	}
-	shown.ShmBytes = shm
+	view.ShmBytes = shm
 	if exit != nil {
-		shown.StartExit = &cubeapi.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
+		view.StartExit = &cubeapi.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
 		if at := exit.GetEndedAt(); at != nil {
-			shown.StartExit.EndedAt = httpapi.Timestamp(at.AsTime())
+			view.StartExit.EndedAt = httpapi.Timestamp(at.AsTime())
 		}
 	}
-	return cubeapi.SandboxAnswer{SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &shown}, nil
+	return cubeapi.SandboxAnswer{SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view}, nil
 }
 
 // inspect asks the host about s and returns the current row. If the host reports that
@@ -89,15 +84,15 @@ func (svc *Service) inspect(ctx context.Context, s sandbox.Sandbox, f host.Facts
 	bounded, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	response, err := client.GetSandbox(bounded, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
-	shown := response.GetSandbox()
-	if shown.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED && !errors.Is(hostconn.Error(ctx, err, f.ID), fault.SandboxNotFound) {
-		return s, shown.GetStartExit(), nil
+	reported := response.GetSandbox()
+	if reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_EXITED && !errors.Is(hostconn.Error(ctx, err, f.ID), fault.SandboxNotFound) {
+		return s, reported.GetStartExit(), nil
 	}
-	if err := svc.ReconcileSandbox(ctx, s, shown, s.ChangedAt); err != nil {
+	if err := svc.ReconcileSandbox(ctx, s, reported, s.ChangedAt); err != nil {
 		return s, nil, err
 	}
 	s, err = svc.DB.Sandbox(ctx, s.ID)
-	return s, shown.GetStartExit(), err
+	return s, reported.GetStartExit(), err
 }
 
 // shmOf returns the size of a sandbox's /dev/shm, or 0 if its template is gone or a

@@ -15,7 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -23,9 +22,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// sandboxQuery reads which sandboxes a request asks for. Without limit and
-// cursor it is all of them, up to a bound.
-func sandboxQuery(r *http.Request) (f sandboxdb.Filter, name string, err error) {
+// parseFilter reads the filter of a list request. Without limit and cursor, the list is bounded
+// only by masterdb.ListLimit.
+func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 	q := r.URL.Query()
 	f = sandboxdb.Filter{States: masterdb.LiveStates, HostID: host.ID(q.Get("host_id")), Limit: masterdb.ListLimit}
 	if q.Get("all") == "true" {
@@ -52,12 +51,12 @@ func sandboxQuery(r *http.Request) (f sandboxdb.Filter, name string, err error) 
 			f.Labels = map[string]string{}
 		}
 		if had, twice := f.Labels[k]; twice && had != v {
-			return f, "", fault.New(fault.InvalidInput, "label %.64q: no sandbox has it twice", k)
+			return f, "", fault.New(fault.InvalidInput, "label %.64q is given twice with different values", k)
 		}
 		f.Labels[k] = v
 	}
 	if len(f.Labels) > spec.MaxAnnotations {
-		return f, "", fault.New(fault.InvalidInput, "%d labels, at most %d", len(f.Labels), spec.MaxAnnotations)
+		return f, "", fault.New(fault.InvalidInput, "%d labels; the limit is %d", len(f.Labels), spec.MaxAnnotations)
 	}
 	if q.Get("limit") != "" || q.Get("cursor") != "" {
 		if f.Limit, err = httpapi.ParseLimit(r); err != nil {
@@ -70,42 +69,38 @@ func sandboxQuery(r *http.Request) (f sandboxdb.Filter, name string, err error) 
 			err = json.Unmarshal(b, &f.After)
 		}
 		if err != nil || f.After.ID == "" || f.After.At.IsZero() {
-			return f, "", fault.New(fault.InvalidInput, "cursor: it is none that this list gave")
+			return f, "", fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
 	return f, q.Get("template_id"), nil
 }
 
-// placeAfter is the cursor behind a sandbox.
-func placeAfter(s sandbox.Sandbox) string {
+// cursorAfter returns the cursor of the page that follows s.
+func cursorAfter(s sandbox.Sandbox) string {
 	b, err := json.Marshal(sandboxdb.Place{At: s.CreatedAt, ID: s.ID})
 	if err != nil {
-		panic(err) // a time and a text
+		panic(err) // a time and a string always encode
 	}
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// serveList answers a page of sandboxes. Its order is that of their making, so
-// that a cursor stays good while others come and go.
+// serveList returns a page of sandboxes, ordered by creation so that a cursor stays valid while
+// others are created and deleted.
 func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
-	answer := cubeapi.SandboxListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	f, name, err := sandboxQuery(r)
+	resp := cubeapi.SandboxListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	f, name, err := parseFilter(r)
 	if err == nil {
 		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
-			answer.Data, answer.Next, answer.Partial, err = svc.sandboxPage(r.Context(), tx, f, name)
+			resp.Data, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f, name)
 			return err
 		})
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []cubeapi.Sandbox, next string, partial []string, err error) {
 	page = []cubeapi.Sandbox{}
-	if name != "" { // by id, also of a template that is gone; else by alias
+	if name != "" { // An ID also matches a deleted template; an alias does not.
 		d, err := templatedb.Resolve(ctx, tx, name)
 		if err != nil && !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.TemplateNotReady) {
 			return nil, "", nil, err
@@ -125,17 +120,17 @@ func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.F
 	f.Limit++
 	list, err := sandboxdb.ListSandboxes(ctx, tx, f)
 	if len(list) > limit {
-		list, next = list[:limit], placeAfter(list[limit-1])
+		list, next = list[:limit], cursorAfter(list[limit-1])
 	}
 	for _, s := range list {
 		page = append(page, sandboxView(s))
 	}
-	return page, next, svc.silent(hosts, list, tx.Now), err
+	return page, next, svc.staleHosts(hosts, list, tx.Now), err
 }
 
-// silent returns the hosts of list that were not heard of lately: their
-// sandboxes are shown as the rows have them.
-func (svc *Service) silent(hosts []host.Facts, list []sandbox.Sandbox, now time.Time) []string {
+// staleHosts returns the hosts of list that have no recent heartbeat. Their sandboxes are shown as
+// last recorded.
+func (svc *Service) staleHosts(hosts []host.Facts, list []sandbox.Sandbox, now time.Time) []string {
 	used := map[host.ID]bool{}
 	for _, s := range list {
 		used[s.HostID] = s.State != sandbox.Terminated || used[s.HostID]

@@ -14,8 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// alreadyDone begins the warning of an answer to a wish that was fulfilled
-// before, for tools to look for.
+// alreadyDone is the prefix of the warning for a request that had nothing to do. Clients match it.
 const alreadyDone = "already done: "
 
 func (svc *Service) servePause(w http.ResponseWriter, r *http.Request) {
@@ -24,10 +23,10 @@ func (svc *Service) servePause(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.SandboxID2)
 	}
-	svc.answerPause(w, r, req, unknown, err)
+	svc.respondPause(w, r, req, unknown, err)
 }
 
-func (svc *Service) answerPause(w http.ResponseWriter, r *http.Request, req cubeapi.PauseRequest, unknown []string, err error) {
+func (svc *Service) respondPause(w http.ResponseWriter, r *http.Request, req cubeapi.PauseRequest, unknown []string, err error) {
 	var s sandbox.Sandbox
 	var already bool
 	if err == nil {
@@ -36,21 +35,20 @@ func (svc *Service) answerPause(w http.ResponseWriter, r *http.Request, req cube
 	if err == nil {
 		s, already, err = svc.pause(r.Context(), sandbox.ID(req.SandboxID), req.Memory)
 	}
-	said := httpapi.UnknownFieldWarnings(unknown)
+	warnings := httpapi.UnknownFieldWarnings(unknown)
 	if already {
-		said = append(said, alreadyDone+"the sandbox is paused")
+		warnings = append(warnings, alreadyDone+"the sandbox is paused")
 	}
-	answerSandbox(w, r, req.RequestID, s, err, said...)
+	respondSandbox(w, r, req.RequestID, s, err, warnings...)
 }
 
-// pause keeps a sandbox on its host and returns when it is kept. One that is
-// on its way elsewhere is waited for; one that is paused is already. memory nil:
-// with it, where the driver can.
-func (svc *Service) pause(whole context.Context, id sandbox.ID, memory *bool) (s sandbox.Sandbox, already bool, err error) {
-	ctx, cancel := context.WithTimeout(whole, svc.TransitionTimeout)
+// pause saves a sandbox on its host and returns when it is paused. It first waits for any
+// transition in progress. If memory is nil, the memory is saved if the driver supports that.
+func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (s sandbox.Sandbox, already bool, err error) {
+	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	for {
-		if s, err = svc.atRest(ctx, id); err != nil {
+		if s, err = svc.awaitStable(ctx, id); err != nil {
 			return s, false, err
 		}
 		switch s.State {
@@ -60,16 +58,16 @@ func (svc *Service) pause(whole context.Context, id sandbox.ID, memory *bool) (s
 		default:
 			return s, false, StateError(s)
 		}
-		var moved bool
-		s, moved, err = svc.ask(ctx, id, sandbox.OnPauseAsked, func(tx *store.Tx, s *sandbox.Sandbox) error {
+		var raced bool
+		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnPauseAsked, func(tx *store.Tx, s *sandbox.Sandbox) error {
 			s.Life.WithMemory = memory == nil || *memory
 			s.Life.Wish = sandbox.Wish{Memory: memory != nil && *memory}
 			return audit.Record(ctx, tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Life.WithMemory))
 		})
-		if err == nil && !moved {
-			s, err = svc.fulfil(ctx, s, sandbox.Paused)
+		if err == nil && !raced {
+			s, err = svc.awaitTransition(ctx, s, sandbox.Paused)
 		}
-		if err != nil || !moved {
+		if err != nil || !raced {
 			return s, false, err
 		}
 	}

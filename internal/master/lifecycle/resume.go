@@ -22,10 +22,10 @@ func (svc *Service) serveResume(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.SandboxID2)
 	}
-	svc.answerResume(w, r, req, unknown, err)
+	svc.respondResume(w, r, req, unknown, err)
 }
 
-func (svc *Service) answerResume(w http.ResponseWriter, r *http.Request, req cubeapi.ResumeRequest, unknown []string, err error) {
+func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req cubeapi.ResumeRequest, unknown []string, err error) {
 	if err == nil {
 		err = spec.CheckSandboxID(req.SandboxID)
 	}
@@ -33,47 +33,46 @@ func (svc *Service) answerResume(w http.ResponseWriter, r *http.Request, req cub
 		err = spec.CheckTimeout(req.Timeout)
 	}
 	if err == nil && req.Reason != "" && req.Reason != cubeapi.ReasonTraffic {
-		err = fault.New(fault.InvalidInput, "reason %.64q: %s, or none", req.Reason, cubeapi.ReasonTraffic)
+		err = fault.New(fault.InvalidInput, "reason %.64q: must be %s or empty", req.Reason, cubeapi.ReasonTraffic)
 	}
 	var s sandbox.Sandbox
 	var already bool
 	if err == nil {
 		s, already, err = svc.Resume(r.Context(), req)
 	}
-	said := httpapi.UnknownFieldWarnings(unknown)
+	warnings := httpapi.UnknownFieldWarnings(unknown)
 	if already {
-		said = append(said, alreadyDone+"the sandbox runs")
+		warnings = append(warnings, alreadyDone+"the sandbox is running")
 	}
-	answerSandbox(w, r, req.RequestID, s, err, said...)
+	respondSandbox(w, r, req.RequestID, s, err, warnings...)
 }
 
-// Resume brings a sandbox back on the host that keeps it, and returns when it is
-// usable. One that is being paused is waited for; one that runs does so already.
-// Traffic wakes only those that are to be woken by it.
-func (svc *Service) Resume(whole context.Context, req cubeapi.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
+// Resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
+// first waits for a pause in progress. Traffic resumes only sandboxes with auto_resume.
+func (svc *Service) Resume(parent context.Context, req cubeapi.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
 	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == cubeapi.ReasonTraffic
-	ctx, cancel := context.WithTimeout(whole, svc.TransitionTimeout)
+	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	for {
-		if s, err = svc.atRest(ctx, id); err != nil {
+		if s, err = svc.awaitStable(ctx, id); err != nil {
 			return s, false, err
 		}
 		switch s.State {
 		case sandbox.Running:
 			if timeout != nil {
-				s, err = svc.extend(ctx, id, *timeout)
+				s, err = svc.extendTimeout(ctx, id, *timeout)
 			}
 			return s, true, err
 		case sandbox.Paused:
 		default:
 			return s, false, StateError(s)
 		}
-		var moved bool
-		s, moved, err = svc.ask(ctx, id, sandbox.OnWakeAsked, func(tx *store.Tx, s *sandbox.Sandbox) (err error) {
+		var raced bool
+		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnWakeAsked, func(tx *store.Tx, s *sandbox.Sandbox) (err error) {
 			by := ReasonRequest
 			if traffic {
 				if by = cubeapi.ReasonTraffic; !s.Life.AutoResume {
-					return fault.New(fault.SandboxNotReady, "sandbox %s is paused, and traffic does not wake it: it has no auto_resume", id)
+					return fault.New(fault.SandboxNotReady, "sandbox %s is paused and does not resume on traffic, because auto_resume is off", id)
 				}
 			}
 			if timeout != nil {
@@ -88,20 +87,20 @@ func (svc *Service) Resume(whole context.Context, req cubeapi.ResumeRequest) (s 
 			}
 			return audit.Record(ctx, tx, audit.ActionSandboxResume, string(id), detail...)
 		})
-		if err == nil && !moved {
-			s, err = svc.fulfil(ctx, s, sandbox.Running)
+		if err == nil && !raced {
+			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
 		}
-		if err != nil || !moved {
-			return s, false, noRoomThere(s, err)
+		if err != nil || !raced {
+			return s, false, capacityError(s, err)
 		}
 	}
 }
 
-// noRoomThere words the refusal of the one host that could bring a sandbox back
-// as a create's is that found none.
-func noRoomThere(s sandbox.Sandbox, err error) error {
+// capacityError reports a full host as no_capacity, as a create does: no other host can resume the
+// sandbox.
+func capacityError(s sandbox.Sandbox, err error) error {
 	if !errors.Is(err, fault.HostFull) {
 		return err
 	}
-	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is kept by host " + string(s.HostID) + ", which has no room now", Cause: err, Remedy: "delete or pause sandboxes of that host, or try again later; the sandbox is kept as before"}
+	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) + ", which has insufficient capacity", Cause: err, Remedy: "delete or pause other sandboxes on that host, or try again later; the sandbox stays paused"}
 }

@@ -28,40 +28,40 @@ func (svc *Service) serveRollback(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		s, err = svc.rollback(r.Context(), sandbox.ID(req.SandboxID), sandbox.SnapshotID(req.SnapshotID))
 	}
-	answerSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
-// rollback gives a sandbox that runs the state of a snapshot of its own, or of
-// the one that it began with.
-func (svc *Service) rollback(whole context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
-	ctx, cancel := context.WithTimeout(whole, svc.TransitionTimeout)
+// rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
+// created from.
+func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.SnapshotID) (s sandbox.Sandbox, err error) {
+	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	for {
-		if s, err = svc.atRest(ctx, id); err != nil {
+		if s, err = svc.awaitStable(ctx, id); err != nil {
 			return s, err
 		}
 		if s.State != sandbox.Running {
 			return s, StateError(s)
 		}
-		var moved bool
-		s, moved, err = svc.ask(ctx, id, sandbox.OnRollbackAsked, func(tx *store.Tx, s *sandbox.Sandbox) error {
+		var raced bool
+		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnRollbackAsked, func(tx *store.Tx, s *sandbox.Sandbox) error {
 			n, err := masterdb.ReadySnapshot(ctx, tx, to)
 			if err != nil {
 				return err
 			}
 			if n.SandboxID != id && s.Life.Snapshot != to || n.HostID != s.HostID {
-				return fault.New(fault.InvalidInput, "snapshot %s is of sandbox %s: a sandbox goes back to its own snapshots, or to the one that it began with", to, n.SandboxID)
+				return fault.New(fault.InvalidInput, "snapshot %s belongs to sandbox %s: a sandbox can roll back only to its own snapshots or to the one that it was created from", to, n.SandboxID)
 			}
 			s.Life.Wish = sandbox.Wish{Snapshot: to}
 			return audit.Record(ctx, tx, audit.ActionSandboxRollback, string(id), "snapshot", string(to))
 		})
-		if err == nil && !moved {
-			s, err = svc.fulfil(ctx, s, sandbox.Running)
+		if err == nil && !raced {
+			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
 			if err == nil && s.Life.Snapshot != to && s.Reason != "" {
-				err = fault.New(fault.CannotRollBack, "sandbox %s runs as before: %s", id, s.Reason)
+				err = fault.New(fault.CannotRollBack, "sandbox %s is still running unchanged: %s", id, s.Reason)
 			}
 		}
-		if err != nil || !moved {
+		if err != nil || !raced {
 			return s, err
 		}
 	}

@@ -66,20 +66,19 @@ func New(c Config) *Service {
 			PauseMaxBackoff:         30 * time.Minute,
 			FailedSnapshotRetention: 24 * time.Hour,
 		},
-		pauseFailures: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_timeout_pause_failures_total", Help: "Failed attempts to pause a sandbox whose time is up, by fault code."}, []string{"code"}),
+		pauseFailures: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_timeout_pause_failures_total", Help: "Failed attempts to pause a timed-out sandbox, by fault code."}, []string{"code"}),
 	}
 	c.Metrics.MustRegister(svc.pauseFailures)
-	c.Outbox.Handle(outbox.TopicSandboxDelete, 8, svc.compensate)
-	c.Outbox.Handle(outbox.TopicTransition, 16, svc.live)
-	c.Outbox.Handle(outbox.TopicSnapshot, 8, svc.keepSnapshot)
-	c.Outbox.Handle(outbox.TopicNetwork, 8, svc.pushNetwork)
+	c.Outbox.Handle(outbox.TopicSandboxDelete, 8, svc.handleRemoval)
+	c.Outbox.Handle(outbox.TopicTransition, 16, svc.handleTransition)
+	c.Outbox.Handle(outbox.TopicSnapshot, 8, svc.handleSnapshot)
+	c.Outbox.Handle(outbox.TopicNetwork, 8, svc.handleNetwork)
 	return svc
 }
 
-// SweepSteps returns the steps that the Service adds to the sweep.
 func (svc *Service) SweepSteps() []sweep.Step {
 	return []sweep.Step{
-		{Lock: "paddock_master_lives", Run: svc.sweepLives},
+		{Lock: "paddock_master_lives", Run: svc.sweepTransitions},
 		{Lock: "paddock_master_snapshots", Run: svc.sweepSnapshots},
 	}
 }

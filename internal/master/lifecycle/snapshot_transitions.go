@@ -13,22 +13,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
-	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func sandboxOf(id sandbox.ID) *hostpb.GetSandboxRequest {
-	return &hostpb.GetSandboxRequest{SandboxId: string(id)}
-}
-
-func artifactIn(s *hostpb.Sandbox) template.ArtifactID { return template.ArtifactID(s.GetArtifactId()) }
-
-func enqueueSnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID, after time.Duration) error {
-	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicSnapshot, Key: string(id), Trace: outbox.TraceParent(ctx)}, after)
-}
-
-// keepSnapshot does what the row of a snapshot says is to be done, whatever the
-// message was sent for.
-func (svc *Service) keepSnapshot(ctx context.Context, msg store.Message) error {
+// handleSnapshot continues whatever the snapshot's row shows to be unfinished, regardless of why
+// the message was sent.
+func (svc *Service) handleSnapshot(ctx context.Context, msg store.Message) error {
 	n, err := svc.DB.Snapshot(ctx, sandbox.SnapshotID(msg.Key))
 	switch {
 	case errors.Is(err, fault.SnapshotNotFound):
@@ -40,56 +29,54 @@ func (svc *Service) keepSnapshot(ctx context.Context, msg store.Message) error {
 	case n.State != sandbox.SnapCreating:
 		return nil
 	}
-	n, err = svc.keptSnapshot(ctx, n, false)
+	n, err = svc.takeSnapshot(ctx, n, false)
 	if n.State != sandbox.SnapCreating {
-		return nil // it is settled, whichever way
+		return nil // the result is recorded, whether success or failure
 	}
 	return err
 }
 
-// keptSnapshot has the host of a sandbox keep its state, and notes what came of
-// it. Unless the memory is insisted on, what cannot be kept with it is kept
-// without. A host that cannot be asked settles nothing.
-func (svc *Service) keptSnapshot(ctx context.Context, n sandbox.Snapshot, insist bool) (sandbox.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), svc.TransitionTimeout)
+// takeSnapshot calls the host and records the result. If the driver cannot save memory, it retries
+// with files only, unless requireMemory is set. An unreachable host leaves the row unchanged.
+func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requireMemory bool) (sandbox.Snapshot, error) {
+	ctx, cancel := svc.Tasks.Detach(ctx, svc.TransitionTimeout)
 	defer cancel()
-	defer context.AfterFunc(svc.Tasks.Context(), cancel)()
 	client, err := svc.Hosts.ClientByID(ctx, n.HostID)
 	if errors.Is(err, fault.HostUnknown) {
-		return svc.settleSnapshot(ctx, n, nil, err)
+		return svc.finishSnapshot(ctx, n, nil, err)
 	}
 	if err != nil {
 		return n, err
 	}
-	answer, err := client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory})
+	resp, err := client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory})
 	err = hostconn.Error(ctx, err, n.HostID)
-	if errors.Is(err, fault.Unsupported) && n.WithMemory && !insist {
+	if errors.Is(err, fault.Unsupported) && n.WithMemory && !requireMemory {
 		n.WithMemory = false
-		answer, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID)})
+		resp, err = client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID)})
 		err = hostconn.Error(ctx, err, n.HostID)
 	}
 	if err == nil {
 		if err := svc.Failpoint("master.snapshot.after_host"); err != nil {
 			return n, err
 		}
-		svc.Fleet.ObserveUsage(n.HostID, answer.GetTruth())
-		return svc.settleSnapshot(ctx, n, answer.GetSnapshot(), nil)
+		svc.Fleet.ObserveUsage(n.HostID, resp.GetTruth())
+		return svc.finishSnapshot(ctx, n, resp.GetSnapshot(), nil)
 	}
-	if !firm(err) {
+	if !isDefinitive(err) {
 		return n, err
 	}
-	return svc.settleSnapshot(ctx, n, nil, err)
+	return svc.finishSnapshot(ctx, n, nil, err)
 }
 
-// settleSnapshot notes that a snapshot is kept, or why it is not. A row that has
-// gone on since stays.
-func (svc *Service) settleSnapshot(ctx context.Context, n sandbox.Snapshot, made *hostpb.Snapshot, why error) (next sandbox.Snapshot, err error) {
+// finishSnapshot marks a snapshot as ready or failed, unless its row has changed state in the
+// meantime.
+func (svc *Service) finishSnapshot(ctx context.Context, n sandbox.Snapshot, made *hostpb.Snapshot, cause error) (next sandbox.Snapshot, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if next, err = sandboxdb.GetSnapshot(ctx, tx, n.ID); err != nil || next.State != sandbox.SnapCreating {
 			return err
 		}
 		if made == nil {
-			next.Error = why.Error()
+			next.Error = cause.Error()
 			next, err = sandboxdb.MoveSnapshot(ctx, tx, next, sandbox.OnSnapFailed)
 			return err
 		}
@@ -103,16 +90,15 @@ func (svc *Service) settleSnapshot(ctx context.Context, n sandbox.Snapshot, made
 	switch {
 	case err != nil:
 		return n, err
-	case why != nil:
-		return next, why
+	case cause != nil:
+		return next, cause
 	case next.State == sandbox.SnapDeleting || next.State == sandbox.SnapGone:
-		return next, fault.New(fault.SnapshotNotFound, "snapshot %s was deleted meanwhile", n.ID)
+		return next, fault.New(fault.SnapshotNotFound, "snapshot %s was deleted while it was being created", n.ID)
 	}
 	return next, nil
 }
 
-// DeleteSnapshotTx takes a snapshot out of use; its host is told at the latest
-// after the given time.
+// DeleteSnapshotTx marks a snapshot as deleting. The outbox calls its host after the given delay.
 func (svc *Service) DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, after time.Duration) (sandbox.Snapshot, error) {
 	if n.State == sandbox.SnapDeleting {
 		return n, nil
@@ -121,19 +107,19 @@ func (svc *Service) DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbo
 	if err != nil {
 		return n, err
 	}
-	return n, enqueueSnapshot(ctx, tx, n.ID, after)
+	return n, outbox.Enqueue(ctx, tx, outbox.TopicSnapshot, n.ID, after)
 }
 
-// eraseSnapshot removes a snapshot from its host, and notes that it is gone. A
-// host that is in no book has nothing of ours.
+// eraseSnapshot removes a snapshot from its host and marks it as gone. A deregistered host counts
+// as empty.
 func (svc *Service) eraseSnapshot(ctx context.Context, n sandbox.Snapshot) error {
 	client, err := svc.Hosts.ClientByID(ctx, n.HostID)
 	if err == nil {
 		bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 		defer cancel()
-		var answer *hostpb.DeleteSnapshotResponse
-		answer, err = client.DeleteSnapshot(bounded, &hostpb.DeleteSnapshotRequest{SnapshotId: string(n.ID)})
-		svc.Fleet.ObserveUsage(n.HostID, answer.GetTruth())
+		var resp *hostpb.DeleteSnapshotResponse
+		resp, err = client.DeleteSnapshot(bounded, &hostpb.DeleteSnapshotRequest{SnapshotId: string(n.ID)})
+		svc.Fleet.ObserveUsage(n.HostID, resp.GetTruth())
 		err = hostconn.Error(ctx, err, n.HostID)
 	}
 	if err != nil && !errors.Is(err, fault.HostUnknown) {
@@ -151,8 +137,8 @@ func (svc *Service) eraseSnapshot(ctx context.Context, n sandbox.Snapshot) error
 	})
 }
 
-// sweepSnapshots deletes snapshots whose time is up or that never came to be,
-// and sees to it that none stays on its way of which no message tells any more.
+// sweepSnapshots deletes expired and old failed snapshots, enqueues stuck ones that have no outbox
+// message, and prunes rows past their retention.
 func (svc *Service) sweepSnapshots(ctx context.Context) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		old := []sandboxdb.SnapshotFilter{
@@ -170,13 +156,9 @@ func (svc *Service) sweepSnapshots(ctx context.Context) error {
 				}
 			}
 		}
-		still, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapDeleting}, ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize})
-		for _, n := range still {
-			waits, err := tx.Waits(ctx, outbox.TopicSnapshot, string(n.ID))
-			if err == nil && !waits {
-				err = enqueueSnapshot(ctx, tx, n.ID, 0)
-			}
-			if err != nil {
+		stuck, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapDeleting}, ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize})
+		for _, n := range stuck {
+			if err := outbox.EnqueueOnce(ctx, tx, outbox.TopicSnapshot, n.ID); err != nil {
 				return err
 			}
 		}

@@ -11,10 +11,12 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
@@ -22,30 +24,31 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/template"
 )
 
 const (
-	// snapshotCreator holds the submissions of snapshots.
+	// snapshotCreator is the holder of snapshot submissions.
 	snapshotCreator = "snapshot"
 	maxSnapshotName = 128
 )
 
-func showSnapshot(n sandbox.Snapshot) cubeapi.Snapshot {
+func snapshotView(n sandbox.Snapshot) cubeapi.Snapshot {
 	return cubeapi.Snapshot{
 		SnapshotID: string(n.ID), Name: n.Name, Status: cubeapi.SnapshotStatus.Word(n.State), SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
 		Memory: n.WithMemory, SizeBytes: n.Bytes, Error: n.Error, CreatedAt: httpapi.Timestamp(n.CreatedAt),
 	}
 }
 
-func answerSnapshot(w http.ResponseWriter, r *http.Request, id string, n sandbox.Snapshot, err error, said ...string) {
+func respondSnapshot(w http.ResponseWriter, r *http.Request, id string, n sandbox.Snapshot, err error, warnings ...string) {
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	shown := showSnapshot(n)
-	answer := cubeapi.SnapshotAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Snapshot: &shown}
-	answer.Warnings = said
-	serve.WriteJSON(w, http.StatusOK, answer)
+	view := snapshotView(n)
+	resp := cubeapi.SnapshotAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Snapshot: &view}
+	resp.Warnings = warnings
+	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
 func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
@@ -58,20 +61,19 @@ func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 		err = spec.CheckRequestID(req.RequestID)
 	}
 	if err == nil && (len(req.Name) > maxSnapshotName || !spec.IsName(req.Name)) {
-		err = fault.New(fault.InvalidInput, "name %.64q: at most %d bytes of text", req.Name, maxSnapshotName)
+		err = fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, maxSnapshotName)
 	}
 	var n sandbox.Snapshot
 	if err == nil {
 		n, err = svc.CreateSnapshot(r.Context(), req, 0)
 	}
-	answerSnapshot(w, r, req.RequestID, n, err, httpapi.UnknownFieldWarnings(unknown)...)
+	respondSnapshot(w, r, req.RequestID, n, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
-// CreateSnapshot keeps the state of a sandbox, which goes on, and returns when it is
-// kept. With a time it is deleted after that. The same request again answers the
-// same snapshot.
-func (svc *Service) CreateSnapshot(whole context.Context, req cubeapi.SnapshotRequest, lasts time.Duration) (n sandbox.Snapshot, err error) {
-	ctx, cancel := context.WithTimeout(whole, svc.TransitionTimeout)
+// CreateSnapshot snapshots a sandbox and returns when the snapshot is ready. A positive ttl makes
+// it expire. A repeated request ID returns the same snapshot.
+func (svc *Service) CreateSnapshot(parent context.Context, req cubeapi.SnapshotRequest, ttl time.Duration) (n sandbox.Snapshot, err error) {
+	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	sub := store.Submission{Holder: snapshotCreator, ID: req.RequestID}
 	if req.RequestID != "" {
@@ -85,7 +87,7 @@ func (svc *Service) CreateSnapshot(whole context.Context, req cubeapi.SnapshotRe
 			return n, err
 		}
 	}
-	s, err := svc.atRest(ctx, sandbox.ID(req.SandboxID))
+	s, err := svc.awaitStable(ctx, sandbox.ID(req.SandboxID))
 	if err != nil {
 		return n, err
 	}
@@ -96,10 +98,9 @@ func (svc *Service) CreateSnapshot(whole context.Context, req cubeapi.SnapshotRe
 	if err != nil {
 		return n, err
 	}
-	// Which bytes it is over, its host knows: its template may be made of others
-	// by now.
+	// Ask the host for the artifact: the template may have been rebuilt since the create.
 	bounded, done := context.WithTimeout(ctx, hostconn.CallTimeout)
-	shown, err := client.GetSandbox(bounded, sandboxOf(s.ID))
+	reported, err := client.GetSandbox(bounded, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
 	done()
 	if err = hostconn.Error(ctx, err, s.HostID); err != nil {
 		return n, err
@@ -109,14 +110,14 @@ func (svc *Service) CreateSnapshot(whole context.Context, req cubeapi.SnapshotRe
 		return n, err
 	}
 	fresh := sandbox.Snapshot{
-		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: artifactIn(shown.GetSandbox()), HostID: s.HostID,
-		Driver: shown.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: request,
+		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: template.ArtifactID(reported.GetSandbox().GetArtifactId()), HostID: s.HostID,
+		Driver: reported.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: request,
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		add := func() ([]byte, error) {
 			one := fresh
-			if lasts > 0 {
-				one.ExpiresAt = tx.Now.Add(lasts)
+			if ttl > 0 {
+				one.ExpiresAt = tx.Now.Add(ttl)
 			}
 			var err error
 			if n, err = sandboxdb.AddSnapshot(ctx, tx, one); err != nil {
@@ -125,15 +126,15 @@ func (svc *Service) CreateSnapshot(whole context.Context, req cubeapi.SnapshotRe
 			if err := audit.Record(ctx, tx, audit.ActionSnapshotCreate, string(n.ID), "sandbox", string(s.ID), "memory", strconv.FormatBool(n.WithMemory)); err != nil {
 				return nil, err
 			}
-			return []byte(n.ID), enqueueSnapshot(ctx, tx, n.ID, followUp)
+			return []byte(n.ID), outbox.Enqueue(ctx, tx, outbox.TopicSnapshot, n.ID, outboxDelay)
 		}
 		if sub.ID == "" {
 			_, err := add()
 			return err
 		}
-		answer, err := tx.Once(ctx, sub, add)
-		if err == nil && string(answer) != string(n.ID) {
-			n, err = sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(answer))
+		resp, err := tx.Once(ctx, sub, add)
+		if err == nil && string(resp) != string(n.ID) {
+			n, err = sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(resp))
 		}
 		return err
 	})
@@ -143,15 +144,15 @@ func (svc *Service) CreateSnapshot(whole context.Context, req cubeapi.SnapshotRe
 	if err := svc.Failpoint("master.snapshot.after_commit"); err != nil {
 		return n, err
 	}
-	return svc.keptSnapshot(ctx, n, req.Memory != nil && *req.Memory)
+	return svc.takeSnapshot(ctx, n, req.Memory != nil && *req.Memory)
 }
 
-// earlierSnapshot finds what the same request made, and waits for it. One that
-// failed counts for nothing.
+// earlierSnapshot finds the snapshot of an earlier request with the same ID and waits for it. A
+// failed one is ignored.
 func (svc *Service) earlierSnapshot(ctx context.Context, sub store.Submission) (n sandbox.Snapshot, found bool, err error) {
-	for pause := masterdb.MinPollInterval; ; pause = min(2*pause, masterdb.MaxPollInterval) {
+	for retry := backoff.New(masterdb.MinPollInterval, masterdb.MaxPollInterval); ; {
 		err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-			answer, err := tx.Once(ctx, sub, func() ([]byte, error) { return nil, masterdb.ErrNewSubmission })
+			resp, err := tx.Once(ctx, sub, func() ([]byte, error) { return nil, masterdb.ErrNewSubmission })
 			if errors.Is(err, masterdb.ErrNewSubmission) {
 				found = false
 				return nil
@@ -159,52 +160,48 @@ func (svc *Service) earlierSnapshot(ctx context.Context, sub store.Submission) (
 			if err != nil {
 				return err
 			}
-			n, err = sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(answer))
+			n, err = sandboxdb.GetSnapshot(ctx, tx, sandbox.SnapshotID(resp))
 			found = err == nil && (n.State == sandbox.SnapReady || n.State == sandbox.SnapCreating)
 			if found || err != nil && !errors.Is(err, fault.SnapshotNotFound) {
 				return err
 			}
-			return tx.Forget(ctx, sub.Holder, sub.ID, answer)
+			return tx.Forget(ctx, sub.Holder, sub.ID, resp)
 		})
 		if err != nil || !found || n.State == sandbox.SnapReady {
 			return n, found, err
 		}
-		if backoff.Sleep(ctx, pause) != nil {
-			return n, true, fault.Wrap(fault.SnapshotNotReady, ctx.Err(), "snapshot %s of this request is being made", n.ID)
+		if retry.Wait(ctx) != nil {
+			return n, true, fault.Wrap(fault.SnapshotNotReady, ctx.Err(), "snapshot %s of this request is still being created", n.ID)
 		}
 	}
 }
 
 func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	answer := cubeapi.SnapshotListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.Snapshot{}}
+	resp := cubeapi.SnapshotListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.Snapshot{}}
 	f := sandboxdb.SnapshotFilter{SandboxID: sandbox.ID(q.Get("sandbox_id")), After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates}
 	limit, err := httpapi.ParseLimit(r)
 	if err == nil && f.After != "" {
 		if spec.CheckSnapshotID(string(f.After)) != nil {
-			err = fault.New(fault.InvalidInput, "cursor: it is none that this list gave")
+			err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
 	if err == nil {
 		f.Limit = limit + 1
 		err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
 			list, err := sandboxdb.ListSnapshots(r.Context(), tx, f)
-			answer.Data = answer.Data[:0]
+			resp.Data = resp.Data[:0]
 			for i, n := range list {
 				if i == limit {
-					answer.Next = string(list[limit-1].ID)
+					resp.Next = string(list[limit-1].ID)
 					break
 				}
-				answer.Data = append(answer.Data, showSnapshot(n))
+				resp.Data = append(resp.Data, snapshotView(n))
 			}
 			return err
 		})
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveSnapshotInfo(w http.ResponseWriter, r *http.Request) {
@@ -217,35 +214,30 @@ func (svc *Service) serveSnapshotInfo(w http.ResponseWriter, r *http.Request) {
 	if err == nil && n.State == sandbox.SnapGone {
 		err = fault.New(fault.SnapshotNotFound, "snapshot %s was deleted", n.ID)
 	}
-	answerSnapshot(w, r, "", n, err)
+	respondSnapshot(w, r, "", n, err)
 }
 
-// serveSnapshotDelete deletes a snapshot. A host that is away removes it later.
 func (svc *Service) serveSnapshotDelete(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.SnapshotDeleteRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = spec.CheckSnapshotID(req.SnapshotID)
 	}
-	var said []string
+	var warnings []string
 	if err == nil {
-		var late error
-		if late, err = svc.DeleteSnapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID)); late != nil {
-			said = append(said, "its host has it still, and is told again: "+late.Error())
+		var hostErr error
+		if hostErr, err = svc.DeleteSnapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID)); hostErr != nil {
+			warnings = append(warnings, "the snapshot is still on its host; the removal will be retried: "+hostErr.Error())
 		}
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer := cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	answer.Warnings = said
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp := cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	resp.Warnings = warnings
+	httpapi.Reply(w, r, resp, err)
 }
 
-// DeleteSnapshot takes a snapshot out of use and removes it from its host. late
-// is why that has it still.
-func (svc *Service) DeleteSnapshot(ctx context.Context, id sandbox.SnapshotID) (late, err error) {
+// DeleteSnapshot deletes a snapshot. If its host cannot remove it now, hostErr is the cause and the
+// outbox retries.
+func (svc *Service) DeleteSnapshot(ctx context.Context, id sandbox.SnapshotID) (hostErr, err error) {
 	var n sandbox.Snapshot
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if n, err = sandboxdb.GetSnapshot(ctx, tx, id); err != nil {
@@ -257,7 +249,7 @@ func (svc *Service) DeleteSnapshot(ctx context.Context, id sandbox.SnapshotID) (
 		if err := audit.Record(ctx, tx, audit.ActionSnapshotDelete, string(id)); err != nil {
 			return err
 		}
-		n, err = svc.DeleteSnapshotTx(ctx, tx, n, followUp)
+		n, err = svc.DeleteSnapshotTx(ctx, tx, n, outboxDelay)
 		return err
 	})
 	if err != nil {

@@ -22,21 +22,20 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// The reasons of sandboxes that never came to be.
 const (
+	// ReasonFailedPrefix starts the reason of a sandbox whose create failed.
 	ReasonFailedPrefix = "failed: "
-)
 
-const (
-	// Why sandboxes end that were not failed creates.
+	// Other reasons for termination.
 	ReasonRequest = "request"
 	reasonTimeout = "timeout"
-	ReasonLost    = "lost: its host has it no more"
-	// reasonMissing is for a sandbox at rest. A host keeps a record of every other end.
+	ReasonLost    = "lost: no longer on its host"
+	// reasonMissing is for a sandbox that vanished outside a transition. A host records every other
+	// termination.
 	reasonMissing = ReasonLost + "; the host was stopped with cubelet.on_stop=kill, or lost its data directory"
 
-	// followUp is when the outbox takes over a delete that somebody waits for.
-	followUp = 2 * time.Second
+	// outboxDelay gives a request time to call the host itself before the outbox takes over.
+	outboxDelay = 2 * time.Second
 )
 
 // Removal is the payload of a sandbox_delete message.
@@ -44,8 +43,7 @@ type Removal struct {
 	SandboxID sandbox.ID `json:"sandbox_id"`
 	HostID    host.ID    `json:"host_id"`
 	Reason    string     `json:"reason"`
-	// Last: the host is the sandbox's own, so its removal is the proof that the
-	// sandbox is gone.
+	// Last is set for the sandbox's current host, whose removal proves that the sandbox is gone.
 	Last bool `json:"last"`
 }
 
@@ -59,25 +57,9 @@ func EnqueueRemoval(ctx context.Context, tx *store.Tx, r Removal, after time.Dur
 	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicSandboxDelete, Key: string(r.SandboxID) + "@" + string(r.HostID), Payload: b, Trace: outbox.TraceParent(ctx)}, after)
 }
 
-// end begins a sandbox's end, from any state and again, and returns the row.
-// From then on the outbox calls the host, after the given time and until it has
-// proof. A sandbox that was never sent to a host is gone at once.
-func (svc *Service) end(ctx context.Context, id sandbox.ID, reason string, after time.Duration) (s sandbox.Sandbox, err error) {
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		s, err = svc.TerminateTx(ctx, tx, id, reason, after)
-		return err
-	})
-	if err == nil {
-		svc.Outbox.Notify(outbox.TopicRoute)
-	}
-	if err == nil && after == 0 {
-		svc.Outbox.Notify(outbox.TopicSandboxDelete)
-	}
-	return s, err
-}
-
-// TerminateTx starts the termination of a sandbox in tx, unless it has started
-// already. The outbox calls its host after the given delay.
+// TerminateTx starts the termination of a sandbox in any state, unless it has started already.
+// After the given delay, the outbox calls the host until it confirms. A sandbox that never had a
+// host is terminated at once.
 func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error) {
 	s, err := sandboxdb.GetSandbox(ctx, tx, id)
 	if err != nil || s.State == sandbox.Terminated || s.State == sandbox.Terminating {
@@ -99,8 +81,8 @@ func (svc *Service) TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID
 	return s, EnqueueRemoval(ctx, tx, Removal{SandboxID: id, HostID: s.HostID, Reason: reason, Last: true}, after)
 }
 
-// compensate removes a sandbox from a host, and notes the proof.
-func (svc *Service) compensate(ctx context.Context, msg store.Message) error {
+// handleRemoval removes a sandbox from a host and records the confirmation.
+func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error {
 	var r Removal
 	if err := json.Unmarshal(msg.Payload, &r); err != nil {
 		return err
@@ -108,7 +90,7 @@ func (svc *Service) compensate(ctx context.Context, msg store.Message) error {
 	if r.Last {
 		s, err := svc.DB.Sandbox(ctx, r.SandboxID)
 		if errors.Is(err, fault.SandboxNotFound) || err == nil && s.State == sandbox.Terminated {
-			return nil // whoever waited for it was faster
+			return nil // the delete request finished first
 		}
 		if err != nil {
 			return err
@@ -120,11 +102,11 @@ func (svc *Service) compensate(ctx context.Context, msg store.Message) error {
 	if !r.Last {
 		return nil
 	}
-	return svc.gone(ctx, r.SandboxID)
+	return svc.markTerminated(ctx, r.SandboxID)
 }
 
-// RemoveFromHost removes a sandbox from a host. No error is the host's word that
-// it has it no more, or the operator's, who took the host out of the books.
+// RemoveFromHost removes a sandbox from a host. It returns nil if the host confirms that the
+// sandbox is gone, or if an operator has deregistered the host.
 func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error {
 	f, err := svc.DB.Host(ctx, h)
 	if errors.Is(err, fault.HostUnknown) {
@@ -139,13 +121,13 @@ func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	answer, err := client.DeleteSandbox(bounded, &hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason})
-	svc.Fleet.ObserveUsage(h, answer.GetTruth())
+	resp, err := client.DeleteSandbox(bounded, &hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason})
+	svc.Fleet.ObserveUsage(h, resp.GetTruth())
 	return hostconn.Error(ctx, err, h)
 }
 
-// gone ends a sandbox whose host said that it has it no more.
-func (svc *Service) gone(ctx context.Context, id sandbox.ID) error {
+// markTerminated finishes a termination that the host has confirmed.
+func (svc *Service) markTerminated(ctx context.Context, id sandbox.ID) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
 		if err != nil || s.State != sandbox.Terminating {
@@ -163,8 +145,8 @@ func (svc *Service) gone(ctx context.Context, id sandbox.ID) error {
 	return err
 }
 
-// serveDelete ends a sandbox and answers when it is gone. When its host does
-// not answer, the delete goes on behind, and the answer says so.
+// serveDelete responds when the sandbox is gone. If the host does not respond, it returns that
+// error and the outbox continues the delete.
 func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.SandboxDeleteRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
@@ -186,7 +168,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 		return fault.New(fault.SandboxNotFound, "sandbox %s ended: %s", id, s.Reason)
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if s, err = svc.TerminateTx(ctx, tx, id, ReasonRequest, followUp); err != nil {
+		if s, err = svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {
 			return err
 		}
 		return audit.Record(ctx, tx, audit.ActionSandboxDelete, string(id))
@@ -204,11 +186,10 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 	if err := svc.RemoveFromHost(ctx, id, s.HostID, ReasonRequest); err != nil {
 		return err
 	}
-	return svc.gone(ctx, id)
+	return svc.markTerminated(ctx, id)
 }
 
-// MaxCreateDuration is how long a sandbox may be on its way before nobody is at work on
-// it any more.
+// MaxCreateDuration is the time after which an unfinished create counts as abandoned.
 func (svc *Service) MaxCreateDuration() time.Duration {
 	return svc.CreateTimeout + svc.Timings.CreateGrace
 }

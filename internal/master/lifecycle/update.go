@@ -34,7 +34,7 @@ func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var id sandbox.ID
 	if err == nil {
-		id, err = namedEither(req.SandboxID, req.SandboxID2)
+		id, err = parseSandboxID(req.SandboxID, req.SandboxID2)
 	}
 	if err == nil && req.Action != "" {
 		svc.serveAction(w, r, id, req, unknown)
@@ -44,29 +44,30 @@ func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
 		err = checkUpdate(&req)
 	}
 	var s sandbox.Sandbox
-	said := httpapi.UnknownFieldWarnings(unknown)
+	warnings := httpapi.UnknownFieldWarnings(unknown)
 	if err == nil {
-		var late error
-		if s, late, err = svc.changeSandbox(r.Context(), id, req); late != nil {
-			said = append(said, "its host does not follow it yet, and is told again: "+late.Error())
+		var hostErr error
+		if s, hostErr, err = svc.updateSandbox(r.Context(), id, req); hostErr != nil {
+			warnings = append(warnings, "the host has not applied the change yet; it will be retried: "+hostErr.Error())
 		}
 	}
-	answerSandbox(w, r, req.RequestID, s, err, said...)
+	respondSandbox(w, r, req.RequestID, s, err, warnings...)
 }
 
-// serveAction is pause and resume in the form of older tools.
+// serveAction handles pause and resume sent as the action of an update, as CubeSandbox's clients
+// do.
 func (svc *Service) serveAction(w http.ResponseWriter, r *http.Request, id sandbox.ID, req cubeapi.SandboxUpdateRequest, unknown []string) {
 	if req.Network != nil || req.Ports != nil || req.Labels != nil {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: nothing else goes with it", req.Action))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.Action))
 		return
 	}
 	switch req.Action {
 	case actionPause:
-		svc.answerPause(w, r, cubeapi.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
+		svc.respondPause(w, r, cubeapi.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
 	case actionResume:
-		svc.answerResume(w, r, cubeapi.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
+		svc.respondResume(w, r, cubeapi.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
 	default:
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: %s or %s", req.Action, actionPause, actionResume))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: must be %s or %s", req.Action, actionPause, actionResume))
 	}
 }
 
@@ -76,13 +77,13 @@ func checkUpdate(r *cubeapi.SandboxUpdateRequest) (err error) {
 			return err
 		}
 		if p := r.Network.AllowPublicTraffic; p != nil {
-			return fault.New(fault.Unsupported, "cube_network_config.allowPublicTraffic: a create's own; it does not change")
+			return fault.New(fault.Unsupported, "cube_network_config.allowPublicTraffic can be set only at creation")
 		}
 	}
 	if r.Ports != nil {
 		for _, p := range *r.Ports {
 			if p < 1 || p > 65535 || len(*r.Ports) > spec.MaxPorts {
-				return fault.New(fault.InvalidInput, "exposed_ports: at most %d ports of 1 to 65535", spec.MaxPorts)
+				return fault.New(fault.InvalidInput, "exposed_ports: at most %d ports, each 1 to 65535", spec.MaxPorts)
 			}
 		}
 		slices.Sort(*r.Ports)
@@ -92,44 +93,43 @@ func checkUpdate(r *cubeapi.SandboxUpdateRequest) (err error) {
 		return spec.CheckMetadata(&cubeapi.SandboxCreateRequest{Labels: *r.Labels})
 	}
 	if r.Network == nil && r.Ports == nil {
-		return fault.New(fault.InvalidInput, "nothing to change: cube_network_config, exposed_ports, labels, or an action")
+		return fault.New(fault.InvalidInput, "nothing to update: set cube_network_config, exposed_ports, labels or action")
 	}
 	return nil
 }
 
-// changeSandbox changes the row and tells the host. late is why the host does
-// not follow yet: it is told again until it does. What the host refuses is taken
-// back.
-func (svc *Service) changeSandbox(ctx context.Context, id sandbox.ID, req cubeapi.SandboxUpdateRequest) (s sandbox.Sandbox, late, err error) {
-	reach := req.Network != nil || req.Ports != nil
+// updateSandbox updates the row and then the host. If the host cannot apply the change now, hostErr
+// is the cause and the outbox retries. A change that the host rejects as invalid is reverted.
+func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req cubeapi.SandboxUpdateRequest) (s sandbox.Sandbox, hostErr, err error) {
+	networkChanged := req.Network != nil || req.Ports != nil
 	var before []byte
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
 			return err
 		}
-		if !slices.Contains(holdsStill, s.State) && !isPassing(s.State) {
+		if !slices.Contains(stable, s.State) && !isTransitional(s.State) {
 			return StateError(s)
 		}
-		if before = s.Life.Network; reach {
+		if before = s.Life.Network; networkChanged {
 			if err := changeNetwork(&s, req); err != nil {
 				return err
 			}
 		}
 		if req.Labels != nil {
 			caller := s.Metadata[spec.LabelCaller]
-			if s.Metadata = maps.Clone(*req.Labels); caller != "" { // for whom it was made
+			if s.Metadata = maps.Clone(*req.Labels); caller != "" { // the caller label survives
 				if s.Metadata == nil {
 					s.Metadata = map[string]string{}
 				}
 				s.Metadata[spec.LabelCaller] = caller
 			}
 		}
-		if err := audit.Record(ctx, tx, audit.ActionSandboxUpdate, string(id), "network_revision", strconv.FormatInt(s.Life.Revision, 10), "network", strconv.FormatBool(reach), "labels", strconv.FormatBool(req.Labels != nil)); err != nil {
+		if err := audit.Record(ctx, tx, audit.ActionSandboxUpdate, string(id), "network_revision", strconv.FormatInt(s.Life.Revision, 10), "network", strconv.FormatBool(networkChanged), "labels", strconv.FormatBool(req.Labels != nil)); err != nil {
 			return err
 		}
-		return svc.changeIn(ctx, tx, &s, reach, followUp)
+		return svc.saveUpdate(ctx, tx, &s, networkChanged, outboxDelay)
 	})
-	if err != nil || !reach {
+	if err != nil || !networkChanged {
 		return s, nil, err
 	}
 	svc.Outbox.Notify(outbox.TopicRoute)
@@ -138,31 +138,29 @@ func (svc *Service) changeSandbox(ctx context.Context, id sandbox.ID, req cubeap
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	err = svc.pushTo(bounded, s)
+	err = svc.sendNetwork(bounded, s)
 	switch {
 	case err == nil:
 		return s, nil, nil
 	case fault.Of(err).Class == fault.Invalid:
-		return s, nil, errors.Join(err, svc.takeBack(ctx, s, before))
+		return s, nil, errors.Join(err, svc.revertNetwork(ctx, s, before))
 	}
 	return s, err, nil
 }
 
-// changeIn writes a changed row, and has its host told if what it reaches
-// changed.
-func (svc *Service) changeIn(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox, reach bool, after time.Duration) (err error) {
-	if *s, err = sandboxdb.ChangeSandbox(ctx, tx, *s); err != nil || !reach {
+// saveUpdate writes a changed row and, if its network changed, enqueues the update of its host.
+func (svc *Service) saveUpdate(ctx context.Context, tx *store.Tx, s *sandbox.Sandbox, networkChanged bool, after time.Duration) (err error) {
+	if *s, err = sandboxdb.ChangeSandbox(ctx, tx, *s); err != nil || !networkChanged {
 		return err
 	}
 	if err := svc.Routing.Enqueue(ctx, tx, s.ID); err != nil {
 		return err
 	}
-	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicNetwork, Key: string(s.ID), Trace: outbox.TraceParent(ctx)}, after)
+	return outbox.Enqueue(ctx, tx, outbox.TopicNetwork, s.ID, after)
 }
 
-// holdsStill are the states in which a host has a sandbox and is not at work on
-// it.
-var holdsStill = []sandbox.State{sandbox.Running, sandbox.Paused}
+// stable are the states in which a sandbox is on a host and not in transition.
+var stable = []sandbox.State{sandbox.Running, sandbox.Paused}
 
 func changeNetwork(s *sandbox.Sandbox, req cubeapi.SandboxUpdateRequest) error {
 	n, err := spec.DecodeNetwork(*s)
@@ -180,7 +178,7 @@ func changeNetwork(s *sandbox.Sandbox, req cubeapi.SandboxUpdateRequest) error {
 		return err
 	}
 	if req.Network != nil {
-		var public *bool // stays as it was created
+		var public *bool // fixed at creation
 		if n.Config != nil {
 			public = n.Config.AllowPublicTraffic
 		}
@@ -192,37 +190,36 @@ func changeNetwork(s *sandbox.Sandbox, req cubeapi.SandboxUpdateRequest) error {
 	return err
 }
 
-// takeBack gives a sandbox the network that it had before a change that its host
-// refused, unless another came after it.
-func (svc *Service) takeBack(ctx context.Context, s sandbox.Sandbox, before []byte) error {
+// revertNetwork undoes a network change that the host rejected, unless a newer one followed.
+func (svc *Service) revertNetwork(ctx context.Context, s sandbox.Sandbox, before []byte) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now, err := sandboxdb.GetSandbox(ctx, tx, s.ID)
 		if err != nil || now.Life.Revision != s.Life.Revision {
 			return err
 		}
 		now.Life.Network, now.Life.Revision = before, now.Life.Revision+1
-		return svc.changeIn(ctx, tx, &now, true, 0)
+		return svc.saveUpdate(ctx, tx, &now, true, 0)
 	})
 	svc.Outbox.Notify(outbox.TopicNetwork)
 	return err
 }
 
-// pushNetwork makes the host of a sandbox follow its row, whatever the message
-// was sent for. A sandbox that has ended follows nothing.
-func (svc *Service) pushNetwork(ctx context.Context, msg store.Message) error {
+// handleNetwork sends a live sandbox's current network policy to its host, regardless of why the
+// message was sent.
+func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error {
 	s, err := svc.DB.Sandbox(ctx, sandbox.ID(msg.Key))
 	if errors.Is(err, fault.SandboxNotFound) {
 		return nil
 	}
-	if err != nil || !slices.Contains(holdsStill, s.State) && !isPassing(s.State) {
+	if err != nil || !slices.Contains(stable, s.State) && !isTransitional(s.State) {
 		return err
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	return svc.pushTo(bounded, s)
+	return svc.sendNetwork(bounded, s)
 }
 
-func (svc *Service) pushTo(ctx context.Context, s sandbox.Sandbox) error {
+func (svc *Service) sendNetwork(ctx context.Context, s sandbox.Sandbox) error {
 	n, err := spec.DecodeNetwork(s)
 	if err != nil {
 		return err
@@ -239,16 +236,11 @@ func (svc *Service) pushTo(ctx context.Context, s sandbox.Sandbox) error {
 	return hostconn.Error(ctx, err, s.HostID)
 }
 
-// followsNot has a host told again that shows an older revision of a sandbox's
-// network than its row has.
-func (svc *Service) followsNot(ctx context.Context, s sandbox.Sandbox) error {
-	svc.Log.WarnContext(ctx, "host does not follow the network of a sandbox; it is told again", slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)))
+// resendNetwork enqueues an update for a host that reports an old network revision.
+func (svc *Service) resendNetwork(ctx context.Context, s sandbox.Sandbox) error {
+	svc.Log.WarnContext(ctx, "the host has an outdated network policy for a sandbox; sending it again", slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)))
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		waits, err := tx.Waits(ctx, outbox.TopicNetwork, string(s.ID))
-		if err != nil || waits {
-			return err
-		}
-		return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicNetwork, Key: string(s.ID), Trace: outbox.TraceParent(ctx)}, 0)
+		return outbox.EnqueueOnce(ctx, tx, outbox.TopicNetwork, s.ID)
 	})
 	svc.Outbox.Notify(outbox.TopicNetwork)
 	return err

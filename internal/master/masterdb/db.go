@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -17,8 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// updateTries bounds how often a transaction that met a changed row decides
-// again.
+// updateTries bounds the retries of a transaction after version conflicts.
 const updateTries = 20
 
 // ListLimit bounds a query that is not paged.
@@ -28,13 +28,13 @@ const ListLimit = 10_000
 var ListedSnapshotStates = []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady, sandbox.SnapFailed, sandbox.SnapDeleting}
 
 const (
-	// How long it is waited between two looks at what somebody else makes.
+	// The backoff between polls of an operation that another request is running.
 	MinPollInterval = 5 * time.Millisecond
 	MaxPollInterval = time.Second
 )
 
-// ErrNewSubmission says that no earlier batch had this request id.
-var ErrNewSubmission = errors.New("the first of its id")
+// ErrNewSubmission reports that no earlier request had the same ID.
+var ErrNewSubmission = errors.New("new request id")
 
 // LiveStates are the states of sandboxes that have not terminated.
 var LiveStates = []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack, sandbox.Terminating}
@@ -42,32 +42,35 @@ var LiveStates = []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.R
 // DB is the database of the master.
 type DB struct{ *store.Store }
 
-// UpdateWithRetry is store.Update for transactions that read, decide and write: when
-// somebody else changed a row between the two, fn reads and decides again.
+// UpdateWithRetry is store.Update for transactions that read, decide and write. After a version
+// conflict it runs fn again.
 func (db *DB) UpdateWithRetry(ctx context.Context, fn func(tx *store.Tx) error) error {
 	for try := 1; ; try++ {
 		err := db.Update(ctx, fn)
 		if try == updateTries || !errors.Is(err, fault.VersionConflict) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Duration(rand.Int64N(int64(time.Millisecond) * int64(try)))):
+		if err := backoff.Sleep(ctx, rand.N(time.Duration(try)*time.Millisecond)); err != nil {
+			return err
 		}
 	}
 }
 
-// Sandbox reads a sandbox in a transaction of its own.
-func (db *DB) Sandbox(ctx context.Context, id sandbox.ID) (s sandbox.Sandbox, err error) {
+// Read returns the result of fn, run in a read-only transaction.
+func Read[T any](ctx context.Context, db *DB, fn func(tx *store.Tx) (T, error)) (result T, err error) {
 	err = db.View(ctx, func(tx *store.Tx) (err error) {
-		s, err = sandboxdb.GetSandbox(ctx, tx, id)
+		result, err = fn(tx)
 		return err
 	})
-	return s, err
+	return result, err
 }
 
-// ReadySnapshot returns a snapshot that can be begun with.
+// Sandbox reads a sandbox in a transaction of its own.
+func (db *DB) Sandbox(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
+	return Read(ctx, db, func(tx *store.Tx) (sandbox.Sandbox, error) { return sandboxdb.GetSandbox(ctx, tx, id) })
+}
+
+// ReadySnapshot returns a snapshot if it is ready for use.
 func ReadySnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID) (sandbox.Snapshot, error) {
 	n, err := sandboxdb.GetSnapshot(ctx, tx, id)
 	if err == nil && n.State == sandbox.SnapGone {
@@ -80,28 +83,16 @@ func ReadySnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID) (sa
 }
 
 // Snapshot reads a snapshot in a transaction of its own.
-func (db *DB) Snapshot(ctx context.Context, id sandbox.SnapshotID) (n sandbox.Snapshot, err error) {
-	err = db.View(ctx, func(tx *store.Tx) (err error) {
-		n, err = sandboxdb.GetSnapshot(ctx, tx, id)
-		return err
-	})
-	return n, err
+func (db *DB) Snapshot(ctx context.Context, id sandbox.SnapshotID) (sandbox.Snapshot, error) {
+	return Read(ctx, db, func(tx *store.Tx) (sandbox.Snapshot, error) { return sandboxdb.GetSnapshot(ctx, tx, id) })
 }
 
 // Host reads a host in a transaction of its own.
-func (db *DB) Host(ctx context.Context, id host.ID) (f host.Facts, err error) {
-	err = db.View(ctx, func(tx *store.Tx) (err error) {
-		f, err = sandboxdb.GetHost(ctx, tx, id)
-		return err
-	})
-	return f, err
+func (db *DB) Host(ctx context.Context, id host.ID) (host.Facts, error) {
+	return Read(ctx, db, func(tx *store.Tx) (host.Facts, error) { return sandboxdb.GetHost(ctx, tx, id) })
 }
 
 // Job reads a template job in a transaction of its own.
-func (db *DB) Job(ctx context.Context, id template.JobID) (j template.Job, err error) {
-	err = db.View(ctx, func(tx *store.Tx) (err error) {
-		j, err = templatedb.GetJob(ctx, tx, id)
-		return err
-	})
-	return j, err
+func (db *DB) Job(ctx context.Context, id template.JobID) (template.Job, error) {
+	return Read(ctx, db, func(tx *store.Tx) (template.Job, error) { return templatedb.GetJob(ctx, tx, id) })
 }

@@ -74,19 +74,26 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	workers.Wait()
 }
 
-// TraceParent is what a message keeps of the trace it follows from: no more than
-// its place in it. What else travels with a trace is the caller's, and of any
-// length.
+// TraceParent returns the trace context that a message stores. It omits baggage, which the caller
+// controls and which has no size limit.
 func TraceParent(ctx context.Context) string { return telemetry.Carrier(ctx)[traceParent] }
 
-// traceParent is the field that names a trace and the place in it.
-const traceParent = "traceparent"
-
-func joinTrace(ctx context.Context, trace string) context.Context {
-	return telemetry.Join(ctx, map[string]string{traceParent: trace})
+// Enqueue adds a message without a payload to tx, for delivery after a delay.
+func Enqueue[K ~string](ctx context.Context, tx *store.Tx, topic string, key K, after time.Duration) error {
+	return tx.Enqueue(ctx, store.Message{Topic: topic, Key: string(key), Trace: TraceParent(ctx)}, after)
 }
 
-// topic is one kind of work that follows a commit, and who does it.
+// EnqueueOnce is Enqueue with no delay, unless a message for key is already queued.
+func EnqueueOnce[K ~string](ctx context.Context, tx *store.Tx, topic string, key K) error {
+	if queued, err := tx.Waits(ctx, topic, string(key)); err != nil || queued {
+		return err
+	}
+	return Enqueue(ctx, tx, topic, key, 0)
+}
+
+const traceParent = "traceparent"
+
+// topic is a kind of message with its handler.
 type topic struct {
 	name    string
 	workers int
@@ -94,35 +101,34 @@ type topic struct {
 	wake    chan struct{}
 }
 
-func (t *topic) poke() {
+func (t *topic) notify() {
 	select {
 	case t.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Notify makes the workers of a topic look now, after a commit that
-// enqueued for them.
+// Notify wakes the workers of a topic, after a commit that enqueued a message for it.
 func (d *Dispatcher) Notify(name string) {
 	for _, t := range d.topics {
 		if t.name == name {
-			t.poke()
+			t.notify()
 		}
 	}
 }
 
-func (d *Dispatcher) deliverLoop(ctx context.Context, t *topic, looks bool) {
+func (d *Dispatcher) deliverLoop(ctx context.Context, t *topic, polls bool) {
 	var tick <-chan time.Time
-	if looks {
+	if polls {
 		ticker := time.NewTicker(d.Timings.PollInterval)
 		defer ticker.Stop()
 		tick = ticker.C
 	}
 	handle := func(ctx context.Context, msg store.Message) error {
-		t.poke() // there may be more: another worker looks meanwhile
-		err := t.handle(joinTrace(ctx, msg.Trace), msg)
+		t.notify() // let another worker check for more
+		err := t.handle(telemetry.Join(ctx, map[string]string{traceParent: msg.Trace}), msg)
 		if err != nil && ctx.Err() == nil {
-			d.Log.InfoContext(ctx, "outbox message tried again later", slog.String("topic", t.name), slog.String("key", msg.Key), slog.Int("attempt", msg.Attempts), slog.String("error", err.Error()))
+			d.Log.InfoContext(ctx, "failed to deliver an outbox message; will retry", slog.String("topic", t.name), slog.String("key", msg.Key), slog.Int("attempt", msg.Attempts), slog.String("error", err.Error()))
 		}
 		return err
 	}
@@ -134,7 +140,7 @@ func (d *Dispatcher) deliverLoop(ctx context.Context, t *topic, looks bool) {
 		case <-tick:
 		}
 		if _, err := d.DB.Deliver(ctx, t.name, deliverBatch, handle); err != nil && ctx.Err() == nil {
-			d.Log.WarnContext(ctx, "outbox", slog.String("topic", t.name), slog.String("error", err.Error()))
+			d.Log.WarnContext(ctx, "failed to read the outbox", slog.String("topic", t.name), slog.String("error", err.Error()))
 		}
 	}
 }

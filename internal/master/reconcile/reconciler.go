@@ -54,10 +54,9 @@ func New(c Config) *Reconciler {
 	}
 }
 
-// SweepSteps returns the steps that the Reconciler adds to the sweep.
 func (rc *Reconciler) SweepSteps() []sweep.Step {
 	return []sweep.Step{
-		{Lock: "paddock_master_hosts", Run: rc.compareHosts},
+		{Lock: "paddock_master_hosts", Run: rc.reconcileHosts},
 	}
 }
 

@@ -19,13 +19,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// sightings are the sandboxes that a host had and no row knew, by when they
-// were first seen so.
+// sightings holds when each orphan, a sandbox or snapshot without a row, was first seen.
 type sightings map[string]time.Time
 
-// compareHosts holds each host's own list against the rows. A host that does
-// not answer proves nothing.
-func (rc *Reconciler) compareHosts(ctx context.Context) error {
+// reconcileHosts compares each responsive host with the rows. A host that does not respond proves
+// nothing.
+func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 	var list []host.Facts
 	var now time.Time
 	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -36,7 +35,7 @@ func (rc *Reconciler) compareHosts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	strangers, failures := make([][]string, len(list)), make([]error, len(list))
+	orphans, failures := make([][]string, len(list)), make([]error, len(list))
 	var group errgroup.Group
 	group.SetLimit(hostconn.MaxParallelCalls)
 	for i, f := range list {
@@ -45,22 +44,18 @@ func (rc *Reconciler) compareHosts(ctx context.Context) error {
 		}
 		group.Go(func() error {
 			var err error
-			strangers[i], err = rc.compareHost(ctx, f)
+			orphans[i], err = rc.reconcileHost(ctx, f)
 			failures[i] = errors.Join(err, rc.ReconcileArtifacts(ctx, f))
 			return nil
 		})
 	}
-	_ = group.Wait() // each failure is in the list
+	_ = group.Wait() // failures are collected above
 	errs := []error{errors.Join(failures...), rc.Hosts.Prune(list)}
 	present := map[string]bool{}
 	for i, f := range list {
-		for _, id := range strangers[i] {
+		for _, id := range orphans[i] {
 			present[string(f.ID)+"/"+id] = true
-			if strings.HasPrefix(id, sandbox.SnapshotPrefix) {
-				errs = append(errs, rc.removeStrangeSnapshot(ctx, f, id))
-				continue
-			}
-			errs = append(errs, rc.removeStranger(ctx, f, id))
+			errs = append(errs, rc.removeOrphan(ctx, f, id))
 		}
 	}
 	for key := range rc.seen {
@@ -71,11 +66,11 @@ func (rc *Reconciler) compareHosts(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// compareHost corrects the rows of one host's sandboxes and snapshots, and
-// returns the ids that no row knows.
-func (rc *Reconciler) compareHost(ctx context.Context, f host.Facts) ([]string, error) {
-	// The rows first: what started between the two looks is then known to the
-	// host and not to the rows, which waits; the other order would end it.
+// reconcileHost corrects the rows of one host's sandboxes and snapshots, and returns the IDs of
+// orphans.
+func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Facts) ([]string, error) {
+	// Read the rows first. A sandbox that starts between the two reads then looks like an orphan,
+	// which has a grace period; in the other order it would look lost.
 	var rows []sandbox.Sandbox
 	var now time.Time
 	err := rc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -92,43 +87,50 @@ func (rc *Reconciler) compareHost(ctx context.Context, f host.Facts) ([]string, 
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	answer, err := client.ListSandboxes(bounded, &hostpb.ListSandboxesRequest{})
+	resp, err := client.ListSandboxes(bounded, &hostpb.ListSandboxesRequest{})
 	if err != nil {
 		return nil, hostconn.Error(ctx, err, f.ID)
 	}
-	there := map[string]*hostpb.Sandbox{}
-	for _, s := range answer.GetSandboxes() {
-		there[s.GetSandboxId()] = s
+	onHost := map[string]*hostpb.Sandbox{}
+	for _, s := range resp.GetSandboxes() {
+		onHost[s.GetSandboxId()] = s
 	}
 	var errs []error
 	for _, row := range rows {
-		errs = append(errs, rc.Lifecycle.ReconcileSandbox(ctx, row, there[string(row.ID)], now))
-		delete(there, string(row.ID))
+		errs = append(errs, rc.Lifecycle.ReconcileSandbox(ctx, row, onHost[string(row.ID)], now))
+		delete(onHost, string(row.ID))
 	}
-	strangers, err := rc.compareSnapshots(ctx, f, client)
+	orphans, err := rc.reconcileSnapshots(ctx, f, client)
 	errs = append(errs, err)
-	for id := range there {
-		strangers = append(strangers, id)
+	for id := range onHost {
+		orphans = append(orphans, id)
 	}
-	return strangers, errors.Join(errs...)
+	return orphans, errors.Join(errs...)
 }
 
-// removeStranger removes a sandbox that no row knows, once it was seen for
-// longer than a create may take to write its row.
-func (rc *Reconciler) removeStranger(ctx context.Context, f host.Facts, id string) error {
+// removeOrphan removes a sandbox or snapshot that has had no row for longer than a create may take
+// to write one.
+func (rc *Reconciler) removeOrphan(ctx context.Context, f host.Facts, id string) error {
 	key := string(f.ID) + "/" + id
 	if rc.seen[key].IsZero() {
 		rc.seen[key] = time.Now()
 	}
 	grace := rc.Timings.OrphanGrace
-	if sandbox.Trial(id) { // no row ever knows it, and whoever tries it may be at it still
+	if sandbox.Trial(id) { // never has a row, and may still be running its probe
 		grace = max(grace, rc.Timings.TrialGrace)
 	}
 	if time.Since(rc.seen[key]) < grace {
 		return nil
 	}
-	rc.Log.WarnContext(ctx, "sandbox in no book is removed", slog.String("sandbox_id", id), slog.String("host_id", string(f.ID)))
-	if err := rc.Lifecycle.RemoveFromHost(ctx, sandbox.ID(id), f.ID, "orphaned"); err != nil {
+	var err error
+	if strings.HasPrefix(id, sandbox.SnapshotPrefix) {
+		rc.Log.WarnContext(ctx, "removing an orphaned snapshot", slog.String("snapshot_id", id), slog.String("host_id", string(f.ID)))
+		err = rc.deleteSnapshot(ctx, f, id)
+	} else {
+		rc.Log.WarnContext(ctx, "removing an orphaned sandbox", slog.String("sandbox_id", id), slog.String("host_id", string(f.ID)))
+		err = rc.Lifecycle.RemoveFromHost(ctx, sandbox.ID(id), f.ID, "orphaned")
+	}
+	if err != nil {
 		return err
 	}
 	delete(rc.seen, key)

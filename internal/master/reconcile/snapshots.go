@@ -8,7 +8,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -17,9 +16,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// compareSnapshots holds a host's snapshots against the rows: one that it lost
-// has failed, and one that is in no book is a stranger.
-func (rc *Reconciler) compareSnapshots(ctx context.Context, f host.Facts, client hostpb.HostServiceClient) (strangers []string, err error) {
+// reconcileSnapshots marks snapshots that the host lost as failed, and returns the IDs of orphans.
+func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Facts, client hostpb.HostServiceClient) (orphans []string, err error) {
 	var rows []sandbox.Snapshot
 	var now time.Time
 	err = rc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -32,32 +30,32 @@ func (rc *Reconciler) compareSnapshots(ctx context.Context, f host.Facts, client
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	answer, err := client.ListSnapshots(bounded, &hostpb.ListSnapshotsRequest{})
+	resp, err := client.ListSnapshots(bounded, &hostpb.ListSnapshotsRequest{})
 	if err != nil {
 		return nil, hostconn.Error(ctx, err, f.ID)
 	}
-	there := map[string]bool{}
-	for _, k := range answer.GetSnapshots() {
-		there[k.GetSnapshotId()] = true
+	onHost := map[string]bool{}
+	for _, k := range resp.GetSnapshots() {
+		onHost[k.GetSnapshotId()] = true
 	}
 	var errs []error
 	for _, n := range rows {
-		if n.State == sandbox.SnapReady && !there[string(n.ID)] {
-			errs = append(errs, rc.lostSnapshot(ctx, n))
+		if n.State == sandbox.SnapReady && !onHost[string(n.ID)] {
+			errs = append(errs, rc.markSnapshotLost(ctx, n))
 		}
-		// What failed may be there after all: its answer was lost. It goes.
+		// A failed snapshot exists on the host if only the response was lost. It becomes an orphan.
 		if n.State != sandbox.SnapFailed || now.Sub(n.ChangedAt) < rc.Timings.OrphanGrace {
-			delete(there, string(n.ID))
+			delete(onHost, string(n.ID))
 		}
 	}
-	for id := range there {
-		strangers = append(strangers, id)
+	for id := range onHost {
+		orphans = append(orphans, id)
 	}
-	return strangers, errors.Join(errs...)
+	return orphans, errors.Join(errs...)
 }
 
-func (rc *Reconciler) lostSnapshot(ctx context.Context, n sandbox.Snapshot) error {
-	rc.Log.WarnContext(ctx, "snapshot is lost", slog.String("snapshot_id", string(n.ID)), slog.String("host_id", string(n.HostID)))
+func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) error {
+	rc.Log.WarnContext(ctx, "a snapshot is missing from its host", slog.String("snapshot_id", string(n.ID)), slog.String("host_id", string(n.HostID)))
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now, err := sandboxdb.GetSnapshot(ctx, tx, n.ID)
 		if err != nil || now.State != sandbox.SnapReady {
@@ -69,17 +67,7 @@ func (rc *Reconciler) lostSnapshot(ctx context.Context, n sandbox.Snapshot) erro
 	})
 }
 
-// removeStrangeSnapshot removes a snapshot that no row knows, once it was seen
-// for long.
-func (rc *Reconciler) removeStrangeSnapshot(ctx context.Context, f host.Facts, id string) error {
-	key := string(f.ID) + "/" + id
-	if rc.seen[key].IsZero() {
-		rc.seen[key] = time.Now()
-	}
-	if time.Since(rc.seen[key]) < rc.Timings.OrphanGrace {
-		return nil
-	}
-	rc.Log.WarnContext(ctx, "snapshot in no book is removed", slog.String("snapshot_id", id), slog.String("host_id", string(f.ID)))
+func (rc *Reconciler) deleteSnapshot(ctx context.Context, f host.Facts, id string) error {
 	client, err := rc.Hosts.Client(f)
 	if err != nil {
 		return err
@@ -87,11 +75,5 @@ func (rc *Reconciler) removeStrangeSnapshot(ctx context.Context, f host.Facts, i
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
 	_, err = client.DeleteSnapshot(bounded, &hostpb.DeleteSnapshotRequest{SnapshotId: id})
-	if err = hostconn.Error(ctx, err, f.ID); err != nil {
-		return err
-	}
-	delete(rc.seen, key)
-	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return audit.Record(ctx, tx, audit.ActionOrphanRemove, id, "host", string(f.ID))
-	})
+	return hostconn.Error(ctx, err, f.ID)
 }

@@ -29,16 +29,15 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-// routeKey begins the key of a sandbox's route: a hash with HostIP, CreatedAt in
-// nanoseconds, SandboxIP, and for each port that is exposed the port of the host
-// that leads to it. A host gives its sandboxes an address each and no port of
-// its own, so that the two are one.
+// routeKey is the key prefix of a sandbox's route: a hash with HostIP, CreatedAt in nanoseconds,
+// SandboxIP, and the host port for each exposed port. Each sandbox has its own address, so the two
+// ports are equal.
 const routeKey = "bypass_host_proxy:"
 
 const (
-	routeTime = 2 * time.Second // of one call of Redis
-	routePage = 500
-	mendTries = 4
+	redisTimeout = 2 * time.Second // of one Redis call
+	routePage    = 500
+	repairTries  = 4
 )
 
 // Config holds the dependencies and settings of a Publisher.
@@ -77,15 +76,14 @@ func New(c Config) *Publisher {
 	if r := c.Server; r.Addr != "" {
 		pub.Redis = redis.NewClient(&redis.Options{
 			Addr: r.Addr, Password: r.Password.Reveal(),
-			DialTimeout: routeTime, ReadTimeout: routeTime, WriteTimeout: routeTime, PoolTimeout: routeTime,
+			DialTimeout: redisTimeout, ReadTimeout: redisTimeout, WriteTimeout: redisTimeout, PoolTimeout: redisTimeout,
 			MaxRetries: -1, ContextTimeoutEnabled: true, PoolSize: 8,
 		})
-		c.Outbox.Handle(outbox.TopicRoute, 4, pub.route)
+		c.Outbox.Handle(outbox.TopicRoute, 4, pub.handleRoute)
 	}
 	return pub
 }
 
-// SweepSteps returns the steps that the Publisher adds to the sweep.
 func (pub *Publisher) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Lock: "paddock_master_routes", Run: pub.sweepRoutes},
@@ -103,21 +101,17 @@ func (pub *Publisher) Close() error {
 // routed are the states in which a sandbox has a route.
 var routed = []sandbox.State{sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack}
 
-func isRouted(s sandbox.State) bool {
-	return slices.Contains(routed, s)
-}
-
-// Enqueue has a sandbox's route looked at once tx is committed.
+// Enqueue schedules an update of a sandbox's route for after tx commits.
 func (pub *Publisher) Enqueue(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
 	if pub.Redis == nil {
 		return nil
 	}
-	return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicRoute, Key: string(id), Trace: outbox.TraceParent(ctx)}, 0)
+	return outbox.Enqueue(ctx, tx, outbox.TopicRoute, id, 0)
 }
 
-// route makes the route of a sandbox what its row says now. So a message that
-// comes twice or late does no harm.
-func (pub *Publisher) route(ctx context.Context, msg store.Message) error {
+// handleRoute writes the route that the sandbox's row has now, so a duplicate or late message does
+// no harm.
+func (pub *Publisher) handleRoute(ctx context.Context, msg store.Message) error {
 	fields, err := pub.storedRoute(ctx, sandbox.ID(msg.Key))
 	if err != nil {
 		return err
@@ -125,11 +119,11 @@ func (pub *Publisher) route(ctx context.Context, msg store.Message) error {
 	return pub.put(ctx, sandbox.ID(msg.Key), fields)
 }
 
-// mendRoute is route for the sweep. It is not in line with the messages, so its
-// write may land on that of a later change: it reads the row again afterwards.
-func (pub *Publisher) mendRoute(ctx context.Context, id sandbox.ID) error {
+// repairRoute is handleRoute for the sweep. It is not ordered with the outbox and may overwrite a
+// later change, so it reads the row again afterward.
+func (pub *Publisher) repairRoute(ctx context.Context, id sandbox.ID) error {
 	var written map[string]string
-	for try := range mendTries {
+	for try := range repairTries {
 		fields, err := pub.storedRoute(ctx, id)
 		if err != nil || try > 0 && maps.Equal(fields, written) {
 			return err
@@ -147,7 +141,7 @@ func (pub *Publisher) storedRoute(ctx context.Context, id sandbox.ID) (fields ma
 	err = pub.DB.View(ctx, func(tx *store.Tx) error {
 		fields = nil
 		s, err := sandboxdb.GetSandbox(ctx, tx, id)
-		if errors.Is(err, fault.SandboxNotFound) || err == nil && !isRouted(s.State) {
+		if errors.Is(err, fault.SandboxNotFound) || err == nil && !slices.Contains(routed, s.State) {
 			return nil
 		}
 		if err == nil {
@@ -158,8 +152,7 @@ func (pub *Publisher) storedRoute(ctx context.Context, id sandbox.ID) (fields ma
 	return fields, err
 }
 
-// routeOf returns the fields of a sandbox's route; nil when its host is in no
-// book.
+// routeOf returns the fields of a sandbox's route, or nil if its host is deregistered.
 func routeOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (map[string]string, error) {
 	f, err := sandboxdb.GetHost(ctx, tx, s.HostID)
 	if errors.Is(err, fault.HostUnknown) {
@@ -195,20 +188,20 @@ func exposedPorts(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) ([]int32
 	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
 		return nil, err
 	}
-	var asked cubeapi.SandboxCreateRequest
-	if err := json.Unmarshal(s.Request, &asked); err != nil {
+	var req cubeapi.SandboxCreateRequest
+	if err := json.Unmarshal(s.Request, &req); err != nil {
 		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
 	}
-	all := asked.Annotations
+	all := req.Annotations
 	if k.Overrides != nil {
 		all = spec.MergeAnnotations(all, k.Overrides.Annotations)
 	}
-	return spec.MergePorts(k, all, asked.Ports)
+	return spec.MergePorts(k, all, req.Ports)
 }
 
 // put writes a route, or removes it when there are no fields.
 func (pub *Publisher) put(ctx context.Context, id sandbox.ID, fields map[string]string) error {
-	ctx, cancel := context.WithTimeout(ctx, routeTime)
+	ctx, cancel := context.WithTimeout(ctx, redisTimeout)
 	defer cancel()
 	_, err := pub.Redis.TxPipelined(ctx, func(p redis.Pipeliner) error {
 		p.Del(ctx, routeKey+string(id))
@@ -217,18 +210,18 @@ func (pub *Publisher) put(ctx context.Context, id sandbox.ID, fields map[string]
 		}
 		return nil
 	})
-	return routeAway(err)
+	return redisError(err)
 }
 
-func routeAway(err error) error {
+func redisError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fault.Wrap(fault.PeerUnavailable, err, "routes in Redis")
 }
 
-// sweepRoutes holds all routes against the rows, now and then: a message may
-// have been given up, and a Redis may have lost what it had.
+// sweepRoutes calls Sync periodically, because the outbox may have given up on a message and Redis
+// may have lost data.
 func (pub *Publisher) sweepRoutes(ctx context.Context) error {
 	pub.mu.Lock()
 	due := pub.Redis != nil && time.Since(pub.LastSync) >= pub.Timings.SyncInterval
@@ -264,17 +257,15 @@ func (pub *Publisher) Sync(ctx context.Context) error {
 		ips[f.ID] = f.IP
 	}
 	errs := []error{pub.dropRoutes(ctx, rows)}
-	for len(rows) > 0 {
-		n := min(len(rows), routePage)
-		errs = append(errs, pub.checkRoutes(ctx, rows[:n], ips))
-		rows = rows[n:]
+	for page := range slices.Chunk(rows, routePage) {
+		errs = append(errs, pub.checkRoutes(ctx, page, ips))
 	}
 	return errors.Join(errs...)
 }
 
-// checkRoutes writes the routes that are not there, or lead elsewhere.
+// checkRoutes repairs missing and wrong routes.
 func (pub *Publisher) checkRoutes(ctx context.Context, rows []sandboxdb.Placed, ips map[host.ID]string) error {
-	bounded, cancel := context.WithTimeout(ctx, routeTime)
+	bounded, cancel := context.WithTimeout(ctx, redisTimeout)
 	defer cancel()
 	found := make([]*redis.SliceCmd, len(rows))
 	_, err := pub.Redis.Pipelined(bounded, func(p redis.Pipeliner) error {
@@ -284,19 +275,18 @@ func (pub *Publisher) checkRoutes(ctx context.Context, rows []sandboxdb.Placed, 
 		return nil
 	})
 	if err != nil && !errors.Is(err, redis.Nil) {
-		return routeAway(err)
+		return redisError(err)
 	}
 	var errs []error
 	for i, s := range rows {
 		if ip := ips[s.HostID]; ip != "" && !slices.Equal(found[i].Val(), []any{ip, s.IP}) {
-			errs = append(errs, pub.mendRoute(ctx, s.ID))
+			errs = append(errs, pub.repairRoute(ctx, s.ID))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// dropRoutes removes the routes of sandboxes that are not among the rows and
-// have ended, or never were.
+// dropRoutes removes the routes of terminated and unknown sandboxes.
 func (pub *Publisher) dropRoutes(ctx context.Context, rows []sandboxdb.Placed) error {
 	in := make(map[string]bool, len(rows))
 	for _, s := range rows {
@@ -305,16 +295,16 @@ func (pub *Publisher) dropRoutes(ctx context.Context, rows []sandboxdb.Placed) e
 	var errs []error
 	cursor := uint64(0)
 	for {
-		bounded, cancel := context.WithTimeout(ctx, routeTime)
+		bounded, cancel := context.WithTimeout(ctx, redisTimeout)
 		keys, next, err := pub.Redis.Scan(bounded, cursor, routeKey+"*", routePage).Result()
 		cancel()
 		if err != nil {
-			return errors.Join(append(errs, routeAway(err))...)
+			return errors.Join(append(errs, redisError(err))...)
 		}
 		for _, k := range keys {
 			if id := strings.TrimPrefix(k, routeKey); !in[id] {
-				// As its row says now: it may have started since.
-				errs = append(errs, pub.mendRoute(ctx, sandbox.ID(id)))
+				// It may have started since rows was read.
+				errs = append(errs, pub.repairRoute(ctx, sandbox.ID(id)))
 			}
 		}
 		if cursor = next; cursor == 0 {

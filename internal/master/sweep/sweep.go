@@ -10,11 +10,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// BatchSize bounds what one round takes up; the rest waits for the next.
+// BatchSize bounds the rows that one step handles; the rest wait for the next sweep.
 const BatchSize = 100
 
-// MaxPages bounds the pages that a round looks at, when what is on them may
-// stay where it is.
+// MaxPages bounds the pages that a step reads when their rows may remain in place.
 const MaxPages = 20
 
 // Step is one part of a sweep.
@@ -57,7 +56,7 @@ func (s *Sweeper) Run(ctx context.Context, steps []Step) {
 			errs[i] = s.runStep(ctx, step)
 		}
 		if err := errors.Join(errs...); err != nil && ctx.Err() == nil {
-			s.log.WarnContext(ctx, "sweep", slog.String("error", err.Error()))
+			s.log.WarnContext(ctx, "sweep failed", slog.String("error", err.Error()))
 		}
 		select {
 		case <-ctx.Done():

@@ -1,0 +1,197 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// isDefinitive reports whether err is the host's own rejection, and not a lost call or response.
+func isDefinitive(err error) bool {
+	switch fault.Of(err) {
+	case fault.HostUnreachable, fault.PeerUnavailable, fault.Deadline, fault.CallCancelled, fault.HostBusy:
+		return false
+	}
+	return true
+}
+
+// finishFromHostState resolves a failed call by asking the host for the sandbox's state. An
+// unreachable host leaves the row unchanged.
+func (svc *Service) finishFromHostState(ctx context.Context, client hostpb.HostServiceClient, s sandbox.Sandbox, cause error) (sandbox.Sandbox, error) {
+	// The failed call may have used up the deadline.
+	ctx, cancel := svc.Tasks.Detach(ctx, hostconn.CallTimeout)
+	defer cancel()
+	a, err := client.GetSandbox(ctx, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	switch err = hostconn.Error(ctx, err, s.HostID); {
+	case errors.Is(err, fault.SandboxNotFound):
+		next, err := svc.finishTransition(ctx, s, nil, cause)
+		svc.updateFleet(next, nil)
+		return next, errors.Join(cause, err)
+	case err != nil:
+		return s, cause
+	}
+	reported := a.GetSandbox()
+	arrived := reported.GetGeneration() >= int64(s.Life.Generation)
+	if s.State == sandbox.RollingBack {
+		arrived = arrived && reported.GetState() != hostpb.SandboxState_SANDBOX_STATE_RUNNING // running does not show whether it was rolled back
+	}
+	if !isDefinitive(cause) && !arrived {
+		return s, cause // the call may not have arrived; the outbox retries
+	}
+	next, err := svc.finishTransition(ctx, s, reported, cause)
+	svc.updateFleet(next, nil)
+	return next, errors.Join(cause, err)
+}
+
+// finishTransition moves a row out of its transitional state, according to the host's report (nil
+// if the host does not have the sandbox) and the error of the call. The row stays as it is if it
+// has moved on or the host is still working.
+func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (next sandbox.Sandbox, err error) {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if next, err = sandboxdb.GetSandbox(ctx, tx, s.ID); err != nil {
+			return err
+		}
+		if next.State != s.State || next.Life.Generation != s.Life.Generation {
+			return nil // a stale response
+		}
+		next, err = svc.finishTransitionTx(ctx, tx, next, reported, cause)
+		return err
+	})
+	if err != nil {
+		return s, err
+	}
+	if next.State != s.State {
+		svc.Outbox.Notify(outbox.TopicRoute)
+		svc.Outbox.Notify(outbox.TopicSandboxDelete)
+	}
+	return next, nil
+}
+
+func (svc *Service) finishTransitionTx(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
+	if reported == nil {
+		return svc.TerminateTx(ctx, tx, s.ID, ReasonLost, 0)
+	}
+	if reported.GetState() == hostpb.SandboxState_SANDBOX_STATE_EXITED {
+		return svc.TerminateTx(ctx, tx, s.ID, exitReason(reported, cause), 0)
+	}
+	on, ok := resultEvent(s.State, reported.GetState(), cause)
+	if !ok {
+		return s, nil // the host is still working on it
+	}
+	pending := s.Life.Wish
+	filesOnly := on == sandbox.OnPauseVoid && s.Life.WithMemory && !pending.Memory && errors.Is(cause, fault.Unsupported)
+	s, err := svc.applyResult(ctx, tx, s, on, reported, cause)
+	if err == nil && !filesOnly && s.Life.Wish.Strikes > pending.Strikes && svc.pauseAttemptsExhausted(s.Life.Wish.Strikes) {
+		// A sandbox can make its own pause fail, and must not outlive its timeout that way.
+		svc.Log.WarnContext(ctx, "failed to pause a timed-out sandbox; deleting it",
+			slog.String("sandbox_id", string(s.ID)), slog.String("host_id", string(s.HostID)), slog.String("error", s.Reason))
+		return svc.TerminateTx(ctx, tx, s.ID, reasonTimeout+": "+s.Reason, 0)
+	}
+	if err != nil || !filesOnly {
+		return s, err
+	}
+	// The driver cannot save memory and the caller did not require it: pause with files only.
+	s.Life.WithMemory, s.Life.Wish, s.Reason, s.ExpiresAt = false, pending, "", time.Time{}
+	return svc.beginTransition(ctx, tx, s, sandbox.OnPauseAsked, outboxDelay)
+}
+
+func exitReason(reported *hostpb.Sandbox, cause error) string {
+	switch {
+	case reported.GetReason() != "":
+		return reported.GetReason()
+	case cause != nil:
+		return ReasonFailedPrefix + cause.Error()
+	}
+	return "exited unexpectedly"
+}
+
+// resultEvent returns the event that ends transitional state s, given the state on the host.
+func resultEvent(s sandbox.State, reported hostpb.SandboxState, cause error) (on sandbox.Event, ok bool) {
+	running, paused := reported == hostpb.SandboxState_SANDBOX_STATE_RUNNING, reported == hostpb.SandboxState_SANDBOX_STATE_PAUSED
+	switch {
+	case s == sandbox.Pausing && paused:
+		return sandbox.OnPaused, true
+	case s == sandbox.Pausing && running:
+		return sandbox.OnPauseVoid, true
+	case s == sandbox.Resuming && running:
+		return sandbox.OnResumed, true
+	case s == sandbox.Resuming && paused:
+		return sandbox.OnWakeVoid, true
+	case s == sandbox.RollingBack && running && cause == nil:
+		return sandbox.OnRolledBack, true
+	case s == sandbox.RollingBack && running:
+		return sandbox.OnRollbackVoid, true
+	case s == sandbox.RollingBack && paused:
+		return sandbox.OnRollbackKept, true
+	}
+	return "", false
+}
+
+// failureReasons are the prefixes of a sandbox's reason after a failed transition.
+var failureReasons = map[sandbox.Event]string{
+	sandbox.OnPauseVoid:    "last pause failed",
+	sandbox.OnWakeVoid:     "last resume failed",
+	sandbox.OnRollbackVoid: "last rollback failed",
+	sandbox.OnRollbackKept: "rolled back, but not resumed",
+}
+
+// applyResult moves a sandbox to a stable state and stores what its host reports.
+func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, reported *hostpb.Sandbox, cause error) (sandbox.Sandbox, error) {
+	pending := s.Life.Wish
+	l := &s.Life
+	l.Wish, s.Reason = sandbox.Wish{}, ""
+	l.Generation = max(l.Generation, sandbox.Generation(reported.GetGeneration()))
+	if reported.GetDriver() != "" {
+		l.Driver = reported.GetDriver()
+	}
+	if what, failed := failureReasons[on]; failed && cause != nil {
+		s.Reason = what + ": " + cause.Error()
+	}
+	if on == sandbox.OnPaused || on == sandbox.OnWakeVoid || on == sandbox.OnRollbackKept {
+		// A paused sandbox does not expire.
+		s.IP, s.ExpiresAt, l.KeptBytes, l.WithMemory = "", time.Time{}, reported.GetKeptBytes(), reported.GetWithMemory()
+	} else {
+		s.IP, l.KeptBytes, l.WithMemory = reported.GetIp(), 0, false
+		s.ExpiresAt = spec.ExpiresAt(tx.Now, l.Timeout)
+	}
+	switch {
+	case on == sandbox.OnRolledBack, on == sandbox.OnRollbackKept:
+		l.Snapshot = pending.Snapshot
+	case on == sandbox.OnPauseVoid && pending.Timeout:
+		// The timeout still applies: retry the failed pause with exponential backoff.
+		l.Wish.Tries = pending.Tries + 1
+		s.ExpiresAt = tx.Now.Add(backoff.Delay(svc.Timings.PauseMinBackoff, svc.Timings.PauseMaxBackoff, pending.Tries))
+		l.Wish.Strikes, l.Wish.RetryUS = pending.Strikes, s.ExpiresAt.UnixMicro()
+		// An operator can fix a full or failed disk without data loss, and a lost response may have
+		// reported one.
+		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) && !errors.Is(cause, fault.DiskFailed) {
+			l.Wish.Strikes++
+		}
+	}
+	s, err := sandboxdb.MoveSandbox(ctx, tx, s, on)
+	if err != nil {
+		return s, err
+	}
+	return s, svc.Routing.Enqueue(ctx, tx, s.ID)
+}
+
+// updateFleet confirms or releases the sandbox's reservation after a transition.
+func (svc *Service) updateFleet(s sandbox.Sandbox, t *hostpb.HostTruth) {
+	if s.State == sandbox.Running {
+		svc.Fleet.Confirm(s.ID, s.HostID, s.ChangedAt, t)
+		return
+	}
+	svc.Fleet.Ledger.Release(s.ID)
+	svc.Fleet.ObserveUsage(s.HostID, t)
+}
