@@ -9,26 +9,26 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
 )
 
-// Networks is where sandboxes get their networks from.
+// Networks returns the network pool.
 func (c *Cubelet) Networks() *network.Pool { return c.nets }
 
-// OpenRevisions returns where the count in a file goes on.
+// OpenRevisions returns the first revision of a counter opened at path.
 func OpenRevisions(path string) (int64, error) {
 	k, err := openRevisionCounter(path)
 	return k.next, err
 }
 
-// Revision is the count of the host.
+// Revision returns the current revision.
 func (c *Cubelet) Revision() int64 { return c.Usage().GetRevision() }
 
-// SpendRevisions leaves the host those that only ends may have.
+// SpendRevisions uses up the revisions that admission needs.
 func (c *Cubelet) SpendRevisions() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.revision.next = c.revision.limit - revisionSpare + 1
 }
 
-// Warm is how many sandboxes wait for a create.
+// Warm returns the number of idle warm sandboxes.
 func (c *Cubelet) Warm() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,7 +38,7 @@ func (c *Cubelet) Warm() (n int) {
 	return n
 }
 
-// WarmKernels are the processes of those that wait, start or end.
+// WarmKernels returns the kernel PIDs of all warm sandboxes.
 func (c *Cubelet) WarmKernels() (pids []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,7 +48,7 @@ func (c *Cubelet) WarmKernels() (pids []int) {
 	return pids
 }
 
-// TakeAddresses leaves the host none for another sandbox until release.
+// TakeAddresses reserves all free addresses until release is called.
 func (c *Cubelet) TakeAddresses() (release func()) {
 	var all []network.Network
 	for {

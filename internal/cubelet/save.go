@@ -135,7 +135,7 @@ func (s *Instance) writeLayer(ctx context.Context, differ runtime.Differ, path s
 }
 
 // A supervisor's kernel writes and loads the state of its sandbox itself, inside the
-// sandbox's cgroup. The cgroup's limit is raised meanwhile.
+// sandbox's cgroup. The cgroup's limit is raised for that time.
 
 // raiseMemory raises the memory limit of s for saving or restoring its state. lowerMemory and thaw
 // undo it.
