@@ -97,7 +97,7 @@ func TestBadPeersAreLeft(t *testing.T) {
 				if n := face.calls(); n < 1 || n > 8 {
 					t.Errorf("it was asked %d times", n)
 				}
-				if said := h.log.String(); strings.Count(said, "is left") != 1 || !strings.Contains(said, bad) {
+				if said := h.log.String(); strings.Count(said, "failed to download from a peer") != 1 || !strings.Contains(said, bad) {
 					t.Errorf("the log: %s", said)
 				}
 			})
