@@ -198,7 +198,7 @@ func TestAFullFleetIsToldWithCounts(t *testing.T) {
 	}
 	eventually(t, "the hosts look empty", func() bool {
 		_, err = r.create("base")
-		return strings.Contains(err.Error(), "no room after all")
+		return strings.Contains(err.Error(), "reported insufficient capacity")
 	})
 	refused(t, err, fault.NoCapacity)
 }

@@ -140,7 +140,7 @@ func TestWhoMayNotWaitIsToldWhenToComeAgain(t *testing.T) {
 	refuse(late, "b", scheduler.ShedLate, "the request times out")
 	short, cancel := context.WithTimeout(t.Context(), 150*time.Millisecond)
 	defer cancel()
-	refuse(short, "b", "time_up", "its time was up after")
+	refuse(short, "b", "time_up", "timed out after waiting")
 	c.send("b", "", 1)
 	refuse(t.Context(), "c", scheduler.ShedTotal, "2 creates are already queued")
 	gone, cancel := context.WithCancel(t.Context())

@@ -145,7 +145,7 @@ func TestTheLastGoodRulesHold(t *testing.T) {
 	if got := r.show(); got.Hash != first.Hash {
 		t.Errorf("asked to look now: %+v", got)
 	}
-	if n := strings.Count(r.said.String(), "rules of the scheduler not taken"); n != 2 {
+	if n := strings.Count(r.said.String(), "rejected the scheduler rules"); n != 2 {
 		t.Errorf("two bad files were told %d times", n)
 	}
 	text := metricsOf(t, r.reg)

@@ -27,22 +27,20 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// directTries is how often a host that a request names is asked: it never goes
-// to another.
+// directTries bounds the calls to a host that the request names, since no other host may be used.
 const directTries = 5
 
-// attempts is what one create has tried so far. It keeps the rules that it
-// began with.
+// attempts is the retry state of one create. It keeps the rules that were in effect at its start.
 type attempts struct {
 	rules   *placement.Rules
 	used    scheduler.Retries
 	request scheduler.Request
-	chosen  int   // how often
-	full    int   // hosts that had no room after all
-	last    error // of the last attempt; nil: there was none
+	chosen  int   // placements so far
+	full    int   // hosts that rejected it for lack of capacity
+	last    error // of the last attempt, if any
 }
 
-// unplaced is a create that no host was found for.
+// unplaced is the error of a create for which no host was found.
 type unplaced struct {
 	error
 	decision scheduler.Decision
@@ -50,7 +48,7 @@ type unplaced struct {
 
 func (u *unplaced) Unwrap() error { return u.error }
 
-func (u *unplaced) show() cubeapi.Unplaced {
+func (u *unplaced) view() cubeapi.Unplaced {
 	p := cubeapi.Placing{Considered: u.decision.Considered, Dropped: map[string]int{}}
 	for _, o := range u.decision.Out {
 		p.Dropped[o.Plugin] += o.Hosts
@@ -61,29 +59,29 @@ func (u *unplaced) show() cubeapi.Unplaced {
 	return cubeapi.Unplaced{Placing: p}
 }
 
-// place chooses hosts until one makes the sandbox, none is left, or time is up.
+// place chooses hosts until one creates the sandbox, none is left, or the deadline passes.
 func (svc *Service) place(ctx context.Context, p *plan) (host.Facts, *hostpb.CreateSandboxResponse, error) {
-	t := &attempts{rules: p.rules, request: p.asks}
+	t := &attempts{rules: p.rules, request: p.request}
 	t.request.Sandbox, t.request.Seed = p.row.ID, rand.Uint64()
-	if err := svc.locate(ctx, p, &t.request); err != nil {
+	if err := svc.resolveConstraints(ctx, p, &t.request); err != nil {
 		return host.Facts{}, nil, err
 	}
 	t.rules.Budget.Credit()
 	for {
-		f, err := svc.charge(ctx, p, t)
+		f, err := svc.reserve(ctx, p, t)
 		if err != nil {
 			return f, nil, t.explain(err)
 		}
 		if err := svc.Failpoint("master.create.after_charge"); err != nil {
 			return f, nil, err
 		}
-		made, v, err := svc.askHost(ctx, p, f, t)
+		created, v, err := svc.createOnHost(ctx, p, f, t)
 		if err == nil || !v.Again {
-			return f, made, err
+			return f, created, err
 		}
-		svc.Log.InfoContext(ctx, "sandbox placed anew", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
-		// The host may have it after all: whatever it made is removed.
-		if err := svc.bounce(ctx, p); err != nil {
+		svc.Log.InfoContext(ctx, "rescheduling a sandbox on another host", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
+		// The host may have created it despite the error.
+		if err := svc.unassign(ctx, p); err != nil {
 			return f, nil, err
 		}
 		t.request.Exclude = append(t.request.Exclude, f.ID)
@@ -93,43 +91,43 @@ func (svc *Service) place(ctx context.Context, p *plan) (host.Facts, *hostpb.Cre
 	}
 }
 
-// charge chooses a host and notes it in the row. A host that was shut since the
-// view was read is not called: another is chosen.
-func (svc *Service) charge(ctx context.Context, p *plan, t *attempts) (host.Facts, error) {
+// reserve chooses a host, reserves its capacity and records it in the row. If the host has become
+// unschedulable since the view was read, it chooses another.
+func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Facts, error) {
 	for {
 		t.chosen++
 		if err := svc.Placer.Score(ctx, t.rules, &t.request); err != nil {
 			return host.Facts{}, err
 		}
-		c := placement.Choice{Request: t.request, Attempt: t.chosen, PreviousErr: t.last, Tenant: p.who}
+		c := placement.Choice{Request: t.request, Attempt: t.chosen, PreviousErr: t.last, Tenant: p.tenant}
 		var err error
 		if c.Decision, c.At, err = svc.Placer.Choose(ctx, t.rules, t.request); err != nil {
 			if placement.IsNoFit(err) {
-				c.Rejection, p.missed = err, &c
+				c.Rejection, p.rejected = err, &c
 			}
 			return host.Facts{}, &unplaced{err, c.Decision}
 		}
 		var f host.Facts
 		var row sandbox.Sandbox
-		var shut string
+		var unschedulable string
 		err = svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
-			if f, shut, err = gate(ctx, tx, c.Decision.Host); err != nil || shut != "" && !t.request.Force {
+			if f, unschedulable, err = recheckHost(ctx, tx, c.Decision.Host); err != nil || unschedulable != "" && !t.request.Force {
 				return err
 			}
-			row, err = chargedIn(ctx, tx, p.row, c)
+			row, err = assignHost(ctx, tx, p.row, c)
 			return err
 		})
 		switch {
 		case err != nil:
-			return f, changed(err, p.row.ID)
-		case shut == "" || t.request.Force:
+			return f, deletedError(err, p.row.ID)
+		case unschedulable == "" || t.request.Force:
 			p.row = row
 			return f, nil
 		}
 		svc.Fleet.Ledger.Release(p.row.ID)
 		svc.Fleet.Invalidate()
 		svc.Placer.CountRejected(1)
-		t.last = fault.New(fault.NoHost, "host %s: %s", c.Decision.Host, shut)
+		t.last = fault.New(fault.NoHost, "host %s: %s", c.Decision.Host, unschedulable)
 		if t.request.Direct != "" {
 			return f, t.last
 		}
@@ -137,45 +135,45 @@ func (svc *Service) charge(ctx context.Context, p *plan, t *attempts) (host.Fact
 	}
 }
 
-// gate reads the row of a host just before it is called, and says why it may
-// not be; empty: it may. How long it was silent is the scheduler's to judge.
-func gate(ctx context.Context, tx *store.Tx, id host.ID) (f host.Facts, shut string, err error) {
+// recheckHost reads a host's row just before the call and returns why it is unschedulable, or "".
+// The scheduler, not this check, judges stale heartbeats.
+func recheckHost(ctx context.Context, tx *store.Tx, id host.ID) (f host.Facts, unschedulable string, err error) {
 	f, err = sandboxdb.GetHost(ctx, tx, id)
 	switch {
 	case errors.Is(err, fault.HostUnknown):
-		return host.Facts{Registration: host.Registration{ID: id}}, "it was removed", nil
+		return host.Facts{Registration: host.Registration{ID: id}}, "removed", nil
 	case err != nil:
 		return f, "", err
 	case f.Cordoned:
-		return f, "it was cordoned", nil
+		return f, "cordoned", nil
 	case !f.Ready:
-		return f, "it is not ready: " + f.Reason, nil
+		return f, "not ready: " + f.Reason, nil
 	}
 	return f, "", nil
 }
 
-// askHost asks one host until it makes the sandbox, or is left. The verdict
-// says whether another may be asked. A host that is asked again knows the
-// sandbox by its id, so that an answer that was lost makes no second one.
-func (svc *Service) askHost(ctx context.Context, p *plan, f host.Facts, t *attempts) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
+// createOnHost calls one host, retrying with backoff as the policy allows. The verdict says whether
+// another host may be tried. The host's create is idempotent by sandbox ID, so a lost response
+// causes no duplicate.
+func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Facts, t *attempts) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
 	for tries := 1; ; tries++ {
-		made, err := svc.callCreate(ctx, p, f)
+		created, err := svc.callCreate(ctx, p, f)
 		if err == nil || ctx.Err() == nil {
 			svc.Placer.ReportAttempt(t.rules, f.ID, p.row.ID, err)
 		}
 		if err == nil || ctx.Err() != nil {
-			return made, scheduler.Verdict{}, err
+			return created, scheduler.Verdict{}, err
 		}
 		v := t.after(ctx, err)
 		if v.Again && t.request.Direct != "" {
 			v.SameHost, v.Again = true, tries < directTries
-			v.Reason = fmt.Sprintf("a host that is named is asked %d times", directTries)
+			v.Reason = fmt.Sprintf("a named host is tried at most %d times", directTries)
 		}
 		svc.retries.WithLabelValues(string(v.Class), map[bool]string{true: "tried again", false: "given up"}[v.Again]).Inc()
 		switch {
 		case !v.Again:
 			if v.Class != scheduler.RetryNone && v.Class != scheduler.RetryExclude {
-				err = fmt.Errorf("%w (not tried again: %s)", err, v.Reason)
+				err = fmt.Errorf("%w (not retried: %s)", err, v.Reason)
 			}
 			return nil, v, err
 		case !v.SameHost:
@@ -187,7 +185,7 @@ func (svc *Service) askHost(ctx context.Context, p *plan, f host.Facts, t *attem
 	}
 }
 
-// after notes why a host did not make it and says what to do.
+// after records a failed attempt and returns the retry verdict.
 func (t *attempts) after(ctx context.Context, err error) scheduler.Verdict {
 	t.last = err
 	if hostconn.IsNoCapacity(err) {
@@ -201,15 +199,15 @@ func (t *attempts) after(ctx context.Context, err error) scheduler.Verdict {
 	return t.rules.RetryVerdict(&t.used, code, transport, left)
 }
 
-// explain words a choice that found no host after others were tried: hosts
-// that said that they are full are no missing hosts.
+// explain adds earlier failures to a placement error. If hosts rejected the create as full, the
+// error is no_capacity, not no_host.
 func (t *attempts) explain(err error) error {
 	var u *unplaced
 	switch {
 	case t.last == nil || !errors.As(err, &u):
 		return err
 	case t.full > 0 && errors.Is(err, fault.NoHost):
-		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d hosts had no room after all; %s", t.full, err), u.decision}
+		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d hosts reported insufficient capacity; %s", t.full, err), u.decision}
 	}
 	return errors.Join(err, t.last)
 }
@@ -219,42 +217,40 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Facts) (*hos
 	if err != nil {
 		return nil, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, svc.onOneHost(p))
+	bounded, cancel := context.WithTimeout(ctx, svc.hostTimeout(p))
 	defer cancel()
-	answer, err := client.CreateSandbox(bounded, p.order())
+	resp, err := client.CreateSandbox(bounded, p.hostRequest())
 	switch {
 	case err == nil:
-		return answer, nil
-	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.Deadline)): // the host's clock may be the first to say so
-		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not make sandbox %s in %s", f.ID, p.row.ID, svc.onOneHost(p))
+		return resp, nil
+	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.Deadline)): // the host may see the deadline first
+		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not create sandbox %s within %s", f.ID, p.row.ID, svc.hostTimeout(p))
 	}
 	return nil, hostconn.Error(ctx, err, f.ID)
 }
 
-// onOneHost is how long one host may take: it may not use up the time in which
-// another could make the sandbox.
-func (svc *Service) onOneHost(p *plan) time.Duration {
+// hostTimeout bounds one host's attempt, leaving time to try another.
+func (svc *Service) hostTimeout(p *plan) time.Duration {
 	return svc.CreateTimeout*2/3 + p.probe.Limit()
 }
 
-// bounce takes a sandbox back from a host: the row is free for another, and
-// the host is told to remove what it may have made.
-func (svc *Service) bounce(ctx context.Context, p *plan) error {
+// unassign frees the row for another host and enqueues the removal of whatever this host created.
+func (svc *Service) unassign(ctx context.Context, p *plan) error {
 	svc.Fleet.Ledger.Release(p.row.ID)
 	var row sandbox.Sandbox
 	err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
-		row, err = bounceIn(ctx, tx, p.row)
+		row, err = unassignTx(ctx, tx, p.row)
 		return err
 	})
 	if err != nil {
-		return changed(err, p.row.ID)
+		return deletedError(err, p.row.ID)
 	}
 	p.row = row
 	svc.Outbox.Notify(outbox.TopicSandboxDelete)
 	return nil
 }
 
-func bounceIn(ctx context.Context, tx *store.Tx, row sandbox.Sandbox) (sandbox.Sandbox, error) {
+func unassignTx(ctx context.Context, tx *store.Tx, row sandbox.Sandbox) (sandbox.Sandbox, error) {
 	from := row.HostID
 	row.HostID = ""
 	row, err := sandboxdb.MoveSandbox(ctx, tx, row, sandbox.OnBounced)

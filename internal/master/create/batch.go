@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -29,68 +28,71 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-const maxBatchStored = 4 << 20 // bytes of all requests of a batch
+const maxBatchStored = 4 << 20 // of all requests in a batch
 
 const (
-	// batchCreator holds the submissions of batches.
+	// batchCreator is the holder of batch submissions.
 	batchCreator = "sandbox_batch"
-	// batchRounds is how often those are placed anew that a host did not make.
+	// batchRounds bounds how often failed members of a batch are rescheduled.
 	batchRounds = 8
-	// maxBatchBody is more than a batch of ordinary requests has.
+	// maxBatchBody exceeds the size of a batch of ordinary requests.
 	maxBatchBody = 8 << 20
 )
 
-// batch is a request for several sandboxes while it is worked on.
+// batch is a create of several sandboxes in progress.
 type batch struct {
-	all   bool
-	parts []*part
-	sub   store.Submission // without an id: it may not be sent again
-	kept  []byte           // the answer of an earlier batch of the same id
-	rules *placement.Rules
+	allOrNothing bool
+	members      []*member
+	sub          store.Submission // has no ID unless the request is idempotent
+	result       []byte           // stored result of an earlier batch with the same ID
+	rules        *placement.Rules
 
 	stored int // bytes of the requests
 }
 
-// part is one sandbox of a batch.
-type part struct {
+// member is one sandbox of a batch.
+type member struct {
 	*plan
-	t    *attempts
-	c    placement.Choice
-	away *scheduler.Affinity // of its request, without those of the batch
-	host host.Facts
-	made bool
-	err  error // why it will not be; nil: it may
+	attempts     *attempts
+	choice       placement.Choice
+	baseAffinity *scheduler.Affinity // of the request, before other members are counted
+	host         host.Facts
+	created      bool
+	err          error // set once it has failed
 }
 
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	var req cubeapi.SandboxBatchRequest
 	unknown, err := serve.ReadJSONWarn(r, maxBatchBody, &req)
-	var who tenant
+	var tenant string
 	if err == nil {
-		who, err = tenantOf(r, &req.SandboxCreateRequest)
+		tenant, err = tenantOf(r, &req.SandboxCreateRequest)
 	}
-	var parts []*part
+	var members []*member
 	if err == nil {
-		parts, err = svc.createBatch(r.Context(), who, &req)
+		members, err = svc.createBatch(r.Context(), tenant, &req)
 	}
-	svc.createEnded(began, err)
-	answer := showBatch(req.Mode, parts)
+	svc.observeCreate(start, err)
+	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), unknown, err)
+}
+
+func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp cubeapi.SandboxBatchAnswer, unknown []string, err error) {
 	switch {
-	case err != nil && len(parts) > 0:
-		serve.WriteErrorWith(w, r, err, answer)
+	case err != nil && len(resp.Data) > 0:
+		serve.WriteErrorWith(w, r, err, resp)
 	case err != nil:
-		refuseCreate(w, r, err)
+		respondCreateError(w, r, err)
 	default:
-		answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-		answer.Warnings = httpapi.UnknownFieldWarnings(unknown)
-		serve.WriteJSON(w, http.StatusOK, answer)
+		resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, requestID))
+		resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+		serve.WriteJSON(w, http.StatusOK, resp)
 	}
 }
 
-func showBatch(mode string, parts []*part) cubeapi.SandboxBatchAnswer {
+func batchResponse(mode string, members []*member) cubeapi.SandboxBatchAnswer {
 	a := cubeapi.SandboxBatchAnswer{Mode: mode, Data: []cubeapi.BatchResult{}}
-	for i, p := range parts {
+	for i, p := range members {
 		one := cubeapi.BatchResult{Index: i}
 		if p.err != nil {
 			d := fault.DetailOf(p.err)
@@ -106,20 +108,20 @@ func showBatch(mode string, parts []*part) cubeapi.SandboxBatchAnswer {
 	return a
 }
 
-// newBatch checks a request and takes it apart.
+// newBatch validates a request and splits it into members.
 func (svc *Service) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 	if req.Mode == "" {
 		req.Mode = cubeapi.BatchAll
 	}
-	b := &batch{all: req.Mode == cubeapi.BatchAll, rules: svc.Placer.Rules.Load()}
+	b := &batch{allOrNothing: req.Mode == cubeapi.BatchAll, rules: svc.Placer.Rules.Load()}
 	n := max(req.Count, len(req.Requests))
 	switch {
 	case req.Mode != cubeapi.BatchAll && req.Mode != cubeapi.BatchBestEffort:
-		return nil, fault.New(fault.InvalidInput, "mode %.64q: %s or %s", req.Mode, cubeapi.BatchAll, cubeapi.BatchBestEffort)
+		return nil, fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, cubeapi.BatchAll, cubeapi.BatchBestEffort)
 	case req.Count != 0 && len(req.Requests) > 0:
-		return nil, fault.New(fault.InvalidInput, "count and requests: a batch is of one kind, or each is told")
+		return nil, fault.New(fault.InvalidInput, "count and requests cannot both be set")
 	case n < 1 || n > cubeapi.MaxBatch || req.Count < 0:
-		return nil, fault.New(fault.InvalidInput, "a batch of %d sandboxes: 1 to %d", n, cubeapi.MaxBatch)
+		return nil, fault.New(fault.InvalidInput, "batch of %d sandboxes: the size must be 1 to %d", n, cubeapi.MaxBatch)
 	}
 	if err := spec.CheckRequestID(req.RequestID); err != nil {
 		return nil, err
@@ -138,14 +140,10 @@ func (svc *Service) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 		if len(req.Requests) > 0 {
 			one = req.Requests[i]
 			if one.RequestID != "" {
-				return nil, fault.New(fault.InvalidInput, "requests[%d].requestID: the batch has one for all", i)
+				return nil, fault.New(fault.InvalidInput, "requests[%d].requestID: set it on the batch, not on its members", i)
 			}
 			if caller := req.Labels[spec.LabelCaller]; caller != "" {
-				one.Labels = maps.Clone(one.Labels)
-				if one.Labels == nil {
-					one.Labels = map[string]string{}
-				}
-				one.Labels[spec.LabelCaller] = caller
+				one.Labels = overlay(one.Labels, map[string]string{spec.LabelCaller: caller})
 			}
 		}
 		one.RequestID = ""
@@ -156,83 +154,82 @@ func (svc *Service) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 			return nil, err
 		}
 		for range copies {
-			b.parts = append(b.parts, &part{plan: &plan{req: one, rules: b.rules, openGuest: svc.GuestsOpen}})
+			b.members = append(b.members, &member{plan: &plan{req: one, rules: b.rules, openGuest: svc.GuestsOpen}})
 		}
 	}
 	return b, nil
 }
 
-// createBatch makes sandboxes in a number of commits that does not depend on
-// how many they are: one for all rows and choices, one for all that came of
-// them, and one for each round in which some are placed anew.
-func (svc *Service) createBatch(whole context.Context, who tenant, req *cubeapi.SandboxBatchRequest) ([]*part, error) {
+// createBatch creates sandboxes in a number of commits that does not depend on their count: one for
+// all rows and placements, one for each round of rescheduling, and one for the results.
+func (svc *Service) createBatch(parent context.Context, tenant string, req *cubeapi.SandboxBatchRequest) ([]*member, error) {
 	b, err := svc.newBatch(req)
 	if err != nil {
 		return nil, err
 	}
-	limit := svc.CreateTimeout * time.Duration(1+len(b.parts)/placement.MaxBatchCalls)
-	ctx, cancel := context.WithTimeout(whole, limit)
+	limit := svc.CreateTimeout * time.Duration(1+len(b.members)/placement.MaxBatchCalls)
+	ctx, cancel := context.WithTimeout(parent, limit)
 	defer cancel()
-	for _, p := range b.parts {
-		p.who = who.name
+	for _, p := range b.members {
+		p.tenant = tenant
 	}
-	leave, err := svc.Placer.AdmitN(ctx, who.name, kindOf(req.SandboxCreateRequest), len(b.parts))
+	leave, err := svc.Placer.Admit(ctx, tenant, queueType(req.SandboxCreateRequest), len(b.members))
 	if err != nil {
-		return nil, inTime(ctx, limit, err)
+		return nil, wrapTimeout(ctx, limit, err)
 	}
 	defer leave()
 	for {
-		again, err := svc.beginBatch(ctx, b)
+		earlier, err := svc.beginBatch(ctx, b)
 		if err != nil {
-			svc.discharge(b.parts)
-			return nil, inTime(ctx, limit, err)
+			svc.releaseAll(b.members)
+			return nil, wrapTimeout(ctx, limit, err)
 		}
-		if again == nil {
+		if earlier == nil {
 			break
 		}
-		parts, failed, err := svc.followBatch(ctx, b, again)
+		members, failed, err := svc.followBatch(ctx, b, earlier)
 		if err != nil || !failed {
-			return parts, inTime(ctx, limit, err)
+			return members, wrapTimeout(ctx, limit, err)
 		}
-		// The try that was followed failed and left nothing: it is our turn.
+		// The earlier attempt failed and left nothing, so this request starts over.
 	}
-	limit += b.probeTime() // their programs have their own time
-	longer, done := context.WithTimeout(whole, limit)
+	limit += b.probeTime()
+	longer, done := context.WithTimeout(parent, limit)
 	defer done()
 	return svc.runBatch(longer, b, limit)
 }
 
-// probeTime is how long the programs of a batch may take to serve.
+// probeTime is the longest time that a member's readiness probe may take.
 func (b *batch) probeTime() (longest time.Duration) {
-	for _, p := range b.parts {
+	for _, p := range b.members {
 		longest = max(longest, p.probe.Limit())
 	}
 	return longest
 }
 
-// mergeBatch resolves the templates and merges each request, as of one moment.
-// It returns what an earlier batch of the same request made.
-func (svc *Service) mergeBatch(ctx context.Context, b *batch) (again []string, err error) {
+// mergeBatch merges each request with its template, in one read transaction. If an earlier batch
+// had the same request ID, it returns that batch's entries instead.
+func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
-		if again, err = b.earlier(ctx, tx); err != nil || again != nil {
+		if earlier, err = b.earlier(ctx, tx); err != nil || earlier != nil {
 			return err
 		}
 		known := map[string]*plan{}
-		for i, p := range b.parts {
+		for i, p := range b.members {
 			if err := b.mergeOne(ctx, tx, p, known); err != nil {
 				return fmt.Errorf("requests[%d]: %w", i, err)
 			}
 			// Equal requests share what is large, so that count does not multiply it.
-			if first := b.parts[0]; bytes.Equal(p.row.Request, first.row.Request) {
+			if first := b.members[0]; bytes.Equal(p.row.Request, first.row.Request) {
 				p.envs, p.command, p.row.Request = first.envs, first.command, first.row.Request
 			}
 		}
 		return nil
 	})
-	return again, err
+	return earlier, err
 }
 
-func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *part, known map[string]*plan) (err error) {
+func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *member, known map[string]*plan) (err error) {
 	name := cmp.Or(p.templateName(), p.req.SnapshotID)
 	if one := known[name]; one != nil {
 		p.template, p.artifact, p.from = one.template, one.artifact, one.from
@@ -245,7 +242,7 @@ func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *part, known map[s
 		if err := p.read(ctx, tx); err != nil {
 			return err
 		}
-		if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.bytes()); err != nil {
+		if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.artifactID()); err != nil {
 			return err
 		}
 		known[name] = p.plan
@@ -253,51 +250,49 @@ func (b *batch) mergeOne(ctx context.Context, tx *store.Tx, p *part, known map[s
 	if err := p.merge(); err != nil {
 		return err
 	}
-	p.asks, err = p.request()
+	p.request, err = p.schedulerRequest()
 	return err
 }
 
-// earlier returns what an earlier batch of the same request id made, nil for
-// none.
+// earlier returns the entries of an earlier batch with the same request ID, or nil.
 func (b *batch) earlier(ctx context.Context, tx *store.Tx) (ids []string, err error) {
 	if b.sub.ID == "" {
 		return nil, nil
 	}
-	answer, err := tx.Once(ctx, b.sub, func() ([]byte, error) { return nil, masterdb.ErrNewSubmission })
+	resp, err := tx.Once(ctx, b.sub, func() ([]byte, error) { return nil, masterdb.ErrNewSubmission })
 	if errors.Is(err, masterdb.ErrNewSubmission) {
 		return nil, nil
 	}
 	if err == nil {
-		b.kept = answer
-		err = json.Unmarshal(answer, &ids)
+		b.result = resp
+		err = json.Unmarshal(resp, &ids)
 	}
 	return ids, err
 }
 
-// refusedMark begins, in the answer that is kept, the code of a sandbox that no
-// host was found for.
-const refusedMark = "!"
+// rejectedMark prefixes the fault code of an unplaced member in the stored result.
+const rejectedMark = "!"
 
-// entries is the answer that is kept.
+// entries encodes the result that is stored for a repeated request.
 func (b *batch) entries() ([]byte, error) {
-	list := make([]string, len(b.parts))
-	for i, p := range b.parts {
+	list := make([]string, len(b.members))
+	for i, p := range b.members {
 		if list[i] = string(p.row.ID); p.err != nil {
-			list[i] = refusedMark + fault.Of(p.err).Name
+			list[i] = rejectedMark + fault.Of(p.err).Name
 		}
 	}
 	return json.Marshal(list)
 }
 
-// followBatch waits for what an earlier batch of the same request makes. failed
-// tells that it came to nothing, and that its answer is forgotten.
-func (svc *Service) followBatch(ctx context.Context, b *batch, ids []string) (parts []*part, failed bool, err error) {
-	made, lost, none := 0, 0, 0
+// followBatch waits for an earlier batch with the same request ID. failed reports that it created
+// nothing usable and that its stored result was deleted.
+func (svc *Service) followBatch(ctx context.Context, b *batch, ids []string) (members []*member, failed bool, err error) {
+	created, lost, none := 0, 0, 0
 	for _, id := range ids {
-		p := &part{plan: &plan{}}
-		if name, refused := strings.CutPrefix(id, refusedMark); refused {
+		p := &member{plan: &plan{}}
+		if name, rejection := strings.CutPrefix(id, rejectedMark); rejection {
 			none++
-			p.err = fault.FromName(name, http.StatusServiceUnavailable, "no host was found for it")
+			p.err = fault.FromName(name, http.StatusServiceUnavailable, "no host was found")
 		} else {
 			p.row, p.host, p.err = svc.follow(ctx, sandbox.ID(id))
 			if ctx.Err() != nil {
@@ -306,38 +301,37 @@ func (svc *Service) followBatch(ctx context.Context, b *batch, ids []string) (pa
 		}
 		switch {
 		case p.err == nil:
-			made++
+			created++
 		case failedCreate(p.row):
 			lost++
 		}
-		parts = append(parts, p)
+		members = append(members, p)
 	}
-	// One of which nothing came to be counts for nothing, as a create does that
-	// found no host.
-	if lost == 0 && none < len(ids) || made > 0 && !b.all {
-		return parts, false, nil
+	// Like a single create, a batch that failed may be attempted again.
+	if lost == 0 && none < len(ids) || created > 0 && !b.allOrNothing {
+		return members, false, nil
 	}
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return tx.Forget(ctx, b.sub.Holder, b.sub.ID, b.kept) })
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return tx.Forget(ctx, b.sub.Holder, b.sub.ID, b.result) })
 	return nil, true, err
 }
 
-// discharge ends the charges of a batch that is not stored.
-func (svc *Service) discharge(parts []*part) {
-	for _, p := range parts {
+// releaseAll releases the reservations of a batch that was not stored.
+func (svc *Service) releaseAll(members []*member) {
+	for _, p := range members {
 		if p.row.ID != "" {
 			svc.Fleet.Ledger.Release(p.row.ID)
 		}
 	}
 }
 
-// storeBatch stores the rows with their choices in tx, or says which hosts were
-// shut since they were chosen.
-func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (shut map[host.ID]string, err error) {
-	if shut, err = b.gates(ctx, tx, b.parts); err != nil || len(shut) > 0 {
-		return shut, err
+// storeBatch stores the rows and placements in tx, or returns errUnschedulable with the hosts that
+// have become so since they were chosen.
+func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (unschedulable map[host.ID]string, err error) {
+	if unschedulable, err = b.recheckHosts(ctx, tx, b.members); err != nil {
+		return unschedulable, err
 	}
 	pinned := map[string]bool{}
-	for _, p := range b.parts {
+	for _, p := range b.members {
 		if p.err != nil {
 			continue
 		}
@@ -358,15 +352,15 @@ func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (shu
 		if err := audit.RecordCreate(ctx, tx, row); err != nil {
 			return nil, err
 		}
-		if p.row, err = chargedIn(ctx, tx, row, p.c); err != nil {
+		if p.row, err = assignHost(ctx, tx, row, p.choice); err != nil {
 			return nil, err
 		}
 	}
 	return nil, nil
 }
 
-// chargedIn notes in a row which host was chosen for it.
-func chargedIn(ctx context.Context, tx *store.Tx, row sandbox.Sandbox, c placement.Choice) (sandbox.Sandbox, error) {
+// assignHost records the chosen host in a row, with the decision.
+func assignHost(ctx context.Context, tx *store.Tx, row sandbox.Sandbox, c placement.Choice) (sandbox.Sandbox, error) {
 	row.HostID = c.Decision.Host
 	row, err := sandboxdb.MoveSandbox(ctx, tx, row, sandbox.OnCharged)
 	if err != nil {
@@ -375,37 +369,41 @@ func chargedIn(ctx context.Context, tx *store.Tx, row sandbox.Sandbox, c placeme
 	return row, placement.RecordChoice(ctx, tx, c)
 }
 
-// gates is gate for all hosts that were chosen, each once.
-func (b *batch) gates(ctx context.Context, tx *store.Tx, parts []*part) (map[host.ID]string, error) {
-	facts, shut := map[host.ID]host.Facts{}, map[host.ID]string{}
-	for _, p := range parts {
-		id := p.c.Decision.Host
+// recheckHosts calls recheckHost once for each chosen host, and returns errUnschedulable with those
+// that fail.
+func (b *batch) recheckHosts(ctx context.Context, tx *store.Tx, members []*member) (map[host.ID]string, error) {
+	facts, unschedulable := map[host.ID]host.Facts{}, map[host.ID]string{}
+	for _, p := range members {
+		id := p.choice.Decision.Host
 		if p.err != nil {
 			continue
 		}
 		if _, ok := facts[id]; !ok {
-			f, why, err := gate(ctx, tx, id)
+			f, cause, err := recheckHost(ctx, tx, id)
 			if err != nil {
 				return nil, err
 			}
-			if facts[id] = f; why != "" && !p.asks.Force {
-				shut[id] = why
+			if facts[id] = f; cause != "" && !p.request.Force {
+				unschedulable[id] = cause
 			}
 		}
 		p.host = facts[id]
 	}
-	return shut, nil
+	if len(unschedulable) > 0 {
+		return unschedulable, errUnschedulable
+	}
+	return nil, nil
 }
 
-// checkStored adds copies of a request to the bytes that its batch keeps, and refuses
-// what is too much for one transaction.
+// checkStored adds copies of a request to the batch's size, and rejects a batch that is too large
+// for one transaction.
 func (b *batch) checkStored(r cubeapi.SandboxCreateRequest, copies, of int) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
 	if b.stored += copies * len(text); b.stored > maxBatchStored {
-		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes, a batch at most %d: send smaller ones", len(b.parts)+copies, of, b.stored, maxBatchStored)
+		return fault.New(fault.InvalidInput, "the first %d of %d requests have %d bytes; the limit of a batch is %d", len(b.members)+copies, of, b.stored, maxBatchStored)
 	}
 	return nil
 }

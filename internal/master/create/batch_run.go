@@ -26,49 +26,45 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// errShut rolls a transaction back whose hosts were shut since they were chosen.
-var errShut = errors.New("hosts were shut")
+// errUnschedulable rolls back a transaction whose chosen hosts are no longer schedulable.
+var errUnschedulable = errors.New("hosts became unschedulable")
 
-// beginBatch stores all sandboxes of a batch with their hosts, or returns what
-// an earlier batch of the same request made.
-func (svc *Service) beginBatch(ctx context.Context, b *batch) (again []string, err error) {
-	if again, err = svc.mergeBatch(ctx, b); err != nil || again != nil {
-		return again, err
+// beginBatch stores all members with their hosts, or returns the entries of an earlier batch with
+// the same request ID.
+func (svc *Service) beginBatch(ctx context.Context, b *batch) (earlier []string, err error) {
+	if earlier, err = svc.mergeBatch(ctx, b); err != nil || earlier != nil {
+		return earlier, err
 	}
-	for _, p := range b.parts {
-		p.err, p.made = nil, false
-		p.t = &attempts{rules: b.rules, request: p.asks}
-		p.t.request.Seed, p.missed = rand.Uint64(), nil
+	for _, p := range b.members {
+		p.err, p.created = nil, false
+		p.attempts = &attempts{rules: b.rules, request: p.request}
+		p.attempts.request.Seed, p.rejected = rand.Uint64(), nil
 		b.rules.Budget.Credit()
 	}
-	if err := svc.locateBatch(ctx, b); err != nil {
+	if err := svc.resolveBatchConstraints(ctx, b); err != nil {
 		return nil, err
 	}
-	svc.Fleet.Invalidate() // one look more is little beside what it is for
+	svc.Fleet.Invalidate() // a fresh view costs little next to a batch
 	if err := svc.scoreBatch(ctx, b); err != nil {
 		return nil, err
 	}
 	for {
-		if err := svc.chooseBatch(ctx, b, b.parts); err != nil {
+		if err := svc.chooseBatch(ctx, b, b.members); err != nil {
 			return nil, err
 		}
-		var shut map[host.ID]string
+		var unschedulable map[host.ID]string
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-			shut, again = nil, nil
+			unschedulable, earlier = nil, nil
 			if b.sub.ID == "" {
-				if shut, err = svc.storeBatch(ctx, tx, b); err == nil && len(shut) > 0 {
-					err = errShut
-				}
+				unschedulable, err = svc.storeBatch(ctx, tx, b)
 				return err
 			}
-			if again, err = b.earlier(ctx, tx); err != nil || again != nil {
+			if earlier, err = b.earlier(ctx, tx); err != nil || earlier != nil {
 				return err
 			}
 			_, err = tx.Once(ctx, b.sub, func() ([]byte, error) {
 				var err error
-				if shut, err = svc.storeBatch(ctx, tx, b); err == nil && len(shut) > 0 {
-					err = errShut
-				}
+				unschedulable, err = svc.storeBatch(ctx, tx, b)
 				if err != nil {
 					return nil, err
 				}
@@ -76,18 +72,18 @@ func (svc *Service) beginBatch(ctx context.Context, b *batch) (again []string, e
 			})
 			return err
 		})
-		if again != nil {
-			svc.discharge(b.parts)
+		if earlier != nil {
+			svc.releaseAll(b.members)
 		}
-		if !errors.Is(err, errShut) {
-			return again, err
+		if !errors.Is(err, errUnschedulable) {
+			return earlier, err
 		}
-		svc.shutOut(b.parts, shut)
+		svc.excludeHosts(b.members, unschedulable)
 	}
 }
 
-// scoreBatch asks the external scorers once for all requests of a template, a
-// kind and a size.
+// scoreBatch calls the external scorers once for each distinct template, instance type, driver and
+// size.
 func (svc *Service) scoreBatch(ctx context.Context, b *batch) error {
 	type shape struct {
 		template  template.ID
@@ -95,121 +91,120 @@ func (svc *Service) scoreBatch(ctx context.Context, b *batch) error {
 		driver    string
 		resources host.Resources
 	}
-	asked := map[shape]map[host.ID]float64{}
-	for _, p := range b.parts {
-		q := &p.t.request
+	requested := map[shape]map[host.ID]float64{}
+	for _, p := range b.members {
+		q := &p.attempts.request
 		s := shape{q.Template, q.InstanceType, q.Driver, q.Resources}
-		scores, ok := asked[s]
+		scores, ok := requested[s]
 		if !ok {
 			if err := svc.Placer.Score(ctx, b.rules, q); err != nil {
 				return err
 			}
-			scores, asked[s] = q.External, q.External
+			scores, requested[s] = q.External, q.External
 		}
 		q.External = scores
 	}
 	return nil
 }
 
-// shutOut keeps those parts away from shut hosts that were to go there.
-func (svc *Service) shutOut(parts []*part, shut map[host.ID]string) {
+// excludeHosts keeps the members away from unschedulable hosts.
+func (svc *Service) excludeHosts(members []*member, unschedulable map[host.ID]string) {
 	svc.Fleet.Invalidate()
-	svc.Placer.CountRejected(len(shut))
-	for _, p := range parts {
+	svc.Placer.CountRejected(len(unschedulable))
+	for _, p := range members {
 		if p.err != nil {
 			continue
 		}
-		// All are chosen anew, in one step: what one had may suit another.
+		// All members are placed again in one step, because one's host may suit another.
 		svc.Fleet.Ledger.Release(p.row.ID)
-		for _, id := range slices.Sorted(maps.Keys(shut)) {
-			p.t.last = fault.New(fault.NoHost, "host %s: %s", id, shut[id])
-			if !slices.Contains(p.t.request.Exclude, id) {
-				p.t.request.Exclude = append(p.t.request.Exclude, id)
+		for _, id := range slices.Sorted(maps.Keys(unschedulable)) {
+			p.attempts.last = fault.New(fault.NoHost, "host %s: %s", id, unschedulable[id])
+			if !slices.Contains(p.attempts.request.Exclude, id) {
+				p.attempts.request.Exclude = append(p.attempts.request.Exclude, id)
 			}
 		}
-		if p.t.request.Direct != "" {
-			p.t.request.Scope = []host.ID{""} // nobody else will do
+		if p.attempts.request.Direct != "" {
+			p.attempts.request.Scope = []host.ID{""} // no other host is allowed
 		}
 	}
 }
 
-// locateBatch is locate for all. What many ask in the same words is looked up
-// once.
-func (svc *Service) locateBatch(ctx context.Context, b *batch) error {
-	var last *part
-	for _, p := range b.parts {
+// resolveBatchConstraints is resolveConstraints for all members. Consecutive equal constraints are
+// resolved once.
+func (svc *Service) resolveBatchConstraints(ctx context.Context, b *batch) error {
+	var last *member
+	for _, p := range b.members {
 		if last != nil && last.req.InsIP == p.req.InsIP && last.req.Affinity == p.req.Affinity && p.req.Affinity != nil {
-			p.t.request.Affinity, p.t.request.Direct = last.t.request.Affinity, last.t.request.Direct
-		} else if err := svc.locate(ctx, p.plan, &p.t.request); err != nil {
+			p.attempts.request.Affinity, p.attempts.request.Direct = last.attempts.request.Affinity, last.attempts.request.Direct
+		} else if err := svc.resolveConstraints(ctx, p.plan, &p.attempts.request); err != nil {
 			return err
 		}
-		last, p.away = p, p.t.request.Affinity
+		last, p.baseAffinity = p, p.attempts.request.Affinity
 	}
 	return nil
 }
 
-// chooseBatch chooses and charges hosts for those parts, in one step. Of a batch
-// that is to be whole, one that finds no host is everybody's refusal.
-func (svc *Service) chooseBatch(ctx context.Context, b *batch, parts []*part) error {
+// chooseBatch chooses and reserves hosts for members in one step. In all-or-nothing mode, one
+// unplaced member fails them all.
+func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member) error {
 	if _, _, err := svc.Fleet.View(ctx); err != nil {
 		return err
 	}
-	open := slices.DeleteFunc(slices.Clone(parts), func(p *part) bool { return p.err != nil })
-	began := time.Now()
+	open := slices.DeleteFunc(slices.Clone(members), func(p *member) bool { return p.err != nil })
+	start := time.Now()
 	var decisions []scheduler.Decision
 	var errs []error
 	var at time.Time
 	svc.Fleet.WithView(func(v *scheduler.View, now time.Time) {
 		at = now
-		if slices.ContainsFunc(open, func(p *part) bool { return keepsApart(p.away) }) {
-			decisions, errs = svc.chooseApart(v, b, open, now)
+		if slices.ContainsFunc(open, func(p *member) bool { return hasSpread(p.baseAffinity) }) {
+			decisions, errs = svc.chooseSpread(v, b, open, now)
 			return
 		}
 		list := make([]scheduler.Request, len(open))
 		for i, p := range open {
-			list[i] = p.t.request
+			list[i] = p.attempts.request
 		}
-		decisions, errs = b.rules.Scheduler.ChooseAll(v, svc.Fleet.Ledger, list, b.all, now)
+		decisions, errs = b.rules.Scheduler.ChooseAll(v, svc.Fleet.Ledger, list, b.allOrNothing, now)
 	})
-	took := time.Since(began) / time.Duration(max(1, len(open)))
-	var refused error
+	took := time.Since(start) / time.Duration(max(1, len(open)))
+	var rejection error
 	for i, p := range open {
-		p.t.chosen++
-		p.c = placement.Choice{Request: p.t.request, Decision: decisions[i], Attempt: p.t.chosen, At: at, PreviousErr: p.t.last, Tenant: p.who}
+		p.attempts.chosen++
+		p.choice = placement.Choice{Request: p.attempts.request, Decision: decisions[i], Attempt: p.attempts.chosen, At: at, PreviousErr: p.attempts.last, Tenant: p.tenant}
 		svc.Placer.ObserveDecision(decisions[i], took)
 		if errs[i] == nil {
 			continue
 		}
 		if placement.IsNoFit(errs[i]) {
-			p.c.Rejection, p.missed = errs[i], &p.c
+			p.choice.Rejection, p.rejected = errs[i], &p.choice
 		}
-		p.err = p.t.explain(&unplaced{errs[i], decisions[i]})
-		if u := new(unplaced); refused == nil || errors.As(p.err, &u) && u.decision.Considered > 0 {
-			refused = p.err
+		p.err = p.attempts.explain(&unplaced{errs[i], decisions[i]})
+		if u := new(unplaced); rejection == nil || errors.As(p.err, &u) && u.decision.Considered > 0 {
+			rejection = p.err
 		}
 	}
-	if b.all {
-		return refused
+	if b.allOrNothing {
+		return rejection
 	}
 	return nil
 }
 
-func keepsApart(a *scheduler.Affinity) bool { return a != nil && len(a.Spread) > 0 }
+func hasSpread(a *scheduler.Affinity) bool { return a != nil && len(a.Spread) > 0 }
 
-// chooseApart chooses one after the other: those that keep apart count those of
-// the same batch too.
-func (svc *Service) chooseApart(v *scheduler.View, b *batch, parts []*part, now time.Time) (decisions []scheduler.Decision, errs []error) {
-	decisions, errs = make([]scheduler.Decision, len(parts)), make([]error, len(parts))
-	at := map[*part]host.ID{} // where those of the batch are
-	for _, p := range b.parts {
-		if p.err == nil && p.row.HostID != "" && !slices.Contains(parts, p) {
+// chooseSpread places members one at a time, so that spread constraints count the earlier ones.
+func (svc *Service) chooseSpread(v *scheduler.View, b *batch, members []*member, now time.Time) (decisions []scheduler.Decision, errs []error) {
+	decisions, errs = make([]scheduler.Decision, len(members)), make([]error, len(members))
+	at := map[*member]host.ID{} // hosts of the members placed so far
+	for _, p := range b.members {
+		if p.err == nil && p.row.HostID != "" && !slices.Contains(members, p) {
 			at[p] = p.row.HostID
 		}
 	}
-	for i, p := range parts {
-		r := &p.t.request
-		if keepsApart(p.away) {
-			r.Affinity, errs[i] = apartFrom(p, at)
+	for i, p := range members {
+		r := &p.attempts.request
+		if hasSpread(p.baseAffinity) {
+			r.Affinity, errs[i] = spreadWithin(p, at)
 		}
 		if errs[i] == nil {
 			decisions[i], errs[i] = b.rules.Scheduler.Choose(v, svc.Fleet.Ledger, *r, now)
@@ -218,12 +213,12 @@ func (svc *Service) chooseApart(v *scheduler.View, b *batch, parts []*part, now 
 			at[p] = decisions[i].Host
 			continue
 		}
-		if !b.all {
+		if !b.allOrNothing {
 			continue
 		}
-		for k := range parts {
+		for k := range members {
 			if k < i {
-				svc.Fleet.Ledger.Release(parts[k].row.ID)
+				svc.Fleet.Ledger.Release(members[k].row.ID)
 			}
 			errs[k] = errs[i]
 		}
@@ -232,10 +227,9 @@ func (svc *Service) chooseApart(v *scheduler.View, b *batch, parts []*part, now 
 	return decisions, errs
 }
 
-// apartFrom adds to the peers of p those of its batch that carry the labels it
-// keeps apart from.
-func apartFrom(p *part, at map[*part]host.ID) (*scheduler.Affinity, error) {
-	all := *p.away
+// spreadWithin adds the placed members that match p's spread labels to its peers.
+func spreadWithin(p *member, at map[*member]host.ID) (*scheduler.Affinity, error) {
+	all := *p.baseAffinity
 	all.Spread = slices.Clone(all.Spread)
 	for i := range all.Spread {
 		peers := maps.Clone(all.Spread[i].Peers)
@@ -243,7 +237,7 @@ func apartFrom(p *part, at map[*part]host.ID) (*scheduler.Affinity, error) {
 			peers = map[host.ID]int{}
 		}
 		for other, h := range at {
-			if carries(other.row.Metadata, p.req.Affinity.Spread[i].Labels) {
+			if hasLabels(other.row.Metadata, p.req.Affinity.Spread[i].Labels) {
 				peers[h]++
 			}
 		}
@@ -252,7 +246,7 @@ func apartFrom(p *part, at map[*part]host.ID) (*scheduler.Affinity, error) {
 	return all.Checked()
 }
 
-func carries(have, want map[string]string) bool {
+func hasLabels(have, want map[string]string) bool {
 	for k, v := range want {
 		if got, ok := have[k]; !ok || got != v {
 			return false
@@ -261,81 +255,81 @@ func carries(have, want map[string]string) bool {
 	return true
 }
 
-// runBatch has the hosts make what is stored, and notes in one commit what came
-// of it. Of a batch that is to be whole, one that fails ends all.
-func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration) ([]*part, error) {
+// runBatch calls the hosts and records the results in one commit. In all-or-nothing mode, one
+// failure terminates all members.
+func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration) ([]*member, error) {
 	ids := []sandbox.ID{}
-	for _, p := range b.parts {
+	for _, p := range b.members {
 		if p.err == nil {
 			ids = append(ids, p.row.ID)
 		}
 	}
 	if len(ids) == 0 {
-		return b.parts, b.parts[0].err
+		return b.members, b.members[0].err
 	}
-	defer svc.keepMaking(ctx, ids...)()
+	defer svc.startHeartbeat(ctx, ids...)()
 	if err := svc.Failpoint("master.batch.after_rows"); err != nil {
 		return nil, err
 	}
-	truths := make([]*hostpb.HostTruth, len(b.parts))
-	err := svc.makeBatch(ctx, b, truths)
+	usages := make([]*hostpb.HostTruth, len(b.members))
+	err := svc.createMembers(ctx, b, usages)
 	if err == nil {
 		if err := svc.Failpoint("master.batch.after_hosts"); err != nil {
 			return nil, err
 		}
 	}
-	return svc.settleBatch(ctx, b, truths, inTime(ctx, limit, err))
+	return svc.finishBatch(ctx, b, usages, wrapTimeout(ctx, limit, err))
 }
 
-// makeBatch calls the hosts, and places anew what they did not make.
-func (svc *Service) makeBatch(ctx context.Context, b *batch, truths []*hostpb.HostTruth) error {
-	todo := make([]int, 0, len(b.parts))
-	for i, p := range b.parts {
+// createMembers calls the hosts and reschedules the members that fail.
+func (svc *Service) createMembers(ctx context.Context, b *batch, usages []*hostpb.HostTruth) error {
+	todo := make([]int, 0, len(b.members))
+	for i, p := range b.members {
 		if p.err == nil {
 			todo = append(todo, i)
 		}
 	}
 	for round := 0; len(todo) > 0; round++ {
-		verdicts := make([]scheduler.Verdict, len(b.parts))
+		verdicts := make([]scheduler.Verdict, len(b.members))
 		var group errgroup.Group
 		group.SetLimit(placement.MaxBatchCalls)
 		for _, i := range todo {
 			group.Go(func() error {
-				p := b.parts[i]
-				made, v, err := svc.askHost(ctx, p.plan, p.host, p.t)
+				p := b.members[i]
+				created, v, err := svc.createOnHost(ctx, p.plan, p.host, p.attempts)
 				verdicts[i], p.err = v, err
 				if err == nil {
-					p.made, p.row.IP, truths[i] = true, made.GetSandbox().GetIp(), made.GetTruth()
-					p.row.Life.Driver = made.GetSandbox().GetDriver()
+					p.created, p.row.IP, usages[i] = true, created.GetSandbox().GetIp(), created.GetTruth()
+					p.row.Life.Driver = created.GetSandbox().GetDriver()
 				}
 				return nil
 			})
 		}
-		_ = group.Wait() // each failure is in its part
-		var again []int
-		pause := time.Duration(0)
+		_ = group.Wait() // each member holds its failure
+		var failed []int
+		delay := time.Duration(0)
 		for _, i := range todo {
-			switch p := b.parts[i]; {
-			case p.made:
+			switch p := b.members[i]; {
+			case p.created:
 			case verdicts[i].Again && ctx.Err() == nil && round < batchRounds:
-				again, pause = append(again, i), max(pause, verdicts[i].Wait)
-			case b.all:
+				failed, delay = append(failed, i), max(delay, verdicts[i].Wait)
+			case b.allOrNothing:
 				return p.err
 			}
 		}
-		if len(again) == 0 {
+		if len(failed) == 0 {
 			return nil
 		}
-		err := backoff.Sleep(ctx, pause)
+		err := backoff.Sleep(ctx, delay)
 		if err == nil {
-			todo, err = svc.placeAnew(ctx, b, again)
+			todo, err = svc.reschedule(ctx, b, failed)
 		}
-		if err != nil && b.all {
+		if err != nil && b.allOrNothing {
 			return err
 		}
-		if err != nil { // those that hosts have made stay
-			for _, i := range again {
-				b.parts[i].err = cmp.Or(b.parts[i].err, err)
+		if err != nil { // keep the members that were created
+			for _, i := range failed {
+				b.members[i].err = cmp.Or(b.members[i].err, err)
 			}
 			return nil
 		}
@@ -343,58 +337,56 @@ func (svc *Service) makeBatch(ctx context.Context, b *batch, truths []*hostpb.Ho
 	return nil
 }
 
-// placeAnew takes sandboxes back from the hosts that did not make them and gives
-// them to others, in one commit. Those for which there is none have failed.
-func (svc *Service) placeAnew(ctx context.Context, b *batch, again []int) (todo []int, err error) {
-	var parts []*part
-	for _, i := range again {
-		p := b.parts[i]
+// reschedule moves failed members to other hosts in one commit. Members for which there is none
+// have failed.
+func (svc *Service) reschedule(ctx context.Context, b *batch, failed []int) (todo []int, err error) {
+	var members []*member
+	for _, i := range failed {
+		p := b.members[i]
 		svc.Fleet.Ledger.Release(p.row.ID)
-		p.t.request.Exclude, p.err = append(p.t.request.Exclude, p.host.ID), nil
-		parts = append(parts, p)
+		p.attempts.request.Exclude, p.err = append(p.attempts.request.Exclude, p.host.ID), nil
+		members = append(members, p)
 	}
 	for {
-		if err := svc.chooseBatch(ctx, b, parts); err != nil {
+		if err := svc.chooseBatch(ctx, b, members); err != nil {
 			return nil, err
 		}
-		var shut map[host.ID]string
-		rows, fates := make([]sandbox.Sandbox, len(parts)), make([]error, len(parts))
-		from := make([]host.ID, len(parts))
-		for i, p := range parts {
+		var unschedulable map[host.ID]string
+		rows, results := make([]sandbox.Sandbox, len(members)), make([]error, len(members))
+		from := make([]host.ID, len(members))
+		for i, p := range members {
 			from[i] = p.row.HostID
 		}
 		err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
-			if shut, err = b.gates(ctx, tx, parts); err == nil && len(shut) > 0 {
-				err = errShut
-			}
-			for i, p := range parts {
+			unschedulable, err = b.recheckHosts(ctx, tx, members)
+			for i, p := range members {
 				if err != nil {
 					return err
 				}
-				if fates[i] = p.err; p.err != nil {
+				if results[i] = p.err; p.err != nil {
 					continue
 				}
-				if rows[i], err = bounceIn(ctx, tx, p.row); err == nil {
-					rows[i], err = chargedIn(ctx, tx, rows[i], p.c)
+				if rows[i], err = unassignTx(ctx, tx, p.row); err == nil {
+					rows[i], err = assignHost(ctx, tx, rows[i], p.choice)
 				}
-				if errors.Is(err, fault.VersionConflict) && !b.all {
-					fates[i], err = changed(err, p.row.ID), nil
+				if errors.Is(err, fault.VersionConflict) && !b.allOrNothing {
+					results[i], err = deletedError(err, p.row.ID), nil
 				}
 			}
 			return err
 		})
-		if errors.Is(err, errShut) {
-			svc.shutOut(parts, shut)
+		if errors.Is(err, errUnschedulable) {
+			svc.excludeHosts(members, unschedulable)
 			continue
 		}
 		if err != nil {
-			return nil, changed(err, parts[0].row.ID)
+			return nil, deletedError(err, members[0].row.ID)
 		}
-		for i, p := range parts {
-			if p.err = fates[i]; p.err == nil {
-				svc.Log.InfoContext(ctx, "sandbox placed anew", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(from[i])))
+		for i, p := range members {
+			if p.err = results[i]; p.err == nil {
+				svc.Log.InfoContext(ctx, "rescheduling a sandbox on another host", slog.String("sandbox_id", string(p.row.ID)), slog.String("host_id", string(from[i])))
 				p.row = rows[i]
-				todo = append(todo, again[i])
+				todo = append(todo, failed[i])
 			}
 		}
 		svc.Outbox.Notify(outbox.TopicSandboxDelete)
@@ -402,26 +394,26 @@ func (svc *Service) placeAnew(ctx context.Context, b *batch, again []int) (todo 
 	}
 }
 
-// settleBatch writes what came of a batch, in one commit and whether or not the
-// caller is still there. Nothing is left of those that failed.
-func (svc *Service) settleBatch(ctx context.Context, b *batch, truths []*hostpb.HostTruth, why error) ([]*part, error) {
+// finishBatch records the results in one commit, even if the caller has disconnected, and cleans up
+// the members that failed.
+func (svc *Service) finishBatch(ctx context.Context, b *batch, usages []*hostpb.HostTruth, cause error) ([]*member, error) {
 	fresh, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*hostconn.CallTimeout)
 	defer cancel()
-	if why == nil && errors.Is(ctx.Err(), context.Canceled) {
-		why = ctx.Err() // nobody would know of them
+	if cause == nil && errors.Is(ctx.Err(), context.Canceled) {
+		cause = ctx.Err() // the caller would never learn their IDs
 	}
-	rows, fates := make([]sandbox.Sandbox, len(b.parts)), make([]error, len(b.parts))
+	rows, results := make([]sandbox.Sandbox, len(b.members)), make([]error, len(b.members))
 	err := svc.DB.UpdateWithRetry(fresh, func(tx *store.Tx) error {
-		for i, p := range b.parts {
-			rows[i], fates[i] = p.row, p.err
-			if p.err != nil || why != nil {
+		for i, p := range b.members {
+			rows[i], results[i] = p.row, p.err
+			if p.err != nil || cause != nil {
 				continue
 			}
 			row, err := sandboxdb.MoveSandbox(fresh, tx, p.row, sandbox.OnStarted)
 			if errors.Is(err, fault.VersionConflict) {
-				fates[i] = changed(err, p.row.ID)
-				if b.all {
-					return fates[i]
+				results[i] = deletedError(err, p.row.ID)
+				if b.allOrNothing {
+					return results[i]
 				}
 				continue
 			}
@@ -435,32 +427,32 @@ func (svc *Service) settleBatch(ctx context.Context, b *batch, truths []*hostpb.
 				return err
 			}
 		}
-		for i, p := range b.parts {
-			if fate := errors.Join(fates[i], why); fate != nil && p.row.Version > 0 {
-				if err := svc.abandonIn(fresh, tx, p.plan, fate); err != nil {
+		for i, p := range b.members {
+			if result := errors.Join(results[i], cause); result != nil && p.row.Version > 0 {
+				if err := svc.abandonTx(fresh, tx, p.plan, result); err != nil {
 					return err
 				}
 			}
 		}
 		return nil
 	})
-	if err != nil && why == nil { // the sandboxes are there, and the rows cannot say so
-		return svc.settleBatch(ctx, b, truths, err)
+	if err != nil && cause == nil { // the sandboxes exist but cannot be recorded: remove them
+		return svc.finishBatch(ctx, b, usages, err)
 	}
 	if err != nil {
-		svc.Log.ErrorContext(ctx, "failed batch not undone; a sweep will try again", slog.String("error", err.Error()))
+		svc.Log.ErrorContext(ctx, "failed to clean up a failed batch; the sweep will retry", slog.String("error", err.Error()))
 	}
-	for i, p := range b.parts {
-		if p.row, p.err = rows[i], errors.Join(fates[i], why); p.err != nil {
+	for i, p := range b.members {
+		if p.row, p.err = rows[i], errors.Join(results[i], cause); p.err != nil {
 			svc.Fleet.Ledger.Release(p.row.ID)
 		} else {
-			svc.Fleet.Confirm(p.row.ID, p.host.ID, p.row.ChangedAt, truths[i])
+			svc.Fleet.Confirm(p.row.ID, p.host.ID, p.row.ChangedAt, usages[i])
 		}
 	}
 	svc.Outbox.Notify(outbox.TopicSandboxDelete)
 	svc.Outbox.Notify(outbox.TopicRoute)
-	if why != nil || !slices.ContainsFunc(b.parts, func(p *part) bool { return p.err == nil }) {
-		return b.parts, errors.Join(why, b.parts[0].err)
+	if cause != nil || !slices.ContainsFunc(b.members, func(p *member) bool { return p.err == nil }) {
+		return b.members, errors.Join(cause, b.members[0].err)
 	}
-	return b.parts, nil
+	return b.members, nil
 }

@@ -20,10 +20,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-// serveClone makes sandboxes that begin as another is at that moment. Its host
-// keeps that for them, and forgets it when they are there.
+// serveClone creates copies of a sandbox from a temporary snapshot.
 func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	var req cubeapi.CloneRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
@@ -33,70 +32,59 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 		err = spec.CheckRequestID(req.RequestID)
 	}
 	if err == nil && (req.Count < 0 || req.Count > cubeapi.MaxBatch) {
-		err = fault.New(fault.InvalidInput, "count %d: 1 to %d", req.Count, cubeapi.MaxBatch)
+		err = fault.New(fault.InvalidInput, "count %d: must be 1 to %d", req.Count, cubeapi.MaxBatch)
 	}
-	var parts []*part
+	var members []*member
 	if err == nil {
-		parts, err = svc.clone(r, req)
+		members, err = svc.clone(r, req)
 	}
-	svc.createEnded(began, err)
-	answer := showBatch(cubeapi.BatchAll, parts)
-	switch {
-	case err != nil && len(parts) > 0:
-		serve.WriteErrorWith(w, r, err, answer)
-	case err != nil:
-		refuseCreate(w, r, err)
-	default:
-		answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-		answer.Warnings = httpapi.UnknownFieldWarnings(unknown)
-		serve.WriteJSON(w, http.StatusOK, answer)
-	}
+	svc.observeCreate(start, err)
+	respondBatch(w, r, req.RequestID, batchResponse(cubeapi.BatchAll, members), unknown, err)
 }
 
-func (svc *Service) clone(r *http.Request, req cubeapi.CloneRequest) ([]*part, error) {
+func (svc *Service) clone(r *http.Request, req cubeapi.CloneRequest) ([]*member, error) {
 	ctx := r.Context()
 	s, err := svc.DB.Sandbox(ctx, sandbox.ID(req.SandboxID))
 	if err != nil {
 		return nil, err
 	}
-	made := cubeapi.SandboxBatchRequest{Count: max(1, req.Count), Mode: cubeapi.BatchAll}
-	made.Labels = maps.Clone(s.Metadata)
-	who, err := tenantOf(r, &made.SandboxCreateRequest)
+	batch := cubeapi.SandboxBatchRequest{Count: max(1, req.Count), Mode: cubeapi.BatchAll}
+	batch.Labels = maps.Clone(s.Metadata)
+	tenant, err := tenantOf(r, &batch.SandboxCreateRequest)
 	if err != nil {
 		return nil, err
 	}
 	taken := cubeapi.SnapshotRequest{SandboxID: req.SandboxID, Memory: req.Memory, Name: "clone"}
 	if req.RequestID != "" {
-		taken.RequestID, made.RequestID = "clone:"+req.RequestID, req.RequestID
+		taken.RequestID, batch.RequestID = "clone:"+req.RequestID, req.RequestID
 		if err := spec.CheckRequestID(taken.RequestID); err != nil {
 			return nil, err
 		}
 	}
-	// Should this process end meanwhile, the time of the snapshot ends by itself.
+	// The snapshot expires if this process stops before deleting it.
 	n, err := svc.Lifecycle.CreateSnapshot(ctx, taken, svc.Timings.CloneSnapshotTTL)
 	if err != nil {
 		return nil, err
 	}
 	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return audit.Record(ctx, tx, audit.ActionSandboxClone, req.SandboxID, "snapshot", string(n.ID), "count", strconv.Itoa(made.Count))
+		return audit.Record(ctx, tx, audit.ActionSandboxClone, req.SandboxID, "snapshot", string(n.ID), "count", strconv.Itoa(batch.Count))
 	}); err != nil {
 		return nil, err
 	}
-	made.SnapshotID = string(n.ID)
-	parts, err := svc.createBatch(ctx, who, &made)
-	if req.RequestID == "" || err != nil { // else the request may come again
-		svc.dropClone(ctx, n.ID)
+	batch.SnapshotID = string(n.ID)
+	members, err := svc.createBatch(ctx, tenant, &batch)
+	if req.RequestID == "" || err != nil { // otherwise a repeated request needs it
+		svc.deleteCloneSnapshot(ctx, n.ID)
 	}
-	return parts, err
+	return members, err
 }
 
-// dropClone forgets what clones were made of, whether or not the caller is
-// still there.
-func (svc *Service) dropClone(ctx context.Context, id sandbox.SnapshotID) {
+// deleteCloneSnapshot deletes the temporary snapshot, even if the caller has disconnected.
+func (svc *Service) deleteCloneSnapshot(ctx context.Context, id sandbox.SnapshotID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
-	late, err := svc.Lifecycle.DeleteSnapshot(ctx, id)
-	if err = errors.Join(late, err); err != nil {
-		svc.Log.WarnContext(ctx, "what clones were made of is deleted later", slog.String("snapshot_id", string(id)), slog.String("error", err.Error()))
+	hostErr, err := svc.Lifecycle.DeleteSnapshot(ctx, id)
+	if err = errors.Join(hostErr, err); err != nil {
+		svc.Log.WarnContext(ctx, "failed to delete the snapshot of a clone; will retry", slog.String("snapshot_id", string(id)), slog.String("error", err.Error()))
 	}
 }

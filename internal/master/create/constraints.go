@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -24,37 +23,28 @@ const (
 	maxSpreadLabels = 8
 )
 
-// tenant is for whom a sandbox is made, as far as creates wait for each other.
-type tenant struct{ name string }
-
-// tenantOf returns the caller that the header names, else the namespace of the
-// request. A caller of the header is noted in a label.
-func tenantOf(r *http.Request, req *cubeapi.SandboxCreateRequest) (tenant, error) {
+// tenantOf returns the tenant for admission: the caller header, else the request's namespace. The
+// header is also stored as a label.
+func tenantOf(r *http.Request, req *cubeapi.SandboxCreateRequest) (string, error) {
 	caller := r.Header.Get(cubeapi.HeaderCaller)
 	for what, name := range map[string]string{"header " + cubeapi.HeaderCaller: caller, "namespace": req.Namespace} {
 		if len(name) > maxCaller || !spec.IsName(name) {
-			return tenant{}, fault.New(fault.InvalidInput, "%s %.64q: at most %d bytes of text", what, name, maxCaller)
+			return "", fault.New(fault.InvalidInput, "%s %.64q: must be text of at most %d bytes", what, name, maxCaller)
 		}
 	}
 	if caller != "" {
-		req.Labels = maps.Clone(req.Labels)
-		if req.Labels == nil {
-			req.Labels = map[string]string{}
-		}
-		req.Labels[spec.LabelCaller] = caller
+		req.Labels = overlay(req.Labels, map[string]string{spec.LabelCaller: caller})
 	}
-	return tenant{cmp.Or(caller, req.Namespace, "default")}, nil
+	return cmp.Or(caller, req.Namespace, "default"), nil
 }
 
-// kindOf is the instance type that a create waits with, before its template is
-// read.
-func kindOf(r cubeapi.SandboxCreateRequest) string { return cmp.Or(r.InstanceType, "cubebox") }
+// queueType returns the instance type for admission, which happens before the template is read.
+func queueType(r cubeapi.SandboxCreateRequest) string { return cmp.Or(r.InstanceType, "cubebox") }
 
-// request is what the scheduler is asked for a merged plan, by the rules that
-// its create keeps.
-func (p *plan) request() (scheduler.Request, error) {
+// schedulerRequest builds the scheduler's request from a merged plan.
+func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	r := scheduler.Request{
-		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.bytes(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.kind(),
+		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.artifactID(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.instanceType(),
 		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver,
 	}
 	for _, s := range p.req.Scope {
@@ -62,10 +52,10 @@ func (p *plan) request() (scheduler.Request, error) {
 	}
 	debug := strings.EqualFold(p.annotations[cubeapi.AnnotationDebug], "true")
 	if (p.req.InsID != "" || p.req.InsIP != "") && !debug {
-		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip name a host, for debugging only: with annotation %s: true", cubeapi.AnnotationDebug)
+		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true", cubeapi.AnnotationDebug)
 	}
 	r.Direct = host.ID(p.req.InsID)
-	if p.from.ID != "" { // nobody else has its bytes
+	if p.from.ID != "" { // only this host has the snapshot
 		r.Direct = p.from.HostID
 	}
 	r.Force = debug && strings.EqualFold(p.annotations[cubeapi.AnnotationForce], "true")
@@ -74,10 +64,10 @@ func (p *plan) request() (scheduler.Request, error) {
 	return r, err
 }
 
-// affinity is that of the cluster, of the annotations and of the request's own
-// field: every term holds all three.
+// affinity combines the affinity of the cluster, the annotations and the request. Every term
+// satisfies all three.
 func (p *plan) affinity() (*scheduler.Affinity, error) {
-	base, err := p.rules.Affinity.Affinity(p.kind(), p.row.Resources, p.annotations)
+	base, err := p.rules.Affinity.Affinity(p.instanceType(), p.row.Resources, p.annotations)
 	own := p.req.Affinity
 	if err != nil || own == nil {
 		return base, err
@@ -98,22 +88,22 @@ func (p *plan) affinity() (*scheduler.Affinity, error) {
 		}
 		all.Terms = append(all.Terms, slices.Concat(must, t))
 	}
-	for _, wish := range own.Preferred {
-		t, err := p.term(wish.Term)
+	for _, pref := range own.Preferred {
+		t, err := p.term(pref.Term)
 		if err != nil {
 			return nil, err
 		}
-		all.Preferred = append(all.Preferred, scheduler.Preferred{Term: t, Weight: wish.Weight})
+		all.Preferred = append(all.Preferred, scheduler.Preferred{Term: t, Weight: pref.Weight})
 	}
 	if len(own.Spread) > maxSpreads {
-		return nil, fault.New(fault.InvalidInput, "affinity.spread has %d entries, at most %d", len(own.Spread), maxSpreads)
+		return nil, fault.New(fault.InvalidInput, "affinity.spread has %d entries; the limit is %d", len(own.Spread), maxSpreads)
 	}
 	for i, s := range own.Spread {
 		if len(s.Labels) == 0 || len(s.Labels) > maxSpreadLabels {
-			return nil, fault.New(fault.InvalidInput, "affinity.spread[%d].labels: 1 to %d labels say which sandboxes are kept apart", i, maxSpreadLabels)
+			return nil, fault.New(fault.InvalidInput, "affinity.spread[%d].labels: give 1 to %d labels that select the sandboxes to spread", i, maxSpreadLabels)
 		}
 		if !p.rules.Affinity.Knows(s.Key) {
-			return nil, scheduler.NotKnown(fmt.Sprintf("affinity.spread[%d].key %.80q may not be selected by", i, s.Key))
+			return nil, scheduler.NotKnown(fmt.Sprintf("affinity.spread[%d].key %.80q is not a selectable label", i, s.Key))
 		}
 		all.Spread = append(all.Spread, scheduler.Spread{Key: s.Key, MaxSkew: s.MaxSkew, Hard: s.Hard, Labels: s.Labels})
 	}
@@ -124,16 +114,16 @@ func (p *plan) term(list []cubeapi.Requirement) (scheduler.Term, error) {
 	var t scheduler.Term
 	for _, r := range list {
 		if !p.rules.Affinity.Knows(r.Key) {
-			return nil, scheduler.NotKnown(fmt.Sprintf("affinity: label %.80q may not be selected by", r.Key))
+			return nil, scheduler.NotKnown(fmt.Sprintf("affinity: %.80q is not a selectable label", r.Key))
 		}
 		t = append(t, scheduler.Requirement{Key: r.Key, Operator: scheduler.Operator(r.Operator), Values: r.Values})
 	}
 	return t, nil
 }
 
-// locate looks up what a request says of the fleet as it is now: the host that
-// has an address, and where those are that it keeps apart from.
-func (svc *Service) locate(ctx context.Context, p *plan, r *scheduler.Request) error {
+// resolveConstraints looks up the parts of a request that depend on the current fleet: the host
+// with a given address, and the peers of spread constraints.
+func (svc *Service) resolveConstraints(ctx context.Context, p *plan, r *scheduler.Request) error {
 	byIP, spreads := p.req.InsIP != "", r.Affinity != nil && len(r.Affinity.Spread) > 0
 	if !byIP && !spreads {
 		return nil
@@ -145,7 +135,7 @@ func (svc *Service) locate(ctx context.Context, p *plan, r *scheduler.Request) e
 	}
 	err := svc.DB.View(ctx, func(tx *store.Tx) error {
 		if byIP {
-			if err := hostAt(ctx, tx, p.req, r); err != nil {
+			if err := hostByIP(ctx, tx, p.req, r); err != nil {
 				return err
 			}
 		}
@@ -165,8 +155,8 @@ func (svc *Service) locate(ctx context.Context, p *plan, r *scheduler.Request) e
 	return err
 }
 
-// hostAt finds the host that a request names by its address.
-func hostAt(ctx context.Context, tx *store.Tx, req cubeapi.SandboxCreateRequest, r *scheduler.Request) error {
+// hostByIP finds the host that a request names by its address.
+func hostByIP(ctx context.Context, tx *store.Tx, req cubeapi.SandboxCreateRequest, r *scheduler.Request) error {
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -26,127 +25,124 @@ import (
 )
 
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	var req cubeapi.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var s sandbox.Sandbox
-	var made *hostpb.Sandbox
+	var created *hostpb.Sandbox
 	var f host.Facts
-	var who tenant
+	var tenant string
 	if err == nil {
-		who, err = tenantOf(r, &req)
+		tenant, err = tenantOf(r, &req)
 	}
 	if err == nil {
-		s, f, made, err = svc.create(r.Context(), who, req)
+		s, f, created, err = svc.create(r.Context(), tenant, req)
 	}
-	svc.createEnded(began, err)
+	svc.observeCreate(start, err)
 	if err != nil {
-		refuseCreate(w, r, err)
+		respondCreateError(w, r, err)
 		return
 	}
-	ext := map[string]string{"cube-e2e": fmt.Sprintf("%.1f", time.Since(began).Seconds()*1000)}
-	for step, us := range made.GetStepUs() {
+	ext := map[string]string{"cube-e2e": fmt.Sprintf("%.1f", time.Since(start).Seconds()*1000)}
+	for step, us := range created.GetStepUs() {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
-	shown := lifecycle.ViewWithTokens(s)
-	answer := cubeapi.SandboxAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &shown}
-	answer.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	serve.WriteJSON(w, http.StatusOK, answer)
+	view := lifecycle.ViewWithTokens(s)
+	resp := cubeapi.SandboxAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
+	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
-func (svc *Service) createEnded(began time.Time, err error) {
+func (svc *Service) observeCreate(start time.Time, err error) {
 	outcome := "success"
 	if err != nil {
 		outcome = fault.Of(err).Name
 	}
-	svc.duration.WithLabelValues(outcome).Observe(time.Since(began).Seconds())
+	svc.duration.WithLabelValues(outcome).Observe(time.Since(start).Seconds())
 }
 
-// refuseCreate tells why there is no sandbox; of one that found no host, also
-// what kept which hosts out.
-func refuseCreate(w http.ResponseWriter, r *http.Request, err error) {
+// respondCreateError sends a create's error. If no host was found, it includes which plugins
+// dropped how many hosts.
+func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
 	var u *unplaced
 	if errors.As(err, &u) {
-		serve.WriteErrorWith(w, r, err, u.show())
+		serve.WriteErrorWith(w, r, err, u.view())
 		return
 	}
 	serve.WriteError(w, r, err)
 }
 
-// create is the whole transaction: row, choice, host, row. Whatever fails
-// after a host was called is undone by an outbox message, whether or not the
-// caller is still there.
-func (svc *Service) create(whole context.Context, who tenant, req cubeapi.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
-	ctx, cancel := context.WithTimeout(whole, svc.CreateTimeout)
+// create admits a request, stores its row, chooses a host, calls it and marks the row as running.
+// An outbox message undoes any failure after the host was called, even if the caller has
+// disconnected.
+func (svc *Service) create(parent context.Context, tenant string, req cubeapi.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
+	ctx, cancel := context.WithTimeout(parent, svc.CreateTimeout)
 	defer cancel()
 	if err := checkCreate(&req); err != nil {
 		return sandbox.Sandbox{}, host.Facts{}, nil, err
 	}
-	leave, err := svc.Placer.Admit(ctx, who.name, kindOf(req))
+	leave, err := svc.Placer.Admit(ctx, tenant, queueType(req), 1)
 	if err != nil {
-		return sandbox.Sandbox{}, host.Facts{}, nil, inTime(ctx, svc.CreateTimeout, err)
+		return sandbox.Sandbox{}, host.Facts{}, nil, wrapTimeout(ctx, svc.CreateTimeout, err)
 	}
-	leave = sync.OnceFunc(leave)
 	defer leave()
 	p, err := svc.begin(ctx, req)
-	if err == nil && p.again {
-		leave() // it only waits: another makes it
-		// Who makes it may have a program with a time of its own. One that has ended is
-		// swept: this is but a bound.
+	if err == nil && p.repeated {
+		leave() // waiting for an earlier attempt needs no admission
+		// The earlier attempt may include a readiness probe. The sweep ends an abandoned attempt, so
+		// this is only an upper bound.
 		limit := svc.CreateTimeout + sandbox.MaxProbeTime
-		longer, done := context.WithTimeout(whole, limit)
+		longer, done := context.WithTimeout(parent, limit)
 		defer done()
-		for err == nil && p.again {
-			row, f, late := svc.follow(longer, p.row.ID)
-			if late == nil || !failedCreate(row) {
-				return row, f, nil, inTime(longer, limit, late)
+		for err == nil && p.repeated {
+			row, f, hostErr := svc.follow(longer, p.row.ID)
+			if hostErr == nil || !failedCreate(row) {
+				return row, f, nil, wrapTimeout(longer, limit, hostErr)
 			}
-			// The try that was followed failed: it is our turn.
-			if leave, err = svc.Placer.Admit(longer, who.name, kindOf(req)); err != nil {
+			// The earlier attempt failed, so this request starts over.
+			if leave, err = svc.Placer.Admit(longer, tenant, queueType(req), 1); err != nil {
 				break
 			}
-			leave = sync.OnceFunc(leave)
 			defer leave()
-			if p, err = svc.begin(longer, req); p.again {
+			if p, err = svc.begin(longer, req); p.repeated {
 				leave()
 			}
 		}
 		if err != nil {
-			return p.row, host.Facts{}, nil, inTime(longer, limit, err)
+			return p.row, host.Facts{}, nil, wrapTimeout(longer, limit, err)
 		}
 	}
-	limit := svc.CreateTimeout + p.probe.Limit() // its program has its own time
+	limit := svc.CreateTimeout + p.probe.Limit()
 	if err != nil {
-		return p.row, host.Facts{}, nil, inTime(ctx, limit, err)
+		return p.row, host.Facts{}, nil, wrapTimeout(ctx, limit, err)
 	}
-	ctx, cancel = context.WithTimeout(whole, limit)
+	ctx, cancel = context.WithTimeout(parent, limit)
 	defer cancel()
-	defer svc.keepMaking(ctx, p.row.ID)()
+	defer svc.startHeartbeat(ctx, p.row.ID)()
 	if err := svc.Failpoint("master.create.after_row"); err != nil {
 		return p.row, host.Facts{}, nil, err
 	}
-	p.who = who.name
-	f, made, err := svc.place(ctx, p)
+	p.tenant = tenant
+	f, created, err := svc.place(ctx, p)
 	if err == nil {
 		if err := svc.Failpoint("master.create.after_host"); err != nil {
 			return p.row, f, nil, err
 		}
-		p.row.IP, p.row.Life.Driver = made.GetSandbox().GetIp(), made.GetSandbox().GetDriver()
-		err = svc.started(ctx, &p.row)
+		p.row.IP, p.row.Life.Driver = created.GetSandbox().GetIp(), created.GetSandbox().GetDriver()
+		err = svc.markRunning(ctx, &p.row)
 	}
 	if err != nil {
 		svc.abandon(ctx, p, err)
-		return p.row, f, nil, inTime(ctx, limit, err)
+		return p.row, f, nil, wrapTimeout(ctx, limit, err)
 	}
-	svc.Fleet.Confirm(p.row.ID, f.ID, p.row.ChangedAt, made.GetTruth())
-	return p.row, f, made.GetSandbox(), nil
+	svc.Fleet.Confirm(p.row.ID, f.ID, p.row.ChangedAt, created.GetTruth())
+	return p.row, f, created.GetSandbox(), nil
 }
 
-// keepMaking shows that sandboxes are being made until the returned function is
-// called: a row that nobody touches is one whose master has ended. Most creates
-// are over before the first time.
-func (svc *Service) keepMaking(ctx context.Context, ids ...sandbox.ID) (stop func()) {
-	// A create whose time is up still has to write how it ended.
+// startHeartbeat touches the rows of creates in progress until stop is called, so that the sweep
+// can recognize abandoned ones. Most creates finish before the first heartbeat.
+func (svc *Service) startHeartbeat(ctx context.Context, ids ...sandbox.ID) (stop func()) {
+	// A create that timed out still has to record its failure.
 	return background.Every(context.WithoutCancel(ctx), svc.Timings.Heartbeat, func(ctx context.Context) {
 		bounded, cancel := context.WithTimeout(ctx, svc.Timings.LostAfter)
 		defer cancel()
@@ -159,21 +155,21 @@ func (svc *Service) keepMaking(ctx context.Context, ids ...sandbox.ID) (stop fun
 			return nil
 		})
 		if err != nil && ctx.Err() == nil {
-			svc.Log.WarnContext(ctx, "sandbox not touched", slog.String("sandbox_id", string(ids[0])), slog.String("error", err.Error()))
+			svc.Log.WarnContext(ctx, "failed to record the heartbeat of a create", slog.String("sandbox_id", string(ids[0])), slog.String("error", err.Error()))
 		}
 	})
 }
 
-// inTime words what went wrong because the time of a create was up.
-func inTime(ctx context.Context, limit time.Duration, err error) error {
+// wrapTimeout reports err as deadline_exceeded if the create's deadline has passed.
+func wrapTimeout(ctx context.Context, limit time.Duration, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fault.Wrap(fault.Deadline, err, "create within %s", limit)
+		return fault.Wrap(fault.Deadline, err, "the create did not finish within %s", limit)
 	}
 	return err
 }
 
-// started notes that a sandbox runs. Somebody who was faster has deleted it.
-func (svc *Service) started(ctx context.Context, s *sandbox.Sandbox) error {
+// markRunning records that a sandbox runs. It fails if the sandbox was deleted first.
+func (svc *Service) markRunning(ctx context.Context, s *sandbox.Sandbox) error {
 	var next sandbox.Sandbox
 	err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
 		if next, err = sandboxdb.MoveSandbox(ctx, tx, *s, sandbox.OnStarted); err != nil {
@@ -182,38 +178,37 @@ func (svc *Service) started(ctx context.Context, s *sandbox.Sandbox) error {
 		return svc.Routing.Enqueue(ctx, tx, s.ID)
 	})
 	if err != nil {
-		return changed(err, s.ID)
+		return deletedError(err, s.ID)
 	}
 	*s = next
 	svc.Outbox.Notify(outbox.TopicRoute)
 	return nil
 }
 
-func changed(err error, id sandbox.ID) error {
+func deletedError(err error, id sandbox.ID) error {
 	if errors.Is(err, fault.VersionConflict) {
-		return fault.New(fault.SandboxNotReady, "sandbox %s was deleted while it was made", id)
+		return fault.New(fault.SandboxNotReady, "sandbox %s was deleted while it was being created", id)
 	}
 	return err
 }
 
-// abandon ends a sandbox whose create failed. On a context of its own: the
-// caller may have gone, and nothing may be left of it. A host that was called
-// is told in every case, also when a delete was faster: that delete may have
-// reached the host before the create did.
-func (svc *Service) abandon(ctx context.Context, p *plan, why error) {
+// abandon terminates a sandbox whose create failed, even if the caller has disconnected. A host
+// that was called always gets a removal, because an earlier delete may have reached it before the
+// create did.
+func (svc *Service) abandon(ctx context.Context, p *plan, cause error) {
 	s := p.row
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
 	svc.Fleet.Ledger.Release(s.ID)
-	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.abandonIn(ctx, tx, p, why) })
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return svc.abandonTx(ctx, tx, p, cause) })
 	if err != nil {
-		svc.Log.ErrorContext(ctx, "failed create not undone; a sweep will try again", slog.String("sandbox_id", string(s.ID)), slog.String("error", err.Error()))
+		svc.Log.ErrorContext(ctx, "failed to clean up a failed create; the sweep will retry", slog.String("sandbox_id", string(s.ID)), slog.String("error", err.Error()))
 		return
 	}
 	svc.Outbox.Notify(outbox.TopicSandboxDelete)
 }
 
-func (svc *Service) abandonIn(ctx context.Context, tx *store.Tx, p *plan, why error) error {
+func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause error) error {
 	s := p.row
 	before, err := sandboxdb.GetSandbox(ctx, tx, s.ID)
 	if err != nil {
@@ -225,11 +220,11 @@ func (svc *Service) abandonIn(ctx context.Context, tx *store.Tx, p *plan, why er
 		}
 		return lifecycle.EnqueueRemoval(ctx, tx, lifecycle.Removal{SandboxID: s.ID, HostID: s.HostID, Reason: lifecycle.ReasonRequest}, 0)
 	}
-	if p.missed != nil {
-		if err := placement.RecordChoice(ctx, tx, *p.missed); err != nil {
+	if p.rejected != nil {
+		if err := placement.RecordChoice(ctx, tx, *p.rejected); err != nil {
 			return err
 		}
 	}
-	_, err = svc.Lifecycle.TerminateTx(ctx, tx, s.ID, lifecycle.ReasonFailedPrefix+why.Error(), 0)
+	_, err = svc.Lifecycle.TerminateTx(ctx, tx, s.ID, lifecycle.ReasonFailedPrefix+cause.Error(), 0)
 	return err
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-// dryID is what stands in the place of a sandbox's id when there is none.
-const dryID = "(dry run)"
+// dryRunID stands in for the sandbox ID in a dry run.
+const dryRunID = "(dry run)"
 
-// planned lays a request over its template and makes nothing of it.
-func (svc *Service) planned(ctx context.Context, req cubeapi.SandboxCreateRequest) (*plan, error) {
+// dryPlan merges a request with its template without storing anything.
+func (svc *Service) dryPlan(ctx context.Context, req cubeapi.SandboxCreateRequest) (*plan, error) {
 	p := &plan{req: req, rules: svc.Placer.Rules.Load()}
 	if err := checkCreate(&p.req); err != nil {
 		return nil, err
@@ -39,73 +39,66 @@ func (svc *Service) planned(ctx context.Context, req cubeapi.SandboxCreateReques
 		if err := p.merge(); err != nil {
 			return err
 		}
-		p.row.Life.AccessToken, p.row.Life.TrafficToken = "", "" // of no sandbox
-		p.asks, err = p.request()                                // what a create would refuse
+		p.row.Life.AccessToken, p.row.Life.TrafficToken = "", ""
+		p.request, err = p.schedulerRequest() // rejects what a create would reject
 		return err
 	})
 }
 
-// dry is a decision that nobody acts on.
-type dry struct {
-	request  scheduler.Request
-	decision scheduler.Decision
-	refused  error
-	host     host.Facts // that was chosen
-	view     *scheduler.View
-	out      []host.ID // kept away by their breakers
-	at       time.Time
-	took     time.Duration
-	tenant   string
+// dryRun is a scheduling decision that is not acted on.
+type dryRun struct {
+	request      scheduler.Request
+	decision     scheduler.Decision
+	rejection    error
+	host         host.Facts // the chosen one
+	view         *scheduler.View
+	breakersOpen []host.ID // excluded by their circuit breakers
+	at           time.Time
+	took         time.Duration
+	tenant       string
 }
 
-// tryOutOf is tryOut for whoever calls.
-func (svc *Service) tryOutOf(r *http.Request, req cubeapi.SandboxCreateRequest, seed uint64) (dry, error) {
-	who, err := tenantOf(r, &req)
-	if err != nil {
-		return dry{}, err
+// dryRun decides as a create would now, without reserving, storing or calling anything.
+func (svc *Service) dryRun(r *http.Request, req cubeapi.SandboxCreateRequest, seed uint64) (d dryRun, err error) {
+	if d.tenant, err = tenantOf(r, &req); err != nil {
+		return d, err
 	}
-	d, err := svc.tryOut(r.Context(), req, seed)
-	d.tenant = who.name
-	return d, err
-}
-
-// tryOut decides as a create would now. Nothing is charged, stored or called.
-func (svc *Service) tryOut(ctx context.Context, req cubeapi.SandboxCreateRequest, seed uint64) (d dry, err error) {
-	p, err := svc.planned(ctx, req)
+	ctx := r.Context()
+	p, err := svc.dryPlan(ctx, req)
 	if err != nil {
 		return d, err
 	}
 	if !p.template.State.Usable() {
 		return d, fault.New(fault.TemplateNotReady, "template %s", p.template.ID)
 	}
-	d.request = p.asks
-	if err := svc.locate(ctx, p, &d.request); err != nil {
+	d.request = p.request
+	if err := svc.resolveConstraints(ctx, p, &d.request); err != nil {
 		return d, err
 	}
-	d.request.Sandbox, d.request.Seed, d.request.Explain = dryID, seed, true
+	d.request.Sandbox, d.request.Seed, d.request.Explain = dryRunID, seed, true
 	if err := svc.Placer.Score(ctx, p.rules, &d.request); err != nil {
 		return d, err
 	}
 	err = svc.Fleet.Decide(ctx, func() (scheduler.Decision, error) {
 		svc.Fleet.WithView(func(v *scheduler.View, now time.Time) {
-			began := time.Now()
+			start := time.Now()
 			d.view, d.at = v, now
-			d.decision, d.refused = p.rules.Scheduler.Decide(v, svc.Fleet.Ledger, d.request, now)
-			d.took = time.Since(began)
+			d.decision, d.rejection = p.rules.Scheduler.Decide(v, svc.Fleet.Ledger, d.request, now)
+			d.took = time.Since(start)
 		})
-		return d.decision, d.refused
+		return d.decision, d.rejection
 	})
 	if err != nil && !placement.IsNoFit(err) {
 		return d, err
 	}
 	d.host, _ = d.view.Host(d.decision.Host)
-	d.out = p.rules.Breakers.Out(d.view, d.at)
+	d.breakersOpen = p.rules.Breakers.Out(d.view, d.at)
 	return d, nil
 }
 
-// serveSchedule says where a create would go, and why nowhere else.
+// serveSchedule reports where a create would be placed, and why other hosts were dropped.
 func (svc *Service) serveSchedule(w http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	var req cubeapi.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var limit int
@@ -116,19 +109,19 @@ func (svc *Service) serveSchedule(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		seed, err = seedOf(r)
 	}
-	var d dry
+	var d dryRun
 	if err == nil {
-		d, err = svc.tryOutOf(r, req, seed)
+		d, err = svc.dryRun(r, req, seed)
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	answer := d.show(limit, r.URL.Query()["host"])
-	answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	answer.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	answer.Cost = cubeapi.Cost{Select: d.took.Microseconds(), All: time.Since(began).Microseconds()}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp := d.response(limit, r.URL.Query()["host"])
+	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	resp.Cost = cubeapi.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
+	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
 func seedOf(r *http.Request) (uint64, error) {
@@ -138,34 +131,33 @@ func seedOf(r *http.Request) (uint64, error) {
 	}
 	seed, err := strconv.ParseUint(given, 10, 64)
 	if err != nil {
-		return 0, fault.New(fault.InvalidInput, "seed %.30q: must be a number of 0 to %d", given, uint64(1<<64-1))
+		return 0, fault.New(fault.InvalidInput, "seed %.30q: must be a number from 0 to %d", given, uint64(1<<64-1))
 	}
 	return seed, nil
 }
 
-// show shows of the hosts that fit and of those that do not the first limit, or
-// those that are named.
-func (d *dry) show(limit int, only []string) cubeapi.ScheduleAnswer {
+// response lists the named hosts, or else up to limit fitting and up to limit dropped ones.
+func (d *dryRun) response(limit int, only []string) cubeapi.ScheduleAnswer {
 	a := cubeapi.ScheduleAnswer{
-		Fits: d.refused == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.refused), Parts: parts(d.decision.Parts), RunnerUpParts: parts(d.decision.RunnerUpParts),
+		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: scoreParts(d.decision.Parts), RunnerUpParts: scoreParts(d.decision.RunnerUpParts),
 		Hosts: []cubeapi.ScoredHost{}, Out: []cubeapi.DroppedHost{},
 	}
 	a.Decision.At, a.Decision.Request = httpapi.Timestamp(d.at), placement.RequestView(&d.request, d.tenant)
-	shown := func(n int, id host.ID) bool {
+	listed := func(n int, id host.ID) bool {
 		return len(only) == 0 && n < limit || len(only) > 0 && slices.Contains(only, string(id))
 	}
-	// The same decision is always shown alike.
+	// Sort, so that equal decisions give equal responses.
 	slices.SortStableFunc(d.decision.Scores, func(x, y scheduler.Scored) int {
 		return cmp.Or(cmp.Compare(y.Score, x.Score), cmp.Compare(x.Host, y.Host))
 	})
 	slices.SortStableFunc(d.decision.Dropped, func(x, y scheduler.Drop) int { return cmp.Compare(x.Host, y.Host) })
 	for _, s := range d.decision.Scores {
-		if shown(len(a.Hosts), s.Host) {
+		if listed(len(a.Hosts), s.Host) {
 			a.Hosts = append(a.Hosts, cubeapi.ScoredHost{HostID: string(s.Host), Score: s.Score})
 		}
 	}
 	for _, o := range d.decision.Dropped {
-		if shown(len(a.Out), o.Host) {
+		if listed(len(a.Out), o.Host) {
 			a.Out = append(a.Out, cubeapi.DroppedHost{HostID: string(o.Host), Plugin: o.Plugin, Reason: o.Reason})
 		}
 	}
@@ -174,13 +166,13 @@ func (d *dry) show(limit int, only []string) cubeapi.ScheduleAnswer {
 			a.Out = append(a.Out, cubeapi.DroppedHost{HostID: id, Plugin: "-", Reason: "no such host is registered"})
 		}
 	}
-	for _, id := range d.out {
+	for _, id := range d.breakersOpen {
 		a.BreakersOpen = append(a.BreakersOpen, string(id))
 	}
 	return a
 }
 
-func parts(list []scheduler.Part) []cubeapi.ScorePart {
+func scoreParts(list []scheduler.Part) []cubeapi.ScorePart {
 	var out []cubeapi.ScorePart
 	for _, p := range list {
 		out = append(out, cubeapi.ScorePart{Plugin: p.Plugin, Score: p.Score, Weight: p.Weight})
@@ -188,24 +180,24 @@ func parts(list []scheduler.Part) []cubeapi.ScorePart {
 	return out
 }
 
-// serveFakeCreate is serveSchedule for tools that know no other.
+// serveFakeCreate is the dry run in CubeSandbox's format.
 func (svc *Service) serveFakeCreate(w http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	var req cubeapi.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var d dry
+	var d dryRun
 	if err == nil {
-		d, err = svc.tryOutOf(r, req, rand.Uint64())
+		d, err = svc.dryRun(r, req, rand.Uint64())
 	}
 	if err == nil {
-		err = d.refused
+		err = d.rejection
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	answer := cubeapi.FakeCreateAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), HostID: string(d.host.ID), HostIP: d.host.IP}
-	answer.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	answer.Cost = cubeapi.Cost{Select: d.took.Microseconds(), All: time.Since(began).Microseconds()}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp := cubeapi.FakeCreateAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), HostID: string(d.host.ID), HostIP: d.host.IP}
+	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	resp.Cost = cubeapi.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
+	serve.WriteJSON(w, http.StatusOK, resp)
 }

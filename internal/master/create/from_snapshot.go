@@ -15,8 +15,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-// readSnapshot resolves what a sandbox begins with. Its template is still there:
-// it is not deleted while a snapshot needs it.
+// readSnapshot resolves the source snapshot and its template, which cannot be deleted while the
+// snapshot exists.
 func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	if p.from, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(p.req.SnapshotID)); err != nil {
 		return err
@@ -27,9 +27,8 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 	return p.inherit()
 }
 
-// inherit takes from the sandbox of the snapshot what the request does not say:
-// the program and its size, what it reaches, and how it lives. Labels are each
-// sandbox's own.
+// inherit fills the request's unset fields from the snapshot's sandbox: program, size, network and
+// timeout. Labels are not inherited.
 func (p *plan) inherit() error {
 	var was spec.StoredSnapshot
 	if err := json.Unmarshal(p.from.Request, &was); err != nil {
@@ -44,22 +43,22 @@ func (p *plan) inherit() error {
 	}
 	if r.Network == nil {
 		r.Network, p.policyFrom = was.Network, was.Current
-	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // what is not public does not become so by itself
-		reach := *r.Network
-		reach.AllowPublicTraffic, r.Network = was.Network.AllowPublicTraffic, &reach
+	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // a private sandbox's copies stay private by default
+		policy := *r.Network
+		policy.AllowPublicTraffic, r.Network = was.Network.AllowPublicTraffic, &policy
 	}
 	if r.Timeout == nil {
 		r.Timeout = was.Timeout
 	}
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
-	r.Envs, r.Annotations = laidOver(was.Envs, r.Envs), laidOver(was.Annotations, r.Annotations)
+	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, cubeapi.AnnotationTemplate)
 	return nil
 }
 
-// laidOver is a with what b says.
-func laidOver(a, b map[string]string) map[string]string {
+// overlay returns a with the entries of b added or replaced.
+func overlay(a, b map[string]string) map[string]string {
 	if len(a) == 0 {
 		return b
 	}

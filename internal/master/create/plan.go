@@ -4,37 +4,28 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// creator holds the submissions of creates.
-const creator = "sandbox_create"
-
-// plan is a request with its template merged in: what will be placed.
+// plan is a create request merged with its template.
 type plan struct {
 	req      cubeapi.SandboxCreateRequest
 	template template.Definition
@@ -44,19 +35,19 @@ type plan struct {
 	envs     map[string]string
 	ports    []int32
 	row      sandbox.Sandbox
-	again    bool // the row is that of an earlier request with the same id
+	repeated bool // the row belongs to an earlier request with the same ID
 
 	rules       *placement.Rules
-	asks        scheduler.Request // of the scheduler, but for the fleet as it is
+	request     scheduler.Request // before resolveConstraints
 	annotations map[string]string // merged
-	missed      *placement.Choice // that found no host
-	who         string            // the tenant
+	rejected    *placement.Choice // the decision that found no host
+	tenant      string
 
-	from sandbox.Snapshot // that it begins with; zero: its template alone
-	// The snapshot's network, where the request does not give its own. It replaces the template's, as an update does.
+	from sandbox.Snapshot // zero unless created from a snapshot
+	// The snapshot's network, if the request gives none. Like an update, it replaces the template's.
 	policyFrom, portsFrom *spec.StoredNetwork
 
-	driver           string // empty: the default of its host
+	driver           string // empty for the host's default
 	workingDir, user string
 	probe            *sandbox.Probe // nil: the template has none
 
@@ -67,12 +58,12 @@ type plan struct {
 
 	openGuest bool // no guest token unless the request asks for one
 
-	privileges *hostpb.Privileges // nil: the usual
+	privileges *hostpb.Privileges // nil for the defaults
 	mounts     []*hostpb.HostMount
 }
 
-// order is what a host is asked for.
-func (p *plan) order() *hostpb.CreateSandboxRequest {
+// hostRequest returns the call that creates the sandbox on a host.
+func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	r := p.row.Resources
 	return &hostpb.CreateSandboxRequest{
 		SandboxId: string(p.row.ID), TemplateId: string(p.template.ID), ArtifactId: string(p.artifact.ID), WritableBytes: p.writable, Envs: p.envs, Command: p.command, Metadata: p.row.Metadata,
@@ -83,89 +74,12 @@ func (p *plan) order() *hostpb.CreateSandboxRequest {
 	}
 }
 
-// begin stores the sandbox of a request, or finds the one that the same request
-// asked for before. The same id with other content is fault.SubmissionReused.
-func (svc *Service) begin(ctx context.Context, req cubeapi.SandboxCreateRequest) (*plan, error) {
-	if err := checkCreate(&req); err != nil {
-		return &plan{rules: svc.Placer.Rules.Load()}, err
-	}
-	p := &plan{req: req, rules: svc.Placer.Rules.Load(), openGuest: svc.GuestsOpen}
-	if req.RequestID == "" {
-		return p, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return p.store(ctx, tx) })
-	}
-	body, err := json.Marshal(req)
-	if err != nil {
-		return p, err
-	}
-	sum := sha256.Sum256(body)
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return p.storeOnce(ctx, tx, store.Submission{Holder: creator, ID: req.RequestID, Fingerprint: sum[:]})
-	})
-	return p, err
-}
-
-// storeOnce stores the sandbox unless an earlier try of the same request did. A
-// try that failed left nothing, and counts for nothing.
-func (p *plan) storeOnce(ctx context.Context, tx *store.Tx, sub store.Submission) error {
-	for {
-		p.again = true
-		answer, err := tx.Once(ctx, sub, func() ([]byte, error) {
-			p.again = false
-			err := p.store(ctx, tx)
-			return []byte(p.row.ID), err
-		})
-		if err != nil || !p.again {
-			return err
-		}
-		p.row, err = sandboxdb.GetSandbox(ctx, tx, sandbox.ID(answer))
-		if err != nil || !failedCreate(p.row) {
-			return err
-		}
-		if err := tx.Forget(ctx, sub.Holder, sub.ID, answer); err != nil {
-			return err
-		}
-	}
-}
-
-const reasonLost = "its create was lost"
-
-func failedCreate(s sandbox.Sandbox) bool {
-	ended := s.State == sandbox.Terminating || s.State == sandbox.Terminated
-	return ended && (s.Reason == reasonLost || strings.HasPrefix(s.Reason, lifecycle.ReasonFailedPrefix))
-}
-
-// store resolves the template and stores the sandbox, in one transaction that
-// keeps the template from being deleted.
-func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
-	if err := p.read(ctx, tx); err != nil {
-		return err
-	}
-	if err := templatedb.Pin(ctx, tx, p.template); err != nil {
-		return err
-	}
-	if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.bytes()); err != nil {
-		return err
-	}
-	if err := p.merge(); err != nil {
-		return err
-	}
-	if p.asks, err = p.request(); err != nil {
-		return err
-	}
-	p.row.ExpiresAt = spec.ExpiresAt(tx.Now, p.row.Life.Timeout)
-	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
-		return err
-	}
-	return audit.RecordCreate(ctx, tx, p.row)
-}
-
-// bytes is the artifact that the sandbox is over: that of its snapshot, which
-// its template may have left behind.
-func (p *plan) bytes() template.ArtifactID {
+// artifactID returns the sandbox's artifact. A snapshot's may be older than its template's.
+func (p *plan) artifactID() template.ArtifactID {
 	return cmp.Or(p.from.ArtifactID, p.template.ArtifactID)
 }
 
-// read resolves the template, and the snapshot.
+// read resolves the template and the snapshot, if any.
 func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if p.req.SnapshotID != "" {
 		return p.readSnapshot(ctx, tx)
@@ -182,51 +96,9 @@ func (p *plan) templateName() string {
 	return cmp.Or(p.req.TemplateID, p.req.Annotations[cubeapi.AnnotationTemplate])
 }
 
-// kind is the instance type of the host.
-func (p *plan) kind() string { return cmp.Or(p.req.InstanceType, p.template.InstanceType) }
+func (p *plan) instanceType() string { return cmp.Or(p.req.InstanceType, p.template.InstanceType) }
 
-// labels are those of the request and of the template, which count.
-func labels(r, t map[string]string) map[string]string {
-	if len(t) == 0 {
-		return r
-	}
-	all := maps.Clone(t)
-	for k, v := range r {
-		if _, ok := all[k]; !ok {
-			all[k] = v
-		}
-	}
-	return all
-}
-
-// follow waits for a sandbox that an earlier try of the same request makes, and
-// returns it once it runs.
-func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, host.Facts, error) {
-	for pause := masterdb.MinPollInterval; ; pause = min(2*pause, masterdb.MaxPollInterval) {
-		s, err := svc.DB.Sandbox(ctx, id)
-		if err != nil {
-			return s, host.Facts{}, err
-		}
-		switch s.State {
-		case sandbox.Allocating, sandbox.Starting:
-		case sandbox.Terminating, sandbox.Terminated:
-			return s, host.Facts{}, fault.New(fault.SandboxNotFound, "sandbox %s of this request ended: %s", id, s.Reason)
-		default:
-			f, err := svc.DB.Host(ctx, s.HostID)
-			if errors.Is(err, fault.HostUnknown) {
-				err = nil
-			}
-			return s, f, err
-		}
-		select {
-		case <-ctx.Done():
-			return s, host.Facts{}, ctx.Err()
-		case <-time.After(pause):
-		}
-	}
-}
-
-// checkCreate refuses what no template can make right.
+// checkCreate validates the parts of a request that do not depend on its template.
 func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 	if err := spec.CheckRequestID(r.RequestID); err != nil {
 		return err
@@ -244,13 +116,13 @@ func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 	}
 	switch {
 	case len(r.InstanceType) > spec.MaxTypeLength:
-		return fault.New(fault.InvalidInput, "instance_type has at most %d characters", spec.MaxTypeLength)
+		return fault.New(fault.InvalidInput, "instance_type must have at most %d characters", spec.MaxTypeLength)
 	case len(r.Containers) > 1:
-		return fault.New(fault.InvalidInput, "%d containers: a sandbox has one", len(r.Containers))
+		return fault.New(fault.InvalidInput, "%d containers: a sandbox has exactly one", len(r.Containers))
 	case r.SnapshotID != "" && (r.TemplateID != "" || r.Annotations[cubeapi.AnnotationTemplate] != ""):
-		return fault.New(fault.InvalidInput, "snapshot_id and template_id: a sandbox begins with the one or with the other")
+		return fault.New(fault.InvalidInput, "snapshot_id and template_id cannot both be set")
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
-		return fault.New(fault.InvalidInput, "snapshot_id and ins_id or ins_ip: the snapshot's own host is taken")
+		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
 	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver)); err != nil {
 		return err
@@ -271,13 +143,11 @@ func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 	return spec.CheckProgram(command, args, all)
 }
 
-// program is what a sandbox starts with, as an image says it: the entrypoint
-// and its arguments.
+// program is an entrypoint with its arguments.
 type program struct{ entrypoint, args []string }
 
-// with lays a command and arguments over a program, as containers do: a command
-// takes the place of the entrypoint and drops its arguments, arguments alone
-// take the place of the arguments.
+// with overrides a program as container engines do: a command replaces the entrypoint and drops its
+// arguments, and args replace the arguments.
 func (p program) with(command, args []string) program {
 	if len(command) > 0 {
 		p = program{entrypoint: command}
@@ -288,9 +158,8 @@ func (p program) with(command, args []string) program {
 	return p
 }
 
-// merge lays the request over its template: the program and the environment of
-// the image, of the template, of the request, the later one counting; resources as the
-// template says, else as the request does.
+// merge combines the image, the template and the request. For the program and the environment the
+// request wins; for resources and labels the template wins.
 func (p *plan) merge() error {
 	t, err := spec.DecodeTemplate(p.template.Request)
 	if err != nil {
@@ -299,7 +168,7 @@ func (p *plan) merge() error {
 	if p.writable, err = sandbox.Bytes(t.WritableLayerSize, "Gi"); err != nil {
 		return err
 	}
-	// It may run again with the transaction, so it begins from nothing.
+	// Start from scratch, because the transaction may be retried.
 	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, p.artifact.WorkingDir, p.artifact.User
 	p.driver = cmp.Or(p.req.Driver, t.Driver)
 	run := program{p.artifact.Entrypoint, p.artifact.Cmd}
@@ -319,7 +188,7 @@ func (p *plan) merge() error {
 		add(o.Envs)
 		p.probe = spec.Probe(o.Probe)
 	}
-	var asked *cubeapi.Quantity
+	var requested *cubeapi.Quantity
 	security := spec.Security(t.Overrides, p.req.Containers)
 	user, err := spec.User(security)
 	if err != nil {
@@ -331,7 +200,7 @@ func (p *plan) merge() error {
 	}
 	p.mounts = spec.Mounts(t.Overrides, p.req.Containers)
 	for _, c := range p.req.Containers {
-		asked, run, p.workingDir = c.Resources, run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, p.workingDir)
+		requested, run, p.workingDir = c.Resources, run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, p.workingDir)
 		add(c.Envs)
 	}
 	if p.command = run.args; len(run.entrypoint) > 0 {
@@ -346,7 +215,7 @@ func (p *plan) merge() error {
 		return err
 	}
 	p.egress, p.resolver, p.openFiles = spec.Egress(t.Network, p.req.Network), spec.Resolver(t.Overrides, p.req.Containers), spec.OpenFiles(t.Overrides, p.req.Containers)
-	res, err := spec.Resources(t.Overrides, asked, p.writable)
+	res, err := spec.Resources(t.Overrides, requested, p.writable)
 	if err != nil {
 		return err
 	}
@@ -357,12 +226,12 @@ func (p *plan) merge() error {
 	if err != nil {
 		return err
 	}
-	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), TemplateID: p.template.ID, Resources: res, Metadata: labels(p.req.Labels, t.Labels), Request: stored}
-	return p.live(t)
+	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), TemplateID: p.template.ID, Resources: res, Metadata: overlay(p.req.Labels, t.Labels), Request: stored}
+	return p.setLifecycle(t)
 }
 
-// live fills in how the sandbox is to live.
-func (p *plan) live(t spec.StoredTemplate) (err error) {
+// setLifecycle fills in the row's timeout, network policy and tokens.
+func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
 	if err := spec.CheckPausable(p.req.OnTimeout, p.driver); err != nil {
 		return err
 	}
@@ -371,9 +240,9 @@ func (p *plan) live(t spec.StoredTemplate) (err error) {
 	if p.req.Timeout != nil {
 		l.Timeout = spec.Timeout(*p.req.Timeout)
 	}
-	reach := together(t.Network, p.req.Network)
+	policy := mergeNetwork(t.Network, p.req.Network)
 	if p.policyFrom != nil {
-		reach = p.policyFrom.Config
+		policy = p.policyFrom.Config
 		if p.egress, err = p.policyFrom.DecodeEgress(); err != nil {
 			return err
 		}
@@ -381,31 +250,30 @@ func (p *plan) live(t spec.StoredTemplate) (err error) {
 	if p.portsFrom != nil {
 		p.ports = p.portsFrom.Ports
 	}
-	closed := reach != nil && reach.AllowPublicTraffic != nil && !*reach.AllowPublicTraffic
+	closed := policy != nil && policy.AllowPublicTraffic != nil && !*policy.AllowPublicTraffic
 	secure := !p.openGuest
 	if p.req.Secure != nil {
 		secure = *p.req.Secure
 	}
-	if secure || closed { // the guest's port needs no traffic token
-		l.AccessToken = token()
+	if secure || closed { // the guest's port is exempt from the traffic token, so it needs its own
+		l.AccessToken = newToken()
 	}
 	if closed {
-		l.TrafficToken = token()
+		l.TrafficToken = newToken()
 	}
-	l.Network, err = spec.EncodeNetwork(reach, p.egress, p.ports)
+	l.Network, err = spec.EncodeNetwork(policy, p.egress, p.ports)
 	return err
 }
 
-// token is a secret of 256 bits.
-func token() string {
+// newToken returns a 256-bit secret.
+func newToken() string {
 	var b [32]byte
-	_, _ = rand.Read(b[:]) // it never fails
+	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
-// together is a request's policy laid over its template's; nil: neither says
-// anything.
-func together(t, r *cubeapi.NetworkConfig) *cubeapi.NetworkConfig {
+// mergeNetwork overlays a request's policy on its template's. It returns nil if neither has one.
+func mergeNetwork(t, r *cubeapi.NetworkConfig) *cubeapi.NetworkConfig {
 	if t == nil || r == nil {
 		return cmp.Or(r, t)
 	}

@@ -15,42 +15,37 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
-// servePreview says what a create would do. Nothing is made, and no host is
-// asked.
+// servePreview reports what a create would do, without creating anything or calling a host.
 func (svc *Service) servePreview(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var answer cubeapi.PreviewAnswer
+	var resp cubeapi.PreviewAnswer
 	if err == nil {
-		answer, err = svc.preview(r.Context(), req)
+		resp, err = svc.preview(r.Context(), req)
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	answer.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func (svc *Service) preview(ctx context.Context, req cubeapi.SandboxCreateRequest) (a cubeapi.PreviewAnswer, err error) {
-	p, err := svc.planned(ctx, req)
+	p, err := svc.dryPlan(ctx, req)
 	if err != nil {
 		return a, err
 	}
-	order := p.order()
-	order.SandboxId = "" // of no sandbox
-	host, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(order)
+	call := p.hostRequest()
+	call.SandboxId = ""
+	host, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(call)
 	if err != nil {
 		return a, fault.Wrap(fault.Bug, err, "preview")
 	}
 	return cubeapi.PreviewAnswer{APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
 }
 
-// merged is the request with its template laid under it.
+// merged returns the request with its template's values filled in.
 func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 	r := p.req
-	r.TemplateID, r.InstanceType, r.Labels, r.Envs = string(p.template.ID), p.kind(), p.row.Metadata, nil
+	r.TemplateID, r.InstanceType, r.Labels, r.Envs = string(p.template.ID), p.instanceType(), p.row.Metadata, nil
 	r.Annotations, r.Driver = p.annotations, p.driver
 	c := cubeapi.Container{
 		Command: p.command, WorkingDir: p.workingDir,
@@ -59,7 +54,7 @@ func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 	if p.shmBytes > 0 {
 		c.Resources.Shm = fmt.Sprintf("%dB", p.shmBytes)
 	}
-	r.Ports = p.order().GetExposedPorts()
+	r.Ports = p.hostRequest().GetExposedPorts()
 	c.Envs = slices.Grow(c.Envs, len(p.envs))
 	for k, v := range p.envs {
 		c.Envs = append(c.Envs, cubeapi.KeyValue{Key: k, Value: v})

@@ -6,31 +6,30 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 )
 
-// Routes returns the HTTP routes that the Service serves.
 func (svc *Service) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandbox, Tag: "sandboxes", Summary: "Makes a sandbox; answers when it is usable.", In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.SandboxAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandbox, Tag: "sandboxes", Summary: "Create a sandbox and wait until it is usable.", In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.SandboxAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveCreate,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxBatch, Tag: "sandboxes", Summary: "Makes several sandboxes in one step: all or none, or as many as can.", In: openapi.JSON(cubeapi.SandboxBatchRequest{}), Out: openapi.JSON(cubeapi.SandboxBatchAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxBatch, Tag: "sandboxes", Summary: "Create several sandboxes, either all or none, or as many as possible.", In: openapi.JSON(cubeapi.SandboxBatchRequest{}), Out: openapi.JSON(cubeapi.SandboxBatchAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveBatch,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxPreview, Tag: "sandboxes", Summary: "What a create would do; nothing is made.", In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.PreviewAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxPreview, Tag: "sandboxes", Summary: "Preview a create request merged with its template.", In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.PreviewAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.servePreview,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxClone, Tag: "lives", Summary: "Makes sandboxes that begin as another is.", In: openapi.JSON(cubeapi.CloneRequest{}), Out: openapi.JSON(cubeapi.SandboxBatchAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxClone, Tag: "lifecycle", Summary: "Clone a sandbox.", In: openapi.JSON(cubeapi.CloneRequest{}), Out: openapi.JSON(cubeapi.SandboxBatchAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveClone,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSchedule, Tag: "scheduling", Summary: "Where a create would go now, and why nowhere else. Nothing is made or charged.", Params: []openapi.Param{{Name: "limit", What: "hosts that are shown of those that fit, and of those that do not: 1 to 1000, 100 when absent", Type: "integer"}, httpapi.Query("host", "show this host, wherever it stands; may be given several times"), httpapi.Query("seed", "breaks ties: a number of 64 bits; absent: by chance")}, In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.ScheduleAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSchedule, Tag: "scheduling", Summary: "Dry-run a create: report the host that would be chosen and why others were dropped.", Params: []openapi.Param{{Name: "limit", What: "how many fitting hosts and how many dropped hosts to list, 1 to 1000; the default is 100", Type: "integer"}, httpapi.Query("host", "list this host regardless of its rank; may be repeated"), httpapi.Query("seed", "a 64-bit number that breaks ties; random by default")}, In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.ScheduleAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveSchedule,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathFakeCreate, Tag: "scheduling", Summary: "A dry run in the form of older tools: the host, or why there is none.", In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.FakeCreateAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathFakeCreate, Tag: "scheduling", Summary: "Dry-run a create in CubeSandbox's format.", In: openapi.JSON(cubeapi.SandboxCreateRequest{}), Out: openapi.JSON(cubeapi.FakeCreateAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveFakeCreate,
 		},
 	}

@@ -61,21 +61,18 @@ func New(c Config) *Service {
 			CloneSnapshotTTL: time.Hour,
 		},
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.", Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"outcome"}),
-		retries:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Attempts of creates that failed on a host, by class of failure and whether it was tried again."}, []string{"class", "verdict"}),
+		retries:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict."}, []string{"class", "verdict"}),
 	}
 	c.Metrics.MustRegister(svc.duration, svc.retries)
 	return svc
 }
 
-// SweepSteps returns the steps that the Service adds to the sweep.
 func (svc *Service) SweepSteps() []sweep.Step {
-	return []sweep.Step{
-		{Lock: "paddock_master_sandboxes", Run: svc.sweepSandboxes},
-	}
+	return []sweep.Step{{Lock: "paddock_master_sandboxes", Run: svc.sweepAbandoned}}
 }
 
 // ReservationSweepSteps returns the sweep step that releases abandoned reservations.
 // Every master runs it, because each has its own ledger.
 func (svc *Service) ReservationSweepSteps() []sweep.Step {
-	return []sweep.Step{{Run: svc.expireCharges}}
+	return []sweep.Step{{Run: svc.expireReservations}}
 }

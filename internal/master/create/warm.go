@@ -11,25 +11,26 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// ResolveWarmTemplates resolves the templates that a host keeps warm to what a plain create of each would ask for.
-// A failing database is an error, not a missing template: the host would empty its pool.
+// ResolveWarmTemplates resolves the templates of a host's warm pool to what a plain create would
+// request. A database failure is an error, not a missing template, which would make the host empty
+// its pool.
 func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (list []cubeapi.WarmTemplate, err error) {
 	if len(names) > config.MaxWarmTemplates {
-		return nil, fault.New(fault.InvalidInput, "keep_warm: %d templates, at most %d", len(names), config.MaxWarmTemplates)
+		return nil, fault.New(fault.InvalidInput, "keep_warm: %d templates; the limit is %d", len(names), config.MaxWarmTemplates)
 	}
 	for _, name := range names {
 		t := cubeapi.WarmTemplate{Name: name}
-		switch p, err := svc.planned(ctx, cubeapi.SandboxCreateRequest{TemplateID: name}); {
+		switch p, err := svc.dryPlan(ctx, cubeapi.SandboxCreateRequest{TemplateID: name}); {
 		case err != nil && (ctx.Err() != nil || errors.Is(err, fault.StoreUnavailable)):
 			return nil, err
 		case err != nil:
 			t.Refused = httpapi.Clip(err.Error())
 		case p.template.State != template.Ready && p.template.State != template.PartiallyReady:
-			t.Refused = "it is not ready"
+			t.Refused = "the template is not ready"
 		case p.privileges != nil || len(p.mounts) > 0:
 			t.Refused = "sandboxes with their own privileges or host mounts always start cold"
 		default:
-			o := p.order()
+			o := p.hostRequest()
 			t.TemplateID, t.ArtifactID, t.Driver = o.GetTemplateId(), o.GetArtifactId(), o.GetDriver()
 			t.WritableBytes, t.OpenFiles = o.GetWritableBytes(), o.GetOpenFiles()
 		}

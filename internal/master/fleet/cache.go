@@ -20,39 +20,37 @@ import (
 )
 
 const (
-	// viewAge is how old a view may be: other masters' changes are seen within it.
+	// viewAge bounds the age of a view, and so the delay until other masters' changes are seen.
 	viewAge = 500 * time.Millisecond
-	// viewMost is how old it may be while somebody else reads a newer one: many
-	// that wait for one reader gain little by it.
-	viewMost = 2 * time.Second
+	// maxViewAge is the bound while another caller is refreshing the view.
+	maxViewAge = 2 * time.Second
 )
 
-// Cache is what the scheduler looks at.
+// Cache holds the scheduler's view of the hosts and this master's reservations.
 type Cache struct {
 	list       ListFunc
 	Ledger     *scheduler.Ledger
 	staleAfter time.Duration
-	age        time.Duration // viewAge, or less: a view must not outlast the heartbeats in it
-	OnRemove   func(host.ID) // told of hosts that are out of the books; may be nil
+	age        time.Duration // at most viewAge; a view must not outlive its heartbeats
+	OnRemove   func(host.ID) // called for deregistered hosts; may be nil
 
-	reading chan struct{} // held by the one who reads
-	asked   atomic.Uint64 // counts what a view must be read anew for
-	// said tells, by host.ID, whether those that reported since the last reading
-	// began are ready: that reading may have come too early for their reports.
-	said sync.Map
+	refreshing    chan struct{} // held during a refresh
+	invalidations atomic.Uint64 // counts invalidations
+	// reported maps each host.ID that sent a heartbeat since the last refresh began to its
+	// readiness. That refresh may have missed these heartbeats.
+	reported sync.Map
 
-	// seen is held while the view and what the ledger takes for unseen change
-	// together, and shared by those who choose: what a choice counts on is
-	// either in the one or in the other, and never in both or none.
-	seen  sync.RWMutex
-	view  *scheduler.View
-	read  time.Time // when the view was read, by this process's clock
-	from  time.Time // when that began
-	got   uint64    // asked, when that began
-	early bool      // it came too early for a report that is news
+	// mu is locked while the view and the ledger change together, and read-locked during decisions.
+	// A placement therefore counts in exactly one of the two.
+	mu              sync.RWMutex
+	view            *scheduler.View
+	refreshedAt     time.Time // when the last refresh ended, by this process's clock
+	startedAt       time.Time // when it began
+	included        uint64    // invalidations when it began
+	missedHeartbeat bool      // it missed a heartbeat that changes a host's eligibility
 }
 
-// ListFunc returns all hosts, and the database's time at which they were so.
+// ListFunc returns all hosts and the database's time of the read.
 type ListFunc func(context.Context) ([]host.Facts, time.Time, error)
 
 // FromStore returns a ListFunc that reads the hosts from the database.
@@ -63,8 +61,8 @@ func FromStore(db *store.Store, staleAfter time.Duration) ListFunc {
 			if hosts, err = sandboxdb.ListHosts(ctx, tx); err != nil {
 				return err
 			}
-			noted, err := templatedb.PlacementsSince(ctx, tx, tx.Now.Add(-2*staleAfter))
-			hosts = withNoted(hosts, noted, staleAfter)
+			placements, err := templatedb.PlacementsSince(ctx, tx, tx.Now.Add(-2*staleAfter))
+			hosts = withPlacements(hosts, placements, staleAfter)
 			return err
 		})
 		return hosts, now, err
@@ -74,65 +72,63 @@ func FromStore(db *store.Store, staleAfter time.Duration) ListFunc {
 // NewCache returns an empty Cache. A host is stale after staleAfter without a
 // heartbeat.
 func NewCache(list ListFunc, staleAfter time.Duration) *Cache {
-	return &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), reading: make(chan struct{}, 1)}
+	return &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1)}
 }
 
-// Invalidate makes the next look read anew.
-func (f *Cache) Invalidate() { f.asked.Add(1) }
+// Invalidate makes the next View refresh.
+func (f *Cache) Invalidate() { f.invalidations.Add(1) }
 
-// within returns the view if it is younger than age and shows the first asked
-// changes, and the database's time that belongs to it.
-func (f *Cache) within(age time.Duration, asked uint64) (*scheduler.View, time.Time, bool) {
-	f.seen.RLock()
-	defer f.seen.RUnlock()
-	// A view that came too early serves only those who asked before it was begun.
-	if f.view == nil || f.got < asked || f.got == asked && f.early || time.Since(f.read) >= age {
+// cached returns the view and the database's time, if the view is younger than age and includes the
+// given number of invalidations.
+func (f *Cache) cached(age time.Duration, wanted uint64) (*scheduler.View, time.Time, bool) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	// A view that missed a heartbeat serves only callers that came before its refresh began.
+	if f.view == nil || f.included < wanted || f.included == wanted && f.missedHeartbeat || time.Since(f.refreshedAt) >= age {
 		return nil, time.Time{}, false
 	}
 	return f.view, f.clock(), true
 }
 
-// clock is the database's time, as far as the last look tells. Whoever calls it
-// holds seen.
-func (f *Cache) clock() time.Time { return f.view.BuiltAt().Add(time.Since(f.read)) }
+// clock estimates the database's time from the last refresh. The caller holds mu.
+func (f *Cache) clock() time.Time { return f.view.BuiltAt().Add(time.Since(f.refreshedAt)) }
 
-// View returns a view that is fresh enough, and the database's time that belongs
-// to it. One caller reads; those who come meanwhile use the last one.
+// View returns a recent view and the database's time. One caller refreshes it, while the others use
+// the previous one.
 func (f *Cache) View(ctx context.Context) (*scheduler.View, time.Time, error) {
-	asked := f.asked.Load() // what changes later is no reason for each who waits to read again
-	if v, now, ok := f.within(f.age, asked); ok {
+	wanted := f.invalidations.Load() // later invalidations need not make each waiter refresh
+	if v, now, ok := f.cached(f.age, wanted); ok {
 		return v, now, nil
 	}
 	select {
-	case f.reading <- struct{}{}:
+	case f.refreshing <- struct{}{}:
 	default:
-		if v, now, ok := f.within(viewMost, asked); ok {
+		if v, now, ok := f.cached(maxViewAge, wanted); ok {
 			return v, now, nil
 		}
 		select {
-		case f.reading <- struct{}{}:
+		case f.refreshing <- struct{}{}:
 		case <-ctx.Done():
 			return nil, time.Time{}, ctx.Err()
 		}
 	}
-	defer func() { <-f.reading }()
-	if v, now, ok := f.within(f.age, asked); ok {
-		return v, now, nil // whoever read before us
+	defer func() { <-f.refreshing }()
+	if v, now, ok := f.cached(f.age, wanted); ok {
+		return v, now, nil // another caller has just refreshed it
 	}
 	return f.refresh(ctx)
 }
 
-// Decide calls try once there is a view, and returns its refusal or why no view could
-// be read. A refusal by a view that is not the newest is no answer yet; nor is one
-// for want of an artifact by a view that is older than the request, which may know
-// that a template is ready. Then try is called again, on a new view.
+// Decide calls try with a view loaded and returns its error. It retries once on a fresh view if the
+// rejection came from an outdated one, or if hosts lacked the artifact in a view older than the
+// request, whose caller may already know that the template is ready.
 func (f *Cache) Decide(ctx context.Context, try func() (scheduler.Decision, error)) error {
-	began := time.Now()
+	start := time.Now()
 	if _, _, err := f.View(ctx); err != nil {
 		return err
 	}
-	// Asked before the try: afterwards the answer may be about a newer view.
-	fresh, sinceRequest := f.fresh(), f.readSince(began)
+	// Check before try; afterward the view may be a newer one.
+	fresh, sinceRequest := f.fresh(), f.readSince(start)
 	d, err := try()
 	if err == nil || fresh && (sinceRequest || !missesArtifact(d)) {
 		return err
@@ -145,32 +141,31 @@ func (f *Cache) Decide(ctx context.Context, try func() (scheduler.Decision, erro
 	return err
 }
 
-// missesArtifact reports whether hosts were left out for lack of the artifact.
+// missesArtifact reports whether hosts were dropped for lack of the artifact.
 func missesArtifact(d scheduler.Decision) bool {
 	return slices.ContainsFunc(d.Out, func(o scheduler.Count) bool { return o.Plugin == "template_locality" })
 }
 
-// fresh reports whether nobody need read anew.
 func (f *Cache) fresh() bool {
-	_, _, ok := f.within(f.age, f.asked.Load())
+	_, _, ok := f.cached(f.age, f.invalidations.Load())
 	return ok
 }
 
-// readSince reports whether the view shows all that was written before t.
+// readSince reports whether the view includes all writes before t.
 func (f *Cache) readSince(t time.Time) bool {
-	f.seen.RLock()
-	defer f.seen.RUnlock()
-	return f.from.After(t)
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.startedAt.After(t)
 }
 
 func (f *Cache) refresh(ctx context.Context) (*scheduler.View, time.Time, error) {
-	asked, from := f.asked.Load(), time.Now()
-	f.said.Clear()
+	wanted, from := f.invalidations.Load(), time.Now()
+	f.reported.Clear()
 	hosts, now, err := f.list(ctx)
 	if err != nil {
 		return nil, time.Time{}, err
 	}
-	view, gone := f.become(hosts, now, asked, from)
+	view, gone := f.apply(hosts, now, wanted, from)
 	if f.OnRemove != nil {
 		for _, id := range gone {
 			f.OnRemove(id)
@@ -179,27 +174,26 @@ func (f *Cache) refresh(ctx context.Context) (*scheduler.View, time.Time, error)
 	return view, now, nil
 }
 
-// become makes the view that of these hosts, and returns who is not among them
-// any more.
-func (f *Cache) become(hosts []host.Facts, now time.Time, asked uint64, from time.Time) (*scheduler.View, []host.ID) {
-	f.seen.Lock()
-	defer f.seen.Unlock()
+// apply updates the view to hosts and returns the IDs that left it.
+func (f *Cache) apply(hosts []host.Facts, now time.Time, wanted uint64, from time.Time) (*scheduler.View, []host.ID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	var gone []host.ID
 	if f.view == nil {
 		f.view = scheduler.NewView(hosts, now)
 	} else {
-		var anew []host.ID
-		gone, anew = f.compare(hosts)
-		if out := append(anew, gone...); len(out) > 0 {
+		var reset []host.ID
+		gone, reset = f.compare(hosts)
+		if out := append(reset, gone...); len(out) > 0 {
 			f.view = f.view.With(now, nil, out...)
 		}
 		f.view = f.view.With(now, hosts)
 	}
-	f.read, f.from, f.got, f.early = time.Now(), from, asked, false
+	f.refreshedAt, f.startedAt, f.included, f.missedHeartbeat = time.Now(), from, wanted, false
 	f.Ledger.Observe(f.view)
-	for id, ready := range f.said.Range {
-		if f.isNews(id.(host.ID), ready.(bool)) { //nolint:forcetypeassert // see heard
-			f.early = true
+	for id, ready := range f.reported.Range {
+		if f.isOutdated(id.(host.ID), ready.(bool)) { //nolint:forcetypeassert // see heard
+			f.missedHeartbeat = true
 			f.Invalidate()
 			break
 		}
@@ -207,16 +201,15 @@ func (f *Cache) become(hosts []host.Facts, now time.Time, asked uint64, from tim
 	return f.view, gone
 }
 
-// compare returns which hosts of the view are not in the list, and which count
-// anew what they admit: they have registered again with less than they were
-// known to have, or have gone on for long to report less.
-func (f *Cache) compare(hosts []host.Facts) (gone, anew []host.ID) {
+// compare returns the hosts of the view that are not in the list, and those whose usage revision
+// was reset: they registered again with a lower one, or have reported a lower one for a long time.
+func (f *Cache) compare(hosts []host.Facts) (gone, reset []host.ID) {
 	in := make(map[host.ID]bool, len(hosts))
 	for i := range hosts {
 		h := &hosts[i]
 		in[h.ID] = true
 		if old, ok := f.view.Host(h.ID); ok && h.Usage.Revision < old.Usage.Revision && (h.RegisteredAt.After(old.RegisteredAt) || h.HeardAt.Sub(old.HeardAt) > f.staleAfter/2) {
-			anew = append(anew, h.ID)
+			reset = append(reset, h.ID)
 		}
 	}
 	for _, id := range f.view.IDs() {
@@ -224,19 +217,18 @@ func (f *Cache) compare(hosts []host.Facts) (gone, anew []host.ID) {
 			gone = append(gone, id)
 		}
 	}
-	return gone, anew
+	return gone, reset
 }
 
-// withNoted adds to what hosts report what was noted of them lately: a host's
-// own word counts, but the report that shows an artifact comes after the row,
-// and one that was on its way meanwhile does not show it.
-func withNoted(hosts []host.Facts, noted []template.Placement, lately time.Duration) []host.Facts {
+// withPlacements adds recently recorded placements to the artifacts that hosts report. The report
+// is authoritative, but it lags behind the placement's row.
+func withPlacements(hosts []host.Facts, placements []template.Placement, window time.Duration) []host.Facts {
 	at := make(map[host.ID]int, len(hosts))
 	for i := range hosts {
 		at[hosts[i].ID] = i
 	}
-	for _, p := range noted {
-		if i, ok := at[p.HostID]; ok && p.CreatedAt.After(hosts[i].HeardAt.Add(-lately)) {
+	for _, p := range placements {
+		if i, ok := at[p.HostID]; ok && p.CreatedAt.After(hosts[i].HeardAt.Add(-window)) {
 			if !slices.Contains(hosts[i].Artifacts, string(p.ArtifactID)) {
 				hosts[i].Artifacts = append(hosts[i].Artifacts, string(p.ArtifactID))
 			}
@@ -245,63 +237,62 @@ func withNoted(hosts []host.Facts, noted []template.Placement, lately time.Durat
 	return hosts
 }
 
-// ObserveHeartbeat makes the next look read anew if a report changes who may be chosen.
+// ObserveHeartbeat invalidates the view if a heartbeat changes which hosts are eligible.
 func (f *Cache) ObserveHeartbeat(id host.ID, s host.Status) {
-	f.seen.RLock()
-	defer f.seen.RUnlock()
-	f.said.Store(id, s.Ready)
-	if f.view != nil && f.isNews(id, s.Ready) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	f.reported.Store(id, s.Ready)
+	if f.view != nil && f.isOutdated(id, s.Ready) {
 		f.Invalidate()
 	}
 }
 
-// isNews reports whether the view shows a host otherwise than it has just
-// reported, or would take it for silent before the view is old. Whoever calls it
-// holds seen.
-func (f *Cache) isNews(id host.ID, ready bool) bool {
+// isOutdated reports whether the view disagrees with a host's readiness, or would consider the host
+// stale before the next refresh. The caller holds mu.
+func (f *Cache) isOutdated(id host.ID, ready bool) bool {
 	known, ok := f.view.Host(id)
 	return !ok || known.Ready != ready || f.view.BuiltAt().Add(f.age).Sub(known.HeardAt) > f.staleAfter
 }
 
-// WithView runs do, which takes no time, on a view that stays as it is.
+// WithView runs do with the view locked against changes. do must not block.
 func (f *Cache) WithView(do func(v *scheduler.View, now time.Time)) {
-	f.seen.RLock()
-	defer f.seen.RUnlock()
+	f.mu.RLock()
+	defer f.mu.RUnlock()
 	do(f.view, f.clock())
 }
 
 // HasInstanceType reports whether a known host is of an instance type.
 func (f *Cache) HasInstanceType(kind string) bool {
-	f.seen.RLock()
-	defer f.seen.RUnlock()
+	f.mu.RLock()
+	defer f.mu.RUnlock()
 	return f.view != nil && f.view.Serves(kind)
 }
 
-// Confirm notes that a host has a sandbox, since the given time, and what it holds
-// with it. A truth that can be seen at once takes the place of the charge; else
-// the charge stays until a report shows it.
+// Confirm records that a host has had a sandbox since the given time. If the host's usage report
+// can be applied now, it replaces the reservation; otherwise the reservation stays until a
+// heartbeat includes the sandbox.
 func (f *Cache) Confirm(id sandbox.ID, h host.ID, since time.Time, t *hostpb.HostTruth) {
-	f.seen.Lock()
-	defer f.seen.Unlock()
-	if f.learn(h, t) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.applyUsage(h, t) {
 		f.Ledger.Release(id)
 	} else {
 		f.Ledger.ConfirmAt(id, since, t.GetRevision())
 	}
 }
 
-// ObserveUsage notes what a host said that it holds, nil for nothing.
+// ObserveUsage applies a host's usage report, which may be nil.
 func (f *Cache) ObserveUsage(h host.ID, t *hostpb.HostTruth) {
 	if t != nil {
-		f.seen.Lock()
-		defer f.seen.Unlock()
-		f.learn(h, t)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.applyUsage(h, t)
 	}
 }
 
-// learn puts a host's truth into the view, and reports whether the view shows
-// it, or a later one. Only a host whose reports count too can be compared.
-func (f *Cache) learn(id host.ID, t *hostpb.HostTruth) bool {
+// applyUsage puts a usage report into the view, and reports whether the view now has it or a later
+// one. Reports without revisions cannot be ordered.
+func (f *Cache) applyUsage(id host.ID, t *hostpb.HostTruth) bool {
 	if f.view == nil || t.GetRevision() == 0 {
 		return false
 	}
@@ -313,22 +304,22 @@ func (f *Cache) learn(id host.ID, t *hostpb.HostTruth) bool {
 		return true
 	}
 	h.Usage.Revision, h.Usage.Creating = t.GetRevision(), int64(t.GetCreating())
-	h.Allocated, h.Sandboxes = resourcesIn(t.GetAllocated()), int(t.GetSandboxes())
+	h.Allocated, h.Sandboxes = resourcesFromProto(t.GetAllocated()), int(t.GetSandboxes())
 	if t.GetAllocatable() != nil {
-		h.Allocatable = resourcesIn(t.GetAllocatable())
+		h.Allocatable = resourcesFromProto(t.GetAllocatable())
 	}
 	f.view = f.view.With(f.view.BuiltAt(), []host.Facts{h})
 	return true
 }
 
-func resourcesIn(r *hostpb.Resources) host.Resources {
+func resourcesFromProto(r *hostpb.Resources) host.Resources {
 	return host.Resources{MilliCPU: r.GetMilliCpu(), MemBytes: r.GetMemBytes(), DiskBytes: r.GetDiskBytes(), Slots: r.GetSlots()}
 }
 
-// Now is the database's time, as far as the last look tells, if there was one.
+// Now estimates the database's time. ok is false before the first refresh.
 func (f *Cache) Now() (now time.Time, ok bool) {
-	f.seen.RLock()
-	defer f.seen.RUnlock()
+	f.mu.RLock()
+	defer f.mu.RUnlock()
 	if f.view == nil {
 		return now, false
 	}

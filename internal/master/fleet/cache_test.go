@@ -59,7 +59,7 @@ func TestAReportIsNotLostToAReading(t *testing.T) {
 					}
 					f.Invalidate()
 					look()
-					if asked := f.asked.Load(); shown == said && found == said && asked != 1 {
+					if asked := f.invalidations.Load(); shown == said && found == said && asked != 1 {
 						t.Errorf("no news asked for %d more readings", asked-1)
 					}
 					if got, want := look(), rows[said][0]; got.Ready != want.Ready || !got.HeardAt.Equal(want.HeardAt) {
@@ -163,14 +163,14 @@ func TestARefusalIsJudgedByItsOwnView(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, tries := newCounted(t, time.Minute), 0
 				<-time.After(c.age)
-				f.reading <- struct{}{} // somebody else is about to read
+				f.refreshing <- struct{}{} // somebody else is about to read
 				err := f.Decide(t.Context(), func() (scheduler.Decision, error) {
 					if tries++; tries == 1 {
 						<-time.After(time.Millisecond)
 						if _, _, err := f.refresh(t.Context()); err != nil {
 							t.Error(err)
 						}
-						<-f.reading
+						<-f.refreshing
 					}
 					return scheduler.Decision{Out: []scheduler.Count{{Plugin: c.by, Hosts: 1}}}, fault.New(fault.NoHost, "refused")
 				})

@@ -13,17 +13,16 @@ import (
 // CallTimeout bounds an ordinary call to a host.
 const CallTimeout = 15 * time.Second
 
-// MaxParallelCalls is how many hosts are asked at a time, so that some that do not
-// answer hold up nobody else.
+// MaxParallelCalls is the number of hosts called at once, so that a few unresponsive ones do not
+// block the rest.
 const MaxParallelCalls = 8
 
-// Error words a failed call of a host that was made on ctx. What the host
-// itself said keeps its code. A transport that failed is the host out of reach,
-// and so is one that ended a call that its caller did not: the connection was
-// closed because the host has another address now.
+// Error classifies a failed host call that was made with ctx. The host's own errors keep their
+// code. A transport failure is host_unreachable, as is a cancellation that the caller did not
+// cause: the connection was closed because the host's address changed.
 func Error(ctx context.Context, err error, id host.ID) error {
 	err = serve.FromGRPC(err)
-	var own *fault.Error // what a host said is of another type
+	var own *fault.Error // errors from the host have another type
 	if !errors.As(err, &own) {
 		return err
 	}
@@ -33,7 +32,7 @@ func Error(ctx context.Context, err error, id host.ID) error {
 	return err
 }
 
-// IsNoCapacity reports whether a host has no room now, and nothing was made there.
+// IsNoCapacity reports whether a host rejected a create as full or busy, and so created nothing.
 func IsNoCapacity(err error) bool {
 	return errors.Is(err, fault.HostFull) || errors.Is(err, fault.HostBusy)
 }

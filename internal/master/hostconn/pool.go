@@ -23,11 +23,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
-// dialTime is how long a host that is switched off may hold up a call.
-const dialTime = 3 * time.Second
+// dialTimeout bounds how long a host that is switched off can delay a call.
+const dialTimeout = 3 * time.Second
 
-// reconnect is how soon a host that was away is tried again: it must not be
-// taken for dead long after it is back.
+// reconnect is a short backoff, so that a host is not considered dead long after it returns.
 var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second}
 
 // Pool keeps one connection to each host.
@@ -36,7 +35,7 @@ type Pool struct {
 	token config.Secret
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn
-	used  map[string]bool // addresses, since the last keep
+	used  map[string]bool // addresses used since the last Prune
 }
 
 // NewPool returns a Pool that authenticates to hosts with token.
@@ -44,7 +43,7 @@ func NewPool(db *masterdb.DB, token config.Secret) *Pool {
 	return &Pool{db: db, token: token, conns: map[string]*grpc.ClientConn{}, used: map[string]bool{}}
 }
 
-// Client returns the client of a host. Nothing is sent yet.
+// Client returns the client of a host. It connects on first use.
 func (d *Pool) Client(f host.Facts) (hostpb.HostServiceClient, error) {
 	addr := Address(f)
 	d.mu.Lock()
@@ -55,7 +54,7 @@ func (d *Pool) Client(f host.Facts) (hostpb.HostServiceClient, error) {
 		c, err = grpc.NewClient("passthrough:///"+addr, append(serve.DialOptions(),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithPerRPCCredentials(auth.Credentials(d.token)),
-			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime, Backoff: reconnect}))...)
+			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}))...)
 		if err != nil {
 			return nil, fault.Wrap(fault.HostUnreachable, err, "host %s at %s", f.ID, addr)
 		}
@@ -65,8 +64,8 @@ func (d *Pool) Client(f host.Facts) (hostpb.HostServiceClient, error) {
 	return hostpb.NewHostServiceClient(c), nil
 }
 
-// Prune closes the connections to addresses that no host has any more. One that was
-// used lately stays for now: its host may have come after hosts was read.
+// Prune closes the connections to addresses that no host has. A recently used one stays, because
+// its host may have registered after hosts was read.
 func (d *Pool) Prune(hosts []host.Facts) error {
 	known := map[string]bool{}
 	for _, f := range hosts {
@@ -99,7 +98,7 @@ func (d *Pool) Close() error {
 	return errors.Join(errs...)
 }
 
-// ClientByID returns the client of a sandbox's host.
+// ClientByID reads a host's row and returns its client.
 func (d *Pool) ClientByID(ctx context.Context, id host.ID) (hostpb.HostServiceClient, error) {
 	f, err := d.db.Host(ctx, id)
 	if err != nil {

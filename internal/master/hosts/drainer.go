@@ -27,11 +27,8 @@ type Drainer struct {
 	Lifecycle Terminator
 }
 
-// SweepSteps returns the steps that the Drainer adds to the sweep.
 func (dr *Drainer) SweepSteps() []sweep.Step {
-	return []sweep.Step{
-		{Lock: "paddock_master_drains", Run: dr.sweepDrains},
-	}
+	return []sweep.Step{{Lock: "paddock_master_drains", Run: dr.sweepDrains}}
 }
 
 // Terminator starts the termination of a sandbox within a transaction.
@@ -39,8 +36,8 @@ type Terminator interface {
 	TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
 }
 
-// sweepDrains ends what is left on hosts whose drain is over. A host that does
-// not answer holds up nobody: the outbox calls it.
+// sweepDrains terminates the sandboxes left on hosts whose drain is due. The outbox calls the
+// hosts, so an unresponsive one blocks nothing here.
 func (dr *Drainer) sweepDrains(ctx context.Context) error {
 	var left []sandbox.Sandbox
 	err := dr.DB.View(ctx, func(tx *store.Tx) error {
@@ -65,14 +62,13 @@ func (dr *Drainer) sweepDrains(ctx context.Context) error {
 	})
 	errs := []error{err}
 	for _, s := range left {
-		errs = append(errs, dr.endDrained(ctx, s.ID, s.HostID))
+		errs = append(errs, dr.terminate(ctx, s.ID, s.HostID))
 	}
 	return errors.Join(errs...)
 }
 
-// endDrained ends a sandbox of a host that is to be empty by now, unless that
-// was called off or the sandbox has moved.
-func (dr *Drainer) endDrained(ctx context.Context, id sandbox.ID, at host.ID) error {
+// terminate terminates one such sandbox, unless the drain was canceled or the sandbox has moved.
+func (dr *Drainer) terminate(ctx context.Context, id sandbox.ID, at host.ID) error {
 	ended := false
 	err := dr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		ended = false
@@ -95,7 +91,7 @@ func (dr *Drainer) endDrained(ctx context.Context, id sandbox.ID, at host.ID) er
 	if err != nil || !ended {
 		return err
 	}
-	dr.Log.InfoContext(ctx, "sandbox of a host that is drained is ended", slog.String("sandbox_id", string(id)), slog.String("host_id", string(at)))
+	dr.Log.InfoContext(ctx, "terminated a sandbox on a drained host", slog.String("sandbox_id", string(id)), slog.String("host_id", string(at)))
 	dr.Outbox.Notify(outbox.TopicSandboxDelete)
 	return nil
 }

@@ -17,7 +17,7 @@ func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.HostRegisterRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
-		err = checkHost(req)
+		err = checkRegistration(req)
 	}
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
@@ -32,8 +32,8 @@ func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
 	httpapi.Respond(w, r, req.RequestID, err)
 }
 
-// serveStatus takes a report, and answers what operators want of its host.
-func (svc *Service) serveStatus(w http.ResponseWriter, r *http.Request) {
+// serveHeartbeat stores a host's status and responds with its desired quota and warm templates.
+func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.HostStatusRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
@@ -45,12 +45,12 @@ func (svc *Service) serveStatus(w http.ResponseWriter, r *http.Request) {
 	}
 	id := host.ID(r.PathValue("node_id"))
 	status := statusOf(req)
-	var wish host.Wish
+	var desired host.Wish
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) (err error) {
 			status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
 			if err = sandboxdb.HeardHost(r.Context(), tx, id, status); err == nil {
-				wish, err = sandboxdb.WishOf(r.Context(), tx, id)
+				desired, err = sandboxdb.WishOf(r.Context(), tx, id)
 			}
 			return err
 		})
@@ -60,7 +60,7 @@ func (svc *Service) serveStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	svc.Fleet.ObserveHeartbeat(id, status)
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), Quota: &wish.Quota, Warm: warm})
+	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), Quota: &desired.Quota, Warm: warm})
 }
 
 func statusOf(q cubeapi.HostStatusRequest) host.Status {

@@ -32,14 +32,13 @@ func (svc *Service) serveHostRemove(w http.ResponseWriter, r *http.Request) {
 	httpapi.Respond(w, r, "", err)
 }
 
-// mayGo refuses to take a host out of the books that is of use, or has
-// sandboxes. By force only one that still reports is refused: it is the
-// operator's word that nothing runs there any more.
-func (svc *Service) mayGo(ctx context.Context, tx *store.Tx, f host.Facts, force bool) error {
-	silent := host.HealthOf(f, tx.Now, svc.HostStaleAfter) == host.Unknown
+// checkRemovable rejects the removal of a host that is schedulable or not empty. With force the
+// operator vouches that nothing runs there, so only a host that still sends heartbeats is rejected.
+func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Facts, force bool) error {
+	stale := host.HealthOf(f, tx.Now, svc.HostStaleAfter) == host.Unknown
 	if force {
-		if !silent {
-			return fault.New(fault.StateConflict, "host %s reports to be there: stop its cubelet, and wait for %s", f.ID, svc.HostStaleAfter)
+		if !stale {
+			return fault.New(fault.StateConflict, "host %s is still reporting: stop its cubelet and wait for %s", f.ID, svc.HostStaleAfter)
 		}
 		return nil
 	}
@@ -47,27 +46,26 @@ func (svc *Service) mayGo(ctx context.Context, tx *store.Tx, f host.Facts, force
 	if err != nil {
 		return err
 	}
-	kept, err := sandboxdb.CountSnapshots(ctx, tx, f.ID)
+	snapshots, err := sandboxdb.CountSnapshots(ctx, tx, f.ID)
 	if err != nil {
 		return err
 	}
-	if !silent { // what is in no book counts too
+	if !stale { // orphans count too
 		left = max(left, f.Sandboxes)
 	}
 	switch {
 	case left > 0:
-		return fault.New(fault.StateConflict, "host %s has %d sandboxes: drain it (`paddock host drain`), or use --force if it will not return and they are lost", f.ID, left)
-	case kept > 0:
-		return fault.New(fault.StateConflict, "host %s keeps %d snapshots: delete them (`paddock snapshot delete`), or use --force if it will not return and they are lost", f.ID, kept)
+		return fault.New(fault.StateConflict, "host %s has %d sandboxes: drain it (`paddock host drain`), or use --force to give them up if the host will not return", f.ID, left)
+	case snapshots > 0:
+		return fault.New(fault.StateConflict, "host %s has %d snapshots: delete them (`paddock snapshot delete`), or use --force to give them up if the host will not return", f.ID, snapshots)
 	case !f.Cordoned:
-		return fault.New(fault.StateConflict, "host %s has 0 sandboxes but may get some: cordon it first (`paddock host cordon`)", f.ID)
+		return fault.New(fault.StateConflict, "host %s has 0 sandboxes but is schedulable: cordon it first (`paddock host cordon`)", f.ID)
 	}
 	return nil
 }
 
-// removeHost takes a host out of the books: its sandboxes are gone, and it holds
-// no template. Should it return after all, it registers anew, and what it still
-// has is removed as in no book.
+// removeHost deregisters a host, with its sandboxes, snapshots and replicas. If it returns, it
+// registers again and its contents are removed as orphans.
 func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) error {
 	var ended []sandbox.Sandbox
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -75,18 +73,18 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) erro
 		if err != nil {
 			return err
 		}
-		if err := svc.mayGo(ctx, tx, f, force); err != nil {
+		if err := svc.checkRemovable(ctx, tx, f, force); err != nil {
 			return err
 		}
 		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit}); err != nil {
 			return err
 		}
 		for _, s := range ended {
-			if err := svc.lose(ctx, tx, s); err != nil {
+			if err := svc.markLost(ctx, tx, s); err != nil {
 				return err
 			}
 		}
-		if err := svc.loseSnapshots(ctx, tx, id); err != nil {
+		if err := svc.markSnapshotsLost(ctx, tx, id); err != nil {
 			return err
 		}
 		if err := templatedb.ForgetHost(ctx, tx, id); err != nil {
@@ -106,12 +104,12 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) erro
 	svc.Fleet.Invalidate()
 	svc.Log.WarnContext(ctx, "host removed", slog.String("host_id", string(id)), slog.Int("sandboxes", len(ended)))
 	svc.Outbox.Notify(outbox.TopicRoute)
-	svc.Sweeper.Trigger() // what waited for it can go on
+	svc.Sweeper.Trigger() // unblock work that waited for the host
 	return nil
 }
 
-// lose ends a sandbox whose host is gone for good.
-func (svc *Service) lose(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (err error) {
+// markLost terminates a sandbox of a removed host.
+func (svc *Service) markLost(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (err error) {
 	if s.State != sandbox.Terminating {
 		s.Reason = "lost: its host was removed"
 		if s, err = sandboxdb.MoveSandbox(ctx, tx, s, sandbox.OnEndAsked); err != nil {
@@ -124,8 +122,8 @@ func (svc *Service) lose(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (
 	return svc.Routing.Enqueue(ctx, tx, s.ID)
 }
 
-// loseSnapshots ends the snapshots of a host that is gone for good.
-func (svc *Service) loseSnapshots(ctx context.Context, tx *store.Tx, id host.ID) error {
+// markSnapshotsLost deletes the snapshots of a removed host.
+func (svc *Service) markSnapshotsLost(ctx context.Context, tx *store.Tx, id host.ID) error {
 	list, err := sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{HostID: id, States: masterdb.ListedSnapshotStates, Limit: masterdb.ListLimit})
 	for _, n := range list {
 		n.Error = "lost: its host was removed"

@@ -21,30 +21,28 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// Bounds of a quota, against what the machine has: beyond them no over-commit
-// was ever meant.
+// Limits of a quota relative to the machine's capacity. More overcommit is taken for a mistake.
 const (
-	quotaCPUTimes = 20
-	quotaMemTimes = 3
-	quotaMost     = 10_000 // slots, and creates at once
+	maxCPUOvercommit = 20
+	maxMemOvercommit = 3
+	maxQuotaCount    = 10_000 // slots, and concurrent creates
 )
 
 const (
 	maxDrain = 30 * 24 * time.Hour
-	// drainNamed is how many of the sandboxes that are left are named.
-	drainNamed = 100
+	// drainListed bounds the remaining sandboxes that a drain's status lists.
+	drainListed = 100
 )
 
-// serveWish answers a change of what operators want of a host: change makes it
-// and returns what the audit log is to say of it.
-func (svc *Service) serveWish(w http.ResponseWriter, r *http.Request, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) {
-	f, now, err := svc.wish(r.Context(), host.ID(r.PathValue("node_id")), action, change)
-	answerHost(w, r, svc.showHost(f, now), err)
+// serveSettings applies a change to a host's desired settings and responds with the host.
+func (svc *Service) serveSettings(w http.ResponseWriter, r *http.Request, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) {
+	f, now, err := svc.updateSettings(r.Context(), host.ID(r.PathValue("node_id")), action, change)
+	respondHost(w, r, svc.hostView(f, now), err)
 }
 
-// wish changes what operators want of a host, and notes who did. Whoever met
-// another's change decides anew.
-func (svc *Service) wish(ctx context.Context, id host.ID, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) (f host.Facts, now time.Time, err error) {
+// updateSettings changes a host's desired settings and audits the change with the detail that it
+// returns. change runs again after a conflict.
+func (svc *Service) updateSettings(ctx context.Context, id host.ID, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) (f host.Facts, now time.Time, err error) {
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now = tx.Now
 		was, err := sandboxdb.GetHost(ctx, tx, id)
@@ -68,15 +66,15 @@ func (svc *Service) wish(ctx context.Context, id host.ID, action string, change 
 	return f, now, err
 }
 
-// serveCordon keeps new sandboxes and templates away from a host, or ends that
-// and with it a drain. What is there stays.
+// serveCordon cordons a host, which keeps new sandboxes and templates away, or uncordons it and
+// cancels its drain.
 func (svc *Service) serveCordon(cordoned bool) http.HandlerFunc {
 	action := audit.ActionHostCordon
 	if !cordoned {
 		action = audit.ActionHostUncordon
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		svc.serveWish(w, r, action, func(f *host.Facts, _ time.Time) ([]string, error) {
+		svc.serveSettings(w, r, action, func(f *host.Facts, _ time.Time) ([]string, error) {
 			f.Cordoned = cordoned
 			if !cordoned {
 				f.Wish.Drain = host.Drain{}
@@ -86,8 +84,8 @@ func (svc *Service) serveCordon(cordoned bool) http.HandlerFunc {
 	}
 }
 
-// serveHostLabels changes the labels that operators give a host. They stand
-// over its own, which only its configuration changes.
+// serveHostLabels changes a host's operator labels. They override the labels in the host's own
+// configuration.
 func (svc *Service) serveHostLabels(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.HostLabelsRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
@@ -98,13 +96,13 @@ func (svc *Service) serveHostLabels(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
-	svc.serveWish(w, r, audit.ActionHostLabel, func(f *host.Facts, _ time.Time) ([]string, error) {
+	svc.serveSettings(w, r, audit.ActionHostLabel, func(f *host.Facts, _ time.Time) ([]string, error) {
 		labels := map[string]string{}
 		maps.Copy(labels, f.Wish.Labels)
 		for _, key := range req.Remove {
 			_, ours := labels[key]
 			if _, has := f.Labels[key]; has && !ours {
-				return nil, fault.New(fault.StateConflict, "label %s of host %s is in cubelet.labels on the host: take it out there", key, f.ID)
+				return nil, fault.New(fault.StateConflict, "label %s of host %s comes from cubelet.labels: remove it from the host's configuration", key, f.ID)
 			}
 			delete(labels, key)
 		}
@@ -116,7 +114,7 @@ func (svc *Service) serveHostLabels(w http.ResponseWriter, r *http.Request) {
 
 func checkLabelChange(req cubeapi.HostLabelsRequest) error {
 	if len(req.Set)+len(req.Remove) == 0 {
-		return fault.New(fault.InvalidInput, "set and remove are empty: name a label")
+		return fault.New(fault.InvalidInput, "set and remove are both empty: specify a label")
 	}
 	if err := host.CheckLabels(req.Set); err != nil {
 		return err
@@ -126,12 +124,12 @@ func checkLabelChange(req cubeapi.HostLabelsRequest) error {
 			return err
 		}
 		if host.ReservedLabel(key) {
-			return fault.New(fault.InvalidInput, "label %.80q means something to the system and is never set by hand: choose a key of your own", key)
+			return fault.New(fault.InvalidInput, "label %.80q is reserved: choose another key", key)
 		}
 	}
 	for _, key := range req.Remove {
 		if _, both := req.Set[key]; both {
-			return fault.New(fault.InvalidInput, "label %.80q is both to be set and removed", key)
+			return fault.New(fault.InvalidInput, "label %.80q is in both set and remove", key)
 		}
 	}
 	return nil
@@ -145,22 +143,22 @@ func pairs(m map[string]string) string {
 	return strings.Join(list, " ")
 }
 
-// serveHostQuota replaces the quota of a host, if it is still the one that the
-// caller has seen. The host hears of it with its next report.
+// serveHostQuota replaces a host's quota if it has the expected revision. The host receives it with
+// its next heartbeat.
 func (svc *Service) serveHostQuota(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.HostQuotaRequest
 	if err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req); err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	var late error // told once: a change that was decided on another quota is not decided anew
-	f, now, err := svc.wish(r.Context(), host.ID(r.PathValue("node_id")), audit.ActionHostQuota, func(f *host.Facts, _ time.Time) ([]string, error) {
+	var conflict error // hidden from UpdateWithRetry, which would retry it
+	f, now, err := svc.updateSettings(r.Context(), host.ID(r.PathValue("node_id")), audit.ActionHostQuota, func(f *host.Facts, _ time.Time) ([]string, error) {
 		if err := checkQuota(req, f.Capacity); err != nil {
 			return nil, err
 		}
 		if was := f.Wish.Quota.Revision; was != req.ExpectedRevision {
-			late = fault.New(fault.VersionConflict, "quota of host %s is at revision %d, not %d", f.ID, was, req.ExpectedRevision)
-			return nil, errLate
+			conflict = fault.New(fault.VersionConflict, "quota of host %s is at revision %d, not %d", f.ID, was, req.ExpectedRevision)
+			return nil, errStaleQuota
 		}
 		f.Wish.Quota = host.Quota{
 			Revision: req.ExpectedRevision + 1, MilliCPU: req.MilliCPU, MemBytes: req.MemBytes, DiskBytes: req.DiskBytes, Slots: req.Slots, CreateLimit: req.CreateConcurrentNum,
@@ -173,13 +171,13 @@ func (svc *Service) serveHostQuota(w http.ResponseWriter, r *http.Request) {
 		}
 		return detail, nil
 	})
-	if errors.Is(err, errLate) {
-		err = late
+	if errors.Is(err, errStaleQuota) {
+		err = conflict
 	}
-	answerHost(w, r, svc.showHost(f, now), err)
+	respondHost(w, r, svc.hostView(f, now), err)
 }
 
-var errLate = errors.New("decided on another quota")
+var errStaleQuota = errors.New("stale quota revision")
 
 type quotaField struct {
 	name  string
@@ -190,8 +188,8 @@ func quotaFields(q cubeapi.HostQuotaRequest) []quotaField {
 	return []quotaField{{"milli_cpu", q.MilliCPU}, {"mem_bytes", q.MemBytes}, {"disk_bytes", q.DiskBytes}, {"slots", q.Slots}, {"create_concurrent_num", q.CreateConcurrentNum}}
 }
 
-// checkQuota refuses what a machine of that capacity cannot be meant to give. A
-// capacity that the host did not tell bounds nothing.
+// checkQuota rejects a quota that is implausible for the capacity. An unreported capacity sets no
+// limit.
 func checkQuota(q cubeapi.HostQuotaRequest, capacity host.Resources) error {
 	times := func(n, factor int64) int64 {
 		if n <= 0 {
@@ -199,30 +197,29 @@ func checkQuota(q cubeapi.HostQuotaRequest, capacity host.Resources) error {
 		}
 		return min(maxAmount, n*factor)
 	}
-	most := []int64{times(capacity.MilliCPU, quotaCPUTimes), times(capacity.MemBytes, quotaMemTimes), times(capacity.DiskBytes, 1), quotaMost, quotaMost}
+	limit := []int64{times(capacity.MilliCPU, maxCPUOvercommit), times(capacity.MemBytes, maxMemOvercommit), times(capacity.DiskBytes, 1), maxQuotaCount, maxQuotaCount}
 	for i, f := range quotaFields(q) {
-		if f.value != nil && (*f.value < 0 || *f.value > most[i]) {
-			return fault.New(fault.InvalidInput, "%s %d is not 0 to %d, the most that this host may be told to give", f.name, *f.value, most[i])
+		if f.value != nil && (*f.value < 0 || *f.value > limit[i]) {
+			return fault.New(fault.InvalidInput, "%s %d: must be 0 to %d for this host", f.name, *f.value, limit[i])
 		}
 	}
 	if q.ExpectedRevision < 0 {
-		return fault.New(fault.InvalidInput, "expected_revision %d: it counts from 0", q.ExpectedRevision)
+		return fault.New(fault.InvalidInput, "expected_revision %d: must not be negative", q.ExpectedRevision)
 	}
 	return nil
 }
 
-// serveHostDrain wants a host to be empty: nothing new comes to it, and with
-// force what is left at the deadline is ended. The wish is in the row, so that
-// any master sees to it.
+// serveHostDrain cordons a host and, with force, schedules the termination of what remains at the
+// deadline. The drain is stored, so any master can finish it.
 func (svc *Service) serveHostDrain(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.HostDrainRequest
 	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
 	if limit := int64(maxDrain / time.Second); err == nil && (req.DeadlineSeconds < 0 || req.DeadlineSeconds > limit) {
-		err = fault.New(fault.InvalidInput, "deadline_seconds %d is not 0 to %d", req.DeadlineSeconds, limit)
+		err = fault.New(fault.InvalidInput, "deadline_seconds %d: must be 0 to %d", req.DeadlineSeconds, limit)
 	}
 	id := host.ID(r.PathValue("node_id"))
 	if err == nil {
-		_, _, err = svc.wish(r.Context(), id, audit.ActionHostDrain, func(f *host.Facts, now time.Time) ([]string, error) {
+		_, _, err = svc.updateSettings(r.Context(), id, audit.ActionHostDrain, func(f *host.Facts, now time.Time) ([]string, error) {
 			d := host.Drain{AskedAt: now, Force: req.Force}
 			if req.DeadlineSeconds > 0 {
 				d.Deadline = now.Add(time.Duration(req.DeadlineSeconds) * time.Second)
@@ -239,9 +236,8 @@ func (svc *Service) serveHostDrain(w http.ResponseWriter, r *http.Request) {
 	svc.serveDrainState(w, r)
 }
 
-// serveDrainState shows how far the drain of a host is, by the rows.
 func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
-	var shown *cubeapi.HostDrain
+	var view *cubeapi.HostDrain
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
 		if err != nil {
@@ -251,16 +247,12 @@ func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return err
 		}
-		some, err := sandboxdb.ListSandboxes(r.Context(), tx, sandboxdb.Filter{HostID: f.ID, States: masterdb.LiveStates, Limit: drainNamed})
-		shown = showDrain(f, tx.Now, left)
+		some, err := sandboxdb.ListSandboxes(r.Context(), tx, sandboxdb.Filter{HostID: f.ID, States: masterdb.LiveStates, Limit: drainListed})
+		view = drainView(f, tx.Now, left)
 		for _, s := range some {
-			shown.Sandboxes = append(shown.Sandboxes, string(s.ID))
+			view.Sandboxes = append(view.Sandboxes, string(s.ID))
 		}
 		return err
 	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostDrainAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: shown})
+	httpapi.Reply(w, r, cubeapi.HostDrainAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: view}, err)
 }

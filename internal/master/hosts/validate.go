@@ -13,52 +13,52 @@ import (
 )
 
 const (
-	// maxAmount is over what any machine has, and far from where sums overflow.
-	maxAmount    = 1 << 56
-	maxHostWord  = 128
-	maxDrivers   = 16
-	maxHostHolds = 10_000 // artifacts
+	// maxAmount exceeds any machine, and keeps sums far from overflow.
+	maxAmount     = 1 << 56
+	maxNameLength = 128
+	maxDrivers    = 16
+	maxArtifacts  = 10_000
 )
 
-// checkHost refuses a registration that the scheduler could not work with.
-func checkHost(r cubeapi.HostRegisterRequest) error {
+// checkRegistration rejects a registration that the scheduler could not use.
+func checkRegistration(r cubeapi.HostRegisterRequest) error {
 	switch {
-	case r.NodeID == "" || len(r.NodeID) > maxHostWord:
-		return fault.New(fault.InvalidInput, "node_id must have 1 to %d characters", maxHostWord)
+	case r.NodeID == "" || len(r.NodeID) > maxNameLength:
+		return fault.New(fault.InvalidInput, "node_id must have 1 to %d characters", maxNameLength)
 	case net.ParseIP(r.HostIP) == nil:
-		return fault.New(fault.InvalidInput, "host_ip %.80q is no IP address", r.HostIP)
+		return fault.New(fault.InvalidInput, "host_ip %.80q is not an IP address", r.HostIP)
 	case r.GRPCPort < 1 || r.GRPCPort > 65535:
-		return fault.New(fault.InvalidInput, "grpc_port %d", r.GRPCPort)
+		return fault.New(fault.InvalidInput, "grpc_port %d: must be 1 to 65535", r.GRPCPort)
 	case r.InstanceType == "" || len(r.InstanceType) > spec.MaxTypeLength:
 		return fault.New(fault.InvalidInput, "instance_type must have 1 to %d characters", spec.MaxTypeLength)
-	case len(r.Version) > maxHostWord:
-		return fault.New(fault.InvalidInput, "version must have at most %d characters", maxHostWord)
-	// Not checked against our own names: a newer cubelet may have more.
+	case len(r.Version) > maxNameLength:
+		return fault.New(fault.InvalidInput, "version must have at most %d characters", maxNameLength)
+	// A newer cubelet may have drivers that this master does not know.
 	case len(r.Drivers) > maxDrivers || slices.ContainsFunc(r.Drivers, func(d string) bool { return len(d) > spec.MaxTypeLength || !spec.IsName(d) }):
 		return fault.New(fault.InvalidInput, "drivers must be at most %d names of at most %d characters", maxDrivers, spec.MaxTypeLength)
 	case r.DefaultDriver != "" && !slices.Contains(r.Drivers, r.DefaultDriver):
 		return fault.New(fault.InvalidInput, "default_driver %.64q is not one of drivers", r.DefaultDriver)
 	case r.Revision < 0:
-		return fault.New(fault.InvalidInput, "revision %d: it counts from 0", r.Revision)
+		return fault.New(fault.InvalidInput, "revision %d: must not be negative", r.Revision)
 	}
 	return cmp.Or(host.CheckLabels(r.Labels), host.CheckLabelValue("zone", r.Zone), host.CheckLabelValue("cluster_label", r.ClusterLabel),
 		checkAmounts("capacity", r.Capacity), checkAmounts("allocatable", r.Allocatable))
 }
 
-// checkStatus refuses a report that no machine can mean.
+// checkStatus rejects a heartbeat with impossible values.
 func checkStatus(r cubeapi.HostStatusRequest) error {
 	for _, f := range []struct {
 		name  string
 		value float64
 	}{{"cpu_util", r.CPUUtil}, {"data_disk_usage_per", r.DataDisk}, {"storage_disk_usage_per", r.StorageDisk}, {"sys_disk_usage_per", r.SysDisk}} {
 		if !(f.value >= 0 && f.value <= 100) {
-			return fault.New(fault.InvalidInput, "%s %v is not 0 to 100", f.name, f.value)
+			return fault.New(fault.InvalidInput, "%s %v: must be 0 to 100", f.name, f.value)
 		}
 	}
 	for _, f := range []struct {
 		name  string
 		value int64
-		most  int64
+		limit int64
 	}{
 		{"sandboxes", int64(r.Sandboxes), maxAmount},
 		{"revision", r.Revision, 1 << 62},
@@ -69,19 +69,19 @@ func checkStatus(r cubeapi.HostStatusRequest) error {
 		{"create_concurrent_num", r.CreateLimit, maxAmount},
 		{"max_mvm_num", r.MaxSandboxes, maxAmount},
 	} {
-		if f.value < 0 || f.value > f.most {
-			return fault.New(fault.InvalidInput, "%s %d is not 0 to %d", f.name, f.value, f.most)
+		if f.value < 0 || f.value > f.limit {
+			return fault.New(fault.InvalidInput, "%s %d: must be 0 to %d", f.name, f.value, f.limit)
 		}
 	}
 	switch {
 	case !(r.CPULoad >= 0 && r.CPULoad <= 1e9):
-		return fault.New(fault.InvalidInput, "cpu_load_usage %v is no load", r.CPULoad)
-	case len(r.CPUType) > maxHostWord:
-		return fault.New(fault.InvalidInput, "cpu_type must have at most %d characters", maxHostWord)
-	case len(r.Artifacts) > maxHostHolds:
-		return fault.New(fault.InvalidInput, "local_templates names %d artifacts: a host holds at most %d", len(r.Artifacts), maxHostHolds)
-	case slices.ContainsFunc(r.Artifacts, func(a string) bool { return len(a) > maxHostWord }):
-		return fault.New(fault.InvalidInput, "local_templates has an id of over %d characters", maxHostWord)
+		return fault.New(fault.InvalidInput, "cpu_load_usage %v is out of range", r.CPULoad)
+	case len(r.CPUType) > maxNameLength:
+		return fault.New(fault.InvalidInput, "cpu_type must have at most %d characters", maxNameLength)
+	case len(r.Artifacts) > maxArtifacts:
+		return fault.New(fault.InvalidInput, "local_templates lists %d artifacts; the limit is %d", len(r.Artifacts), maxArtifacts)
+	case slices.ContainsFunc(r.Artifacts, func(a string) bool { return len(a) > maxNameLength }):
+		return fault.New(fault.InvalidInput, "local_templates has an id longer than %d characters", maxNameLength)
 	}
 	if r.Allocatable != nil {
 		if err := checkAmounts("allocatable", *r.Allocatable); err != nil {
@@ -97,7 +97,7 @@ func checkAmounts(what string, r host.Resources) error {
 		value int64
 	}{{"milli_cpu", r.MilliCPU}, {"mem_bytes", r.MemBytes}, {"disk_bytes", r.DiskBytes}, {"slots", r.Slots}} {
 		if f.value < 0 || f.value > maxAmount {
-			return fault.New(fault.InvalidInput, "%s.%s %d is not 0 to %d", what, f.name, f.value, int64(maxAmount))
+			return fault.New(fault.InvalidInput, "%s.%s %d: must be 0 to %d", what, f.name, f.value, int64(maxAmount))
 		}
 	}
 	return nil

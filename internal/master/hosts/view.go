@@ -9,16 +9,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-func (svc *Service) showHost(f host.Facts, now time.Time) cubeapi.Host {
+func (svc *Service) hostView(f host.Facts, now time.Time) cubeapi.Host {
 	health := host.HealthOf(f, now, svc.HostStaleAfter)
 	h := cubeapi.Host{
 		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OwnLabels: f.Wish.Labels, Version: f.Registration.Version,
-		Health: string(health), Reason: whyUnfit(f, health, now), Cordoned: f.Cordoned, Capacity: f.Capacity, Allocatable: f.Allocatable, Allocated: f.Allocated, Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
+		Health: string(health), Reason: unschedulableReason(f, health, now), Cordoned: f.Cordoned, Capacity: f.Capacity, Allocatable: f.Allocatable, Allocated: f.Allocated, Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
 		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeardAt),
 		Drivers: f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc),
 		Usage: cubeapi.HostUsage{
@@ -30,7 +30,7 @@ func (svc *Service) showHost(f host.Facts, now time.Time) cubeapi.Host {
 		h.RegisteredAt = httpapi.Timestamp(f.RegisteredAt)
 	}
 	if f.Wish.Drain.Asked() {
-		h.Drain = showDrain(f, now, f.Sandboxes)
+		h.Drain = drainView(f, now, f.Sandboxes)
 	}
 	if q := f.Wish.Quota; q.Revision > 0 || f.QuotaRevision > 0 {
 		h.Quota = &cubeapi.HostQuotaState{Desired: q, AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision}
@@ -38,65 +38,50 @@ func (svc *Service) showHost(f host.Facts, now time.Time) cubeapi.Host {
 	return h
 }
 
-// whyUnfit says why a host gets nothing new; empty when it does.
-func whyUnfit(f host.Facts, health host.Health, now time.Time) string {
+// unschedulableReason returns why a host gets no new work, or "".
+func unschedulableReason(f host.Facts, health host.Health, now time.Time) string {
 	switch {
 	case health == host.Unknown:
-		return "not heard of for " + now.Sub(f.HeardAt).Round(time.Second).String()
+		return "no heartbeat for " + now.Sub(f.HeardAt).Round(time.Second).String()
 	case health == host.Cordoned && f.Wish.Drain.Asked():
 		return fmt.Sprintf("%s, %d sandboxes left", f.Wish.Drain.State(now, f.Sandboxes), f.Sandboxes)
 	}
 	return f.Reason
 }
 
-// showDrain shows how far a drain is, with so many sandboxes left.
-func showDrain(f host.Facts, now time.Time, left int) *cubeapi.HostDrain {
+// drainView returns the progress of a drain with left sandboxes remaining.
+func drainView(f host.Facts, now time.Time, left int) *cubeapi.HostDrain {
 	d := f.Wish.Drain
-	shown := &cubeapi.HostDrain{NodeID: string(f.ID), State: string(d.State(now, left)), Force: d.Force, Left: left}
+	view := &cubeapi.HostDrain{NodeID: string(f.ID), State: string(d.State(now, left)), Force: d.Force, Left: left}
 	if d.Asked() {
-		shown.AskedAt = httpapi.Timestamp(d.AskedAt)
+		view.AskedAt = httpapi.Timestamp(d.AskedAt)
 	}
 	if !d.Deadline.IsZero() {
-		shown.DeadlineAt = httpapi.Timestamp(d.Deadline)
+		view.DeadlineAt = httpapi.Timestamp(d.Deadline)
 	}
-	return shown
+	return view
 }
 
 func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
-	answer := cubeapi.HostListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.Host{}}
+	resp := cubeapi.HostListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.Host{}}
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		list, err := sandboxdb.ListHosts(r.Context(), tx)
 		for _, f := range list {
-			answer.Data = append(answer.Data, svc.showHost(f, tx.Now))
+			resp.Data = append(resp.Data, svc.hostView(f, tx.Now))
 		}
 		return err
 	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveHost(w http.ResponseWriter, r *http.Request) {
-	var h cubeapi.Host
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
-		h, err = svc.hostIn(r, tx)
-		return err
+	h, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (cubeapi.Host, error) {
+		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
+		return svc.hostView(f, tx.Now), err
 	})
-	answerHost(w, r, h, err)
+	respondHost(w, r, h, err)
 }
 
-// hostIn returns the host that a request names, as shown.
-func (svc *Service) hostIn(r *http.Request, tx *store.Tx) (cubeapi.Host, error) {
-	f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
-	return svc.showHost(f, tx.Now), err
-}
-
-func answerHost(w http.ResponseWriter, r *http.Request, h cubeapi.Host, err error) {
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h})
+func respondHost(w http.ResponseWriter, r *http.Request, h cubeapi.Host, err error) {
+	httpapi.Reply(w, r, cubeapi.HostAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h}, err)
 }

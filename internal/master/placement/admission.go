@@ -14,41 +14,41 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
-// MaxBatchCalls is how many hosts a batch calls at once.
+// MaxBatchCalls is the number of hosts that a batch calls at once.
 const MaxBatchCalls = 64
 
-// AdmissionQueue lets so many creates through at a time and says who is next: tenants of
-// an instance type get shares by weight, and instance types take turns.
-// Whoever leaves wakes those who may go on; nobody looks by the clock.
+// AdmissionQueue throttles creates: it limits how many are in flight and queues the rest. Tenants
+// of an instance type get weighted shares, and instance types take turns. A create that finishes
+// admits the next; there is no polling.
 type AdmissionQueue struct {
-	mu      sync.Mutex
-	queue   *scheduler.Queue
-	turns   map[string]*waiter // who waits, by ticket
-	waiting map[string]int     // how many, by instance type
-	kinds   []string           // that somebody waits for; the first has the next turn
-	under   int                // creates under way
-	tickets uint64
+	mu       sync.Mutex
+	queue    *scheduler.Queue
+	waiters  map[string]*waiter // by ticket ID
+	waiting  map[string]int     // number of waiters by instance type
+	kinds    []string           // instance types with waiters, in round-robin order
+	inFlight int
+	tickets  uint64
 
 	metrics admissionMetrics
 }
 
-// waiter is one who waits.
+// waiter is a queued request.
 type waiter struct {
-	n    int
-	kind string
-	said chan error // nil: it is let through
+	n      int
+	kind   string
+	result chan error // nil admits it
 }
 
 type admissionMetrics struct {
-	waiting, under prometheus.GaugeFunc
-	shed           *prometheus.CounterVec
-	wait           prometheus.Histogram
+	waiting, inFlight prometheus.GaugeFunc
+	shed              *prometheus.CounterVec
+	wait              prometheus.Histogram
 }
 
-// Why a create that waited is not made, beside the words of the queue.
+// Reasons for shedding a create, in addition to the scheduler queue's.
 const (
-	shedTimeUp = "time_up" // its time was up
-	shedGone   = "gone"    // its caller went away
+	shedTimeUp = "time_up" // its deadline passed
+	shedGone   = "gone"    // its caller disconnected
 )
 
 // NewAdmissionQueue returns an empty queue with the limits of c.
@@ -57,7 +57,7 @@ func NewAdmissionQueue(c scheduler.QueueConfig) (*AdmissionQueue, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &AdmissionQueue{queue: q, turns: map[string]*waiter{}, waiting: map[string]int{}}
+	g := &AdmissionQueue{queue: q, waiters: map[string]*waiter{}, waiting: map[string]int{}}
 	count := func(of func() int) func() float64 {
 		return func() float64 {
 			g.mu.Lock()
@@ -66,17 +66,17 @@ func NewAdmissionQueue(c scheduler.QueueConfig) (*AdmissionQueue, error) {
 		}
 	}
 	g.metrics = admissionMetrics{
-		waiting: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_create_queue_waiting", Help: "Creates that wait for their turn in this master."}, count(func() int { return g.queue.Len() })),
-		under:   prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_create_queue_in_flight", Help: "Creates that this master has under way."}, count(func() int { return g.under })),
-		shed:    prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_queue_shed_total", Help: "Creates that were not begun, by reason."}, []string{"reason"}),
-		wait:    prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_create_queue_wait_seconds", Help: "How long creates waited that were let through.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 9)}),
+		waiting:  prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_create_queue_waiting", Help: "Creates waiting for admission in this master."}, count(func() int { return g.queue.Len() })),
+		inFlight: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "paddock_create_queue_in_flight", Help: "Creates in flight in this master."}, count(func() int { return g.inFlight })),
+		shed:     prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_queue_shed_total", Help: "Creates that were shed before they started, by reason."}, []string{"reason"}),
+		wait:     prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_create_queue_wait_seconds", Help: "Time that admitted creates spent in the queue.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 9)}),
 	}
 	return g, nil
 }
 
 // Collectors returns the metrics of the queue.
 func (g *AdmissionQueue) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{g.metrics.waiting, g.metrics.under, g.metrics.shed, g.metrics.wait}
+	return []prometheus.Collector{g.metrics.waiting, g.metrics.inFlight, g.metrics.shed, g.metrics.wait}
 }
 
 // Counts returns the number of waiting requests, the length of the scheduler's queue,
@@ -84,25 +84,16 @@ func (g *AdmissionQueue) Collectors() []prometheus.Collector {
 func (g *AdmissionQueue) Counts() (waiting, queued, inFlight int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.turns), g.queue.Len(), g.under
+	return len(g.waiters), g.queue.Len(), g.inFlight
 }
 
-// Admit waits until it is the turn of a create of a tenant and instance type.
-// leave lets the next one through. It is refused with a *scheduler.BusyError,
-// which is a fault.QueueFull, if too many wait or its time would not do.
-func (pl *Placer) Admit(ctx context.Context, tenant, kind string) (leave func(), err error) {
-	return pl.AdmitN(ctx, tenant, kind, 1)
-}
-
-// AdmitN is enter for n creates at once. They are let through together, also
-// where fewer are free, and pay as n, but take no more places than hosts are
-// called at once: else one large batch keeps all others out until its end.
-func (pl *Placer) AdmitN(ctx context.Context, tenant, kind string, n int) (leave func(), err error) {
+// Admit waits for the admission of n creates; see AdmissionQueue.Admit.
+func (pl *Placer) Admit(ctx context.Context, tenant, kind string, n int) (leave func(), err error) {
 	return pl.Admission.Admit(ctx, tenant, pl.QueueKey(kind), n)
 }
 
-// QueueKey is where an instance type waits. Types take turns, so one that no host
-// has must not be a line of its own: else who makes up many has most turns.
+// QueueKey returns the queue of an instance type. Unknown types share one queue; otherwise a caller
+// could gain turns by inventing types.
 func (pl *Placer) QueueKey(kind string) string {
 	if pl.Fleet.HasInstanceType(kind) {
 		return kind
@@ -110,37 +101,40 @@ func (pl *Placer) QueueKey(kind string) string {
 	return ""
 }
 
-// Admit blocks until n creates may start. The caller must call leave when they
-// finish.
+// Admit blocks until n creates may start; the caller must call leave when they finish. It fails
+// with a *scheduler.BusyError if the queue is full or the deadline is too near.
+//
+// A batch is admitted together and costs its tenant n, but occupies at most MaxBatchCalls places,
+// so that a large batch does not block all other creates.
 func (g *AdmissionQueue) Admit(ctx context.Context, tenant, kind string, n int) (leave func(), err error) {
-	began := time.Now()
+	start := time.Now()
 	places := min(max(1, n), MaxBatchCalls)
-	id, t, err := g.ask(ctx, tenant, kind, max(1, n), places, began)
+	id, t, err := g.enqueue(ctx, tenant, kind, max(1, n), places, start)
 	if err != nil {
 		return nil, err
 	}
 	if t != nil {
 		select {
-		case err = <-t.said:
+		case err = <-t.result:
 		case <-ctx.Done():
-			if err = g.giveUp(ctx, id, t, tenant, began); err == nil {
-				err = <-t.said // it was called in the same moment
+			if err = g.cancel(ctx, id, t, tenant, start); err == nil {
+				err = <-t.result // it was dequeued at the same moment
 			}
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	g.metrics.wait.Observe(time.Since(began).Seconds())
+	g.metrics.wait.Observe(time.Since(start).Seconds())
 	return sync.OnceFunc(func() { g.leave(places) }), nil
 }
 
-// ask lets a create through at once, without a turn, or makes it wait.
-func (g *AdmissionQueue) ask(ctx context.Context, tenant, kind string, n, places int, now time.Time) (id string, t *waiter, err error) {
+// enqueue admits a create at once, returning no waiter, or queues it.
+func (g *AdmissionQueue) enqueue(ctx context.Context, tenant, kind string, n, places int, now time.Time) (id string, t *waiter, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.queue.Len() == 0 && g.under < g.queue.InFlight() && ctx.Err() == nil {
-		g.under += places
+	if g.queue.Len() == 0 && g.inFlight < g.queue.InFlight() && ctx.Err() == nil {
+		g.inFlight += places
 		return "", nil, nil
 	}
 	g.tickets++
@@ -153,34 +147,33 @@ func (g *AdmissionQueue) ask(ctx context.Context, tenant, kind string, n, places
 		}
 		return "", nil, err
 	}
-	t = &waiter{n: places, kind: kind, said: make(chan error, 1)}
-	g.turns[ticket.ID] = t
+	t = &waiter{n: places, kind: kind, result: make(chan error, 1)}
+	g.waiters[ticket.ID] = t
 	if g.waiting[kind]++; g.waiting[kind] == 1 {
 		g.kinds = append(g.kinds, kind)
 	}
 	return ticket.ID, t, nil
 }
 
-// giveUp takes one out whose context has ended, and words it; nil: it is no
-// longer in.
-func (g *AdmissionQueue) giveUp(ctx context.Context, id string, t *waiter, tenant string, began time.Time) error {
+// cancel removes a waiter whose context has ended and returns its error, or nil if it was already
+// dequeued.
+func (g *AdmissionQueue) cancel(ctx context.Context, id string, t *waiter, tenant string, start time.Time) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.queue.Cancel(id) {
 		return nil
 	}
-	g.gone(id, t)
+	g.remove(id, t)
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		g.metrics.shed.WithLabelValues(shedGone).Inc()
-		return fault.Wrap(fault.CallCancelled, ctx.Err(), "create that waited for its turn")
+		return fault.Wrap(fault.CallCancelled, ctx.Err(), "create canceled while waiting for admission")
 	}
 	g.metrics.shed.WithLabelValues(shedTimeUp).Inc()
-	return scheduler.Busy(g.queue.Wait(tenant, t.kind), shedTimeUp, "its time was up after %s of waiting for its turn, with %d creates under way", time.Since(began).Round(time.Millisecond), g.under)
+	return scheduler.Busy(g.queue.Wait(tenant, t.kind), shedTimeUp, "timed out after waiting %s for admission, with %d creates in flight", time.Since(start).Round(time.Millisecond), g.inFlight)
 }
 
-// gone forgets one who waited.
-func (g *AdmissionQueue) gone(id string, t *waiter) {
-	delete(g.turns, id)
+func (g *AdmissionQueue) remove(id string, t *waiter) {
+	delete(g.waiters, id)
 	if g.waiting[t.kind]--; g.waiting[t.kind] == 0 {
 		delete(g.waiting, t.kind)
 		g.kinds = slices.DeleteFunc(g.kinds, func(k string) bool { return k == t.kind })
@@ -190,34 +183,34 @@ func (g *AdmissionQueue) gone(id string, t *waiter) {
 func (g *AdmissionQueue) leave(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.under -= n
-	g.next(time.Now())
+	g.inFlight -= n
+	g.dispatch(time.Now())
 }
 
-// next calls those whose turn it is.
-func (g *AdmissionQueue) next(now time.Time) {
-	for len(g.kinds) > 0 && g.under < g.queue.InFlight() {
+// dispatch admits waiters while there is capacity.
+func (g *AdmissionQueue) dispatch(now time.Time) {
+	for len(g.kinds) > 0 && g.inFlight < g.queue.InFlight() {
 		kind := g.kinds[0]
 		g.kinds = append(g.kinds[1:], kind)
-		ticket, ok, late := g.queue.Pop(kind, now)
-		for _, l := range late {
+		ticket, ok, hostErr := g.queue.Pop(kind, now)
+		for _, l := range hostErr {
 			g.metrics.shed.WithLabelValues(scheduler.ShedLate).Inc()
-			g.call(l.ID, scheduler.Busy(g.queue.Wait(l.Tenant, kind), scheduler.ShedLate, "its turn came with too little of its time left"))
+			g.wake(l.ID, scheduler.Busy(g.queue.Wait(l.Tenant, kind), scheduler.ShedLate, "too little time was left for the create when it was admitted"))
 		}
 		if ok {
-			g.under += g.turns[ticket.ID].n
-			g.call(ticket.ID, nil)
+			g.inFlight += g.waiters[ticket.ID].n
+			g.wake(ticket.ID, nil)
 		}
 	}
 }
 
-func (g *AdmissionQueue) call(id string, said error) {
-	t := g.turns[id]
-	g.gone(id, t)
-	t.said <- said
+func (g *AdmissionQueue) wake(id string, result error) {
+	t := g.waiters[id]
+	g.remove(id, t)
+	t.result <- result
 }
 
-// Reconfigure makes the gate go by other bounds from now on. Who waits stays.
+// Reconfigure changes the limits. Waiters keep their places.
 func (g *AdmissionQueue) Reconfigure(c scheduler.QueueConfig) error {
 	q, err := scheduler.NewQueue(c)
 	if err != nil {
@@ -226,6 +219,6 @@ func (g *AdmissionQueue) Reconfigure(c scheduler.QueueConfig) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.queue.Adopt(q)
-	g.next(time.Now())
+	g.dispatch(time.Now())
 	return nil
 }

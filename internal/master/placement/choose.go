@@ -8,7 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
-// Choose takes a host by the rules and charges it.
+// Choose selects a host and reserves capacity on it.
 func (pl *Placer) Choose(ctx context.Context, r *Rules, q scheduler.Request) (d scheduler.Decision, at time.Time, err error) {
 	err = pl.Fleet.Decide(ctx, func() (scheduler.Decision, error) {
 		d, at, err = pl.pick(r, q)
@@ -18,16 +18,16 @@ func (pl *Placer) Choose(ctx context.Context, r *Rules, q scheduler.Request) (d 
 }
 
 func (pl *Placer) pick(r *Rules, q scheduler.Request) (d scheduler.Decision, at time.Time, err error) {
-	began := time.Now()
+	start := time.Now()
 	pl.Fleet.WithView(func(v *scheduler.View, now time.Time) {
 		at = now
 		d, err = r.Scheduler.Choose(v, pl.Fleet.Ledger, q, now)
 	})
-	pl.ObserveDecision(d, time.Since(began))
+	pl.ObserveDecision(d, time.Since(start))
 	return d, at, err
 }
 
-// ObserveDecision counts a decision.
+// ObserveDecision records a decision in the metrics.
 func (pl *Placer) ObserveDecision(d scheduler.Decision, took time.Duration) {
 	pl.decisionSeconds.Observe(took.Seconds())
 	for _, o := range d.Out {
@@ -43,7 +43,7 @@ func (pl *Placer) CountRejected(hosts int) {
 	pl.dropped.WithLabelValues("gate").Add(float64(hosts))
 }
 
-// IsNoFit reports whether err is a decision, and not the lack of one.
+// IsNoFit reports whether err means that no host fits, as opposed to a failure to decide.
 func IsNoFit(err error) bool {
 	code := fault.Of(err)
 	return code == fault.NoHost || code == fault.NoCapacity || code == fault.DriverMissing

@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -20,40 +19,39 @@ import (
 )
 
 const (
-	// maxDecision bounds what is kept of one decision, in bytes of its JSON.
+	// maxDecision bounds the stored JSON of one decision, in bytes.
 	maxDecision = 8 << 10
-	maxWhy      = 512
+	maxReason   = 512
 )
 
-// Choice is one decision of a create, as it is remembered.
+// Choice is one scheduling decision of a create.
 type Choice struct {
 	Request     scheduler.Request
 	Decision    scheduler.Decision
-	Attempt     int // 1: the first
+	Attempt     int // starts at 1
 	At          time.Time
-	PreviousErr error  // why the attempt before failed; nil: there was none
-	Rejection   error  // no host was fit, for this reason; nil: one was
-	Tenant      string // who asked
+	PreviousErr error // of the previous attempt, if any
+	Rejection   error // why no host fit, or nil
+	Tenant      string
 }
 
-// RecordChoice notes a decision in the transaction that acts on it: that which
-// charges its host, or, if there was none, that which ends the sandbox. The
-// note goes with the sandbox's row.
+// RecordChoice stores a decision in the transaction that acts on it, by assigning the host or
+// terminating the sandbox. It is deleted with the sandbox's row.
 func RecordChoice(ctx context.Context, tx *store.Tx, c Choice) error {
-	c.At = c.At.Truncate(time.Microsecond) // as rows have it
-	d := showChoice(c)
+	c.At = c.At.Truncate(time.Microsecond) // the precision of stored times
+	d := choiceView(c)
 	body, err := EncodeDecision(&d)
 	if err != nil {
 		return err
 	}
-	kept := sandboxdb.Decision{SandboxID: c.Request.Sandbox, Attempt: c.Attempt, At: c.At, Kind: sandboxdb.DecisionPlaced, HostID: c.Decision.Host, Body: body}
+	stored := sandboxdb.Decision{SandboxID: c.Request.Sandbox, Attempt: c.Attempt, At: c.At, Kind: sandboxdb.DecisionPlaced, HostID: c.Decision.Host, Body: body}
 	if c.Rejection != nil {
-		kept.Kind, kept.HostID = sandboxdb.DecisionRefused, ""
+		stored.Kind, stored.HostID = sandboxdb.DecisionRefused, ""
 	}
-	return sandboxdb.AddDecision(ctx, tx, kept)
+	return sandboxdb.AddDecision(ctx, tx, stored)
 }
 
-// EncodeDecision returns d as it is kept, without what would make it too long.
+// EncodeDecision encodes d for storage, dropping parts until it fits in maxDecision.
 func EncodeDecision(d *cubeapi.Decision) ([]byte, error) {
 	body, err := json.Marshal(d)
 	for _, part := range []struct {
@@ -77,17 +75,17 @@ func EncodeDecision(d *cubeapi.Decision) ([]byte, error) {
 	return body, err
 }
 
-func showChoice(c Choice) cubeapi.Decision {
+func choiceView(c Choice) cubeapi.Decision {
 	d := DecisionView(&c.Decision, c.Rejection)
 	d.SandboxID, d.Attempt, d.At, d.Request = string(c.Request.Sandbox), c.Attempt, httpapi.Timestamp(c.At), RequestView(&c.Request, c.Tenant)
 	if c.PreviousErr != nil {
-		d.After = fault.Clip(c.PreviousErr.Error(), maxWhy)
+		d.After = fault.Clip(c.PreviousErr.Error(), maxReason)
 	}
 	return d
 }
 
-// DecisionView shows a decision, and why it is a refusal if it is one.
-func DecisionView(d *scheduler.Decision, refused error) cubeapi.Decision {
+// DecisionView converts a decision and its rejection, if any, to the API form.
+func DecisionView(d *scheduler.Decision, rejection error) cubeapi.Decision {
 	out := cubeapi.Decision{
 		Kind: cubeapi.DecisionPlaced, HostID: string(d.Host), Score: d.Score, RunnerUp: string(d.RunnerUp), RunnerUpScore: d.NextScore, Considered: d.Considered, Fit: d.Fit,
 		Dropped: []cubeapi.DropCount{}, Profile: d.Profile, Relaxed: d.Relaxed, Blind: d.Blind,
@@ -98,8 +96,8 @@ func DecisionView(d *scheduler.Decision, refused error) cubeapi.Decision {
 	if n := d.Nearest; n != nil {
 		out.Nearest = &cubeapi.NearestFit{HostID: string(n.Host), Short: n.Short, Text: n.String()}
 	}
-	if refused != nil {
-		out.Kind, out.HostID, out.Code, out.Reason = cubeapi.DecisionRefused, "", fault.Of(refused).Name, fault.Clip(refused.Error(), maxWhy)
+	if rejection != nil {
+		out.Kind, out.HostID, out.Code, out.Reason = cubeapi.DecisionRefused, "", fault.Of(rejection).Name, fault.Clip(rejection.Error(), maxReason)
 	}
 	return out
 }
@@ -109,7 +107,7 @@ func RequestView(r *scheduler.Request, tenant string) cubeapi.Placement {
 	p := cubeapi.Placement{
 		TemplateID: string(r.Template), ArtifactID: string(r.Artifact), InstanceType: r.InstanceType, Resources: r.Resources, Labels: r.Labels,
 		Driver:   r.Driver,
-		Affinity: showAffinity(r.Affinity), Direct: string(r.Direct), Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
+		Affinity: affinityView(r.Affinity), Direct: string(r.Direct), Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
 	}
 	for _, id := range r.Scope {
 		p.Scope = append(p.Scope, string(id))
@@ -120,7 +118,7 @@ func RequestView(r *scheduler.Request, tenant string) cubeapi.Placement {
 	return p
 }
 
-func showAffinity(a *scheduler.Affinity) *cubeapi.AffinityTerms {
+func affinityView(a *scheduler.Affinity) *cubeapi.AffinityTerms {
 	if a == nil {
 		return nil
 	}
@@ -144,14 +142,9 @@ func showAffinity(a *scheduler.Affinity) *cubeapi.AffinityTerms {
 	return &out
 }
 
-// serveDecisions says why a sandbox is where it is, or nowhere.
 func (pl *Placer) serveDecisions(w http.ResponseWriter, r *http.Request) {
 	list, err := pl.decisionsOf(r.Context(), r.URL.Query().Get("sandbox_id"))
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.DecisionsAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list})
+	httpapi.Reply(w, r, cubeapi.DecisionsAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list}, err)
 }
 
 func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]cubeapi.Decision, error) {
@@ -163,9 +156,9 @@ func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]cubeapi.Decisio
 		if _, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id)); err != nil {
 			return err
 		}
-		kept, err := sandboxdb.ListDecisions(ctx, tx, sandbox.ID(id))
+		stored, err := sandboxdb.ListDecisions(ctx, tx, sandbox.ID(id))
 		list = list[:0]
-		for _, k := range kept {
+		for _, k := range stored {
 			var d cubeapi.Decision
 			err = errors.Join(err, json.Unmarshal(k.Body, &d))
 			list = append(list, d)

@@ -6,29 +6,27 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
-// gauges are what is looked up when somebody asks for it.
+// gauges are the metrics that are computed at scrape time.
 type gauges struct {
-	placer            *Placer
-	charges, breakers *prometheus.Desc
+	placer                 *Placer
+	reservations, breakers *prometheus.Desc
 }
 
 func newGauges(pl *Placer) *gauges {
 	return &gauges{
-		placer:   pl,
-		charges:  prometheus.NewDesc("paddock_scheduler_ledger_charges", "Choices of this master that no host's report shows yet.", nil, nil),
-		breakers: prometheus.NewDesc("paddock_scheduler_breakers", "Hosts by the state of their breaker, of those that are not closed.", []string{"state"}, nil),
+		placer:       pl,
+		reservations: prometheus.NewDesc("paddock_scheduler_ledger_charges", "Capacity reservations of this master that no host has reported yet.", nil, nil),
+		breakers:     prometheus.NewDesc("paddock_scheduler_breakers", "Hosts whose circuit breaker is not closed, by state.", []string{"state"}, nil),
 	}
 }
 
-// Describe names the gauges.
 func (g *gauges) Describe(to chan<- *prometheus.Desc) {
-	to <- g.charges
+	to <- g.reservations
 	to <- g.breakers
 }
 
-// Collect reads them.
 func (g *gauges) Collect(to chan<- prometheus.Metric) {
-	to <- prometheus.MustNewConstMetric(g.charges, prometheus.GaugeValue, float64(g.placer.Fleet.Ledger.Len()))
+	to <- prometheus.MustNewConstMetric(g.reservations, prometheus.GaugeValue, float64(g.placer.Fleet.Ledger.Len()))
 	var states map[scheduler.BreakerState]int
 	if now, ok := g.placer.Fleet.Now(); ok {
 		states = g.placer.Rules.Load().Breakers.States(now)

@@ -49,20 +49,18 @@ type Placer struct {
 // invalid.
 func New(c Config) (*Placer, error) {
 	pl := &Placer{
-		Config: c,
-		Timings: Timings{
-			ReloadInterval: 2 * time.Second,
-		},
+		Config:          c,
+		Timings:         Timings{ReloadInterval: 2 * time.Second},
 		ruleFile:        newRuleFile(c.RulesPath),
-		decisionSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_scheduler_decision_seconds", Help: "Duration of one decision.", Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10)}),
+		decisionSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "paddock_scheduler_decision_seconds", Help: "Duration of one scheduling decision.", Buckets: prometheus.ExponentialBuckets(0.000005, 4, 10)}),
 		dropped:         prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_scheduler_dropped_total", Help: "Hosts dropped, by plugin."}, []string{"plugin"}),
-		degraded:        prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_scheduler_blind_decisions_total", Help: "Decisions by what hosts last said, because too many fell silent at once."}),
+		degraded:        prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_scheduler_blind_decisions_total", Help: "Decisions made in degraded mode, from last known values, because too many hosts stopped reporting at once."}),
 	}
-	if err := pl.firstRules(); err != nil {
+	if err := pl.loadRules(); err != nil {
 		return nil, err
 	}
 	c.Fleet.OnRemove = func(id host.ID) { pl.Rules.Load().Breakers.Forget(id) }
 	c.Metrics.MustRegister(pl.decisionSeconds, pl.dropped, pl.degraded, newGauges(pl))
-	c.Metrics.MustRegister(slices.Concat(pl.Admission.Collectors(), pl.ruleFile.all())...)
+	c.Metrics.MustRegister(slices.Concat(pl.Admission.Collectors(), pl.ruleFile.collectors())...)
 	return pl, nil
 }

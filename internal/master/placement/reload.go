@@ -20,42 +20,41 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
-// ruleFile is the file of rules and what came of it. The rules that hold are
-// Master.rules: a file that is bad, or away, changes nothing of them.
+// ruleFile tracks the reloads of the rules file. An invalid or missing file leaves the rules in
+// effect unchanged.
 type ruleFile struct {
 	path string
 
 	mu       sync.Mutex
-	last     string // the mark of what the last look found
-	acted    string // the mark of what was last taken or refused
-	failed   error  // why; nil: what is there holds
+	last     string // hash at the last poll
+	handled  string // hash of the content last applied or rejected
+	failed   error  // why that content was rejected, or nil
 	failedAt time.Time
 
-	reloads *prometheus.CounterVec
-	good    prometheus.Gauge
-	asked   *prometheus.HistogramVec
+	reloads       *prometheus.CounterVec
+	good          prometheus.Gauge
+	scorerSeconds *prometheus.HistogramVec
 }
 
 func newRuleFile(path string) *ruleFile {
 	return &ruleFile{
-		path:    path,
-		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_scheduler_config_reloads_total", Help: "Changes of the file of rules, by outcome."}, []string{"outcome"}),
-		good:    prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_scheduler_config_good", Help: "1: the file of rules as it stands holds; 0: it has faults, and the last good one holds."}),
-		asked:   prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_scheduler_external_seconds", Help: "Calls of external scorers, by outcome.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 12)}, []string{"scorer", "outcome"}),
+		path:          path,
+		reloads:       prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_scheduler_config_reloads_total", Help: "Reloads of the scheduler's rules file, by outcome."}, []string{"outcome"}),
+		good:          prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_scheduler_config_good", Help: "1 if the current rules file is in effect; 0 if it is invalid and the last valid one applies."}),
+		scorerSeconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_scheduler_external_seconds", Help: "Duration of calls to external scorers, by outcome.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 12)}, []string{"scorer", "outcome"}),
 	}
 }
 
-func (f *ruleFile) all() []prometheus.Collector {
-	return []prometheus.Collector{f.reloads, f.good, f.asked}
+func (f *ruleFile) collectors() []prometheus.Collector {
+	return []prometheus.Collector{f.reloads, f.good, f.scorerSeconds}
 }
 
-// seen counts a call of an external scorer.
-func (f *ruleFile) seen(scorer, outcome string, took time.Duration) {
-	f.asked.WithLabelValues(scorer, outcome).Observe(took.Seconds())
+func (f *ruleFile) observeScorer(scorer, outcome string, took time.Duration) {
+	f.scorerSeconds.WithLabelValues(scorer, outcome).Observe(took.Seconds())
 }
 
-// read returns what the file holds and a mark of it.
-func (f *ruleFile) read() (text []byte, mark string, err error) {
+// read returns the file's content and its hash. A read error has a hash of its own.
+func (f *ruleFile) read() (text []byte, hash string, err error) {
 	if f.path == "" {
 		return nil, "", nil
 	}
@@ -66,47 +65,47 @@ func (f *ruleFile) read() (text []byte, mark string, err error) {
 	return text, hex.EncodeToString(sum[:8]), nil
 }
 
-// firstRules are those of the start, which a bad file stops.
-func (pl *Placer) firstRules() error {
+// loadRules loads the rules at startup, where an invalid file is fatal.
+func (pl *Placer) loadRules() error {
 	f := pl.ruleFile
-	text, mark, err := f.read()
+	text, hash, err := f.read()
 	if err != nil {
 		return err
 	}
-	r, err := pl.rulesOf(text, mark, nil)
+	r, err := pl.parseRules(text, hash, nil)
 	if err != nil {
 		return err
 	}
 	if pl.Admission, err = NewAdmissionQueue(r.document.Queue); err != nil {
 		return err
 	}
-	f.last, f.acted = mark, mark
+	f.last, f.handled = hash, hash
 	f.good.Set(1)
-	pl.warnOfRules(r)
+	pl.logWarnings(r)
 	pl.Rules.Store(r)
 	return nil
 }
 
-func (pl *Placer) rulesOf(text []byte, mark string, older *Rules) (*Rules, error) {
+func (pl *Placer) parseRules(text []byte, hash string, older *Rules) (*Rules, error) {
 	d, warnings, err := scheduler.ParseRules(text)
 	if err != nil {
 		return nil, fault.Wrap(fault.BadConfig, err, "%s", pl.ruleFile.path)
 	}
-	r, err := newRules(pl.HostStaleAfter, d, older, pl.ruleFile.seen)
+	r, err := newRules(pl.HostStaleAfter, d, older, pl.ruleFile.observeScorer)
 	if err != nil {
 		return nil, err
 	}
-	r.hash, r.warnings, r.since = mark, warnings, time.Now()
+	r.hash, r.warnings, r.since = hash, warnings, time.Now()
 	return r, nil
 }
 
-func (pl *Placer) warnOfRules(r *Rules) {
+func (pl *Placer) logWarnings(r *Rules) {
 	for _, w := range r.warnings {
-		pl.Log.Warn("rules of the scheduler", slog.String("file", pl.ruleFile.path), slog.String("warning", w))
+		pl.Log.Warn("warning in the scheduler rules", slog.String("file", pl.ruleFile.path), slog.String("warning", w))
 	}
 }
 
-// Run looks at the file of rules now and then.
+// Run polls the rules file until ctx ends.
 func (pl *Placer) Run(ctx context.Context) {
 	if pl.ruleFile.path == "" {
 		return
@@ -116,29 +115,28 @@ func (pl *Placer) Run(ctx context.Context) {
 	stop()
 }
 
-// Reload takes what the file holds if that is new and good. One that is
-// being written is not whole: unless now is set, it must be found the same
-// twice.
+// Reload applies the file if it is new and valid. Unless now is set, two polls must see the same
+// content, since the file may be half written.
 func (pl *Placer) Reload(now bool) {
 	f := pl.ruleFile
-	text, mark, err := f.read() // without the lock: a disk may take its time
+	text, hash, err := f.read() // outside the lock, because a disk may be slow
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	steady := now || mark == f.last
-	f.last = mark
-	if !steady || mark == f.acted {
+	steady := now || hash == f.last
+	f.last = hash
+	if !steady || hash == f.handled {
 		return
 	}
-	f.acted = mark
+	f.handled = hash
 	older := pl.Rules.Load()
-	if err == nil && mark == older.hash {
-		f.hold("") // it was bad, and is again as it was when it was taken
-		pl.Log.Info("rules of the scheduler are as they were", slog.String("file", f.path), slog.String("hash", mark))
+	if err == nil && hash == older.hash {
+		f.markValid("") // a rejected change was undone
+		pl.Log.Info("the scheduler rules file was restored", slog.String("file", f.path), slog.String("hash", hash))
 		return
 	}
 	var r *Rules
 	if err == nil {
-		r, err = pl.rulesOf(text, mark, older)
+		r, err = pl.parseRules(text, hash, older)
 	}
 	if err == nil {
 		err = pl.Admission.Reconfigure(r.document.Queue)
@@ -147,20 +145,20 @@ func (pl *Placer) Reload(now bool) {
 		f.failed, f.failedAt = err, time.Now()
 		f.good.Set(0)
 		f.reloads.WithLabelValues("bad").Inc()
-		pl.Log.Error("rules of the scheduler not taken: the last good ones hold", slog.String("file", f.path), slog.String("error", err.Error()))
+		pl.Log.Error("rejected the scheduler rules; the last valid ones stay in effect", slog.String("file", f.path), slog.String("error", err.Error()))
 		return
 	}
 	pl.Rules.Store(r)
 	if older.external != nil && older.external != r.external {
 		older.external.Close()
 	}
-	f.hold("good")
-	pl.Log.Info("rules of the scheduler taken", slog.String("file", f.path), slog.String("hash", mark))
-	pl.warnOfRules(r)
+	f.markValid("good")
+	pl.Log.Info("applied the scheduler rules", slog.String("file", f.path), slog.String("hash", hash))
+	pl.logWarnings(r)
 }
 
-// hold notes that what the file holds is what counts.
-func (f *ruleFile) hold(outcome string) {
+// markValid records that the file's content is in effect.
+func (f *ruleFile) markValid(outcome string) {
 	f.failed, f.failedAt = nil, time.Time{}
 	f.good.Set(1)
 	if outcome != "" {

@@ -13,24 +13,24 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
-// RetryVerdict is the policy's word on a failed attempt, paid for by all creates
-// together.
+// RetryVerdict decides whether and after which backoff a failed create is retried. Retries draw on
+// a budget that all creates share.
 func (r *Rules) RetryVerdict(used *scheduler.Retries, code int, transport bool, left time.Duration) scheduler.Verdict {
 	r.Budget.mu.Lock()
 	defer r.Budget.mu.Unlock()
 	return r.Retry.After(used, code, transport, rand.Float64(), left, r.Budget.RetryBudget)
 }
 
-// Credit adds the share of one create to the budget.
+// Credit adds one create's share to the budget.
 func (b *RetryBudget) Credit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.Earn()
 }
 
-// RetryCode is the number under which the retry classes know a failed attempt, and
-// whether the host did not answer at all. Of an artifact and of a directory, a
-// host's word has another number than a user's mistake.
+// RetryCode returns the ret_code by which the retry policy classifies a failure, and whether the
+// host was unreachable. A missing artifact and a bad data directory have other codes on a host than
+// as a user's error.
 func RetryCode(err error) (ret int, transport bool) {
 	switch c := fault.Of(err); c {
 	case fault.ArtifactNotFound:
@@ -42,8 +42,8 @@ func RetryCode(err error) (ret int, transport bool) {
 	}
 }
 
-// ReportAttempt tells the breakers how a call of a host ended. What the program of
-// the image does wrong, and what is wrong with the request, does not count.
+// ReportAttempt feeds a host call's result to the circuit breakers. Failures of the image's program
+// and invalid requests do not count against the host.
 func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 	o := scheduler.RequestRefused
 	ret, transport := 0, false

@@ -11,18 +11,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
-// Rules are how sandboxes are placed. They are immutable but for what they
-// count: a create keeps those that it began with.
+// Rules are the compiled scheduler rules. Only their counters change, and a create keeps the rules
+// that it started with.
 type Rules struct {
 	Scheduler *scheduler.Scheduler
 	Retry     *scheduler.RetryPolicy
 	Affinity  *scheduler.AffinityPolicy
 	Breakers  *scheduler.Breakers
 	Budget    *RetryBudget
-	external  *extscore.Asker // nil: nobody is asked
+	external  *extscore.Asker // nil without external scorers
 
-	document *scheduler.Rules // what they were made of
-	hash     string           // of the file; empty: there is none
+	document *scheduler.Rules // their source
+	hash     string           // of the file; empty for the defaults
 	since    time.Time
 	warnings []string
 }
@@ -33,8 +33,8 @@ type RetryBudget struct {
 	*scheduler.RetryBudget
 }
 
-// newRules compiles a document. What older rules know stays: who is shut out,
-// what was spent, and which scorers fail.
+// newRules compiles a document. It carries over the state of older rules: circuit breakers, the
+// retry budget and failing scorers.
 func newRules(staleAfter time.Duration, d *scheduler.Rules, older *Rules, seen func(scorer, outcome string, took time.Duration)) (*Rules, error) {
 	s := d.Scheduler
 	s.StaleAfter = staleAfter
@@ -71,9 +71,8 @@ func newRules(staleAfter time.Duration, d *scheduler.Rules, older *Rules, seen f
 	return r, nil
 }
 
-// Score asks those who are asked over HTTP about the best hosts for q and writes
-// what they say into it, so that the decision can be remembered and made again.
-// Nobody holds the fleet meanwhile. With nobody to ask it does nothing.
+// Score calls the external scorers, if any, about the best hosts for q. The scores are stored in q,
+// so that the decision can be recorded and replayed. The fleet is not locked during the calls.
 func (pl *Placer) Score(ctx context.Context, r *Rules, q *scheduler.Request) error {
 	if q.External = nil; r.external == nil || q.Direct != "" {
 		return nil
@@ -86,7 +85,7 @@ func (pl *Placer) Score(ctx context.Context, r *Rules, q *scheduler.Request) err
 	return r.Score(ctx, q, ask)
 }
 
-// score writes the scores into q; nil: there is nothing to ask.
+// Score stores the scorers' response to ask, if it is not nil, in q.
 func (r *Rules) Score(ctx context.Context, q *scheduler.Request, ask *extscore.Question) (err error) {
 	if ask != nil {
 		q.External, err = r.external.Score(ctx, *ask)
@@ -94,8 +93,8 @@ func (r *Rules) Score(ctx context.Context, q *scheduler.Request, ask *extscore.Q
 	return err
 }
 
-// question is what to ask about q: nothing if there are no two hosts to choose
-// from. A request that no host is fit for is left to the choice, which says why.
+// Question returns the scorers' request for q, or nil if fewer than two hosts fit. If none does,
+// the decision itself reports why.
 func (r *Rules) Question(v *scheduler.View, l *scheduler.Ledger, q *scheduler.Request, now time.Time) *extscore.Question {
 	if r.external == nil {
 		return nil
@@ -117,7 +116,7 @@ func questionOf(v *scheduler.View, q *scheduler.Request, best []scheduler.Scored
 		Candidates: make([]extscore.Candidate, 0, len(best)),
 	}
 	for _, b := range best {
-		f, _ := v.Host(b.Host) // it is of this view
+		f, _ := v.Host(b.Host) // best came from this view
 		out.Candidates = append(out.Candidates, extscore.Candidate{
 			HostID: string(b.Host), Score: b.Score, InstanceType: f.InstanceType, Zone: f.Zone, Labels: f.Labels,
 			Allocatable: amounts(f.Allocatable), Allocated: amounts(f.Allocated), Sandboxes: f.Sandboxes, CPUUtil: f.CPUUtil,

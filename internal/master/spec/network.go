@@ -13,61 +13,62 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-const maxOut = 256 // entries of allowOut and of denyOut
+const (
+	maxEgressEntries = 256 // entries of allowOut and of denyOut
+	maxMask          = 253
+)
 
-const maxMask = 253
-
-// hostMask is a host as requests name it.
+// hostMask matches a host name with an optional port.
 var hostMask = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*(:[0-9]{1,5})?$`)
 
 // MaxPorts bounds the exposed ports of a sandbox.
 const MaxPorts = 64
 
-const GuestPort = 49983 // always exposed, counts against nobody
+const GuestPort = 49983 // always exposed, and exempt from MaxPorts
 
-// NormalizeNetwork returns the policy of a request, which older tools call otherwise,
-// in its only form.
-func NormalizeNetwork(now, old *cubeapi.NetworkConfig) (one, none *cubeapi.NetworkConfig, err error) {
-	if now != nil && old != nil {
-		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config and cubevs_context: they are two names of one field")
+// NormalizeNetwork validates a network policy given under its current name or as CubeSandbox's
+// cubevs_context, and returns its canonical form.
+func NormalizeNetwork(current, old *cubeapi.NetworkConfig) (one, none *cubeapi.NetworkConfig, err error) {
+	if current != nil && old != nil {
+		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config and cubevs_context name the same field: set only one")
 	}
-	if now == nil {
-		now = old
+	if current == nil {
+		current = old
 	}
-	if now == nil {
+	if current == nil {
 		return nil, nil, nil
 	}
-	c := *now
+	c := *current
 	switch {
 	case len(c.Rules) > 0:
-		return nil, nil, fault.New(fault.Unsupported, "cube_network_config.rules: requests are not looked into; allow or deny addresses or domains")
+		return nil, nil, fault.New(fault.Unsupported, "cube_network_config.rules: traffic is not inspected; allow or deny addresses or domains instead")
 	case len(c.MaskRequestHost) > maxMask || !hostMask.MatchString(strings.ReplaceAll(c.MaskRequestHost, "${PORT}", "1")) && c.MaskRequestHost != "":
-		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config.maskRequestHost %.300q: must be a host, with a port or without; ${PORT} is the port of the sandbox", c.MaskRequestHost)
+		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config.maskRequestHost %.300q: must be a host with an optional port; ${PORT} stands for the sandbox's port", c.MaskRequestHost)
 	}
 	if c.AllowOut, err = networks("allowOut", c.AllowOut); err != nil {
 		return nil, nil, err
 	}
 	for _, a := range c.AllowOut {
 		if p, ok := network(a); ok && unreachable(p) {
-			return nil, nil, fault.New(fault.InvalidInput, "allowOut %s: no sandbox reaches its host's own, link-local or multicast addresses", a)
+			return nil, nil, fault.New(fault.InvalidInput, "allowOut %s: sandboxes can never reach loopback, link-local or multicast addresses", a)
 		}
 	}
 	c.DenyOut, err = networks("denyOut", c.DenyOut)
 	return &c, nil, err
 }
 
-// unreachable reports whether no policy opens p: see network.Policy.
+// unreachable reports whether no policy can allow p; see network.Policy.
 func unreachable(p netip.Prefix) bool {
 	a := p.Addr()
 	first := a.As4()[0]
 	return p.Bits() >= 8 && first == 0 || a.IsLoopback() || p.Bits() >= 16 && a.IsLinkLocalUnicast() || p.Bits() >= 3 && first >= 224
 }
 
-// networks reads domains, and addresses and networks of IPv4. Sandboxes have no other, so
-// IPv6 is denied already, and cannot be allowed.
+// networks normalizes a list of domains, IPv4 addresses and networks. Sandboxes have no IPv6, so
+// denying it does nothing and allowing it is an error.
 func networks(field string, list []string) (all []string, err error) {
-	if len(list) > maxOut {
-		return nil, fault.New(fault.InvalidInput, "%s has %d entries, at most %d", field, len(list), maxOut)
+	if len(list) > maxEgressEntries {
+		return nil, fault.New(fault.InvalidInput, "%s has %d entries; the limit is %d", field, len(list), maxEgressEntries)
 	}
 	for _, s := range list {
 		p, ok := network(s)
@@ -95,8 +96,8 @@ func network(s string) (netip.Prefix, bool) {
 	return p, err == nil && !p.Addr().Is4In6()
 }
 
-// Egress lays a request's policy over its template's: the internet as the
-// request says if it does, the lists together.
+// Egress merges a request's policy with its template's. The request decides internet access if it
+// sets it, and the lists are joined.
 func Egress(t, r *cubeapi.NetworkConfig) *hostpb.Egress {
 	e := &hostpb.Egress{}
 	for _, c := range []*cubeapi.NetworkConfig{t, r} {
@@ -106,17 +107,17 @@ func Egress(t, r *cubeapi.NetworkConfig) *hostpb.Egress {
 		if c.AllowInternetAccess != nil {
 			e.Internet = *c.AllowInternetAccess
 		}
-		e.Allow, e.AllowNames = sortOut(e.GetAllow(), e.GetAllowNames(), c.AllowOut)
-		e.Deny, e.DenyNames = sortOut(e.GetDeny(), e.GetDenyNames(), c.DenyOut)
+		e.Allow, e.AllowNames = splitEntries(e.GetAllow(), e.GetAllowNames(), c.AllowOut)
+		e.Deny, e.DenyNames = splitEntries(e.GetDeny(), e.GetDenyNames(), c.DenyOut)
 	}
 	if !e.GetInternet() && len(e.GetAllow())+len(e.GetAllowNames()) == 0 {
-		return nil // nothing: whatever is denied is denied already
+		return nil // nothing is allowed, so the deny lists are redundant
 	}
 	return e
 }
 
-// sortOut appends each of the checked entries to nets or to names.
-func sortOut(nets, names, entries []string) (allNets, allNames []string) {
+// splitEntries appends each validated entry to nets or to names.
+func splitEntries(nets, names, entries []string) (allNets, allNames []string) {
 	for _, s := range entries {
 		if _, ok := network(s); ok {
 			nets = append(nets, s)
@@ -128,25 +129,25 @@ func sortOut(nets, names, entries []string) (allNets, allNames []string) {
 }
 
 // MergePorts joins the ports of a template, an annotation and a request.
-func MergePorts(kept StoredTemplate, all map[string]string, asked []int32) (ports []int32, err error) {
+func MergePorts(stored StoredTemplate, all map[string]string, requested []int32) (ports []int32, err error) {
 	more, err := ParsePorts(all[cubeapi.AnnotationPorts])
 	if err != nil {
 		return nil, err
 	}
-	for _, port := range slices.Concat(kept.ExposedPorts, more) {
+	for _, port := range slices.Concat(stored.ExposedPorts, more) {
 		if port < 1 || port > 65535 || len(ports) == MaxPorts {
-			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports of 1 to 65535", cubeapi.AnnotationPorts, all[cubeapi.AnnotationPorts], MaxPorts)
+			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports, each 1 to 65535", cubeapi.AnnotationPorts, all[cubeapi.AnnotationPorts], MaxPorts)
 		}
 		if n := int32(port); !slices.Contains(ports, n) { //nolint:gosec // checked: 1 to 65535
 			ports = append(ports, n)
 		}
 	}
-	for _, port := range asked {
+	for _, port := range requested {
 		if slices.Contains(ports, port) {
 			continue
 		}
 		if port < 1 || port > 65535 || len(ports) == MaxPorts {
-			return nil, fault.New(fault.InvalidInput, "exposed_ports %d: at most %d ports of 1 to 65535, including the template's", port, MaxPorts)
+			return nil, fault.New(fault.InvalidInput, "exposed_ports %d: at most %d ports including the template's, each 1 to 65535", port, MaxPorts)
 		}
 		ports = append(ports, port)
 	}
@@ -158,7 +159,7 @@ func ParsePorts(list string) (ports []int, err error) {
 	for _, s := range strings.FieldsFunc(list, func(r rune) bool { return r == ':' }) {
 		p, err := strconv.Atoi(s)
 		if err != nil {
-			return nil, fault.New(fault.InvalidInput, "%s %.128q: ports are joined by colons, such as 80:443", cubeapi.AnnotationPorts, list)
+			return nil, fault.New(fault.InvalidInput, "%s %.128q: separate ports with colons, as in 80:443", cubeapi.AnnotationPorts, list)
 		}
 		ports = append(ports, p)
 	}

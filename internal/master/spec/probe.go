@@ -10,14 +10,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// CheckProbe refuses a probe that breaks a rule, and writes out what it means, so
-// that two that mean the same are the same.
+// CheckProbe validates a probe and normalizes it, so that equivalent probes compare equal.
 func CheckProbe(o *cubeapi.ContainerOverride) error {
 	if o == nil || o.Probe == nil {
 		return nil
 	}
 	if h := o.Probe.Handler; h.TCPSocket != nil && h.TCPSocket.Port == 0 || h.Exec != nil && len(h.Exec.Command) == 0 {
-		return fault.New(fault.InvalidInput, "container_overrides.probe: tcp_socket needs a port, exec a command")
+		return fault.New(fault.InvalidInput, "container_overrides.probe: tcp_socket needs a port, and exec needs a command")
 	}
 	p := Probe(o.Probe)
 	if err := p.Check(); err != nil {
@@ -32,7 +31,7 @@ func CheckProbe(o *cubeapi.ContainerOverride) error {
 	return nil
 }
 
-// Probe reads a probe of a request; nil for none.
+// Probe converts a request's probe, which may be nil.
 func Probe(q *cubeapi.Probe) *sandbox.Probe {
 	if q == nil {
 		return nil
@@ -58,7 +57,7 @@ func Probe(q *cubeapi.Probe) *sandbox.Probe {
 	return p
 }
 
-// ProbeProto writes a probe, which was checked, as a host reads it.
+// ProbeProto converts a validated probe for a host.
 func ProbeProto(p *sandbox.Probe) *hostpb.Probe {
 	if p == nil {
 		return nil

@@ -15,8 +15,8 @@ const (
 	minMilliCPU     = 10
 	minMem          = 64 << 20
 
-	// Beyond any host, so that sums never overflow; what is only beyond the
-	// fleet is told by the scheduler.
+	// These exceed any host and only keep sums from overflowing. The scheduler rejects smaller
+	// requests that no host can hold.
 	maxMilliCPU = 100_000_000
 	maxMem      = 1 << 50
 )
@@ -28,12 +28,12 @@ const (
 
 // ShmSize returns the size of /dev/shm: the request's, else the template's, else 0.
 // The request wins because /dev/shm only divides memory that the sandbox already has.
-func ShmSize(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (int64, error) {
+func ShmSize(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (int64, error) {
 	var text string
 	if t != nil && t.Resources != nil {
 		text = t.Resources.Shm
 	}
-	for _, c := range asked {
+	for _, c := range requested {
 		if c.Resources != nil && c.Resources.Shm != "" {
 			text = c.Resources.Shm
 		}
@@ -51,11 +51,10 @@ func ShmSize(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (int64, er
 	return n, nil
 }
 
-// Resources returns what a sandbox takes: the template's word, else the
-// request's, else the defaults. What does not parse is refused.
-func Resources(o *cubeapi.ContainerOverride, asked *cubeapi.Quantity, disk int64) (host.Resources, error) {
+// Resources returns a sandbox's size: the template's, else the request's, else the default.
+func Resources(o *cubeapi.ContainerOverride, requested *cubeapi.Quantity, disk int64) (host.Resources, error) {
 	res := host.Resources{MilliCPU: defaultMilliCPU, MemBytes: defaultMem, DiskBytes: disk, Slots: 1}
-	list := []*cubeapi.Quantity{asked}
+	list := []*cubeapi.Quantity{requested}
 	if o != nil {
 		list = append(list, o.Resources)
 	}
@@ -76,7 +75,7 @@ func Resources(o *cubeapi.ContainerOverride, asked *cubeapi.Quantity, disk int64
 		}
 	}
 	if res.MilliCPU < minMilliCPU || res.MilliCPU > maxMilliCPU || res.MemBytes < minMem || res.MemBytes > maxMem {
-		return res, fault.New(fault.InvalidInput, "%dm CPU and %d bytes of memory: a sandbox has %dm to %dm CPU and 64Mi to 1Pi memory", res.MilliCPU, res.MemBytes, minMilliCPU, maxMilliCPU)
+		return res, fault.New(fault.InvalidInput, "%dm CPU and %d bytes of memory: a sandbox needs %dm to %dm CPU and 64Mi to 1Pi memory", res.MilliCPU, res.MemBytes, minMilliCPU, maxMilliCPU)
 	}
 	return res, nil
 }

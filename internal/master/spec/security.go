@@ -15,11 +15,10 @@ import (
 
 const maxUser = 1<<31 - 1
 
-// maxVolumes bounds the directories of the host that one sandbox has.
+// maxVolumes bounds the host mounts of one sandbox.
 const maxVolumes = 16
 
-// CheckSecurity refuses what no host could hold a sandbox to. What a host's
-// operator does not allow, the host refuses.
+// CheckSecurity rejects what no host supports. Each host also applies its operator's allow-lists.
 func CheckSecurity(c *cubeapi.SecurityContext) error {
 	if _, err := User(c); err != nil {
 		return err
@@ -28,18 +27,18 @@ func CheckSecurity(c *cubeapi.SecurityContext) error {
 	return err
 }
 
-// Privileges returns what a sandbox's programs may do; nil: the usual.
+// Privileges converts a security context. It returns nil for the defaults.
 func Privileges(c *cubeapi.SecurityContext) (*hostpb.Privileges, error) {
 	if c == nil {
 		return nil, nil
 	}
 	if c.Privileged {
-		return nil, fault.New(fault.Unsupported, "security_context.privileged: root of a sandbox has a kernel of its own, and nothing of the host's; add the capabilities that are needed")
+		return nil, fault.New(fault.Unsupported, "security_context.privileged is not supported: add the capabilities that you need instead")
 	}
 	p := &hostpb.Privileges{NoNewPrivs: c.NoNewPrivs, ReadOnlyRoot: c.ReadonlyRootfs}
 	if n := c.Capabilities; n != nil && len(n.Add)+len(n.Drop)+len(n.AddAmbient) > 0 {
 		if len(n.AddAmbient) > 0 {
-			return nil, fault.New(fault.Unsupported, "security_context.capabilities.add_ambient: programs of other users than root get none")
+			return nil, fault.New(fault.Unsupported, "security_context.capabilities.add_ambient is not supported: only root's programs get capabilities")
 		}
 		list, err := sandbox.Capabilities(n.Add, n.Drop)
 		if err != nil {
@@ -53,12 +52,12 @@ func Privileges(c *cubeapi.SecurityContext) (*hostpb.Privileges, error) {
 	return p, nil
 }
 
-// Security is the template's word, else the request's.
-func Security(t *cubeapi.ContainerOverride, asked []cubeapi.Container) *cubeapi.SecurityContext {
+// Security returns the template's security context, else the request's.
+func Security(t *cubeapi.ContainerOverride, requested []cubeapi.Container) *cubeapi.SecurityContext {
 	if t != nil && t.Security != nil {
 		return t.Security
 	}
-	for _, c := range asked {
+	for _, c := range requested {
 		if c.Security != nil {
 			return c.Security
 		}
@@ -69,14 +68,14 @@ func Security(t *cubeapi.ContainerOverride, asked []cubeapi.Container) *cubeapi.
 // CheckVolumeMounts validates mounts of host directories.
 func CheckVolumeMounts(list []cubeapi.VolumeMount) error {
 	if len(list) > maxVolumes {
-		return fault.New(fault.InvalidInput, "%d volume_mounts, at most %d", len(list), maxVolumes)
+		return fault.New(fault.InvalidInput, "%d volume_mounts; the limit is %d", len(list), maxVolumes)
 	}
 	for _, v := range list {
 		switch {
 		case path.Clean("/"+v.ContainerPath) == "/":
-			return fault.New(fault.InvalidInput, "volume_mounts %.64q: / is the template itself", v.Name)
+			return fault.New(fault.InvalidInput, "volume_mounts %.64q: cannot mount over /", v.Name)
 		case v.HostPath == "":
-			return fault.New(fault.Unsupported, "volume_mounts %.64q: sandboxes have no volumes but directories of their host; name one in host_path", v.Name)
+			return fault.New(fault.Unsupported, "volume_mounts %.64q: only host directories can be mounted; set host_path", v.Name)
 		case !path.IsAbs(v.ContainerPath) || !path.IsAbs(v.HostPath) || !IsText(v.ContainerPath) || !IsText(v.HostPath):
 			return fault.New(fault.InvalidInput, "volume_mounts %.64q: container_path and host_path must be absolute paths", v.Name)
 		}
@@ -84,9 +83,8 @@ func CheckVolumeMounts(list []cubeapi.VolumeMount) error {
 	return nil
 }
 
-// Mounts is the request's directories of the host, and those of its template
-// at other places.
-func Mounts(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (all []*hostpb.HostMount) {
+// Mounts returns the request's host mounts, and the template's at other targets.
+func Mounts(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (all []*hostpb.HostMount) {
 	add := func(list []cubeapi.VolumeMount) {
 		for _, v := range list {
 			target := path.Clean(v.ContainerPath)
@@ -95,7 +93,7 @@ func Mounts(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (all []*hos
 			}
 		}
 	}
-	for _, c := range asked {
+	for _, c := range requested {
 		add(c.VolumeMounts)
 	}
 	if t != nil {
@@ -104,22 +102,21 @@ func Mounts(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (all []*hos
 	return all
 }
 
-// User returns who a sandbox's programs run as, as the guest takes it; empty:
-// as the image says.
+// User returns the user of a sandbox's programs in the guest's format, or "" for the image's user.
 func User(c *cubeapi.SecurityContext) (string, error) {
 	if c == nil {
 		return "", nil
 	}
 	switch {
 	case c.RunAsUsername != "" && c.RunAsUser != nil:
-		return "", fault.New(fault.InvalidInput, "security_context: run_as_user and run_as_username")
+		return "", fault.New(fault.InvalidInput, "security_context: run_as_user and run_as_username cannot both be set")
 	case len(c.RunAsUsername) > 64 || strings.ContainsFunc(c.RunAsUsername, func(r rune) bool { return r <= ' ' || r == ':' || r == unicode.ReplacementChar }):
-		return "", fault.New(fault.InvalidInput, "security_context.run_as_username %.64q", c.RunAsUsername)
+		return "", fault.New(fault.InvalidInput, "security_context.run_as_username %.64q is not a valid user name", c.RunAsUsername)
 	}
 	user := c.RunAsUsername
 	for _, id := range []*cubeapi.IntValue{c.RunAsUser, c.RunAsGroup} {
 		if id != nil && (id.Value < 0 || id.Value > maxUser) {
-			return "", fault.New(fault.InvalidInput, "security_context: user or group %d", id.Value)
+			return "", fault.New(fault.InvalidInput, "security_context: user or group id %d is out of range", id.Value)
 		}
 	}
 	if c.RunAsUser != nil {
@@ -129,7 +126,7 @@ func User(c *cubeapi.SecurityContext) (string, error) {
 		return user, nil
 	}
 	if user == "" {
-		return "", fault.New(fault.InvalidInput, "security_context: run_as_group without a user")
+		return "", fault.New(fault.InvalidInput, "security_context: run_as_group requires a user")
 	}
 	return fmt.Sprintf("%s:%d", user, c.RunAsGroup.Value), nil
 }

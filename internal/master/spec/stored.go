@@ -12,11 +12,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// StoredNetwork is what a row keeps of what its sandbox reaches, and who reaches it.
+// StoredNetwork is a sandbox's network policy as stored in its row.
 type StoredNetwork struct {
-	Config *cubeapi.NetworkConfig `json:"config,omitempty"` // with its template's laid under it
+	Config *cubeapi.NetworkConfig `json:"config,omitempty"` // merged with the template's
 	Ports  []int32                `json:"ports,omitempty"`
-	Egress json.RawMessage        `json:"egress,omitempty"` // as the host gets it
+	Egress json.RawMessage        `json:"egress,omitempty"` // as sent to the host
 }
 
 // DecodeNetwork returns the stored network of a sandbox, or the zero value if it has
@@ -74,16 +74,16 @@ func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
 	return json.Marshal(r)
 }
 
-// StoredTemplate is a build request as it is stored: without credentials, but with the
-// mark that it had some.
+// StoredTemplate is a build request as stored. It has no credentials; Private records that it had
+// some.
 type StoredTemplate struct {
 	cubeapi.FromImageRequest
 	Private bool `json:"private,omitempty"`
 
-	// Of a template that was made of an artifact.
+	// Set for a template created from an artifact.
 	ArtifactID string            `json:"artifact_id,omitempty"`
 	Labels     map[string]string `json:"labels,omitempty"`
-	Claims     map[string]string `json:"-"` // what the request says of its artifact
+	Claims     map[string]string `json:"-"` // the request's claims about its artifact
 }
 
 // DecodeTemplate decodes the stored request of a template or job.

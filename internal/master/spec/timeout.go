@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	NoTimeout         = -1                 // a timeout that never comes
-	MaxTimeoutSeconds = 365 * 24 * 60 * 60 // in seconds
+	NoTimeout         = -1
+	MaxTimeoutSeconds = 365 * 24 * 60 * 60
 )
 
-// ExpiresAt is when the time of a sandbox that is used now is up.
+// ExpiresAt returns the expiry of a sandbox that is used at now, or zero without a timeout.
 func ExpiresAt(now time.Time, timeout time.Duration) time.Time {
 	if timeout <= 0 {
 		return time.Time{}
@@ -21,28 +21,28 @@ func ExpiresAt(now time.Time, timeout time.Duration) time.Time {
 	return now.Add(timeout)
 }
 
-// CheckTimeout refuses what is no time of a sandbox.
+// CheckTimeout validates an optional idle timeout.
 func CheckTimeout(t *int64) error {
 	if t != nil && *t != NoTimeout && (*t < 1 || *t > MaxTimeoutSeconds) {
-		return fault.New(fault.InvalidInput, "timeout %d: 1 to %d seconds, or %d for none", *t, int64(MaxTimeoutSeconds), NoTimeout)
+		return fault.New(fault.InvalidInput, "timeout %d: must be 1 to %d seconds, or %d for no timeout", *t, int64(MaxTimeoutSeconds), NoTimeout)
 	}
 	return nil
 }
 
-// Timeout is a timeout as it is kept: none is zero.
+// Timeout converts seconds to the stored form, in which zero means no timeout.
 func Timeout(seconds int64) time.Duration {
 	return max(0, time.Duration(seconds)*time.Second)
 }
 
 // CheckOnTimeout validates the action that follows a timeout.
-func CheckOnTimeout(word string) error {
-	if word != "" && word != cubeapi.OnTimeoutKill && word != cubeapi.OnTimeoutPause {
-		return fault.New(fault.InvalidInput, "on_timeout %.64q: %s or %s", word, cubeapi.OnTimeoutKill, cubeapi.OnTimeoutPause)
+func CheckOnTimeout(value string) error {
+	if value != "" && value != cubeapi.OnTimeoutKill && value != cubeapi.OnTimeoutPause {
+		return fault.New(fault.InvalidInput, "on_timeout %.64q: must be %s or %s", value, cubeapi.OnTimeoutKill, cubeapi.OnTimeoutPause)
 	}
 	return nil
 }
 
-// CheckPausable refuses a timeout that could never take effect on driver.
+// CheckPausable rejects on_timeout: pause for a driver that cannot pause.
 func CheckPausable(onTimeout, driver string) error {
 	if onTimeout == cubeapi.OnTimeoutPause && driver == host.DriverMicroVM {
 		return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause; use kill, or another driver", driver)

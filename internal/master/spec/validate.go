@@ -23,8 +23,8 @@ const (
 	MaxTypeLength      = 64 // of instance_type and network_type
 )
 
-// What the kernel takes of a program's arguments and environment: of one string,
-// and, well below its limit, of all.
+// Limits of a program's arguments and environment: the kernel's for one string, and a total well
+// below the kernel's.
 const (
 	maxString  = 128<<10 - 1
 	maxStrings = 1 << 20
@@ -32,20 +32,20 @@ const (
 
 const (
 	NetworkType        = "tap"
-	backend            = "xfs" // hosts keep writes in a file of their own; the name is what tools call that
-	maxDNS             = 3     // servers that a resolver asks
+	backend            = "xfs" // CubeSandbox's name for a writable layer on the host
+	maxDNS             = 3     // a resolver ignores further servers
 	maxSearches        = 6
 	maxOptions         = 16
 	MaxAnnotations     = 64
-	MaxAnnotationBytes = 4096 // bytes of one
+	MaxAnnotationBytes = 4096
 	maxOpenFiles       = 1 << 20
 	minOpenFiles       = 64
 )
 
-// CheckRequestID refuses an id that cannot be shown or stored as it is.
+// CheckRequestID rejects an ID that cannot be stored or shown unchanged.
 func CheckRequestID(id string) error {
 	if len(id) > MaxRequestIDLength {
-		return fault.New(fault.InvalidInput, "requestID has %d characters, at most %d", len(id), MaxRequestIDLength)
+		return fault.New(fault.InvalidInput, "requestID has %d characters; the limit is %d", len(id), MaxRequestIDLength)
 	}
 	if i := strings.IndexFunc(id, unicode.IsControl); i >= 0 || !IsText(id) {
 		return fault.New(fault.InvalidInput, "requestID %q: must be text without control characters", id)
@@ -56,12 +56,11 @@ func CheckRequestID(id string) error {
 // IsText reports whether s is valid UTF-8 without NUL.
 func IsText(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s, 0) }
 
-// IsName is isText without what moves a terminal's cursor.
+// IsName reports whether s is valid UTF-8 without control characters.
 func IsName(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl) }
 
-// CheckBuildFields refuses what a build request asks for and no sandbox would have.
-// What older tools call otherwise is given its name, so that one request is
-// stored in one way.
+// CheckBuildFields rejects unsupported fields of a build request, and replaces CubeSandbox's
+// alternative field names, so that equal requests are stored equally.
 func CheckBuildFields(r *cubeapi.FromImageRequest) error {
 	name, err := MergeAlias("alias", r.Alias, "display_name", r.DisplayName)
 	if err != nil {
@@ -70,13 +69,13 @@ func CheckBuildFields(r *cubeapi.FromImageRequest) error {
 	r.Alias, r.DisplayName, r.Wait = name, "", false
 	switch {
 	case r.TemplateID != "":
-		return fault.New(fault.Unsupported, "template_id %.64q: the id of a template is given by the server; alias is a name of your own", r.TemplateID)
+		return fault.New(fault.Unsupported, "template_id %.64q: the server assigns template ids; use alias to choose a name", r.TemplateID)
 	case r.NetworkType != NetworkType:
-		return fault.New(fault.Unsupported, "network_type %.64q: %s is the only one", r.NetworkType, NetworkType)
+		return fault.New(fault.Unsupported, "network_type %.64q: only %s is supported", r.NetworkType, NetworkType)
 	case r.Backend != "" && r.Backend != backend:
-		return fault.New(fault.Unsupported, "backend %.64q: %s is the only one; what a sandbox writes is kept on its host", r.Backend, backend)
+		return fault.New(fault.Unsupported, "backend %.64q: only %s is supported; a sandbox's writes are stored on its host", r.Backend, backend)
 	case r.EnableIvshmem != nil && *r.EnableIvshmem:
-		return fault.New(fault.Unsupported, "enable_ivshmem: sandboxes share no memory with their host")
+		return fault.New(fault.Unsupported, "enable_ivshmem: shared memory with the host is not supported")
 	}
 	r.Backend, r.EnableIvshmem = "", nil
 	if r.Network, r.OldNetwork, err = NormalizeNetwork(r.Network, r.OldNetwork); err != nil {
@@ -85,10 +84,10 @@ func CheckBuildFields(r *cubeapi.FromImageRequest) error {
 	return checkOverrides(r.Overrides)
 }
 
-// MergeAlias returns what two names of one field say, which must not differ.
+// MergeAlias returns the value of a field that has two names. Different values are an error.
 func MergeAlias(name, value, older, old string) (string, error) {
 	if value != "" && old != "" && value != old {
-		return "", fault.New(fault.InvalidInput, "%s %.64q and %s %.64q: they are two names of one field", name, value, older, old)
+		return "", fault.New(fault.InvalidInput, "%s %.64q and %s %.64q differ, but name the same field", name, value, older, old)
 	}
 	return cmp.Or(value, old), nil
 }
@@ -120,7 +119,7 @@ func CheckLimits(d *cubeapi.DNSConfig, l *cubeapi.RLimit, q *cubeapi.Quantity) e
 	}
 	if q != nil && q.Limit != nil {
 		if lim := *q.Limit; lim.CPU != "" && lim.CPU != q.CPU || lim.Mem != "" && lim.Mem != q.Mem {
-			return fault.New(fault.Unsupported, "resources.limit: a sandbox is limited to its cpu and mem; say the same, or leave it out")
+			return fault.New(fault.Unsupported, "resources.limit must equal cpu and mem, or be omitted")
 		}
 	}
 	return checkDNS(d)
@@ -135,25 +134,24 @@ func checkDNS(d *cubeapi.DNSConfig) error {
 	}
 	for _, s := range d.Servers {
 		if a, err := netip.ParseAddr(s); err != nil || !a.Is4() {
-			return fault.New(fault.InvalidInput, "dns_config: server %.64q must be an address of IPv4", s)
+			return fault.New(fault.InvalidInput, "dns_config: server %.64q must be an IPv4 address", s)
 		}
 	}
 	for _, s := range slices.Concat(d.Searches, d.Options) {
 		if s == "" || len(s) > 253 || strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' || r == ';' }) {
-			return fault.New(fault.InvalidInput, "dns_config: %.64q is no search domain or option", s)
+			return fault.New(fault.InvalidInput, "dns_config: %.64q is not a valid search domain or option", s)
 		}
 	}
 	return nil
 }
 
-// Resolver is what a sandbox's resolver is told: as the request says, else its
-// template.
-func Resolver(t *cubeapi.ContainerOverride, asked []cubeapi.Container) *hostpb.Resolver {
+// Resolver returns the request's DNS configuration, else the template's.
+func Resolver(t *cubeapi.ContainerOverride, requested []cubeapi.Container) *hostpb.Resolver {
 	var d *cubeapi.DNSConfig
 	if t != nil {
 		d = t.DNS
 	}
-	for _, c := range asked {
+	for _, c := range requested {
 		if c.DNS != nil {
 			d = c.DNS
 		}
@@ -164,12 +162,12 @@ func Resolver(t *cubeapi.ContainerOverride, asked []cubeapi.Container) *hostpb.R
 	return &hostpb.Resolver{Servers: d.Servers, Searches: d.Searches, Options: d.Options}
 }
 
-// OpenFiles is resolver for the limit of open files.
-func OpenFiles(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (n uint64) {
+// OpenFiles returns the request's limit on open files, else the template's.
+func OpenFiles(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (n uint64) {
 	if t != nil && t.RLimit != nil {
 		n = t.RLimit.NoFile
 	}
-	for _, c := range asked {
+	for _, c := range requested {
 		if c.RLimit != nil && c.RLimit.NoFile != 0 {
 			n = c.RLimit.NoFile
 		}
@@ -177,7 +175,7 @@ func OpenFiles(t *cubeapi.ContainerOverride, asked []cubeapi.Container) (n uint6
 	return n
 }
 
-// CheckSandboxID refuses what can be no sandbox's id.
+// CheckSandboxID validates the form of a sandbox ID.
 func CheckSandboxID(id string) error {
 	if id == "" {
 		return fault.New(fault.InvalidInput, "sandbox_id is missing")
@@ -187,28 +185,28 @@ func CheckSandboxID(id string) error {
 
 var snapshotForm = regexp.MustCompile(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
 
-// CheckSnapshotID refuses what can be no snapshot's id.
+// CheckSnapshotID validates the form of a snapshot ID.
 func CheckSnapshotID(id string) error {
 	if id == "" {
 		return fault.New(fault.InvalidInput, "snapshot_id is missing")
 	}
 	if !snapshotForm.MatchString(id) {
-		return fault.New(fault.InvalidInput, "%.64q is no snapshot's id", id)
+		return fault.New(fault.InvalidInput, "%.64q is not a snapshot id", id)
 	}
 	return nil
 }
 
-// CheckProgram refuses a command and variables that no kernel can start.
+// CheckProgram rejects a command or environment that the kernel could not execute.
 func CheckProgram(command, args []string, envs []cubeapi.KeyValue) error {
 	total := 0
 	if len(command) > 0 && command[0] == "" {
-		return fault.New(fault.InvalidInput, "command: its first word, the program, is empty")
+		return fault.New(fault.InvalidInput, "command: the program name is empty")
 	}
-	for list, words := range [][]string{command, args} {
-		for i, word := range words {
-			total += len(word) + 1
-			if strings.ContainsRune(word, 0) || len(word) > maxString {
-				return fault.New(fault.InvalidInput, "word %d of command and args: at most %d bytes, none of them zero", list*len(command)+i, maxString)
+	for list, values := range [][]string{command, args} {
+		for i, arg := range values {
+			total += len(arg) + 1
+			if strings.ContainsRune(arg, 0) || len(arg) > maxString {
+				return fault.New(fault.InvalidInput, "argument %d of command and args: must have at most %d bytes and no NUL", list*len(command)+i, maxString)
 			}
 		}
 	}
@@ -216,13 +214,13 @@ func CheckProgram(command, args []string, envs []cubeapi.KeyValue) error {
 		total += len(e.Key) + len(e.Value) + 2
 		switch {
 		case e.Key == "" || strings.ContainsAny(e.Key, "=\x00") || !IsName(e.Key) || strings.ContainsRune(e.Value, 0):
-			return fault.New(fault.InvalidInput, "environment variable %.128q", e.Key)
+			return fault.New(fault.InvalidInput, "environment variable %.128q has an invalid name or value", e.Key)
 		case len(e.Key)+len(e.Value)+1 > maxString:
-			return fault.New(fault.InvalidInput, "environment variable %.128q: over %d bytes", e.Key, maxString)
+			return fault.New(fault.InvalidInput, "environment variable %.128q exceeds %d bytes", e.Key, maxString)
 		}
 	}
 	if total > maxStrings {
-		return fault.New(fault.InvalidInput, "command, args and environment have %d bytes, at most %d", total, maxStrings)
+		return fault.New(fault.InvalidInput, "command, args and environment have %d bytes; the limit is %d", total, maxStrings)
 	}
 	return nil
 }

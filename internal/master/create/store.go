@@ -1,0 +1,125 @@
+package create
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+)
+
+// creator is the holder of create submissions.
+const creator = "sandbox_create"
+
+// begin stores the sandbox's row. A create is idempotent by request ID: a repeated request finds
+// the earlier row, and the same ID with other content is a conflict.
+func (svc *Service) begin(ctx context.Context, req cubeapi.SandboxCreateRequest) (*plan, error) {
+	if err := checkCreate(&req); err != nil {
+		return &plan{rules: svc.Placer.Rules.Load()}, err
+	}
+	p := &plan{req: req, rules: svc.Placer.Rules.Load(), openGuest: svc.GuestsOpen}
+	if req.RequestID == "" {
+		return p, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return p.store(ctx, tx) })
+	}
+	body, err := json.Marshal(req)
+	if err != nil {
+		return p, err
+	}
+	sum := sha256.Sum256(body)
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		return p.storeOnce(ctx, tx, store.Submission{Holder: creator, ID: req.RequestID, Fingerprint: sum[:]})
+	})
+	return p, err
+}
+
+// storeOnce stores the sandbox unless an earlier attempt did. A failed attempt is ignored.
+func (p *plan) storeOnce(ctx context.Context, tx *store.Tx, sub store.Submission) error {
+	for {
+		p.repeated = true
+		resp, err := tx.Once(ctx, sub, func() ([]byte, error) {
+			p.repeated = false
+			err := p.store(ctx, tx)
+			return []byte(p.row.ID), err
+		})
+		if err != nil || !p.repeated {
+			return err
+		}
+		p.row, err = sandboxdb.GetSandbox(ctx, tx, sandbox.ID(resp))
+		if err != nil || !failedCreate(p.row) {
+			return err
+		}
+		if err := tx.Forget(ctx, sub.Holder, sub.ID, resp); err != nil {
+			return err
+		}
+	}
+}
+
+// store resolves the template and stores the sandbox, in a transaction that keeps the template from
+// being deleted.
+func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
+	if err := p.read(ctx, tx); err != nil {
+		return err
+	}
+	if err := templatedb.Pin(ctx, tx, p.template); err != nil {
+		return err
+	}
+	if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.artifactID()); err != nil {
+		return err
+	}
+	if err := p.merge(); err != nil {
+		return err
+	}
+	if p.request, err = p.schedulerRequest(); err != nil {
+		return err
+	}
+	p.row.ExpiresAt = spec.ExpiresAt(tx.Now, p.row.Life.Timeout)
+	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
+		return err
+	}
+	return audit.RecordCreate(ctx, tx, p.row)
+}
+
+// follow waits until the sandbox of an earlier attempt runs.
+func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, host.Facts, error) {
+	for retry := backoff.New(masterdb.MinPollInterval, masterdb.MaxPollInterval); ; {
+		s, err := svc.DB.Sandbox(ctx, id)
+		if err != nil {
+			return s, host.Facts{}, err
+		}
+		switch s.State {
+		case sandbox.Allocating, sandbox.Starting:
+		case sandbox.Terminating, sandbox.Terminated:
+			return s, host.Facts{}, fault.New(fault.SandboxNotFound, "sandbox %s of this request ended: %s", id, s.Reason)
+		default:
+			f, err := svc.DB.Host(ctx, s.HostID)
+			if errors.Is(err, fault.HostUnknown) {
+				err = nil
+			}
+			return s, f, err
+		}
+		if err := retry.Wait(ctx); err != nil {
+			return s, host.Facts{}, err
+		}
+	}
+}
+
+// reasonLost is stored in rows and matched by failedCreate, so its text must not change.
+const reasonLost = "its create was lost"
+
+func failedCreate(s sandbox.Sandbox) bool {
+	ended := s.State == sandbox.Terminating || s.State == sandbox.Terminated
+	return ended && (s.Reason == reasonLost || strings.HasPrefix(s.Reason, lifecycle.ReasonFailedPrefix))
+}
