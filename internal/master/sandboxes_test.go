@@ -179,6 +179,10 @@ func TestSandboxesInNoBookAreRemoved(t *testing.T) {
 	if h.live()[0] != id || r.state(id) != sandbox.Running {
 		t.Errorf("the host has %v, the row is %s", h.live(), r.state(id))
 	}
+	eventually(t, "the removal is audited", func() bool { return len(r.audited("istranger")) > 0 })
+	if e := r.audited("istranger")[0]; e.Action != "orphan.remove" || e.Actor != "reconciler" || e.Detail["host"] != string(h.id) {
+		t.Errorf("the audit log has %+v", e)
+	}
 }
 
 func TestRowsOfTheEndedAreForgotten(t *testing.T) {

@@ -66,6 +66,11 @@ func WithActor(next http.Handler) http.Handler {
 	})
 }
 
+// AsComponent names a background component as the actor of the changes made with ctx.
+func AsComponent(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, actorKey{}, name)
+}
+
 func actorOf(r *http.Request) string {
 	key := r.Header.Get(cubeapi.HeaderAPIKey)
 	if key == "" {

@@ -135,6 +135,6 @@ func (rc *Reconciler) removeOrphan(ctx context.Context, f host.Facts, id string)
 	}
 	delete(rc.seen, key)
 	return rc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return audit.Record(ctx, tx, audit.ActionOrphanRemove, id, "host", string(f.ID))
+		return audit.Record(audit.AsComponent(ctx, "reconciler"), tx, audit.ActionOrphanRemove, id, "host", string(f.ID))
 	})
 }
