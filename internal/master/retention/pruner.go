@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-const logKept = 30 * 24 * time.Hour // lines of any job
+const jobLogRetention = 30 * 24 * time.Hour
 
 // Config holds the dependencies and settings of a Pruner.
 type Config struct {
@@ -46,7 +46,7 @@ func New(c Config) *Pruner {
 			TerminatedRetention: 24 * time.Hour,
 			FailedRetention:     7 * 24 * time.Hour,
 		},
-		outboxMessages: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "paddock_outbox_messages", Help: "Messages that wait, and those that were given up, at the last sweep of this master."}, []string{"state"}),
+		outboxMessages: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "paddock_outbox_messages", Help: "Number of waiting and dead outbox messages at this master's last sweep."}, []string{"state"}),
 	}
 	c.Metrics.MustRegister(pr.outboxMessages)
 	return pr
@@ -55,13 +55,13 @@ func New(c Config) *Pruner {
 // SweepSteps returns the steps that the Pruner adds to the sweep.
 func (pr *Pruner) SweepSteps() []sweep.Step {
 	return []sweep.Step{
-		{Lock: "paddock_master_forget", Run: pr.forgetOld},
+		{Lock: "paddock_master_forget", Run: pr.prune},
 	}
 }
 
-// forgetOld drops rows and answers that nobody asks for any more, and counts
-// the messages that are left.
-func (pr *Pruner) forgetOld(ctx context.Context) error {
+// prune deletes the rows and stored responses whose retention has expired, and counts the remaining
+// outbox messages.
+func (pr *Pruner) prune(ctx context.Context) error {
 	var waiting, dead int64
 	err := pr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		if _, err := sandboxdb.ForgetSandboxes(ctx, tx, tx.Now.Add(-pr.Timings.TerminatedRetention), 10*sweep.BatchSize); err != nil {
@@ -70,7 +70,7 @@ func (pr *Pruner) forgetOld(ctx context.Context) error {
 		if _, err := templatedb.ForgetFailed(ctx, tx, tx.Now.Add(-pr.Timings.FailedRetention), sweep.BatchSize); err != nil {
 			return err
 		}
-		if _, err := templatedb.ForgetLog(ctx, tx, tx.Now.Add(-logKept), 10*sweep.BatchSize); err != nil {
+		if _, err := templatedb.ForgetLog(ctx, tx, tx.Now.Add(-jobLogRetention), 10*sweep.BatchSize); err != nil {
 			return err
 		}
 		if _, err := templatedb.ForgetAudit(ctx, tx, tx.Now.Add(-pr.AuditRetention), 10*sweep.BatchSize); err != nil {

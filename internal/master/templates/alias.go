@@ -16,18 +16,18 @@ import (
 
 func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.AliasRequest
-	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req) // no body clears, as null does
+	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req) // an empty body clears the alias, like null
 	if err == nil && req.Alias != "" {
 		err = template.CheckAlias(req.Alias)
 	}
 	answer := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
-			d, err := moveAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)
+			d, err := setAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)
 			if err != nil {
 				return err
 			}
-			answer.Template, err = showWhole(r.Context(), tx, d, false)
+			answer.Template, err = templateDetail(r.Context(), tx, d, false)
 			return err
 		})
 	}
@@ -38,9 +38,9 @@ func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// moveAlias gives the template an alias, takes it from another, or clears it. To
-// claim one, a template must be usable; what is said already changes nothing.
-func moveAlias(ctx context.Context, tx *store.Tx, name, alias string) (template.Definition, error) {
+// setAlias sets or clears a template's alias, taking it from another template if necessary. Only a
+// usable template can claim one. The call is idempotent.
+func setAlias(ctx context.Context, tx *store.Tx, name, alias string) (template.Definition, error) {
 	d, err := templatedb.Resolve(ctx, tx, name)
 	if err != nil {
 		return d, err
@@ -49,7 +49,7 @@ func moveAlias(ctx context.Context, tx *store.Tx, name, alias string) (template.
 		return d, fault.New(fault.TemplateNotReady, "template %s is %s", d.ID, d.State)
 	}
 	if alias == d.Alias {
-		if alias != "" { // it counts from now: who asked before does not get it
+		if alias != "" { // renew the claim, so that a job submitted earlier cannot take the alias
 			d, _, err = templatedb.ClaimAlias(ctx, tx, d, alias, tx.Now)
 		}
 		return d, err

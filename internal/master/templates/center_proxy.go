@@ -11,10 +11,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
-// toCenter hands a call on to the template centre. With a token the master has
-// looked at the caller's key, keeps it, and speaks for itself; without one the
-// template centre checks what the caller sent.
-func (svc *Service) toCenter(center *url.URL, token string) http.Handler {
+// centerProxy forwards requests to the template center. With a token, it replaces the caller's API
+// key, which the master has checked, by that token. Without one, the template center authenticates
+// the caller.
+func (svc *Service) centerProxy(center *url.URL, token string) http.Handler {
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(center)
@@ -25,21 +25,21 @@ func (svc *Service) toCenter(center *url.URL, token string) http.Handler {
 			}
 		},
 		FlushInterval: -1,
-		BufferPool:    &buffers{},
+		BufferPool:    &bufferPool{},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			serve.WriteError(w, r, fault.Wrap(fault.PeerUnavailable, err, "template centre at %s", center))
+			serve.WriteError(w, r, fault.Wrap(fault.PeerUnavailable, err, "template center at %s", center))
 		},
 	}
 }
 
-// buffers are those of downloads: large, since whole images pass through them.
-type buffers struct{ pool sync.Pool }
+// bufferPool holds large copy buffers, because whole images pass through the proxy.
+type bufferPool struct{ pool sync.Pool }
 
-func (b *buffers) Get() []byte {
+func (b *bufferPool) Get() []byte {
 	if p, ok := b.pool.Get().(*[]byte); ok {
 		return *p
 	}
 	return make([]byte, 256<<10)
 }
 
-func (b *buffers) Put(p []byte) { b.pool.Put(&p) }
+func (b *bufferPool) Put(p []byte) { b.pool.Put(&p) }

@@ -43,7 +43,7 @@ type CleanerConfig struct {
 
 // CleanerTimings are the intervals and limits of a Cleaner that have no setting.
 type CleanerTimings struct {
-	DeleteRetryAfter time.Duration // an artifact that is deleting for this long is deleted again
+	DeleteRetryAfter time.Duration // before an artifact stuck in deletion is deleted again
 }
 
 // Cleaner removes released artifacts from hosts and from the store, and completes
@@ -61,7 +61,7 @@ func NewCleaner(c CleanerConfig) *Cleaner {
 			DeleteRetryAfter: time.Hour,
 		},
 	}
-	c.Outbox.Handle(outbox.TopicArtifactDelete, 2, cl.deleteBytes)
+	c.Outbox.Handle(outbox.TopicArtifactDelete, 2, cl.deleteFromStore)
 	return cl
 }
 
@@ -72,11 +72,10 @@ func (cl *Cleaner) SweepSteps() []sweep.Step {
 	}
 }
 
-// cleanArtifact removes a released artifact from its hosts and then hands the
-// bytes to the template centre, which alone may remove them. One that is in
-// use is left alone. pending are the hosts that could not be cleaned yet. done is
-// false when another was at work on it for all of wait: nothing is known of it
-// then.
+// cleanArtifact removes a released artifact from its hosts, then asks the template center, which
+// owns the store, to delete it. It skips an artifact that is in use. pending lists the hosts that
+// still need cleanup. done is false, and the outcome unknown, if the artifact's lock was not
+// acquired within wait.
 func (cl *Cleaner) cleanArtifact(ctx context.Context, id template.ArtifactID, wait time.Duration) (pending []cubeapi.PendingHost, done bool, err error) {
 	done, err = cl.DB.WithLock(ctx, artifactLock(id), wait, func(ctx context.Context) (err error) {
 		pending, err = cl.cleanLocked(ctx, id)
@@ -85,32 +84,31 @@ func (cl *Cleaner) cleanArtifact(ctx context.Context, id template.ArtifactID, wa
 	return pending, done, err
 }
 
-// holder is a host that holds an artifact. Why says that it cannot be asked.
+// holder is a host that has an artifact.
 type holder struct {
 	template.Placement
-	facts host.Facts
-	known bool // else it is in no book any more, and holds nothing of ours
-	why   string
+	host       host.Facts
+	registered bool // false for a deregistered host, which needs no cleanup
+	skipReason string
 }
 
 func (cl *Cleaner) cleanLocked(ctx context.Context, id template.ArtifactID) ([]cubeapi.PendingHost, error) {
-	a, held, err := cl.holders(ctx, id)
+	a, held, err := cl.loadHolders(ctx, id)
 	if err != nil || a.State != template.ArtifactCleanup {
 		return nil, err
 	}
-	// No transaction is open while hosts are called.
 	pending, err := cl.cleanHosts(ctx, held)
 	if err != nil {
 		return nil, err
 	}
 	if len(pending) > 0 {
-		return pending, cl.waitBehind(ctx, a)
+		return pending, cl.deferArtifact(ctx, a)
 	}
 	cl.Fleet.Invalidate()
 	if err := cl.Failpoint("master.clean.after_hosts"); err != nil {
 		return nil, err
 	}
-	if err := cl.release(ctx, id); err != nil {
+	if err := cl.enqueueDelete(ctx, id); err != nil {
 		return nil, err
 	}
 	if err := cl.Failpoint("master.clean.after_release"); err != nil {
@@ -120,18 +118,16 @@ func (cl *Cleaner) cleanLocked(ctx context.Context, id template.ArtifactID) ([]c
 	return nil, nil
 }
 
-// waitBehind lets the artifacts that wait behind a go first next time: hosts that
-// are away must not hold up what others can give back. It is done although the
-// time for the hosts may be over.
-func (cl *Cleaner) waitBehind(ctx context.Context, a template.Artifact) error {
+// deferArtifact moves a to the back of the cleanup queue, so that unavailable hosts do not block
+// other artifacts. It runs even if ctx has expired.
+func (cl *Cleaner) deferArtifact(ctx context.Context, a template.Artifact) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 	defer cancel()
 	return cl.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return templatedb.DeferArtifact(ctx, tx, a) })
 }
 
-// holders returns an artifact and who holds it, as far as it was released: in
-// any other state nobody is to be asked.
-func (cl *Cleaner) holders(ctx context.Context, id template.ArtifactID) (a template.Artifact, list []holder, err error) {
+// loadHolders returns an artifact and, only if it awaits cleanup, its holders.
+func (cl *Cleaner) loadHolders(ctx context.Context, id template.ArtifactID) (a template.Artifact, list []holder, err error) {
 	err = cl.DB.View(ctx, func(tx *store.Tx) error {
 		list = nil
 		a, err = templatedb.GetArtifact(ctx, tx, id)
@@ -146,23 +142,23 @@ func (cl *Cleaner) holders(ctx context.Context, id template.ArtifactID) (a templ
 		if err != nil {
 			return err
 		}
-		list, err = cl.holding(ctx, tx, held)
+		list, err = cl.holdersOf(ctx, tx, held)
 		return err
 	})
 	return a, list, err
 }
 
-func (cl *Cleaner) holding(ctx context.Context, tx *store.Tx, held []template.Placement) ([]holder, error) {
+func (cl *Cleaner) holdersOf(ctx context.Context, tx *store.Tx, held []template.Placement) ([]holder, error) {
 	var list []holder
 	for _, p := range held {
-		h := holder{Placement: p, known: true}
+		h := holder{Placement: p, registered: true}
 		var err error
-		h.facts, err = sandboxdb.GetHost(ctx, tx, p.HostID)
+		h.host, err = sandboxdb.GetHost(ctx, tx, p.HostID)
 		if errors.Is(err, fault.HostUnknown) {
-			h.known, err = false, nil
-		} else if err == nil && host.HealthOf(h.facts, tx.Now, cl.HostStaleAfter) == host.Unknown {
-			// It is not asked: to wait for it would hold up the rest.
-			h.why = "not heard of for " + tx.Now.Sub(h.facts.HeardAt).Round(time.Second).String()
+			h.registered, err = false, nil
+		} else if err == nil && host.HealthOf(h.host, tx.Now, cl.HostStaleAfter) == host.Unknown {
+			// Skip the host: waiting for it would delay the others.
+			h.skipReason = "no heartbeat for " + tx.Now.Sub(h.host.HeardAt).Round(time.Second).String()
 		}
 		if err != nil {
 			return nil, err
@@ -172,8 +168,8 @@ func (cl *Cleaner) holding(ctx context.Context, tx *store.Tx, held []template.Pl
 	return list, nil
 }
 
-// cleanHosts takes an artifact from those that can be asked, and returns the
-// others with what they said. A host that cannot do it is no failure.
+// cleanHosts removes an artifact from the available holders and returns the rest, each with a
+// reason. A failure on a host is not an error.
 func (cl *Cleaner) cleanHosts(ctx context.Context, held []holder) ([]cubeapi.PendingHost, error) {
 	var mu sync.Mutex
 	var pending []cubeapi.PendingHost
@@ -185,14 +181,14 @@ func (cl *Cleaner) cleanHosts(ctx context.Context, held []holder) ([]cubeapi.Pen
 	var group errgroup.Group
 	group.SetLimit(cl.DistributeWorkers)
 	for _, h := range held {
-		if h.why != "" {
-			wait(h, h.why)
+		if h.skipReason != "" {
+			wait(h, h.skipReason)
 			continue
 		}
 		group.Go(func() error {
-			if h.known {
-				if err := cl.removeArtifact(ctx, h.facts, h.ArtifactID); err != nil {
-					cl.Log.InfoContext(ctx, "host not clean yet", slog.String("host_id", string(h.HostID)), slog.String("artifact_id", string(h.ArtifactID)), logs.Err(err))
+			if h.registered {
+				if err := cl.removeFromHost(ctx, h.host, h.ArtifactID); err != nil {
+					cl.Log.InfoContext(ctx, "failed to remove the artifact from a host; will retry", slog.String("host_id", string(h.HostID)), slog.String("artifact_id", string(h.ArtifactID)), logs.Err(err))
 					wait(h, fault.DetailOf(err).Message)
 					return nil
 				}
@@ -208,9 +204,9 @@ func (cl *Cleaner) cleanHosts(ctx context.Context, held []holder) ([]cubeapi.Pen
 	return pending, err
 }
 
-// release lets the template centre remove the bytes, once no host has them and
-// nothing needs them.
-func (cl *Cleaner) release(ctx context.Context, id template.ArtifactID) error {
+// enqueueDelete schedules an artifact's deletion from the store, provided that no host has it and
+// nothing references it.
+func (cl *Cleaner) enqueueDelete(ctx context.Context, id template.ArtifactID) error {
 	return cl.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		a, err := templatedb.GetArtifact(ctx, tx, id)
 		if errors.Is(err, fault.ArtifactNotFound) || err == nil && a.State != template.ArtifactCleanup {
@@ -224,7 +220,7 @@ func (cl *Cleaner) release(ctx context.Context, id template.ArtifactID) error {
 			return err
 		}
 		if len(left) > 0 {
-			return fault.New(fault.StateConflict, "artifact %s was placed again meanwhile", id)
+			return fault.New(fault.StateConflict, "artifact %s was distributed again during its cleanup", id)
 		}
 		n, err := templatedb.ArtifactReferences(ctx, tx, id)
 		if err != nil {
@@ -241,7 +237,7 @@ func (cl *Cleaner) release(ctx context.Context, id template.ArtifactID) error {
 	})
 }
 
-func (cl *Cleaner) removeArtifact(ctx context.Context, f host.Facts, id template.ArtifactID) error {
+func (cl *Cleaner) removeFromHost(ctx context.Context, f host.Facts, id template.ArtifactID) error {
 	client, err := cl.Hosts.Client(f)
 	if err != nil {
 		return err
@@ -252,18 +248,18 @@ func (cl *Cleaner) removeArtifact(ctx context.Context, f host.Facts, id template
 	return hostconn.Error(ctx, err, f.ID)
 }
 
-// deleteBytes asks the template centre to let an artifact's bytes and row go.
-func (cl *Cleaner) deleteBytes(ctx context.Context, msg store.Message) error {
-	ctx, cancel := context.WithTimeout(ctx, centerCall)
+// deleteFromStore asks the template center to delete an artifact's data and row.
+func (cl *Cleaner) deleteFromStore(ctx context.Context, msg store.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
 	err := cl.Center.DeleteArtifact(ctx, msg.Key)
 	if errors.Is(err, fault.StateConflict) {
-		return nil // it is wanted again
+		return nil // the artifact is in use again
 	}
 	return err
 }
 
-// sweepDeletes goes on with deletes that waited for a host.
+// sweepDeletes continues the deletes that were waiting for a host.
 func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
 	var unclean, kept []template.Artifact
 	err := cl.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -275,48 +271,46 @@ func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
 	})
 	errs := []error{err}
 	for _, a := range kept {
-		// Its message was given up, or its removal fails: begin again.
+		// The outbox message is dead or the deletion keeps failing: start over.
 		err := cl.DB.Update(ctx, func(tx *store.Tx) error {
 			_, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactKept)
 			return err
 		})
-		if !errors.Is(err, fault.VersionConflict) { // else somebody went on meanwhile
+		if !errors.Is(err, fault.VersionConflict) { // a conflict means that the deletion made progress
 			errs = append(errs, err)
 		}
 	}
 	errs = append(errs, cl.cleanAll(ctx, unclean))
-	return errors.Join(append(errs, cl.endDeleted(ctx))...)
+	return errors.Join(append(errs, cl.purgeDeletedTemplates(ctx))...)
 }
 
-// cleansAtOnce is how many deletes a sweep has in hand at a time, so that a
-// host which does not answer holds up few of them.
-const cleansAtOnce = 8
+// maxConcurrentCleanups is large enough that an unresponsive host delays few deletes.
+const maxConcurrentCleanups = 8
 
 func (cl *Cleaner) cleanAll(ctx context.Context, list []template.Artifact) error {
 	var mu sync.Mutex
 	var errs []error
 	var group errgroup.Group
-	group.SetLimit(cleansAtOnce)
+	group.SetLimit(maxConcurrentCleanups)
 	for _, a := range list {
 		group.Go(func() error {
 			_, done, err := cl.cleanArtifact(ctx, a.ID, 0)
 			if err == nil && done {
 				return nil
 			}
-			// What fails, or is in another's hands, must not come first again.
-			err = errors.Join(err, cl.waitBehind(ctx, a))
+			// A failed or locked artifact must not stay at the front of the queue.
+			err = errors.Join(err, cl.deferArtifact(ctx, a))
 			mu.Lock()
 			defer mu.Unlock()
 			errs = append(errs, err)
 			return nil
 		})
 	}
-	_ = group.Wait() // each failure is in the list
+	_ = group.Wait() // errors are collected in errs
 	return errors.Join(errs...)
 }
 
-// endDeleted ends the templates whose hosts are clean.
-func (cl *Cleaner) endDeleted(ctx context.Context) error {
+func (cl *Cleaner) purgeDeletedTemplates(ctx context.Context) error {
 	var list []template.Definition
 	err := cl.DB.View(ctx, func(tx *store.Tx) (err error) {
 		list, err = templatedb.DefinitionsIn(ctx, tx, template.Deleting, sweep.BatchSize)
@@ -324,15 +318,15 @@ func (cl *Cleaner) endDeleted(ctx context.Context) error {
 	})
 	errs := []error{err}
 	for _, d := range list {
-		_, err := cl.forgetDeleted(ctx, d)
+		_, err := cl.purgeTemplate(ctx, d)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-// forgetDeleted removes a deleted template of which no host has anything. One
-// that has to wait for its hosts lets those behind it go first.
-func (cl *Cleaner) forgetDeleted(ctx context.Context, d template.Definition) (gone bool, err error) {
+// purgeTemplate removes a deleted template's rows once its hosts are clean. Until then it moves the
+// template to the back of the queue.
+func (cl *Cleaner) purgeTemplate(ctx context.Context, d template.Definition) (gone bool, err error) {
 	err = cl.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		gone = true
 		now, err := templatedb.GetDefinition(ctx, tx, d.ID)

@@ -24,11 +24,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// commitSnapshot begins the request ids of snapshots that templates are made of.
-const commitSnapshot = "commit:"
+// commitRequestPrefix starts the request ID of a snapshot taken for a commit.
+const commitRequestPrefix = "commit:"
 
-// serveCommit makes a template of what a sandbox or snapshot has on disk. It is
-// a build whose image is that snapshot; the answer is its job.
+// serveCommit creates a template from the disk of a sandbox or snapshot. It submits a build with
+// the snapshot as its image, and responds with the job.
 func (svc *Service) serveCommit(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.CommitRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
@@ -40,7 +40,7 @@ func (svc *Service) serveCommit(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		j, err = svc.commit(r.Context(), req)
 	}
-	svc.answerJob(w, r, req.RequestID, j, err, httpapi.UnknownFieldWarnings(unknown)...)
+	svc.respondJob(w, r, req.RequestID, j, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
 func checkCommit(r cubeapi.CommitRequest) error {
@@ -54,24 +54,24 @@ func checkCommit(r cubeapi.CommitRequest) error {
 	}
 	switch {
 	case (r.SandboxID == "") == (r.SnapshotID == ""):
-		return fault.New(fault.InvalidInput, "one of sandbox_id and snapshot_id must be given")
+		return fault.New(fault.InvalidInput, "exactly one of sandbox_id and snapshot_id is required")
 	case r.SnapshotID != "":
 		return spec.CheckSnapshotID(r.SnapshotID)
 	}
 	return spec.CheckSandboxID(r.SandboxID)
 }
 
-// commit submits the job. Of a sandbox a snapshot is taken first, of its disk
-// alone: the job may wait, and be begun again, and is to find the same each
-// time. It goes when the job has it, or by itself.
+// commit submits the job. For a sandbox it first takes a disk-only snapshot, because the job may be
+// queued or restarted and must see the same data each time. That snapshot is deleted when the build
+// ends or its TTL expires.
 func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (template.Job, error) {
-	if j, found, err := svc.committed(ctx, req); err != nil || found {
+	if j, found, err := svc.findCommitJob(ctx, req); err != nil || found {
 		return j, err
 	}
 	id := sandbox.SnapshotID(req.SnapshotID)
 	if req.SandboxID != "" {
 		without := false
-		taken := cubeapi.SnapshotRequest{RequestID: commitSnapshot + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &without}
+		taken := cubeapi.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &without}
 		if err := spec.CheckRequestID(taken.RequestID); err != nil {
 			return template.Job{}, err
 		}
@@ -95,14 +95,14 @@ func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (temp
 		if err != nil {
 			return err
 		}
-		// All else is as its template has it; the agent of its own is not kept
-		// anywhere, and the usual one takes its place.
+		// Inherit the other settings from the snapshot's template. A custom guest agent is not
+		// stored, so the default one replaces it.
 		build = k.FromImageRequest
 		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, cubeapi.SnapshotRef+string(n.ID), "", 0, nil
 		return audit.Record(ctx, tx, audit.ActionSandboxCommit, string(n.SandboxID), "snapshot", string(n.ID), "alias", req.Alias)
 	})
 	if err == nil {
-		err = normaliseSpec(&build)
+		err = normalizeSpec(&build)
 	}
 	if err != nil {
 		return template.Job{}, err
@@ -110,8 +110,8 @@ func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (temp
 	return svc.submit(ctx, build)
 }
 
-// committed finds the job of the same request.
-func (svc *Service) committed(ctx context.Context, req cubeapi.CommitRequest) (j template.Job, found bool, err error) {
+// findCommitJob returns the job of an earlier submission of the same request.
+func (svc *Service) findCommitJob(ctx context.Context, req cubeapi.CommitRequest) (j template.Job, found bool, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		if j, found, err = templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpCreate); err != nil || !found {
 			return err
@@ -124,23 +124,23 @@ func (svc *Service) committed(ctx context.Context, req cubeapi.CommitRequest) (j
 			return err
 		}
 		if !same {
-			return fault.New(fault.SubmissionReused, "request %s, which asked for job %s", req.RequestID, j.ID)
+			return fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", req.RequestID, j.ID)
 		}
 		return nil
 	})
 	return j, found, err
 }
 
-// snapshotOf is what a job makes a template of, if that is a snapshot.
+// snapshotOf returns a job's source snapshot, if it has one.
 func snapshotOf(j template.Job) (sandbox.SnapshotID, bool) {
 	ref, ok := strings.CutPrefix(j.ImageRef, cubeapi.SnapshotRef)
 	ref, _, _ = strings.Cut(ref, "@")
 	return sandbox.SnapshotID(ref), ok
 }
 
-// committedIn lets go the snapshot that was taken for a job which has its bytes,
-// or ended. One that a user took is the user's.
-func (svc *Service) committedIn(ctx context.Context, tx *store.Tx, j template.Job) error {
+// releaseCommitSnapshot deletes the snapshot taken for a commit once its build has succeeded or
+// failed. It never deletes a snapshot that a user took.
+func (svc *Service) releaseCommitSnapshot(ctx context.Context, tx *store.Tx, j template.Job) error {
 	id, ok := snapshotOf(j)
 	if !ok {
 		return nil
@@ -155,16 +155,15 @@ func (svc *Service) committedIn(ctx context.Context, tx *store.Tx, j template.Jo
 	return err
 }
 
-// serveRoot streams the root of a snapshot to the template centre, as one tar
-// archive. A refusal before the first byte has its HTTP status; a stream that
-// breaks off later is cut.
-func (svc *Service) serveRoot(w http.ResponseWriter, r *http.Request) {
-	if err := svc.root(w, r); err != nil {
+// serveSnapshotRoot streams a snapshot's root file system to the template center as a tar archive.
+// An error after the first byte aborts the connection.
+func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) {
+	if err := svc.streamSnapshotRoot(w, r); err != nil {
 		serve.WriteError(w, r, err)
 	}
 }
 
-func (svc *Service) root(w http.ResponseWriter, r *http.Request) error {
+func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) error {
 	given := r.URL.Query().Get("snapshot_id")
 	if err := spec.CheckSnapshotID(given); err != nil {
 		return err
@@ -194,13 +193,13 @@ func (svc *Service) root(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "application/x-tar")
 	for err == nil {
 		if _, gone := w.Write(part.GetData()); gone != nil {
-			return nil // the caller went away
+			return nil // the client disconnected
 		}
 		part, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		svc.Log.WarnContext(ctx, "root of a snapshot broke off", slog.String("snapshot_id", given), slog.String("error", err.Error()))
-		panic(http.ErrAbortHandler) // so that nobody takes what came for the whole
+		svc.Log.WarnContext(ctx, "failed to stream the snapshot's root file system", slog.String("snapshot_id", given), slog.String("error", err.Error()))
+		panic(http.ErrAbortHandler) // a truncated archive must not look complete
 	}
 	return nil
 }

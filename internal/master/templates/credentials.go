@@ -12,13 +12,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// credentials of a registry, and an agent of the job's own, are kept in memory,
-// for as long as their job waits for a builder. Nothing else keeps them.
+// credentials are a job's registry credentials and custom guest agent. They exist only in memory,
+// and only while the job waits for a builder.
 type credentials struct{ username, password, envd string }
 
-// lend keeps the credentials of a job, unless its agent and those of others fill
-// the memory that is given to them.
-func (svc *Service) lend(id template.JobID, c credentials) error {
+// holdCredentials stores a job's credentials, unless its guest agent would exceed the memory limit
+// for waiting agents.
+func (svc *Service) holdCredentials(id template.JobID, c credentials) error {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	size := len(c.envd)
@@ -28,7 +28,7 @@ func (svc *Service) lend(id template.JobID, c credentials) error {
 		}
 	}
 	if most := svc.MaxEnvdMiB; c.envd != "" && !template.RoomForGuests(size, most) {
-		return fault.New(fault.TooManyWaiting, "envd: with it, %d bytes would wait for builders in memory, of at most %d", size, template.GuestsHeld*most<<20)
+		return fault.New(fault.TooManyWaiting, "envd: queued builds would hold %d bytes of guest agents in memory; the limit is %d", size, template.GuestsHeld*most<<20)
 	}
 	svc.credentials[id] = c
 	return nil
@@ -41,14 +41,14 @@ func (svc *Service) credentialsFor(id template.JobID) (credentials, bool) {
 	return c, ok
 }
 
-func (svc *Service) forget(id template.JobID) {
+func (svc *Service) dropCredentials(id template.JobID) {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	delete(svc.credentials, id)
 }
 
-// forgetBegun drops the credentials of jobs that a builder has begun.
-func (svc *Service) forgetBegun(ctx context.Context) error {
+// pruneCredentials drops the credentials of jobs that have left the queue.
+func (svc *Service) pruneCredentials(ctx context.Context) error {
 	svc.mu.Lock()
 	ids := slices.Collect(maps.Keys(svc.credentials))
 	svc.mu.Unlock()
@@ -56,11 +56,11 @@ func (svc *Service) forgetBegun(ctx context.Context) error {
 		for _, id := range ids {
 			j, err := templatedb.GetJob(ctx, tx, id)
 			switch {
-			case errors.Is(err, fault.JobNotFound): // it is being submitted now
+			case errors.Is(err, fault.JobNotFound): // its submission is not committed yet
 			case err != nil:
 				return err
 			case j.State != template.JobQueued:
-				svc.forget(id)
+				svc.dropCredentials(id)
 			}
 		}
 		return nil

@@ -22,20 +22,19 @@ import (
 )
 
 const (
-	// cleanWait is how long a delete lets a distribution of the same bytes go
-	// first.
-	cleanWait = 10 * time.Second
-	// syncWait is how long a delete waits for its hosts that was asked to.
-	syncWait = time.Minute
-	// maxUsers is how many of those that are in the way are named.
-	maxUsers = 100
+	// cleanupLockWait is how long a delete waits for a distribution of the same artifact.
+	cleanupLockWait = 10 * time.Second
+	// syncDeleteWait is how long a synchronous delete waits for its hosts.
+	syncDeleteWait = time.Minute
+	// maxListedUsers limits the sandboxes and snapshots reported as blocking a delete.
+	maxListedUsers = 100
 )
 
 func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.TemplateDeleteRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil && req.TemplateID == "" {
-		err = fault.New(fault.InvalidInput, "template_id is missing")
+		err = fault.New(fault.InvalidInput, "template_id is required")
 	}
 	var answer cubeapi.TemplateDeleteAnswer
 	if err == nil {
@@ -53,75 +52,74 @@ func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) 
 	serve.WriteJSON(w, status, answer)
 }
 
-// deletion is a delete as it is decided: what it is of, and what is in its way.
+// deletion describes what a template delete affects and what blocks it.
 type deletion struct {
 	definition template.Definition
-	defined    bool // else only jobs tell of the template
+	published  bool // false if the template exists only as jobs
 	jobs       []template.Job
 	users      []sandbox.Sandbox
-	snapshots  []sandbox.Snapshot // that others may begin with
-	artifact   template.Artifact  // its id is empty when there is none
-	shared     bool               // something else needs it
-	held       []template.Placement
+	snapshots  []sandbox.Snapshot // that sandboxes can still start from
+	artifact   template.Artifact  // zero if there is none
+	shared     bool               // something else references the artifact
+	placements []template.Placement
 }
 
-// deleteTemplate takes a template out of use at once, cleans its hosts and lets
-// the bytes go when nothing else needs them. A host that does not answer holds up
-// nobody: the template stays DELETING, and a sweep goes on when the host is back
-// or out of the books.
+// deleteTemplate takes a template out of use immediately, cleans its hosts and releases its
+// artifact unless that is shared. An unresponsive host does not block the call: the template stays
+// DELETING, and a sweep finishes when the host returns or is deregistered.
 func (svc *Service) deleteTemplate(ctx context.Context, req cubeapi.TemplateDeleteRequest) (answer cubeapi.TemplateDeleteAnswer, err error) {
 	var d deletion
 	decide := func(tx *store.Tx) error {
 		d = deletion{}
-		return d.decide(ctx, tx, req)
+		return d.apply(ctx, tx, req)
 	}
 	if req.DryRun {
 		err = svc.DB.View(ctx, decide)
 	} else {
 		err = svc.DB.UpdateWithRetry(ctx, decide)
 	}
-	answer = d.show(req)
+	answer = d.response(req)
 	if err != nil || req.DryRun {
 		return answer, err
 	}
 	if err := svc.Failpoint("master.delete.after_commit"); err != nil {
 		return answer, err
 	}
-	svc.Sweeper.Trigger() // whatever becomes of this call
-	answer.PendingHosts, err = svc.finishSoon(ctx, d, req.Sync)
+	svc.Sweeper.Trigger() // the sweep finishes the delete if this call does not
+	answer.PendingHosts, err = svc.awaitDelete(ctx, d, req.Sync)
 	if len(answer.PendingHosts) > 0 {
 		answer.Outcome = cubeapi.DeletePending
 	}
 	return answer, err
 }
 
-// decide finds what is to be deleted and, unless that is only to be told, does
-// what a transaction can. The guard of use comes first and nothing skips it.
-func (d *deletion) decide(ctx context.Context, tx *store.Tx, req cubeapi.TemplateDeleteRequest) error {
+// apply loads the deletion and, except in a dry run, makes its database changes. Nothing, not even
+// force, bypasses the in-use check.
+func (d *deletion) apply(ctx context.Context, tx *store.Tx, req cubeapi.TemplateDeleteRequest) error {
 	if err := d.find(ctx, tx, req.TemplateID); err != nil {
 		return err
 	}
 	var err error
-	if d.defined && !req.DryRun {
-		// The row is changed first, so that a create that pins it is seen.
+	if d.published && !req.DryRun {
+		// Update the row first, to detect a concurrent create that pins it.
 		if d.definition, err = templatedb.MoveDefinition(ctx, tx, d.definition, template.OnDeleteAsked); err != nil {
 			return err
 		}
 	}
-	if err := d.look(ctx, tx); err != nil || req.DryRun {
+	if err := d.loadDependents(ctx, tx); err != nil || req.DryRun {
 		return err
 	}
-	if err := d.blocked(req.Force); err != nil {
+	if err := d.checkBlockers(req.Force); err != nil {
 		return err
 	}
 	action := audit.ActionTemplateDelete
 	for _, j := range d.jobs {
 		action = audit.ActionTemplateForceDelete
-		if _, err := cancelJob(ctx, tx, j, "its template is deleted"); err != nil {
+		if _, err := cancelJob(ctx, tx, j, "its template was deleted"); err != nil {
 			return err
 		}
-		if j.ArtifactID != d.artifact.ID { // what a redo has built: no row will name it
-			if err := unused(ctx, tx, j.ArtifactID); err != nil {
+		if j.ArtifactID != d.artifact.ID { // built by a redo; no row will reference it
+			if err := releaseIfUnused(ctx, tx, j.ArtifactID); err != nil {
 				return err
 			}
 		}
@@ -129,12 +127,12 @@ func (d *deletion) decide(ctx context.Context, tx *store.Tx, req cubeapi.Templat
 	if err := audit.Record(ctx, tx, action, string(d.id()), "alias", d.definition.Alias, "artifact", string(d.artifact.ID), "jobs", strings.Join(d.jobIDs(), " ")); err != nil {
 		return err
 	}
-	if d.defined && d.definition.Alias != "" {
+	if d.published && d.definition.Alias != "" {
 		if d.definition, err = templatedb.ClearAlias(ctx, tx, d.definition); err != nil {
 			return err
 		}
 	}
-	if !d.defined {
+	if !d.published {
 		if err := templatedb.RemoveReplicas(ctx, tx, d.id()); err != nil {
 			return err
 		}
@@ -142,25 +140,24 @@ func (d *deletion) decide(ctx context.Context, tx *store.Tx, req cubeapi.Templat
 			return err
 		}
 	}
-	return unused(ctx, tx, d.artifact.ID)
+	return releaseIfUnused(ctx, tx, d.artifact.ID)
 }
 
-// cancelJob ends a job that somebody asked the end of. Whoever works on it sees
-// so soon.
+// cancelJob marks a job as canceled. The worker that runs it notices shortly.
 func cancelJob(ctx context.Context, tx *store.Tx, j template.Job, why string) (template.Job, error) {
 	j.Error, j.ErrorCode = fault.New(fault.BuildCancelled, "job %s: %s", j.ID, why).Error(), fault.BuildCancelled.Name
 	j, err := templatedb.MoveJob(ctx, tx, j, template.OnJobCancelled)
 	if err != nil {
 		return j, err
 	}
-	return j, say(ctx, tx, j.ID, "%s", j.Error)
+	return j, logJob(ctx, tx, j.ID, "%s", j.Error)
 }
 
-// find finds the template, or what jobs tell of one that never came to be.
+// find resolves the template, falling back on the jobs of one that was never published.
 func (d *deletion) find(ctx context.Context, tx *store.Tx, name string) (err error) {
 	d.definition, err = templatedb.Resolve(ctx, tx, name)
 	if err == nil {
-		d.defined = true
+		d.published = true
 		return nil
 	}
 	if !errors.Is(err, fault.TemplateNotFound) {
@@ -176,20 +173,21 @@ func (d *deletion) find(ctx context.Context, tx *store.Tx, name string) (err err
 
 func (d *deletion) id() template.ID { return d.definition.ID }
 
-// look finds who uses the template, who works on it, and what its delete frees.
-func (d *deletion) look(ctx context.Context, tx *store.Tx) error {
+// loadDependents loads the template's sandboxes, snapshots and active job, and what the delete
+// frees.
+func (d *deletion) loadDependents(ctx context.Context, tx *store.Tx) error {
 	var err error
-	if d.users, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{TemplateID: d.id(), States: masterdb.LiveStates, Limit: maxUsers}); err != nil {
+	if d.users, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{TemplateID: d.id(), States: masterdb.LiveStates, Limit: maxListedUsers}); err != nil {
 		return err
 	}
-	if d.snapshots, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{TemplateID: d.id(), States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: maxUsers}); err != nil {
+	if d.snapshots, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{TemplateID: d.id(), States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: maxListedUsers}); err != nil {
 		return err
 	}
 	j, active, err := templatedb.ActiveJob(ctx, tx, d.id())
 	if err == nil && active {
 		j, err = templatedb.LockJob(ctx, tx, j.ID)
 		if errors.Is(err, fault.JobNotFound) || err == nil && !j.State.Active() {
-			err = store.ErrLostRace // what else was read may be over too
+			err = store.ErrLostRace // the earlier reads may be stale too
 		}
 	}
 	if err != nil {
@@ -202,7 +200,7 @@ func (d *deletion) look(ctx context.Context, tx *store.Tx) error {
 			own++
 		}
 	}
-	if d.defined && d.definition.State != template.Deleting {
+	if d.published && d.definition.State != template.Deleting {
 		own++
 	}
 	if d.definition.ArtifactID == "" {
@@ -220,21 +218,21 @@ func (d *deletion) look(ctx context.Context, tx *store.Tx) error {
 	if d.shared = n > own; err != nil || d.shared {
 		return err
 	}
-	d.held, err = templatedb.ListPlacements(ctx, tx, d.artifact.ID)
+	d.placements, err = templatedb.ListPlacements(ctx, tx, d.artifact.ID)
 	return err
 }
 
-// blocked returns what is in the way. Force ends jobs, and takes nothing from
-// those that use the template.
-func (d *deletion) blocked(force bool) error {
+// checkBlockers returns an error if the delete is blocked. force overrides an active job, but never
+// a sandbox or snapshot.
+func (d *deletion) checkBlockers(force bool) error {
 	switch {
-	case len(d.users) == maxUsers:
-		return fault.New(fault.TemplateInUse, "template %s: at least %d sandboxes, %s and more", d.id(), maxUsers, strings.Join(d.userIDs()[:20], ", "))
+	case len(d.users) == maxListedUsers:
+		return fault.New(fault.TemplateInUse, "template %s is used by at least %d sandboxes, including %s", d.id(), maxListedUsers, strings.Join(d.userIDs()[:20], ", "))
 	case len(d.users)+len(d.snapshots) > 0:
-		return fault.New(fault.TemplateInUse, "template %s: sandboxes and snapshots %s", d.id(), strings.Join(d.userIDs(), ", "))
+		return fault.New(fault.TemplateInUse, "template %s is used by these sandboxes and snapshots: %s", d.id(), strings.Join(d.userIDs(), ", "))
 	case len(d.jobs) > 0 && !force:
 		j := d.jobs[0]
-		return &fault.Error{Code: fault.BuildInProgress, Message: "template " + string(d.id()) + ": job " + string(j.ID) + " is " + cubeapi.JobStatus[j.State], Remedy: "wait for it, or end it with `paddock tpl delete --force`"}
+		return &fault.Error{Code: fault.BuildInProgress, Message: "template " + string(d.id()) + ": job " + string(j.ID) + " is " + cubeapi.JobStatus[j.State], Remedy: "wait for the job, or cancel it with `paddock tpl delete --force`"}
 	}
 	return nil
 }
@@ -256,7 +254,7 @@ func (d *deletion) jobIDs() (ids []string) {
 	return ids
 }
 
-func (d *deletion) show(req cubeapi.TemplateDeleteRequest) cubeapi.TemplateDeleteAnswer {
+func (d *deletion) response(req cubeapi.TemplateDeleteRequest) cubeapi.TemplateDeleteAnswer {
 	a := cubeapi.TemplateDeleteAnswer{TemplateID: string(d.id()), ArtifactID: string(d.artifact.ID), Users: d.userIDs(), Jobs: d.jobIDs(), Outcome: cubeapi.DeleteDone}
 	if !d.shared {
 		a.FreedBytes = d.artifact.SizeBytes
@@ -265,15 +263,15 @@ func (d *deletion) show(req cubeapi.TemplateDeleteRequest) cubeapi.TemplateDelet
 		return a
 	}
 	a.Outcome = cubeapi.DeletePlanned
-	a.Hosts = hostNames(d.held)
-	if err := d.blocked(req.Force); err != nil {
+	a.Hosts = sortedHostIDs(d.placements)
+	if err := d.checkBlockers(req.Force); err != nil {
 		a.BlockedBy = fault.Of(err).Name
 	}
 	return a
 }
 
-// unused releases an artifact that nothing refers to any more.
-func unused(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
+// releaseIfUnused marks an unreferenced artifact for cleanup.
+func releaseIfUnused(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
 	if id == "" {
 		return nil
 	}
@@ -292,10 +290,9 @@ func unused(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
 	return err
 }
 
-// finishSoon does the slow part behind the call, and returns with it or when a
-// caller has waited enough: what is not done then is done by this process, or
-// by any other one's sweep.
-func (svc *Service) finishSoon(ctx context.Context, d deletion, sync bool) ([]cubeapi.PendingHost, error) {
+// awaitDelete runs finishDelete in the background and waits for it up to a timeout. After that,
+// this process or any master's sweep completes the delete.
+func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]cubeapi.PendingHost, error) {
 	type outcome struct {
 		pending []cubeapi.PendingHost
 		err     error
@@ -307,7 +304,7 @@ func (svc *Service) finishSoon(ctx context.Context, d deletion, sync bool) ([]cu
 	})
 	wait := svc.Timings.DeleteWait
 	if sync {
-		wait = syncWait
+		wait = syncDeleteWait
 	}
 	select {
 	case o := <-ended:
@@ -322,12 +319,12 @@ func (svc *Service) finishSoon(ctx context.Context, d deletion, sync bool) ([]cu
 		return err
 	})
 	if err == nil && len(pending) == 0 {
-		pending = []cubeapi.PendingHost{{Reason: "its end is not written yet"}}
+		pending = []cubeapi.PendingHost{{Reason: "the delete is still being finalized"}}
 	}
 	return pending, err
 }
 
-// pendingHosts returns who still holds an artifact that was released.
+// pendingHosts returns the hosts that still have a released artifact.
 func pendingHosts(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]cubeapi.PendingHost, error) {
 	a, err := templatedb.GetArtifact(ctx, tx, id)
 	if errors.Is(err, fault.ArtifactNotFound) || err == nil && a.State != template.ArtifactCleanup {
@@ -344,29 +341,28 @@ func pendingHosts(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]
 	return list, err
 }
 
-// finishDelete does the slow part. It can be run again.
+// finishDelete cleans the hosts and purges the template. It is idempotent.
 func (svc *Service) finishDelete(ctx context.Context, d deletion) ([]cubeapi.PendingHost, error) {
 	if d.artifact.ID != "" && !d.shared {
-		pending, done, err := svc.Cleaner.cleanArtifact(ctx, d.artifact.ID, cleanWait)
+		pending, done, err := svc.Cleaner.cleanArtifact(ctx, d.artifact.ID, cleanupLockWait)
 		if err != nil || len(pending) > 0 {
 			return pending, err
 		}
 		if !done {
-			return []cubeapi.PendingHost{{Reason: "its bytes are in another's hands"}}, nil
+			return []cubeapi.PendingHost{{Reason: "the artifact is locked by another operation"}}, nil
 		}
 	}
-	if !d.defined {
+	if !d.published {
 		return nil, nil
 	}
-	gone, err := svc.Cleaner.forgetDeleted(ctx, d.definition)
+	gone, err := svc.Cleaner.purgeTemplate(ctx, d.definition)
 	if err == nil && !gone {
-		return []cubeapi.PendingHost{{Reason: "its bytes were placed again meanwhile"}}, nil
+		return []cubeapi.PendingHost{{Reason: "the artifact was distributed again during its cleanup"}}, nil
 	}
 	return nil, err
 }
 
-// hostNames are the hosts of a plan or an answer, sorted.
-func hostNames(held []template.Placement) []string {
+func sortedHostIDs(held []template.Placement) []string {
 	var names []string
 	for _, p := range held {
 		names = append(names, string(p.HostID))

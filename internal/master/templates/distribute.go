@@ -55,7 +55,7 @@ type Distributor struct {
 	DistributorConfig
 	Timings DistributorTimings
 
-	spread spread
+	peers peerTracker
 }
 
 // NewDistributor returns a Distributor with the default timings.
@@ -66,14 +66,13 @@ func NewDistributor(c DistributorConfig) *Distributor {
 			TrialCapacityWait: 5 * time.Second,
 			PeerWait:          30 * time.Second,
 		},
-		spread: spread{runs: map[template.ArtifactID]*run{}},
+		peers: peerTracker{transfers: map[template.ArtifactID]*transfer{}},
 	}
 }
 
-// fit returns the healthy hosts that a template is meant for: those of its
-// scope or its instance type, if they offer its driver, and those that have a
-// replica already.
-func (dist *Distributor) fit(all []host.Facts, req cubeapi.FromImageRequest, now time.Time, has func(host.ID) bool) (list []host.Facts) {
+// eligibleHosts returns the healthy hosts that should have a template: those that match its scope
+// or instance type and offer its driver, and those that already have a replica.
+func (dist *Distributor) eligibleHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time, has func(host.ID) bool) (list []host.Facts) {
 	for _, f := range all {
 		wanted := f.InstanceType == req.InstanceType
 		if len(req.DistributionScope) > 0 {
@@ -86,10 +85,9 @@ func (dist *Distributor) fit(all []host.Facts, req cubeapi.FromImageRequest, now
 	return list
 }
 
-// round is one distribution of an artifact: to whom, and why it failed on those
-// where it did. A host of a redo that is not fit any more has failed from the
-// start.
-type round struct {
+// distribution is one attempt to copy an artifact to a set of hosts. A redo target that has become
+// unhealthy counts as failed from the start.
+type distribution struct {
 	job      template.Job
 	artifact template.Artifact
 	hosts    []host.Facts
@@ -99,19 +97,19 @@ type round struct {
 	failed map[host.ID]error
 }
 
-func (r *round) fail(id host.ID, err error) {
+func (r *distribution) fail(id host.ID, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failed[id] = err
 }
 
-// took reports whether a host of this round has the artifact.
-func (r *round) took(id host.ID) bool {
+// succeeded reports whether a target host received the artifact.
+func (r *distribution) succeeded(id host.ID) bool {
 	return r.failed[id] == nil && slices.ContainsFunc(r.hosts, func(f host.Facts) bool { return f.ID == id })
 }
 
-// all returns the failures, by host.
-func (r *round) all() []error {
+// failures returns the errors, sorted by host.
+func (r *distribution) failures() []error {
 	errs := make([]error, 0, len(r.failed))
 	for _, id := range slices.Sorted(maps.Keys(r.failed)) {
 		errs = append(errs, fmt.Errorf("host %s: %w", id, r.failed[id]))
@@ -119,9 +117,9 @@ func (r *round) all() []error {
 	return errs
 }
 
-// chosen takes the hosts that a redo chose when it was submitted. Those that
-// are not fit any more have failed; when none is left there is nobody to serve.
-func (dist *Distributor) chosen(r *round, all []host.Facts, targets []host.ID, now time.Time) error {
+// selectRedoTargets adds the hosts that a redo chose at submission to r. It marks the unhealthy
+// ones as failed, and returns an error if none is left.
+func (dist *Distributor) selectRedoTargets(r *distribution, all []host.Facts, targets []host.ID, now time.Time) error {
 	for _, id := range targets {
 		i := slices.IndexFunc(all, func(f host.Facts) bool { return f.ID == id })
 		if i < 0 {
@@ -133,14 +131,14 @@ func (dist *Distributor) chosen(r *round, all []host.Facts, targets []host.ID, n
 		}
 	}
 	if len(r.hosts) == 0 {
-		return fault.New(fault.NoTemplateHosts, "none of the %d chosen hosts is healthy", len(targets))
+		return fault.New(fault.NoTemplateHosts, "none of the %d target hosts is healthy", len(targets))
 	}
 	return nil
 }
 
-// inScope returns the healthy hosts that the request wants. One that it names
-// and that cannot take it fails the whole.
-func (dist *Distributor) inScope(all []host.Facts, req cubeapi.FromImageRequest, now time.Time) ([]host.Facts, error) {
+// targetHosts returns the healthy hosts that the request selects. It fails if a host named in the
+// scope cannot take the template.
+func (dist *Distributor) targetHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time) ([]host.Facts, error) {
 	var list []host.Facts
 	for _, f := range all {
 		wanted := f.InstanceType == req.InstanceType
@@ -148,7 +146,7 @@ func (dist *Distributor) inScope(all []host.Facts, req cubeapi.FromImageRequest,
 			wanted = slices.Contains(req.DistributionScope, string(f.ID)) || slices.Contains(req.DistributionScope, f.IP)
 		}
 		if wanted && !f.Offers(req.Driver) && len(req.DistributionScope) > 0 {
-			return nil, fault.New(fault.DriverMissing, "host %s of distribution_scope does not offer driver %s", f.ID, req.Driver)
+			return nil, fault.New(fault.DriverMissing, "host %s in distribution_scope does not offer driver %s", f.ID, req.Driver)
 		}
 		if wanted && f.Offers(req.Driver) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
@@ -156,7 +154,7 @@ func (dist *Distributor) inScope(all []host.Facts, req cubeapi.FromImageRequest,
 	}
 	for _, name := range req.DistributionScope {
 		if !slices.ContainsFunc(list, func(f host.Facts) bool { return string(f.ID) == name || f.IP == name }) {
-			return nil, fault.New(fault.NoTemplateHosts, "host %.128q of distribution_scope is unknown or not healthy", name)
+			return nil, fault.New(fault.NoTemplateHosts, "host %.128q in distribution_scope is unknown or not healthy", name)
 		}
 	}
 	if len(list) == 0 {
@@ -164,37 +162,36 @@ func (dist *Distributor) inScope(all []host.Facts, req cubeapi.FromImageRequest,
 		if req.Driver != "" {
 			kind += " with driver " + req.Driver
 		}
-		return nil, fault.New(fault.NoTemplateHosts, "none of %d hosts is healthy and serves instance_type %s", len(all), kind)
+		return nil, fault.New(fault.NoTemplateHosts, "none of the %d hosts is healthy and serves instance_type %s", len(all), kind)
 	}
 	return list, nil
 }
 
-// distribute brings the artifact to each host of the round. Those without room for
-// a trial come last, again and again for as long as bytes may take to a host: they
-// hold up none that has room.
-func (dist *Distributor) distribute(ctx context.Context, r *round) {
-	ctx, cancel := context.WithTimeout(ctx, resumeTime)
+// distribute replicates the artifact to each target host. Hosts without capacity for a trial are
+// retried afterwards, until DistributeTimeout, so that they do not delay the others.
+func (dist *Distributor) distribute(ctx context.Context, r *distribution) {
+	ctx, cancel := context.WithTimeout(ctx, maxDistributionTime)
 	defer cancel()
-	// The rows say only after a fetch who has it: until then it must be known here.
-	defer dist.spread.keep(r.artifact.ID)()
-	full := dist.bringAll(ctx, r, r.hosts, dist.bring)
+	// The database lists a holder only after its fetch, so track holders in memory.
+	defer dist.peers.retain(r.artifact.ID)()
+	full := dist.forEachHost(ctx, r, r.hosts, dist.replicate)
 	for began := time.Now(); len(full) > 0; {
 		select {
 		case <-ctx.Done():
 		case <-time.After(dist.Timings.TrialCapacityWait):
 		}
-		again := dist.tryAgain
+		again := dist.retryTrial
 		if ctx.Err() != nil || time.Since(began) > dist.DistributeTimeout {
-			again = dist.tryLast
+			again = dist.finalTrial
 		}
-		full = dist.bringAll(ctx, r, full, again)
+		full = dist.forEachHost(ctx, r, full, again)
 	}
 	dist.Fleet.Invalidate()
 }
 
-// bringAll serves hosts and returns those that have no outcome yet, for want of room
-// for a trial.
-func (dist *Distributor) bringAll(ctx context.Context, r *round, hosts []host.Facts, serve func(context.Context, template.Job, template.Artifact, host.Facts) (bool, error)) (full []host.Facts) {
+// forEachHost runs step on hosts concurrently and records failures in r. It returns the hosts that
+// are not done because they lack capacity for a trial.
+func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts []host.Facts, serve func(context.Context, template.Job, template.Artifact, host.Facts) (bool, error)) (full []host.Facts) {
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(dist.DistributeWorkers)
@@ -212,66 +209,66 @@ func (dist *Distributor) bringAll(ctx context.Context, r *round, hosts []host.Fa
 			return nil
 		})
 	}
-	_ = group.Wait() // each failure is in the round
+	_ = group.Wait() // errors are collected in r
 	return full
 }
 
-// bring makes one host hold the artifact and tries the template there, and writes
-// what came of it, unless that is not over: the host has no room for a trial just
-// now. The row is there before the call, and pessimistic.
-func (dist *Distributor) bring(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
-	if err := dist.setReplica(ctx, j, f.ID, template.OnReplicaRetried, nil); err != nil {
+// replicate copies the artifact to a host, runs the trial there and records the result. done is
+// false if the host has no capacity for the trial. The replica's row is written, as not ready,
+// before the host is called.
+func (dist *Distributor) replicate(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
+	if err := dist.updateReplica(ctx, j, f.ID, template.OnReplicaRetried, nil); err != nil {
 		return true, err
 	}
-	err = dist.ensureOn(ctx, a, f)
+	err = dist.ensureArtifact(ctx, a, f)
 	if err := dist.Failpoint("master.resume.after_host"); err != nil {
 		return true, err
 	}
 	held := err == nil
 	if held {
-		if err = dist.try(ctx, j, a, f, true); errors.Is(err, fault.HostFull) {
+		if err = dist.runTrial(ctx, j, a, f, true); errors.Is(err, fault.HostFull) {
 			return false, err
 		}
 	}
-	return true, dist.endBring(ctx, j, a, f, held, err)
+	return true, dist.recordResult(ctx, j, a, f, held, err)
 }
 
-// tryAgain is bring for a host that has the bytes, and had no room for a trial.
-func (dist *Distributor) tryAgain(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
-	if err = dist.try(ctx, j, a, f, false); errors.Is(err, fault.HostFull) {
+// retryTrial repeats the trial on a host that has the artifact but lacked capacity.
+func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
+	if err = dist.runTrial(ctx, j, a, f, false); errors.Is(err, fault.HostFull) {
 		return false, err
 	}
-	return true, dist.endBring(ctx, j, a, f, true, err)
+	return true, dist.recordResult(ctx, j, a, f, true, err)
 }
 
-// tryLast is tryAgain for the last time.
-func (dist *Distributor) tryLast(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
-	if over, err = dist.tryAgain(ctx, j, a, f); !over {
-		err = dist.endBring(ctx, j, a, f, true, err)
+// finalTrial is like retryTrial, but records a lack of capacity as a failure.
+func (dist *Distributor) finalTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
+	if over, err = dist.retryTrial(ctx, j, a, f); !over {
+		err = dist.recordResult(ctx, j, a, f, true, err)
 	}
 	return true, err
 }
 
-// endBring writes what came of bringing bytes to a host, which may have them also
-// when it failed.
-func (dist *Distributor) endBring(ctx context.Context, j template.Job, a template.Artifact, f host.Facts, held bool, err error) error {
+// recordResult records the result of replication to a host. held means that the host has the
+// artifact, which it may even after a failure.
+func (dist *Distributor) recordResult(ctx context.Context, j template.Job, a template.Artifact, f host.Facts, held bool, err error) error {
 	event := template.OnReplicaHeld
 	if err != nil {
 		event = template.OnReplicaFailed
 	}
-	err = errors.Join(err, dist.setReplica(ctx, j, f.ID, event, err))
+	err = errors.Join(err, dist.updateReplica(ctx, j, f.ID, event, err))
 	if held && err != nil {
-		// On a context of its own: bytes that no row names stay on the host for ever.
+		// Ignore cancellation: an artifact without a placement row would leak on the host.
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 		defer cancel()
-		err = errors.Join(err, dist.DB.UpdateWithRetry(late, func(tx *store.Tx) error { return noteBytes(late, tx, a.ID, f.ID) }))
+		err = errors.Join(err, dist.DB.UpdateWithRetry(late, func(tx *store.Tx) error { return recordPlacement(late, tx, a.ID, f.ID) }))
 	}
 	return err
 }
 
-// inBooks refuses a host that was removed meanwhile: should it return, what it has
-// is in no book and goes.
-func inBooks(ctx context.Context, tx *store.Tx, h host.ID) error {
+// checkRegistered rejects a host that has been deregistered. If it returns, its artifacts are
+// removed as orphans.
+func checkRegistered(ctx context.Context, tx *store.Tx, h host.ID) error {
 	known, err := sandboxdb.HoldHost(ctx, tx, h)
 	if err == nil && !known {
 		err = fault.New(fault.HostUnknown, "host %s was removed", h)
@@ -279,19 +276,19 @@ func inBooks(ctx context.Context, tx *store.Tx, h host.ID) error {
 	return err
 }
 
-// setReplica writes how a host stands in the work of j. What a host noted as
-// ready has of the template's present artifact stays ready until the host
-// itself shows otherwise: work that fails must not leave less than there was.
-func (dist *Distributor) setReplica(ctx context.Context, j template.Job, h host.ID, on template.ReplicaEvent, why error) error {
+// updateReplica applies an event to a host's replica for job j. A ready replica of the template's
+// current artifact stays ready until the host itself shows otherwise: a failed job must not reduce
+// availability.
+func (dist *Distributor) updateReplica(ctx context.Context, j template.Job, h host.ID, on template.ReplicaEvent, why error) error {
 	return dist.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		gone := ended
-		if j.State == "" { // a repair is of no job, and only names the template's last
-			gone = noRepair
+		gone := jobEnded
+		if j.State == "" { // a repair has no job; j.ID is the template's last one
+			gone = repairObsolete
 		}
 		if over, err := gone(ctx, tx, j); err != nil || over {
 			return errors.Join(err, lateReplica(ctx, tx, j, h, on))
 		}
-		if err := inBooks(ctx, tx, h); err != nil {
+		if err := checkRegistered(ctx, tx, h); err != nil {
 			return err
 		}
 		if on == template.OnReplicaHeld {
@@ -308,7 +305,7 @@ func (dist *Distributor) setReplica(ctx context.Context, j template.Job, h host.
 		}
 		if p.State == template.ReplicaReady {
 			switch {
-			case on == template.OnReplicaRetried: // a job that is resumed again, or a redo
+			case on == template.OnReplicaRetried: // a resumed job or a redo
 				return nil
 			case p.ArtifactID != j.ArtifactID: // until the job is published
 				return nil
@@ -330,7 +327,7 @@ func (dist *Distributor) setReplica(ctx context.Context, j template.Job, h host.
 		case why != nil:
 			p.Error = httpapi.Clip(why.Error())
 		case on == template.OnReplicaHeld:
-			p.Error = "" // else the last one is worth knowing while it is tried again
+			p.Error = "" // otherwise keep the last error visible during a retry
 		}
 		was := p
 		if p, err = templatedb.MoveReplica(ctx, tx, p, on); err != nil {
@@ -338,11 +335,11 @@ func (dist *Distributor) setReplica(ctx context.Context, j template.Job, h host.
 		}
 		switch {
 		case on == template.OnReplicaFailed:
-			return say(ctx, tx, j.ID, "host %s failed, after %s: %s", h, short(tx.Now.Sub(was.ChangedAt)), p.Error)
+			return logJob(ctx, tx, j.ID, "host %s failed after %s: %s", h, formatDuration(tx.Now.Sub(was.ChangedAt)), p.Error)
 		case on == template.OnReplicaHeld && was.State == template.ReplicaReady:
-			return say(ctx, tx, j.ID, "host %s is ready, as before", h)
+			return logJob(ctx, tx, j.ID, "host %s is still ready", h)
 		case on == template.OnReplicaHeld:
-			return say(ctx, tx, j.ID, "host %s is ready, after %s", h, short(tx.Now.Sub(was.ChangedAt)))
+			return logJob(ctx, tx, j.ID, "host %s is ready after %s", h, formatDuration(tx.Now.Sub(was.ChangedAt)))
 		}
 		return nil
 	})

@@ -28,23 +28,22 @@ import (
 )
 
 const (
-	// templateWait is how long a create of a template waits for its hosts. Its
-	// job goes on behind.
-	templateWait   = 10 * time.Minute
-	longestLook    = 250 * time.Millisecond
-	runtimeHandler = "cube"
-	namespace      = "default"
-	mediaExt4      = "ext4"
-	versionTwo     = "v2"
+	// createWait is how long a create waits for distribution. The job continues afterwards.
+	createWait         = 10 * time.Minute
+	maxJobPollInterval = 250 * time.Millisecond
+	runtimeHandler     = "cube"
+	namespace          = "default"
+	mediaExt4          = "ext4"
+	versionTwo         = "v2"
 )
 
-// serveTemplateCreate makes a template of an artifact that is there, and
-// answers when its hosts have it.
+// serveTemplateCreate creates a template from an existing artifact and responds when its hosts have
+// it.
 func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.TemplateCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil && len(unknown) > 0 {
-		err = fault.New(fault.Unsupported, "%s: a template has no such field", strings.Join(unknown, ", "))
+		err = fault.New(fault.Unsupported, "%s: unknown template field", strings.Join(unknown, ", "))
 	}
 	answer := cubeapi.TemplateAnswer{}
 	if err == nil {
@@ -54,7 +53,7 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 			err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
 				d, err := templatedb.GetDefinition(r.Context(), tx, j.TemplateID)
 				if err == nil {
-					answer.Template, err = showWhole(r.Context(), tx, d, true)
+					answer.Template, err = templateDetail(r.Context(), tx, d, true)
 				}
 				return err
 			})
@@ -74,13 +73,12 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// createTemplate submits a job that begins where a build would have ended, and
-// waits for its end. So everything that holds for a built template holds for
-// this one: a crash, a delete, a redo.
+// createTemplate submits a job that starts at distribution, and waits for it. Crash recovery,
+// delete and redo therefore work as they do for a built template.
 func (svc *Service) createTemplate(ctx context.Context, req cubeapi.TemplateCreateRequest) (template.Job, error) {
-	k, err := asBuild(req)
+	k, err := toBuildRequest(req)
 	if err == nil {
-		err = normaliseSpec(&k.FromImageRequest)
+		err = normalizeSpec(&k.FromImageRequest)
 	}
 	if err != nil {
 		return template.Job{}, err
@@ -93,13 +91,12 @@ func (svc *Service) createTemplate(ctx context.Context, req cubeapi.TemplateCrea
 		return j, err
 	}
 	if j.State == template.JobDistributing {
-		svc.resumeSoon(ctx, j.ID)
+		svc.startDistribution(ctx, j.ID)
 	}
 	return svc.awaitJob(ctx, j.ID)
 }
 
-// storeCreate stores the job. The same request again returns the job of the
-// first.
+// storeCreate stores the job. A repeated request returns the original job.
 func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j template.Job, err error) {
 	fresh := template.Job{
 		ID: template.JobID(id.New(template.JobPrefix)), TemplateID: template.ID(id.New(template.IDPrefix)), RequestID: k.RequestID, Operation: template.OpCreate, AttemptNo: 1,
@@ -112,14 +109,14 @@ func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j t
 		}
 		if found {
 			j = old
-			return sameCreate(old, k)
+			return checkSameCreate(old, k)
 		}
 		a, err := templatedb.GetArtifact(ctx, tx, fresh.ArtifactID)
 		if err == nil {
-			err = servable(a)
+			err = checkServable(a)
 		}
 		if err == nil {
-			err = fits(k, a)
+			err = checkClaims(k, a)
 		}
 		if err != nil {
 			return err
@@ -130,41 +127,41 @@ func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j t
 		if fresh.Request, err = json.Marshal(k); err != nil {
 			return err
 		}
-		if err := svc.checkRows(ctx, tx, k.FromImageRequest); err != nil {
+		if err := svc.checkHosts(ctx, tx, k.FromImageRequest); err != nil {
 			return err
 		}
 		all, err := sandboxdb.ListHosts(ctx, tx)
 		if err != nil {
 			return err
 		}
-		hosts, err := svc.Distributor.inScope(all, k.FromImageRequest, tx.Now)
+		hosts, err := svc.Distributor.targetHosts(all, k.FromImageRequest, tx.Now)
 		if err != nil {
 			return err
 		}
-		// Whoever takes the artifact for unused must look again.
+		// Bump the version, so that a concurrent release of the artifact conflicts.
 		if _, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactStored); err != nil {
 			return err
 		}
 		if j, err = templatedb.AddJob(ctx, tx, fresh); errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // the twin of this request was committed meanwhile: look again
+			return fault.VersionConflict // a duplicate request committed first: retry
 		}
 		if err != nil {
 			return err
 		}
-		enter(&j, template.PhaseDistributing, progressDistributing, tx)
+		enterPhase(&j, template.PhaseDistributing, progressDistributing, tx)
 		j.Expected = len(hosts)
 		if j, err = templatedb.MoveJob(ctx, tx, j, template.OnJobResumed); err != nil {
 			return err
 		}
 		return errors.Join(audit.Record(ctx, tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "artifact", string(a.ID), "alias", j.Alias),
-			say(ctx, tx, j.ID, "made of artifact %s as template %s", a.ID, j.TemplateID))
+			logJob(ctx, tx, j.ID, "using artifact %s for template %s", a.ID, j.TemplateID))
 	})
 	return j, err
 }
 
-// sameCreate refuses another request under the id of an earlier one. Where the
-// artifact came from is no part of it.
-func sameCreate(old template.Job, k spec.StoredTemplate) error {
+// checkSameCreate rejects a different request that reuses an ID. It ignores the artifact's source
+// image.
+func checkSameCreate(old template.Job, k spec.StoredTemplate) error {
 	was, err := spec.DecodeTemplate(old.Request)
 	if err != nil {
 		return err
@@ -174,18 +171,18 @@ func sameCreate(old template.Job, k spec.StoredTemplate) error {
 	if err != nil {
 		return err
 	}
-	return sameRequest(old, stored)
+	return checkSameRequest(old, stored)
 }
 
-// awaitJob waits for a job's end. One that failed is its fault.
+// awaitJob polls a job, with backoff, until it ends. A failed job returns its error.
 func (svc *Service) awaitJob(ctx context.Context, id template.JobID) (template.Job, error) {
-	ctx, cancel := context.WithTimeout(ctx, templateWait)
+	ctx, cancel := context.WithTimeout(ctx, createWait)
 	defer cancel()
-	for pause := masterdb.MinPollInterval; ; pause = min(2*pause, longestLook) {
+	for pause := masterdb.MinPollInterval; ; pause = min(2*pause, maxJobPollInterval) {
 		j, err := svc.DB.Job(ctx, id)
 		switch {
 		case ctx.Err() != nil:
-			return j, fault.Wrap(fault.Deadline, ctx.Err(), "job %s goes on", id)
+			return j, fault.Wrap(fault.Deadline, ctx.Err(), "job %s is still running", id)
 		case err != nil:
 			return j, err
 		case j.State == template.JobFailed:
@@ -200,10 +197,10 @@ func (svc *Service) awaitJob(ctx context.Context, id template.JobID) (template.J
 	}
 }
 
-// asBuild reads a whole create request as a build request of which the bytes
-// are there, and refuses what none of the two has.
-func asBuild(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err error) {
-	if err := checkWhole(r); err != nil {
+// toBuildRequest converts a create request to a build request for an existing artifact, and rejects
+// unsupported fields.
+func toBuildRequest(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err error) {
+	if err := checkCreateRequest(r); err != nil {
 		return k, err
 	}
 	c := r.Containers[0]
@@ -213,7 +210,7 @@ func asBuild(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err error)
 		RequestID: r.RequestID, Alias: r.Alias, DisplayName: r.DisplayName, InstanceType: r.InstanceType, NetworkType: r.NetworkType, DistributionScope: r.Scope,
 		Network: r.Network, OldNetwork: r.OldNetwork, WritableLayerSize: c.Image.WritableLayerSize, Driver: r.Driver,
 	}
-	// The writable layer may be told of at four places, which must agree.
+	// The writable layer's size can be set in four places, which must agree.
 	for place, size := range map[string]string{"annotations": r.Annotations[cubeapi.AnnotationWritable], "image.annotations": c.Image.Annotations[cubeapi.AnnotationWritable], "volumes": ""} {
 		if place == "volumes" {
 			if size, err = rootfsVolume(r.Volumes); err != nil {
@@ -233,34 +230,34 @@ func asBuild(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err error)
 	if k.ExposedPorts, err = spec.ParsePorts(r.Annotations[cubeapi.AnnotationPorts]); err != nil {
 		return k, err
 	}
-	if o.Annotations, err = annotationsOf(r.Annotations, o.Annotations); err != nil {
+	if o.Annotations, err = mergeAnnotations(r.Annotations, o.Annotations); err != nil {
 		return k, err
 	}
 	k.Overrides = &o
 	return k, nil
 }
 
-func checkWhole(r cubeapi.TemplateCreateRequest) error {
+func checkCreateRequest(r cubeapi.TemplateCreateRequest) error {
 	switch {
 	case r.SnapshotDir != "":
-		return fault.New(fault.Unsupported, "snapshot_dir: templates are made of artifacts, not of snapshots")
+		return fault.New(fault.Unsupported, "snapshot_dir: a template is created from an artifact, not from a snapshot")
 	case len(r.Containers) != 1:
-		return fault.New(fault.InvalidInput, "%d containers: a sandbox has one", len(r.Containers))
+		return fault.New(fault.InvalidInput, "%d containers: exactly one is required", len(r.Containers))
 	case r.InsID != "" || r.InsIP != "":
-		return fault.New(fault.Unsupported, "ins_id, ins_ip: name hosts in distribution_scope")
+		return fault.New(fault.Unsupported, "ins_id, ins_ip: use distribution_scope to select hosts")
 	case r.Timeout != nil && *r.Timeout != spec.NoTimeout && *r.Timeout != 0:
-		return fault.New(fault.Unsupported, "timeout %d: a template has none; say it when a sandbox is made", *r.Timeout)
+		return fault.New(fault.Unsupported, "timeout %d: templates have no timeout; set it when creating a sandbox", *r.Timeout)
 	case r.RuntimeHandler != "" && r.RuntimeHandler != runtimeHandler:
-		return fault.New(fault.Unsupported, "runtime_handler %.64q: %s is the only one", r.RuntimeHandler, runtimeHandler)
+		return fault.New(fault.Unsupported, "runtime_handler %.64q: only %s is supported", r.RuntimeHandler, runtimeHandler)
 	case r.Namespace != "" && r.Namespace != namespace:
-		return fault.New(fault.Unsupported, "namespace %.64q: %s is the only one", r.Namespace, namespace)
+		return fault.New(fault.Unsupported, "namespace %.64q: only %s is supported", r.Namespace, namespace)
 	}
 	image := r.Containers[0].Image
 	if err := template.CheckID(image.Image); err != nil {
-		return fault.Wrap(fault.InvalidInput, err, "containers[0].image.image: must be the id of an artifact; a template of an image is made with %s", cubeapi.PathFromImage)
+		return fault.Wrap(fault.InvalidInput, err, "containers[0].image.image: must be an artifact ID; to build a template from an image, use %s", cubeapi.PathFromImage)
 	}
 	if image.StorageMedia != "" && image.StorageMedia != mediaExt4 {
-		return fault.New(fault.Unsupported, "storage_media %.64q: %s is the only one", image.StorageMedia, mediaExt4)
+		return fault.New(fault.Unsupported, "storage_media %.64q: only %s is supported", image.StorageMedia, mediaExt4)
 	}
 	for key := range image.Annotations {
 		switch key {
@@ -274,18 +271,18 @@ func checkWhole(r cubeapi.TemplateCreateRequest) error {
 
 func checkLabels(labels map[string]string) error {
 	if len(labels) > spec.MaxAnnotations {
-		return fault.New(fault.InvalidInput, "%d labels, at most %d", len(labels), spec.MaxAnnotations)
+		return fault.New(fault.InvalidInput, "%d labels exceed the limit of %d", len(labels), spec.MaxAnnotations)
 	}
 	for name, v := range labels {
 		if name == "" || len(name)+len(v) > spec.MaxAnnotationBytes || !spec.IsName(name) || !spec.IsText(v) {
-			return fault.New(fault.InvalidInput, "label %.64q: name and value are text, of at most %d bytes", name, spec.MaxAnnotationBytes)
+			return fault.New(fault.InvalidInput, "label %.64q: name and value must be text of at most %d bytes in total", name, spec.MaxAnnotationBytes)
 		}
 	}
 	return nil
 }
 
-// fits refuses a request that means other bytes than the artifact has.
-func fits(k spec.StoredTemplate, a template.Artifact) error {
+// checkClaims rejects a request whose annotations describe a different artifact.
+func checkClaims(k spec.StoredTemplate, a template.Artifact) error {
 	for key, have := range map[string]string{cubeapi.AnnotationArtifact: string(a.ID), cubeapi.AnnotationSHA256: a.SHA256, cubeapi.AnnotationSize: strconv.FormatInt(a.SizeBytes, 10)} {
 		if want, said := k.Claims[key]; said && want != have {
 			return fault.New(fault.InvalidInput, "%s %.128q: artifact %s has %s", key, want, a.ID, have)
@@ -294,13 +291,12 @@ func fits(k spec.StoredTemplate, a template.Artifact) error {
 	return nil
 }
 
-// rootfsVolume returns the size of the writable layer, and refuses any other
-// volume.
+// rootfsVolume returns the size of the writable layer and rejects any other volume.
 func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
 	for _, v := range volumes {
 		dir, ok := v.Source["empty_dir"]
 		if v.Name != cubeapi.VolumeRootfs || !ok || len(v.Source) > 1 {
-			return "", fault.New(fault.Unsupported, "volumes %.64q: sandboxes have no volume but %s, an empty_dir", v.Name, cubeapi.VolumeRootfs)
+			return "", fault.New(fault.Unsupported, "volumes %.64q: the only supported volume is %s, an empty_dir", v.Name, cubeapi.VolumeRootfs)
 		}
 		var e cubeapi.EmptyDir
 		left, err := decode.JSON(dir, &e)
@@ -308,7 +304,7 @@ func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
 			return "", fmt.Errorf("volumes %s: empty_dir: %w", v.Name, err)
 		}
 		if e.Medium != 0 || len(left) > 0 {
-			return "", fault.New(fault.Unsupported, "volumes %s: empty_dir has a size_limit and the medium 0 only", v.Name)
+			return "", fault.New(fault.Unsupported, "volumes %s: empty_dir supports only size_limit and medium 0", v.Name)
 		}
 		if size, err = spec.MergeAlias("size_limit", size, "size_limit", e.SizeLimit); err != nil {
 			return "", err
@@ -317,9 +313,9 @@ func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
 	return size, nil
 }
 
-// annotationsOf returns the annotations that are kept: those that would ask for
-// something are heard or refused.
-func annotationsOf(list, more map[string]string) (map[string]string, error) {
+// mergeAnnotations returns the annotations to store. It drops those that are handled elsewhere and
+// rejects those that request an unsupported feature.
+func mergeAnnotations(list, more map[string]string) (map[string]string, error) {
 	all := map[string]string{}
 	for name, v := range more {
 		all[name] = v

@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	// gcLock is held by whoever chooses what goes, not while hosts are called.
+	// gcLock is held while garbage collection selects artifacts, not while it calls their hosts.
 	gcLock = "cubemaster_templatecenter_artifact_gc_v1"
-	// gcWait is how long a user's call waits for another that chooses.
-	gcWait = 10 * time.Second
+	// gcLockWait is how long an API call waits for gcLock.
+	gcLockWait = 10 * time.Second
 )
 
 // CollectorConfig holds the dependencies and settings of a Collector.
@@ -49,7 +49,7 @@ type CollectorTimings struct {
 	OrphanRowGrace time.Duration // minimum age of an orphaned row; a younger one may still be in use
 }
 
-// Collector is the garbage collector of unused artifacts and orphaned rows.
+// Collector runs garbage collection of unused artifacts and orphaned rows.
 type Collector struct {
 	CollectorConfig
 	Timings CollectorTimings
@@ -82,12 +82,12 @@ func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
 	var answer cubeapi.GCAnswer
 	if err == nil {
 		var locked bool
-		locked, err = gc.DB.WithLock(r.Context(), gcLock, gcWait, func(ctx context.Context) (err error) {
+		locked, err = gc.DB.WithLock(r.Context(), gcLock, gcLockWait, func(ctx context.Context) (err error) {
 			answer, err = gc.collect(ctx, req.DryRun)
 			return err
 		})
 		if err == nil && !locked {
-			err = fault.New(fault.StateConflict, "another master removes what is unused at this moment")
+			err = fault.New(fault.StateConflict, "garbage collection is already running on another master")
 		}
 	}
 	if err != nil {
@@ -98,8 +98,8 @@ func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// sweepGC takes what nothing refers to any more from hosts and store: leftovers
-// of jobs that ended between two steps.
+// sweepGC runs the periodic garbage collection if it is due. It finds what jobs leave behind when
+// they are interrupted between two steps.
 func (gc *Collector) sweepGC(ctx context.Context) error {
 	gc.mu.Lock()
 	due := time.Since(gc.LastRun) >= gc.Timings.Interval
@@ -116,8 +116,8 @@ func (gc *Collector) sweepGC(ctx context.Context) error {
 	return err
 }
 
-// collect chooses what goes, the oldest first, and lets the sweep of deletes do
-// the rest: hosts first, then the bytes.
+// collect releases unused artifacts, oldest first. The Cleaner's sweep then removes them from the
+// hosts and the store.
 func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, error) {
 	answer := cubeapi.GCAnswer{DryRun: dry, Artifacts: []cubeapi.GCArtifact{}}
 	var list []template.Artifact
@@ -137,7 +137,7 @@ func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, e
 			if err != nil {
 				return err
 			}
-			shown = append(shown, cubeapi.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: hostNames(held)})
+			shown = append(shown, cubeapi.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: sortedHostIDs(held)})
 		}
 		old := tx.Now.Add(-gc.Timings.OrphanRowGrace)
 		if replicas, err = templatedb.OrphanReplicas(ctx, tx, old, sweep.BatchSize); err != nil {
@@ -147,7 +147,7 @@ func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, e
 		if err != nil {
 			return err
 		}
-		stray, err = gc.Cleaner.holding(ctx, tx, placements)
+		stray, err = gc.Cleaner.holdersOf(ctx, tx, placements)
 		return err
 	})
 	if err != nil {
@@ -175,9 +175,8 @@ func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, e
 	return answer, errors.Join(errs...)
 }
 
-// collectOne releases one artifact that was found unused, unless it is wanted
-// again: the lock of its bytes keeps a build out that is just finding it, and
-// state and version are compared.
+// collectOne releases an unused artifact unless it is in use again. The build lock excludes a build
+// that is about to reuse it, and the update checks state and version.
 func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (taken bool, err error) {
 	_, err = gc.DB.WithLock(ctx, a.ID.BuildLock(), 0, func(ctx context.Context) error {
 		if err := gc.Failpoint("master.gc.before_release"); err != nil {
@@ -197,16 +196,16 @@ func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (taken
 		})
 	})
 	if errors.Is(err, fault.VersionConflict) {
-		return false, nil // it changed meanwhile: somebody needs it, or let it go
+		return false, nil // reused or released concurrently
 	}
 	if err == nil && taken {
-		gc.Log.InfoContext(ctx, "artifact that nobody needs is removed", slog.String("artifact_id", string(a.ID)), slog.Int64("bytes", a.SizeBytes))
+		gc.Log.InfoContext(ctx, "garbage collecting an unused artifact", slog.String("artifact_id", string(a.ID)), slog.Int64("bytes", a.SizeBytes))
 	}
 	return taken && err == nil, err
 }
 
-// dropOrphans removes rows of what is gone: outcomes of hosts that came after a
-// delete, and placements of artifacts that there are not.
+// dropOrphans removes replicas that were recorded after their template's delete, and placements of
+// artifacts that do not exist.
 func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replica, stray []holder) error {
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		for _, p := range replicas {
@@ -224,7 +223,7 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 				return err
 			})
 			if !errors.Is(err, fault.ArtifactNotFound) {
-				return err // its row is there again
+				return err
 			}
 			pending, err := gc.Cleaner.cleanHosts(ctx, []holder{h})
 			if err != nil || len(pending) == 0 {
@@ -237,9 +236,9 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 	return errors.Join(errs...)
 }
 
-// ReconcileArtifacts removes what a host reports to hold and no row does: a
-// distribution may have ended between the host and the row. What is still in
-// use is noted, so that a delete finds it.
+// ReconcileArtifacts compares a host's reported artifacts with its placements, which differ if a
+// distribution stopped between the copy and the database write. It removes orphans from the host
+// and records the others, so that a delete finds them.
 func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Facts) error {
 	var stray []template.ArtifactID
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -261,7 +260,7 @@ func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Facts) error
 			case err != nil:
 				return err
 			case a.State != template.ArtifactReady:
-				continue // whoever cleans it, or makes it, is at work
+				continue // a cleanup or build is in progress
 			}
 			if err := templatedb.PutPlacement(ctx, tx, id, f.ID); err != nil {
 				return err
@@ -271,16 +270,15 @@ func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Facts) error
 	})
 	errs := []error{err}
 	for _, id := range stray {
-		errs = append(errs, gc.dropStray(ctx, f, id))
+		errs = append(errs, gc.removeOrphan(ctx, f, id))
 	}
 	return errors.Join(errs...)
 }
 
-// dropStray removes an artifact of which there is no row, unless one has come
-// meanwhile.
-func (gc *Collector) dropStray(ctx context.Context, f host.Facts, id template.ArtifactID) error {
+// removeOrphan removes an artifact that has no row from a host.
+func (gc *Collector) removeOrphan(ctx context.Context, f host.Facts, id template.ArtifactID) error {
 	if !strings.HasPrefix(string(id), template.ArtifactPrefix) {
-		return nil // no name of ours: not ours to remove
+		return nil // not created by Paddock
 	}
 	_, err := gc.DB.WithLock(ctx, artifactLock(id), 0, func(ctx context.Context) error {
 		err := gc.DB.View(ctx, func(tx *store.Tx) error {
@@ -290,8 +288,8 @@ func (gc *Collector) dropStray(ctx context.Context, f host.Facts, id template.Ar
 		if !errors.Is(err, fault.ArtifactNotFound) {
 			return err
 		}
-		gc.Log.InfoContext(ctx, "artifact in no book is removed", slog.String("artifact_id", string(id)), slog.String("host_id", string(f.ID)))
-		return gc.Cleaner.removeArtifact(ctx, f, id)
+		gc.Log.InfoContext(ctx, "removing an orphaned artifact from a host", slog.String("artifact_id", string(id)), slog.String("host_id", string(f.ID)))
+		return gc.Cleaner.removeFromHost(ctx, f, id)
 	})
 	return err
 }
@@ -300,7 +298,7 @@ func (gc *Collector) dropStray(ctx context.Context, f host.Facts, id template.Ar
 func (gc *Collector) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Lets artifacts go that nobody needs, or says which these are.", In: openapi.Body{Value: cubeapi.GCRequest{}, Optional: true}, Out: openapi.JSON(cubeapi.GCAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Garbage collects unused artifacts, or lists them in a dry run.", In: openapi.Body{Value: cubeapi.GCRequest{}, Optional: true}, Out: openapi.JSON(cubeapi.GCAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   gc.serveGC,
 		},
 	}

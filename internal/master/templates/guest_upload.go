@@ -19,25 +19,24 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// readFromImage reads a request for a template: JSON, or a form of it and of the
-// agent that its sandboxes get in place of the usual one. It returns what of the
-// JSON has no meaning here, too.
+// readFromImage reads a build request: either JSON, or a multipart form with the JSON and a custom
+// guest agent. It also returns the unknown JSON fields.
 func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req cubeapi.FromImageRequest, unknown []string, err error) {
-	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // one that cannot be read is read as JSON
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // an invalid type is treated as JSON
 	if kind != "multipart/form-data" {
 		unknown, err = serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 		if err == nil && req.EnvdSHA256 != "" {
-			err = fault.New(fault.InvalidInput, "envd_sha256 is the server's to say: send the program in the part envd of a form")
+			err = fault.New(fault.InvalidInput, "envd_sha256 is set by the server: upload the program as the envd part of a form")
 		}
 		return req, unknown, err
 	}
-	done, err := svc.beginAgent(w, r)
+	done, err := svc.beginUpload(w, r)
 	if err != nil {
 		return req, nil, err
 	}
 	defer func() { err = errors.Join(err, done(err == nil)) }()
 	limit := int64(svc.MaxEnvdMiB) << 20
-	// Once for all: what stands between parts counts, too.
+	// Limit the whole body, including the data between parts.
 	r.Body = http.MaxBytesReader(nil, r.Body, limit+2*httpapi.MaxBodyBytes)
 	form, err := r.MultipartReader()
 	if err != nil {
@@ -55,7 +54,7 @@ func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req c
 		}
 		name := part.FormName()
 		if seen[name] {
-			return req, nil, fault.New(fault.InvalidInput, "form: part %.100q is there twice", name)
+			return req, nil, fault.New(fault.InvalidInput, "form: duplicate part %.100q", name)
 		}
 		seen[name] = true
 		switch name {
@@ -64,42 +63,42 @@ func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req c
 		case "envd":
 			program, sum, err = readEnvd(part, limit)
 		default:
-			err = fault.New(fault.InvalidInput, "form: part %.100q: it has request, as JSON, and envd", name)
+			err = fault.New(fault.InvalidInput, "form: unknown part %.100q; expected request (JSON) and envd", name)
 		}
 		if err != nil {
 			return req, nil, err
 		}
 	}
 	if !seen["request"] || !seen["envd"] {
-		return req, nil, fault.New(fault.InvalidInput, "form: it must have the parts request, as JSON, and envd")
+		return req, nil, fault.New(fault.InvalidInput, "form: the parts request (JSON) and envd are required")
 	}
 	if err := template.CheckGuest(strings.NewReader(program), runtime.GOARCH); err != nil {
 		return req, nil, err
 	}
-	req.Envd, req.EnvdSHA256 = program, sum // whatever the sender says
+	req.Envd, req.EnvdSHA256 = program, sum // overrides the client's value
 	return req, unknown, nil
 }
 
-// beginAgent waits for a form's turn to be read, and bounds the reading: an agent is
-// large, and its sender may be slow. done must be called when it is read, or was
-// refused: what is left of it then must come within the time, too.
-func (svc *Service) beginAgent(w http.ResponseWriter, r *http.Request) (done func(whole bool) error, err error) {
+// beginUpload waits for an upload slot and sets a read deadline, because an agent is large and its
+// sender may be slow. The caller must call done. After a rejection the deadline stays in place, to
+// bound draining the rest of the body.
+func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done func(whole bool) error, err error) {
 	c := http.NewResponseController(w)
 	if err := c.SetReadDeadline(time.Now().Add(svc.Timings.GuestUploadWait + svc.Timings.GuestUploadTimeout)); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "no time limit for reading a form")
+		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
 	}
 	late := time.NewTimer(svc.Timings.GuestUploadWait)
 	defer late.Stop()
 	select {
 	case svc.uploadSlots <- struct{}{}:
 	case <-late.C:
-		return nil, fault.New(fault.TooManyWaiting, "envd: %d others are sent just now, as many as are read at once", template.GuestsHeld)
+		return nil, fault.New(fault.TooManyWaiting, "envd: the limit of %d concurrent uploads has been reached", template.GuestsHeld)
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
 	if err := c.SetReadDeadline(time.Now().Add(svc.Timings.GuestUploadTimeout)); err != nil {
 		<-svc.uploadSlots
-		return nil, fault.Wrap(fault.Bug, err, "no time limit for reading a form")
+		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
 	}
 	return func(whole bool) error {
 		<-svc.uploadSlots
@@ -111,14 +110,14 @@ func (svc *Service) beginAgent(w http.ResponseWriter, r *http.Request) (done fun
 }
 
 func readEnvd(part *multipart.Part, limit int64) (program, sum string, err error) {
-	var b strings.Builder // it gives its bytes away without a copy
+	var b strings.Builder // String does not copy
 	h := sha256.New()
 	n, err := io.Copy(io.MultiWriter(&b, h), io.LimitReader(part, limit+1))
 	switch {
 	case err != nil:
 		return "", "", fault.Wrap(fault.InvalidInput, err, "envd")
 	case n > limit:
-		return "", "", fault.New(fault.InvalidInput, "envd: it is over %d MiB, the limit of templatecenter.max_envd_mib", limit>>20)
+		return "", "", fault.New(fault.InvalidInput, "envd: larger than %d MiB, the limit set by templatecenter.max_envd_mib", limit>>20)
 	}
 	return b.String(), hex.EncodeToString(h.Sum(nil)), nil
 }

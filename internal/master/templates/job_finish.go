@@ -15,9 +15,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// publish writes the template, its alias and the job's end, in one
-// transaction: whoever sees READY can resolve the alias.
-func (svc *Service) publish(ctx context.Context, r *round) error {
+// publish writes the template, its alias and the job's result in one transaction, so that a client
+// that sees READY can resolve the alias.
+func (svc *Service) publish(ctx context.Context, r *distribution) error {
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(ctx, tx, r.job.ID)
 		if err != nil || j.State != template.JobDistributing {
@@ -26,7 +26,7 @@ func (svc *Service) publish(ctx context.Context, r *round) error {
 		d, err := templatedb.GetDefinition(ctx, tx, j.TemplateID)
 		switch {
 		case errors.Is(err, fault.TemplateNotFound):
-			d, err = define(ctx, tx, &j)
+			d, err = addDefinition(ctx, tx, &j)
 		case err == nil && d.State == template.Deleting:
 			err = fault.New(fault.StateConflict, "template %s is being deleted", d.ID)
 		}
@@ -35,14 +35,14 @@ func (svc *Service) publish(ctx context.Context, r *round) error {
 		}
 		old := d.ArtifactID
 		d.ArtifactID, d.JobID = j.ArtifactID, j.ID
-		if err := settleReplicas(ctx, tx, d, r.took); err != nil {
+		if err := finalizeReplicas(ctx, tx, d, r.succeeded); err != nil {
 			return err
 		}
-		if d, err = judge(ctx, tx, d); err != nil {
+		if d, err = updateTemplateState(ctx, tx, d); err != nil {
 			return err
 		}
-		enter(&j, template.PhaseRegistering, progressRegistering, tx)
-		enter(&j, template.PhaseReady, 100, tx)
+		enterPhase(&j, template.PhaseRegistering, progressRegistering, tx)
+		enterPhase(&j, template.PhaseReady, 100, tx)
 		j.Expected, j.Failed = r.expected, len(r.failed)
 		j.Ready = j.Expected - j.Failed
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobDone); err != nil {
@@ -51,14 +51,13 @@ func (svc *Service) publish(ctx context.Context, r *round) error {
 		if err = logDone(ctx, tx, j); err != nil || old == d.ArtifactID {
 			return err
 		}
-		return unused(ctx, tx, old)
+		return releaseIfUnused(ctx, tx, old)
 	})
 }
 
-// define stores a template that comes to be, with the alias that its create
-// asked for. It is the only place where a job gives an alias: a template that
-// is there already has the one that it has.
-func define(ctx context.Context, tx *store.Tx, j *template.Job) (template.Definition, error) {
+// addDefinition stores a new template with the alias that its create requested. This is the only
+// place where a job sets an alias: an existing template keeps its own.
+func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template.Definition, error) {
 	req, err := spec.DecodeTemplate(j.Request)
 	if err != nil {
 		return template.Definition{}, err
@@ -70,19 +69,19 @@ func define(ctx context.Context, tx *store.Tx, j *template.Job) (template.Defini
 	named, from, err := templatedb.ClaimAlias(ctx, tx, d, j.Alias, j.AliasAsked())
 	switch {
 	case errors.Is(err, fault.AliasTaken):
-		j.Error = httpapi.Clip(err.Error()) // a warning: the template is good without it
+		j.Error = httpapi.Clip(err.Error()) // only a warning: the template works without the alias
 		return d, nil
 	case err != nil || from == "":
 		return named, err
 	}
-	return named, errors.Join(say(ctx, tx, j.ID, "alias %s moved here from template %s", j.Alias, from),
+	return named, errors.Join(logJob(ctx, tx, j.ID, "alias %s moved here from template %s", j.Alias, from),
 		audit.Record(ctx, tx, audit.ActionAliasMove, string(d.ID), "alias", j.Alias, "from", string(from)))
 }
 
-// settleReplicas ends what the work on a template left open: replicas that an
-// earlier try began on hosts which are no targets any more, since nobody is at
-// work on them, and those that hold another artifact than the template's.
-func settleReplicas(ctx context.Context, tx *store.Tx, d template.Definition, took func(host.ID) bool) error {
+// finalizeReplicas marks the replicas on hosts that succeeded as ready. It fails those that an
+// earlier attempt left pending, since nothing will complete them, and those that hold an artifact
+// other than the template's.
+func finalizeReplicas(ctx context.Context, tx *store.Tx, d template.Definition, took func(host.ID) bool) error {
 	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
 	if err != nil {
 		return err
@@ -92,15 +91,15 @@ func settleReplicas(ctx context.Context, tx *store.Tx, d template.Definition, to
 		switch {
 		case took(p.HostID) && (p.State != template.ReplicaReady || p.ArtifactID != d.ArtifactID):
 			on, p.ArtifactID, p.JobID, p.Error = template.OnReplicaHeld, d.ArtifactID, d.JobID, ""
-			if p.State == template.ReplicaFailed { // somebody else judged it meanwhile
+			if p.State == template.ReplicaFailed { // marked as failed concurrently
 				if p, err = templatedb.MoveReplica(ctx, tx, p, template.OnReplicaRetried); err != nil {
 					return err
 				}
 			}
 		case p.State == template.ReplicaPending:
-			p.Error = "the work on it ended before its host had the template"
+			p.Error = "distribution ended before the host received the template"
 		case p.State == template.ReplicaReady && p.ArtifactID != d.ArtifactID:
-			p.Error = fmt.Sprintf("it holds artifact %s, the template is made of %s now", p.ArtifactID, d.ArtifactID)
+			p.Error = fmt.Sprintf("the host has artifact %s, but the template now uses %s", p.ArtifactID, d.ArtifactID)
 		default:
 			continue
 		}
@@ -111,13 +110,13 @@ func settleReplicas(ctx context.Context, tx *store.Tx, d template.Definition, to
 	return nil
 }
 
-// judge moves a template to what its replicas make of it.
-func judge(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
+// updateTemplateState derives a template's state from its replicas and stores it.
+func updateTemplateState(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
 	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
 	if err != nil {
 		return d, err
 	}
-	on, lacks := verdict(list)
+	on, lacks := readiness(list)
 	d.Error = ""
 	if len(lacks) > 0 {
 		d.Error = httpapi.Clip(errors.Join(lacks...).Error())
@@ -125,9 +124,9 @@ func judge(ctx context.Context, tx *store.Tx, d template.Definition) (template.D
 	return templatedb.MoveDefinition(ctx, tx, d, on)
 }
 
-// verdict is what replicas make of their template, and why those that are not
-// ready are not.
-func verdict(list []template.Replica) (on template.Event, lacks []error) {
+// readiness returns the template event that the replicas imply, and an error for each replica that
+// is not ready.
+func readiness(list []template.Replica) (on template.Event, lacks []error) {
 	for _, p := range list {
 		if p.State != template.ReplicaReady {
 			lacks = append(lacks, fmt.Errorf("host %s: %s", p.HostID, p.Error))
@@ -142,8 +141,8 @@ func verdict(list []template.Replica) (on template.Event, lacks []error) {
 	return template.OnSomeReady, lacks
 }
 
-// giveUp ends a job of which nothing came.
-func (svc *Service) giveUp(ctx context.Context, j template.Job, failed int, why error) error {
+// failJob marks an active job as failed and rolls it back.
+func (svc *Service) failJob(ctx context.Context, j template.Job, failed int, why error) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now, err := templatedb.GetJob(ctx, tx, j.ID)
 		if err != nil || !now.State.Active() {
@@ -153,50 +152,48 @@ func (svc *Service) giveUp(ctx context.Context, j template.Job, failed int, why 
 		if now, err = templatedb.MoveJob(ctx, tx, now, template.OnJobFailed); err != nil {
 			return err
 		}
-		if err := say(ctx, tx, j.ID, "failed: %s", now.Error); err != nil {
+		if err := logJob(ctx, tx, j.ID, "failed: %s", now.Error); err != nil {
 			return err
 		}
-		return undo(ctx, tx, now)
+		return rollBack(ctx, tx, now)
 	})
 	svc.Sweeper.Trigger()
 	return err
 }
 
-// leaveJob cleans up after a job that somebody ended while it was distributed.
-func (svc *Service) leaveJob(ctx context.Context, id template.JobID) error {
+// cleanUpAborted rolls back a job that was canceled or timed out while it was running.
+func (svc *Service) cleanUpAborted(ctx context.Context, id template.JobID) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(ctx, tx, id)
 		if err != nil || j.State != template.JobFailed {
 			return err
 		}
-		return undo(ctx, tx, j)
+		return rollBack(ctx, tx, j)
 	})
 	svc.Sweeper.Trigger()
 	if errors.Is(err, fault.JobNotFound) {
-		return nil // its template was deleted, and takes everything along
+		return nil // the template was deleted, with all its rows
 	}
 	return err
 }
 
-// undo takes back what a job that failed began. Of a template that never came
-// to be nothing stays: no replicas, and an artifact that the sweep takes from
-// the hosts unless something else needs it. One that was there before keeps
-// what it has.
-func undo(ctx context.Context, tx *store.Tx, j template.Job) error {
+// rollBack undoes a failed job. An unpublished template loses its replicas; an existing one keeps
+// what it has. The job's artifact is released unless it is in use.
+func rollBack(ctx context.Context, tx *store.Tx, j template.Job) error {
 	if j.Operation == template.OpMigrate {
-		return nil // it touches no host
+		return nil // a migration does not touch hosts
 	}
 	d, err := templatedb.GetDefinition(ctx, tx, j.TemplateID)
 	switch {
 	case errors.Is(err, fault.TemplateNotFound):
 		err = templatedb.RemoveReplicas(ctx, tx, j.TemplateID)
 	case err == nil && d.State != template.Deleting:
-		if err = settleReplicas(ctx, tx, d, func(host.ID) bool { return false }); err == nil {
-			_, err = judge(ctx, tx, d)
+		if err = finalizeReplicas(ctx, tx, d, func(host.ID) bool { return false }); err == nil {
+			_, err = updateTemplateState(ctx, tx, d)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return unused(ctx, tx, j.ArtifactID)
+	return releaseIfUnused(ctx, tx, j.ArtifactID)
 }

@@ -21,17 +21,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// What the template centre's phases count as ends where the master's begin.
+// The template center's share of a job's progress ends where the master's starts.
 const (
 	progressStored = 60
 	progressBuilt  = 65
 )
 
-// centerPhases are those that the template centre may report.
+// centerPhases are the phases that the template center may report.
 var centerPhases = []template.Phase{template.PhasePulling, template.PhaseUnpacking, template.PhaseBuildingExt4, template.PhaseStoring}
 
-// serveReport takes the template centre's word of a job. Fields that it does
-// not know are dropped.
+// serveReport handles a job report from the template center. It ignores unknown fields.
 func (svc *Service) serveReport(w http.ResponseWriter, r *http.Request) {
 	var rep cubeapi.JobReport
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &rep)
@@ -59,63 +58,61 @@ func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.J
 		if err := svc.Failpoint("master.built.after_commit"); err != nil {
 			return err
 		}
-		svc.resumeSoon(ctx, id)
+		svc.startDistribution(ctx, id)
 		return nil
 	case cubeapi.StatusFailed:
 		return svc.reportFailed(ctx, id, rep)
 	}
-	return fault.New(fault.InvalidInput, "status %q of job %s: only RUNNING, BUILT and FAILED are reported", rep.Status, id)
+	return fault.New(fault.InvalidInput, "status %q of job %s: must be RUNNING, BUILT or FAILED", rep.Status, id)
 }
 
 var (
-	hexForm    = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	digestForm = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+	sha256Pattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
-// checkReport refuses values that no report of this system has.
 func checkReport(r cubeapi.JobReport) error {
 	switch {
 	case r.Progress < 0 || r.Progress > 100:
-		return fault.New(fault.InvalidInput, "progress %d", r.Progress)
+		return fault.New(fault.InvalidInput, "progress %d is not between 0 and 100", r.Progress)
 	case r.PullTotalBytes < 0 || r.PullDoneBytes < 0 || r.PullTotalLayers < 0 || r.PullDoneLayers < 0 || r.PullBytesPerSecond < 0:
-		return fault.New(fault.InvalidInput, "a pull counter is under 0")
-	case r.SourceImageDigest != "" && !digestForm.MatchString(r.SourceImageDigest):
+		return fault.New(fault.InvalidInput, "pull counters must not be negative")
+	case r.SourceImageDigest != "" && !digestPattern.MatchString(r.SourceImageDigest):
 		return fault.New(fault.InvalidInput, "source_image_digest %.80q", r.SourceImageDigest)
-	case r.SpecFingerprint != "" && !hexForm.MatchString(r.SpecFingerprint):
+	case r.SpecFingerprint != "" && !sha256Pattern.MatchString(r.SpecFingerprint):
 		return fault.New(fault.InvalidInput, "template_spec_fingerprint %.80q", r.SpecFingerprint)
 	case len(r.Log) > maxReportLines:
-		return fault.New(fault.InvalidInput, "log has %d lines, at most %d", len(r.Log), maxReportLines)
+		return fault.New(fault.InvalidInput, "log has %d lines; the limit is %d", len(r.Log), maxReportLines)
 	case len(r.ErrorCode) > 64:
 		return fault.New(fault.InvalidInput, "error_code has %d characters", len(r.ErrorCode))
 	}
 	return nil
 }
 
-// admit refuses the report of a builder that has the job no more, before
-// anything of it is looked at: another may have begun anew. Who has no lease may
-// report on a job that nobody ever had one on. The rest is said of the job.
-func admit(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi.JobReport) error {
+// fencedJob returns the job of a report, after checking that the builder still holds its lease:
+// another one may have restarted the build. A report without a lease is accepted only for a job
+// that was never leased.
+func fencedJob(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi.JobReport) error {
 	if rep.Holder != "" || rep.Epoch != 0 {
 		return tx.Guard(ctx, lease.Fence{Subject: template.BuildSubject(id), Holder: rep.Holder, Epoch: lease.Epoch(rep.Epoch)})
 	}
 	hold, l, err := templatedb.HoldOf(ctx, tx, template.Job{ID: id})
 	if err == nil && hold != template.Unheld {
-		err = fault.New(fault.StaleController, "job %s is the %d. builder's, the report names none", id, l.Epoch)
+		err = fault.New(fault.StaleController, "job %s is leased at epoch %d, but the report has no lease", id, l.Epoch)
 	}
 	return err
 }
 
-// over is what a report that comes too late meets: a word that repeats the
-// outcome, or that is behind it, is acknowledged; one that would change the
-// outcome is not.
-func over(j template.Job, asked string) error {
+// checkLateReport handles a report that arrives after the build. It acknowledges one that repeats
+// the outcome or precedes it, and rejects one that would change it.
+func checkLateReport(j template.Job, asked string) error {
 	if j.State.Active() || cubeapi.JobStatus[j.State] == asked {
 		return nil
 	}
-	return fault.New(fault.StateConflict, "job %s is %s, %s is refused", j.ID, cubeapi.JobStatus[j.State], asked)
+	return fault.New(fault.StateConflict, "job %s is %s and cannot become %s", j.ID, cubeapi.JobStatus[j.State], asked)
 }
 
-func building(s template.JobState) bool {
+func isBuilding(s template.JobState) bool {
 	return s == template.JobQueued || s == template.JobBuilding
 }
 
@@ -127,42 +124,42 @@ func (svc *Service) reportProgress(ctx context.Context, id template.JobID, rep c
 			return err
 		}
 		if !slices.Contains(centerPhases, phase) {
-			return fault.New(fault.InvalidInput, "phase %q is not the template centre's to report", rep.Phase)
+			return fault.New(fault.InvalidInput, "the template center cannot report phase %q", rep.Phase)
 		}
 	}
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := admit(ctx, tx, id, rep); err != nil {
+		if err := fencedJob(ctx, tx, id, rep); err != nil {
 			return err
 		}
 		j, err := templatedb.GetJob(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		if !building(j.State) {
-			return over(j, cubeapi.StatusRunning) // late word of a build that is over
+		if !isBuilding(j.State) {
+			return checkLateReport(j, cubeapi.StatusRunning)
 		}
 		before := j
-		// Reports may overtake each other: an older one changes no phase.
+		// Reports can arrive out of order; an older one must not change the phase.
 		if progress := min(rep.Progress, progressStored); phase != "" && progress >= j.Progress {
-			enter(&j, phase, progress, tx)
+			enterPhase(&j, phase, progress, tx)
 		}
 		if rep.PullTotalBytes > 0 {
 			j.Pull = template.Pull{TotalBytes: rep.PullTotalBytes, DoneBytes: rep.PullDoneBytes, TotalLayers: rep.PullTotalLayers, DoneLayers: rep.PullDoneLayers, BytesPerSecond: rep.PullBytesPerSecond}
 		}
-		identify(&j, rep)
-		rep := freshLines(&j, rep)
+		recordDigests(&j, rep)
+		rep := dropLoggedLines(&j, rep)
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobStarted); err != nil {
 			return err
 		}
-		return logReport(ctx, tx, id, rep, logPhase(tx, before, j)...)
+		return logReport(ctx, tx, id, rep, phaseLines(tx, before, j)...)
 	})
 	if err == nil {
-		svc.forget(id)
+		svc.dropCredentials(id)
 	}
 	return err
 }
 
-func identify(j *template.Job, rep cubeapi.JobReport) {
+func recordDigests(j *template.Job, rep cubeapi.JobReport) {
 	if rep.SourceImageDigest != "" {
 		j.Digest = rep.SourceImageDigest
 	}
@@ -171,8 +168,8 @@ func identify(j *template.Job, rep cubeapi.JobReport) {
 	}
 }
 
-// enter notes that a job is in phase. Progress only grows.
-func enter(j *template.Job, phase template.Phase, progress int, tx *store.Tx) {
+// enterPhase moves a job to phase. Progress never decreases.
+func enterPhase(j *template.Job, phase template.Phase, progress int, tx *store.Tx) {
 	if j.Phase != phase || len(j.PhaseTimes) == 0 {
 		if j.PhaseTimes == nil {
 			j.PhaseTimes = template.PhaseTimes{}
@@ -182,11 +179,11 @@ func enter(j *template.Job, phase template.Phase, progress int, tx *store.Tx) {
 	j.Phase, j.Progress = phase, min(100, max(j.Progress, progress))
 }
 
-// reportFailed ends a job that was still being built. One that is built is the
-// master's: the template centre may have missed the answer to its BUILT.
+// reportFailed fails a job that is still building. A built job belongs to the master, and the
+// template center may only have missed the response to its BUILT report.
 func (svc *Service) reportFailed(ctx context.Context, id template.JobID, rep cubeapi.JobReport) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := admit(ctx, tx, id, rep); err != nil {
+		if err := fencedJob(ctx, tx, id, rep); err != nil {
 			return err
 		}
 		j, err := templatedb.GetJob(ctx, tx, id)
@@ -195,44 +192,43 @@ func (svc *Service) reportFailed(ctx context.Context, id template.JobID, rep cub
 			return err
 		case j.State == template.JobFailed:
 			return nil
-		case !building(j.State):
-			return fault.New(fault.StateConflict, "job %s is %s, %s is refused", j.ID, cubeapi.JobStatus[j.State], rep.Status)
+		case !isBuilding(j.State):
+			return fault.New(fault.StateConflict, "job %s is %s and cannot become %s", j.ID, cubeapi.JobStatus[j.State], rep.Status)
 		}
 		j.Error, j.ErrorCode = httpapi.Clip(rep.ErrorMessage), rep.ErrorCode
 		if j.ErrorCode == "" {
 			j.ErrorCode = fault.BuildFailed.Name
 		}
-		rep := freshLines(&j, rep)
+		rep := dropLoggedLines(&j, rep)
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobFailed); err != nil {
 			return err
 		}
-		if err := svc.committedIn(ctx, tx, j); err != nil {
+		if err := svc.releaseCommitSnapshot(ctx, tx, j); err != nil {
 			return err
 		}
 		return logReport(ctx, tx, id, rep, fmt.Sprintf("failed in phase %s: %s", j.Phase, j.Error))
 	})
 	if err == nil {
-		svc.forget(id)
+		svc.dropCredentials(id)
 		svc.Outbox.Notify(outbox.TopicSnapshot)
 	}
 	return err
 }
 
-// reportBuilt registers the artifact and moves the job on, in one transaction,
-// before the template centre gets its answer: it holds the lock of these bytes
-// until then. A repeat is acknowledged.
+// reportBuilt registers the artifact and advances the job in one transaction. The template center
+// holds the artifact's build lock until it gets the response. The call is idempotent.
 func (svc *Service) reportBuilt(ctx context.Context, jobID template.JobID, rep cubeapi.JobReport) error {
 	if err := checkBuilt(rep); err != nil {
 		return err
 	}
 	kept := rep
-	kept.Log = nil // it is in the log
+	kept.Log = nil // stored in the job log
 	result, err := json.Marshal(kept)
 	if err != nil {
 		return err
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := admit(ctx, tx, jobID, rep); err != nil {
+		if err := fencedJob(ctx, tx, jobID, rep); err != nil {
 			return err
 		}
 		j, err := templatedb.GetJob(ctx, tx, jobID)
@@ -241,45 +237,44 @@ func (svc *Service) reportBuilt(ctx context.Context, jobID template.JobID, rep c
 		}
 		switch {
 		case string(j.TemplateID) != rep.TemplateID:
-			return fault.New(fault.InvalidInput, "job %s is of template %s, the report of %q", j.ID, j.TemplateID, rep.TemplateID)
+			return fault.New(fault.InvalidInput, "job %s belongs to template %s, but the report names %q", j.ID, j.TemplateID, rep.TemplateID)
 		case j.State == template.JobFailed:
-			return over(j, cubeapi.StatusBuilt)
-		case !building(j.State) && string(j.ArtifactID) != rep.ArtifactID:
-			return fault.New(fault.StateConflict, "job %s built artifact %s, the report says %s", j.ID, j.ArtifactID, rep.ArtifactID)
-		case !building(j.State):
+			return checkLateReport(j, cubeapi.StatusBuilt)
+		case !isBuilding(j.State) && string(j.ArtifactID) != rep.ArtifactID:
+			return fault.New(fault.StateConflict, "job %s built artifact %s, but the report names %s", j.ID, j.ArtifactID, rep.ArtifactID)
+		case !isBuilding(j.State):
 			return nil
 		}
-		if err := register(ctx, tx, j, rep); err != nil {
+		if err := registerArtifact(ctx, tx, j, rep); err != nil {
 			return err
 		}
-		enter(&j, template.PhaseStoring, progressBuilt, tx)
-		identify(&j, rep)
+		enterPhase(&j, template.PhaseStoring, progressBuilt, tx)
+		recordDigests(&j, rep)
 		j.ArtifactID, j.Result = template.ArtifactID(rep.ArtifactID), result
-		rep := freshLines(&j, rep)
+		rep := dropLoggedLines(&j, rep)
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobBuilt); err != nil {
 			return err
 		}
-		if err := svc.committedIn(ctx, tx, j); err != nil {
+		if err := svc.releaseCommitSnapshot(ctx, tx, j); err != nil {
 			return err
 		}
 		return logReport(ctx, tx, jobID, rep, fmt.Sprintf("built: artifact %s, %d bytes, sha256 %s", rep.ArtifactID, rep.Ext4SizeBytes, rep.Ext4SHA256))
 	})
 	if err == nil {
-		svc.forget(jobID)
+		svc.dropCredentials(jobID)
 		svc.Outbox.Notify(outbox.TopicSnapshot)
 	}
 	return err
 }
 
-// checkBuilt refuses a report that cannot be of this system: it decides what
-// hosts will start from.
+// checkBuilt validates a BUILT report strictly, because it determines what hosts run.
 func checkBuilt(r cubeapi.JobReport) error {
 	switch {
-	case !hexForm.MatchString(r.ContentKey) || r.ArtifactID != string(template.ArtifactIDOf(r.ContentKey)):
+	case !sha256Pattern.MatchString(r.ContentKey) || r.ArtifactID != string(template.ArtifactIDOf(r.ContentKey)):
 		return fault.New(fault.InvalidInput, "artifact %.80q does not belong to content key %.80q", r.ArtifactID, r.ContentKey)
-	case !hexForm.MatchString(r.Ext4SHA256) || r.Ext4SizeBytes <= 0:
+	case !sha256Pattern.MatchString(r.Ext4SHA256) || r.Ext4SizeBytes <= 0:
 		return fault.New(fault.InvalidInput, "artifact %s: sha256 %.80q, %d bytes", r.ArtifactID, r.Ext4SHA256, r.Ext4SizeBytes)
-	case r.ManifestSHA256 != "" && !hexForm.MatchString(r.ManifestSHA256):
+	case r.ManifestSHA256 != "" && !sha256Pattern.MatchString(r.ManifestSHA256):
 		return fault.New(fault.InvalidInput, "artifact %s: manifest_sha256 %.80q", r.ArtifactID, r.ManifestSHA256)
 	case r.StorageBackend != "dir" && r.StorageBackend != "s3":
 		return fault.New(fault.InvalidInput, "artifact %s: storage_backend %.80q", r.ArtifactID, r.StorageBackend)
@@ -291,13 +286,13 @@ func checkBuilt(r cubeapi.JobReport) error {
 	return nil
 }
 
-// register makes the artifact of a report ready.
-func register(ctx context.Context, tx *store.Tx, j template.Job, rep cubeapi.JobReport) error {
+// registerArtifact stores the artifact of a report as ready.
+func registerArtifact(ctx context.Context, tx *store.Tx, j template.Job, rep cubeapi.JobReport) error {
 	a, err := templatedb.GetArtifact(ctx, tx, template.ArtifactID(rep.ArtifactID))
 	if errors.Is(err, fault.ArtifactNotFound) {
 		a, err = templatedb.AddArtifact(ctx, tx, template.Artifact{ID: template.ArtifactID(rep.ArtifactID), ContentKey: rep.ContentKey, ImageRef: j.ImageRef, Digest: rep.SourceImageDigest, Token: id.Secret("", 16)})
 		if errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // another build of these bytes registered them meanwhile: look again
+			return fault.VersionConflict // another build registered the same artifact first: retry
 		}
 	}
 	if err != nil {
@@ -314,9 +309,8 @@ func register(ctx context.Context, tx *store.Tx, j template.Job, rep cubeapi.Job
 	}
 	switch a.State {
 	case template.ArtifactReady:
-		// Written also when nothing is new: whoever takes it for unused at this
-		// moment then meets another version, and looks again.
-		if stored := rep.Reused || a.Backend == rep.StorageBackend && a.Location == rep.ObjectKey; stored && a.SHA256 == rep.Ext4SHA256 && servable(a) == nil {
+		// Bump the version even if nothing changed, so that a concurrent release conflicts.
+		if stored := rep.Reused || a.Backend == rep.StorageBackend && a.Location == rep.ObjectKey; stored && a.SHA256 == rep.Ext4SHA256 && checkServable(a) == nil {
 			_, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactStored)
 			return err
 		}
@@ -325,7 +319,7 @@ func register(ctx context.Context, tx *store.Tx, j template.Job, rep cubeapi.Job
 			return err
 		}
 	case template.ArtifactDeleting:
-		// Its bytes go, or have gone: nothing may be made ready on them.
+		// Its data is being deleted or already gone, so it must not become ready.
 		return fault.New(fault.StateConflict, "artifact %s is being removed", a.ID)
 	}
 	describe()

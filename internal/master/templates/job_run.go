@@ -17,29 +17,27 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// resumesAtOnce bounds the jobs that one process distributes at a time; each
-// holds a connection of the database for its lock.
-const resumesAtOnce = 4
+// maxConcurrentDistributions is a per-process limit: each holds a database connection for its lock.
+const maxConcurrentDistributions = 4
 
 const (
 	progressDistributing = 70
 	progressRegistering  = 85
-	resumeTime           = time.Hour
-	artifactWait         = time.Minute
+	maxDistributionTime  = time.Hour
+	artifactLockWait     = time.Minute
 )
 
-// artifactLock is held by whoever brings an artifact to hosts or takes it from
-// them, so that the two do not work against each other.
+// artifactLock serializes an artifact's distribution to hosts with its removal from them.
 func artifactLock(id template.ArtifactID) string { return "paddock_artifact_" + string(id) }
 
-// resumeSoon brings a built job to its end in the background. Another process,
-// or this one again, may try too: a named lock lets one do it.
-func (svc *Service) resumeSoon(ctx context.Context, id template.JobID) {
-	svc.goOn(ctx, id, svc.distributeSlots)
+// startDistribution distributes a built job in the background.
+func (svc *Service) startDistribution(ctx context.Context, id template.JobID) {
+	svc.startJob(ctx, id, svc.distributeSlots)
 }
 
-// goOn is resumeSoon for one of so many jobs at once as slots has room for.
-func (svc *Service) goOn(ctx context.Context, id template.JobID, slots chan struct{}) {
+// startJob runs a job in the background once slots has capacity. Other processes may start the same
+// job; the artifact's lock lets only one run it.
+func (svc *Service) startJob(ctx context.Context, id template.JobID, slots chan struct{}) {
 	svc.mu.Lock()
 	taken := svc.running[id]
 	svc.running[id] = true
@@ -59,33 +57,32 @@ func (svc *Service) goOn(ctx context.Context, id template.JobID, slots chan stru
 		case <-ctx.Done():
 			return
 		}
-		if err := svc.resumeLocked(ctx, id); err != nil && ctx.Err() == nil {
-			svc.Log.WarnContext(ctx, "job not resumed; a sweep will try again", slog.String("job_id", string(id)), slog.String("error", err.Error()))
+		if err := svc.runJob(ctx, id); err != nil && ctx.Err() == nil {
+			svc.Log.WarnContext(ctx, "failed to run the job; a sweep will retry", slog.String("job_id", string(id)), slog.String("error", err.Error()))
 		}
 	})
 }
 
-func (svc *Service) resumeLocked(ctx context.Context, id template.JobID) error {
+func (svc *Service) runJob(ctx context.Context, id template.JobID) error {
 	j, err := svc.DB.Job(ctx, id)
 	if err != nil {
 		return err
 	}
-	todo := svc.resume
+	todo := svc.runDistribution
 	switch j.State {
 	case template.JobBuilt, template.JobDistributing:
 	case template.JobMigrating:
-		todo = svc.migrate
+		todo = svc.runMigration
 	default:
 		return nil
 	}
-	_, err = svc.DB.WithLock(ctx, artifactLock(j.ArtifactID), artifactWait, func(ctx context.Context) error { return todo(ctx, id) })
+	_, err = svc.DB.WithLock(ctx, artifactLock(j.ArtifactID), artifactLockWait, func(ctx context.Context) error { return todo(ctx, id) })
 	return err
 }
 
-// resume distributes a built job's artifact and writes the outcome. An error
-// means that the outcome could not be written; the job's own failure is an
-// outcome.
-func (svc *Service) resume(ctx context.Context, id template.JobID) error {
+// runDistribution distributes a built job's artifact and records the outcome, which may be the
+// job's failure. An error means that no outcome was recorded.
+func (svc *Service) runDistribution(ctx context.Context, id template.JobID) error {
 	j, err := svc.DB.Job(ctx, id)
 	if err != nil {
 		return err
@@ -93,17 +90,17 @@ func (svc *Service) resume(ctx context.Context, id template.JobID) error {
 	if j.State != template.JobBuilt && j.State != template.JobDistributing {
 		return nil
 	}
-	r, err := svc.targets(ctx, j)
+	r, err := svc.beginDistribution(ctx, j)
 	if err != nil {
-		if svc.maySoonBeOtherwise(err) {
+		if svc.isTransient(err) {
 			return err
 		}
-		return svc.giveUp(ctx, j, 0, err)
+		return svc.failJob(ctx, j, 0, err)
 	}
 	if err := svc.Failpoint("master.resume.after_targets"); err != nil {
 		return err
 	}
-	working, stop := svc.keepAlive(ctx, id)
+	working, stop := svc.heartbeat(ctx, id)
 	svc.Distributor.distribute(working, r)
 	over := working.Err() != nil
 	stop()
@@ -111,14 +108,14 @@ func (svc *Service) resume(ctx context.Context, id template.JobID) error {
 		return err
 	}
 	if ctx.Err() != nil {
-		return ctx.Err() // the master ends: what it broke off is no failure of the hosts
+		return ctx.Err() // the master is stopping; the hosts did not fail
 	}
 	if over {
-		return svc.leaveJob(ctx, id)
+		return svc.cleanUpAborted(ctx, id)
 	}
-	svc.Verifier.doubtBytes(ctx, r)
+	svc.Verifier.recheck(ctx, r)
 	if len(r.failed) == r.expected {
-		return svc.giveUp(ctx, r.job, len(r.failed), fmt.Errorf("none of %d hosts took the template: %w", r.expected, errors.Join(r.all()...)))
+		return svc.failJob(ctx, r.job, len(r.failed), fmt.Errorf("distribution failed on all %d hosts: %w", r.expected, errors.Join(r.failures()...)))
 	}
 	if err := svc.publish(ctx, r); err != nil {
 		return err
@@ -126,24 +123,23 @@ func (svc *Service) resume(ctx context.Context, id template.JobID) error {
 	return svc.Failpoint("master.resume.after_publish")
 }
 
-// maySoonBeOtherwise reports whether a job is better tried again than failed:
-// the database is away, or this master has just started and hosts that are up
-// had no time to say so.
-func (svc *Service) maySoonBeOtherwise(err error) bool {
+// isTransient reports whether a job should be retried rather than failed: the database is
+// unavailable, or this master has just started and hosts have not reported yet.
+func (svc *Service) isTransient(err error) bool {
 	if errors.Is(err, fault.NoTemplateHosts) {
 		return time.Since(svc.started) < svc.Timings.StartupGrace
 	}
 	return fault.Of(err).Class.Retry || errors.Is(err, fault.VersionConflict) || errors.Is(err, context.Canceled)
 }
 
-// targets chooses the hosts and moves the job to distributing.
-func (svc *Service) targets(ctx context.Context, j template.Job) (r *round, err error) {
+// beginDistribution selects the target hosts and moves the job to distributing.
+func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *distribution, err error) {
 	req, err := spec.DecodeTemplate(j.Request)
 	if err != nil {
 		return nil, err
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		r = &round{failed: map[host.ID]error{}}
+		r = &distribution{failed: map[host.ID]error{}}
 		now, err := templatedb.GetJob(ctx, tx, j.ID)
 		if err != nil {
 			return err
@@ -151,7 +147,7 @@ func (svc *Service) targets(ctx context.Context, j template.Job) (r *round, err 
 		if r.artifact, err = templatedb.GetArtifact(ctx, tx, now.ArtifactID); err != nil {
 			return err
 		}
-		if err := servable(r.artifact); err != nil {
+		if err := checkServable(r.artifact); err != nil {
 			return err
 		}
 		all, err := sandboxdb.ListHosts(ctx, tx)
@@ -159,41 +155,41 @@ func (svc *Service) targets(ctx context.Context, j template.Job) (r *round, err 
 			return err
 		}
 		if now.Operation == template.OpRedo {
-			err = svc.Distributor.chosen(r, all, now.Plan.Targets, tx.Now)
+			err = svc.Distributor.selectRedoTargets(r, all, now.Plan.Targets, tx.Now)
 		} else {
-			r.hosts, err = svc.Distributor.inScope(all, req.FromImageRequest, tx.Now)
+			r.hosts, err = svc.Distributor.targetHosts(all, req.FromImageRequest, tx.Now)
 		}
 		if err != nil {
 			return err
 		}
 		r.expected = len(r.hosts) + len(r.failed)
-		if now.Phase != template.PhaseSnapshotting { // else it is resumed in the midst of its trials
-			enter(&now, template.PhaseDistributing, progressDistributing, tx)
+		if now.Phase != template.PhaseSnapshotting { // a job resumed during its trials stays in that phase
+			enterPhase(&now, template.PhaseDistributing, progressDistributing, tx)
 		}
 		now.Expected = r.expected
 		if r.job, err = templatedb.MoveJob(ctx, tx, now, template.OnJobResumed); err != nil {
 			return err
 		}
-		return say(ctx, tx, j.ID, "distributing artifact %s, %d bytes, to %d hosts", r.artifact.ID, r.artifact.SizeBytes, len(r.hosts))
+		return logJob(ctx, tx, j.ID, "distributing artifact %s, %d bytes, to %d hosts", r.artifact.ID, r.artifact.SizeBytes, len(r.hosts))
 	})
 	return r, err
 }
 
-// servable refuses an artifact that must not be brought to any host: only a
-// whole one that is described in full may.
-func servable(a template.Artifact) error {
+// checkServable rejects an artifact that must not be distributed because it is not ready or its
+// metadata is incomplete.
+func checkServable(a template.Artifact) error {
 	switch {
 	case a.State != template.ArtifactReady:
 		return fault.New(fault.ArtifactNotFound, "artifact %s is %s", a.ID, a.State)
-	case a.SizeBytes <= 0 || !hexForm.MatchString(a.SHA256) || a.Token == "":
-		return fault.New(fault.ArtifactCorrupt, "artifact %s: its row lacks size, sha256 or token", a.ID)
+	case a.SizeBytes <= 0 || !sha256Pattern.MatchString(a.SHA256) || a.Token == "":
+		return fault.New(fault.ArtifactCorrupt, "artifact %s has no recorded size, sha256 or token", a.ID)
 	}
 	return nil
 }
 
-// keepAlive shows that the job is worked on until stop is called. The work's
-// context ends when the job does: it was cancelled, or taken for stalled.
-func (svc *Service) keepAlive(ctx context.Context, id template.JobID) (working context.Context, stop func()) {
+// heartbeat updates a job's heartbeat until stop is called. The returned context is canceled when
+// the job is canceled or marked as stalled.
+func (svc *Service) heartbeat(ctx context.Context, id template.JobID) (working context.Context, stop func()) {
 	working, done := svc.whileActive(ctx, id)
 	end := background.Every(working, svc.Timings.JobHeartbeat, func(ctx context.Context) {
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -204,14 +200,14 @@ func (svc *Service) keepAlive(ctx context.Context, id template.JobID) (working c
 			return err
 		})
 		if err != nil && ctx.Err() == nil {
-			svc.Log.WarnContext(ctx, "job not touched", slog.String("job_id", string(id)), slog.String("error", err.Error()))
+			svc.Log.WarnContext(ctx, "failed to update the job's heartbeat", slog.String("job_id", string(id)), slog.String("error", err.Error()))
 		}
 	})
 	return working, func() { end(); done() }
 }
 
-// ProgressCache tells how far pulls are, sooner than the reports do. It may be empty or
-// away at any time.
+// ProgressCache has fresher pull progress than the job reports. It may be empty or unavailable at
+// any time.
 type ProgressCache interface {
 	Get(ctx context.Context, id template.JobID) (p template.Pull, ok bool, err error)
 }

@@ -31,12 +31,12 @@ import (
 )
 
 const (
-	maxExtraPorts = 3
-	maxRef        = 1000
-	minWritable   = 16 << 20
-	maxDisk       = 16 << 40
-	maxPriority   = 100
-	joinedHolder  = "from-image" // of the request ids that joined another's job
+	maxExtraPorts     = 3
+	maxImageRefLength = 1000
+	minWritableBytes  = 16 << 20
+	maxWritableBytes  = 16 << 40
+	maxPriority       = 100
+	joinedHolder      = "from-image" // owns the request IDs that joined an existing job
 )
 
 func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +44,7 @@ func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 	said := httpapi.UnknownFieldWarnings(unknown)
 	if err == nil {
 		if req.Wait {
-			said = append(said, "wait has no effect: follow the job")
+			said = append(said, "wait has no effect: poll the job instead")
 		}
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		err = normalise(&req)
@@ -53,20 +53,19 @@ func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		j, err = svc.submit(r.Context(), req)
 	}
-	svc.answerJob(w, r, req.RequestID, j, err, said...)
+	svc.respondJob(w, r, req.RequestID, j, err, said...)
 }
 
-// normalise fills the defaults and refuses what breaks a rule. All faults
-// that need no look at the rows are found here.
 func normalise(r *cubeapi.FromImageRequest) error {
 	if err := checkImage(r); err != nil {
 		return err
 	}
-	return normaliseSpec(r)
+	return normalizeSpec(r)
 }
 
-// normaliseSpec is normalise for all but the image.
-func normaliseSpec(r *cubeapi.FromImageRequest) error {
+// normalizeSpec fills in defaults and runs every validation that does not need the database, except
+// that of the image.
+func normalizeSpec(r *cubeapi.FromImageRequest) error {
 	set := func(s *string, v string) {
 		if *s == "" {
 			*s = v
@@ -80,11 +79,11 @@ func normaliseSpec(r *cubeapi.FromImageRequest) error {
 	}
 	switch {
 	case len(r.InstanceType) > spec.MaxTypeLength || len(r.NetworkType) > spec.MaxTypeLength:
-		return fault.New(fault.InvalidInput, "instance_type and network_type have at most %d characters", spec.MaxTypeLength)
+		return fault.New(fault.InvalidInput, "instance_type and network_type must have at most %d characters", spec.MaxTypeLength)
 	case r.Priority < -maxPriority || r.Priority > maxPriority:
 		return fault.New(fault.InvalidInput, "priority %d: must be -%d to %d", r.Priority, maxPriority, maxPriority)
 	case r.RegistryPassword != "" && r.RegistryUsername == "":
-		return fault.New(fault.InvalidInput, "registry_password without registry_username")
+		return fault.New(fault.InvalidInput, "registry_password requires registry_username")
 	}
 	if err := cmp.Or(spec.CheckBuildFields(r), host.CheckDriver(r.Driver)); err != nil {
 		return err
@@ -96,7 +95,7 @@ func normaliseSpec(r *cubeapi.FromImageRequest) error {
 	}
 	if n, err := sandbox.Bytes(r.WritableLayerSize, "Gi"); err != nil {
 		return fmt.Errorf("writable_layer_size: %w", err)
-	} else if n < minWritable || n > maxDisk {
+	} else if n < minWritableBytes || n > maxWritableBytes {
 		return fault.New(fault.InvalidInput, "writable_layer_size %s: must be 16Mi to 16Ti", r.WritableLayerSize)
 	}
 	if _, err := spec.Resources(r.Overrides, nil, 0); err != nil {
@@ -123,13 +122,13 @@ func checkImage(r *cubeapi.FromImageRequest) error {
 		ref = strings.TrimPrefix(ref, scheme)
 	}
 	if registry, _, _ := strings.Cut(ref, "/"); strings.Contains(registry, "@") && strings.Contains(ref, "/") {
-		// Not quoted: what stands before the @ may be a password.
-		return fault.New(fault.ImageRef, "source_image_ref carries a user name: send registry_username and registry_password")
+		// Do not echo the reference: the part before the @ may be a password.
+		return fault.New(fault.ImageRef, "source_image_ref contains a user name: use registry_username and registry_password")
 	}
 	if strings.HasPrefix(ref, cubeapi.SnapshotRef) {
-		return fault.New(fault.ImageRef, "source_image_ref %.100q: a template of a snapshot is made with %s", ref, cubeapi.PathSandboxCommit)
+		return fault.New(fault.ImageRef, "source_image_ref %.100q: to create a template from a snapshot, use %s", ref, cubeapi.PathSandboxCommit)
 	}
-	if len(ref) > maxRef || strings.HasPrefix(ref, "-") {
+	if len(ref) > maxImageRefLength || strings.HasPrefix(ref, "-") {
 		return fault.New(fault.ImageRef, "source_image_ref %.100q", ref)
 	}
 	if _, err := name.ParseReference(ref); err != nil {
@@ -147,20 +146,20 @@ func checkPorts(r *cubeapi.FromImageRequest) error {
 	extra := 0
 	for _, p := range r.ExposedPorts {
 		if p < 1 || p > 65535 {
-			return fault.New(fault.InvalidInput, "exposed port %d", p)
+			return fault.New(fault.InvalidInput, "exposed port %d is out of range", p)
 		}
 		if p != spec.GuestPort {
 			extra++
 		}
 	}
 	if extra > maxExtraPorts {
-		return fault.New(fault.InvalidInput, "%d exposed ports, at most %d besides %d", extra, maxExtraPorts, spec.GuestPort)
+		return fault.New(fault.InvalidInput, "%d exposed ports; at most %d are allowed besides %d", extra, maxExtraPorts, spec.GuestPort)
 	}
 	return nil
 }
 
-// submit stores a job and what hands it on, in one transaction. The same
-// request again returns the job of the first; the password is no part of it.
+// submit stores a job and its dispatch message in one transaction. A repeated request returns the
+// original job; credentials are not compared.
 func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (template.Job, error) {
 	creds := credentials{req.RegistryUsername, req.RegistryPassword, req.Envd}
 	private := creds != credentials{}
@@ -184,26 +183,26 @@ func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (t
 		}
 		if found {
 			j = old
-			return sameRequest(old, stored)
+			return checkSameRequest(old, stored)
 		}
-		if j, found, err = joined(ctx, tx, req, stored, fresh.SpecKey); err != nil || found {
+		if j, found, err = joinActiveJob(ctx, tx, req, stored, fresh.SpecKey); err != nil || found {
 			return err
 		}
-		if err := svc.checkRows(ctx, tx, req); err != nil {
+		if err := svc.checkHosts(ctx, tx, req); err != nil {
 			return err
 		}
-		if private { // before the commit, so that whoever hands it over finds them
-			if err := svc.lend(fresh.ID, creds); err != nil {
+		if private { // before the commit, so that the dispatcher finds them
+			if err := svc.holdCredentials(fresh.ID, creds); err != nil {
 				return err
 			}
 		}
 		j, err = templatedb.AddJob(ctx, tx, fresh)
 		if errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // the twin of this request was committed meanwhile: look again
+			return fault.VersionConflict // a duplicate request committed first: retry
 		}
 		if err == nil {
 			err = errors.Join(audit.Record(ctx, tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "image", j.ImageRef, "alias", j.Alias),
-				say(ctx, tx, j.ID, "queued with priority %d: %s as template %s", j.Priority, j.ImageRef, j.TemplateID))
+				logJob(ctx, tx, j.ID, "queued with priority %d: %s as template %s", j.Priority, j.ImageRef, j.TemplateID))
 		}
 		if err != nil || private {
 			return err
@@ -211,21 +210,20 @@ func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (t
 		return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicBuild, Key: string(j.ID), Trace: outbox.TraceParent(ctx)}, 0)
 	})
 	if err != nil || j.ID != fresh.ID {
-		svc.forget(fresh.ID)
+		svc.dropCredentials(fresh.ID)
 		return j, err
 	}
 	if err := svc.Failpoint("master.submit.after_commit"); err != nil {
 		return j, err
 	}
 	if private {
-		svc.Tasks.Go(ctx, func(ctx context.Context) { svc.handPrivate(ctx, fresh.ID) })
+		svc.Tasks.Go(ctx, func(ctx context.Context) { svc.dispatchPrivate(ctx, fresh.ID) })
 	}
 	svc.Outbox.Notify(outbox.TopicBuild)
 	return j, nil
 }
 
-// specKey stands for all that makes a template what it is: two requests of one
-// key would make two of the same.
+// specKey hashes the fields that determine a template's content.
 func specKey(req cubeapi.FromImageRequest) ([]byte, error) {
 	req.RequestID, req.Alias, req.Priority, req.DistributionScope = "", "", 0, nil
 	b, err := json.Marshal(req)
@@ -233,11 +231,10 @@ func specKey(req cubeapi.FromImageRequest) ([]byte, error) {
 	return sum[:], err
 }
 
-// joined returns the job that is at work already on what req asks for: at most
-// one is per template spec (spec section 3.7). The request id is noted as one of
-// that job's, so that it is answered the same when the job is over. A request
-// that wants the same made otherwise, as to name, hosts or turn, is refused.
-func joined(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest, stored, key []byte) (j template.Job, found bool, err error) {
+// joinActiveJob returns the active job with the same spec; there is at most one. It binds the
+// request ID to that job, so that a repeat gets the same response after the job ends. It rejects a
+// request with a different alias, scope or priority.
+func joinActiveJob(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest, stored, key []byte) (j template.Job, found bool, err error) {
 	errNone := errors.New("no job to join")
 	sum := sha256.Sum256(stored)
 	id, err := tx.Once(ctx, store.Submission{ID: req.RequestID, Holder: joinedHolder, Fingerprint: sum[:]}, func() ([]byte, error) {
@@ -248,9 +245,9 @@ func joined(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest, sto
 		case !active:
 			return nil, errNone
 		}
-		same, err := sameBut(first.Request, stored)
+		same, err := equalExceptID(first.Request, stored)
 		if err == nil && !same {
-			err = fault.New(fault.BuildInProgress, "job %s makes a template of the same spec, with another alias, scope or priority", first.ID)
+			err = fault.New(fault.BuildInProgress, "job %s is building the same spec with a different alias, scope or priority", first.ID)
 		}
 		return []byte(first.ID), err
 	})
@@ -261,14 +258,14 @@ func joined(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest, sto
 		return j, false, err
 	}
 	j, err = templatedb.GetJob(ctx, tx, template.JobID(id))
-	if errors.Is(err, fault.JobNotFound) { // deleted since, with its template
+	if errors.Is(err, fault.JobNotFound) { // deleted with its template
 		return j, false, tx.Forget(ctx, joinedHolder, req.RequestID, id)
 	}
 	return j, err == nil, err
 }
 
-// sameBut reports whether two stored requests differ in nothing but their id.
-func sameBut(a, b []byte) (bool, error) {
+// equalExceptID compares two stored requests, ignoring their request IDs.
+func equalExceptID(a, b []byte) (bool, error) {
 	x, err := spec.DecodeTemplate(a)
 	if err != nil {
 		return false, err
@@ -281,30 +278,29 @@ func sameBut(a, b []byte) (bool, error) {
 	return reflect.DeepEqual(x, y), nil
 }
 
-func sameRequest(old template.Job, stored []byte) error {
+func checkSameRequest(old template.Job, stored []byte) error {
 	if string(old.Request) != string(stored) {
-		return fault.New(fault.SubmissionReused, "request %s, which asked for job %s", old.RequestID, old.ID)
+		return fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", old.RequestID, old.ID)
 	}
 	return nil
 }
 
-// checkRows refuses what the rows rule out already: a kind that no host serves, a
-// host of the scope that is unknown or not healthy. It is looked at again at the
-// end, since a build takes its time.
-func (svc *Service) checkRows(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest) error {
-	if err := svc.checkKind(ctx, tx, req.InstanceType, req.Driver); err != nil || len(req.DistributionScope) == 0 {
+// checkHosts rejects a request early if no host serves its instance type, or its scope names an
+// unknown or unhealthy host. Distribution checks again after the build.
+func (svc *Service) checkHosts(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest) error {
+	if err := svc.checkInstanceType(ctx, tx, req.InstanceType, req.Driver); err != nil || len(req.DistributionScope) == 0 {
 		return err
 	}
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err == nil {
-		_, err = svc.Distributor.inScope(all, req, tx.Now)
+		_, err = svc.Distributor.targetHosts(all, req, tx.Now)
 	}
 	return err
 }
 
-// checkKind refuses an instance type or driver that no host has, before an image is built
-// for it. Hosts that are up may only be about to say so.
-func (svc *Service) checkKind(ctx context.Context, tx *store.Tx, kind, driver string) error {
+// checkInstanceType rejects an instance type or driver that no host offers. It accepts any during
+// the startup grace period, when hosts may not have reported yet.
+func (svc *Service) checkInstanceType(ctx context.Context, tx *store.Tx, kind, driver string) error {
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil || len(all) == 0 || time.Since(svc.started) < svc.Timings.StartupGrace {
 		return err
@@ -320,5 +316,5 @@ func (svc *Service) checkKind(ctx context.Context, tx *store.Tx, kind, driver st
 		return fault.New(fault.DriverMissing, "no host of instance_type %s offers driver %s", kind, driver)
 	}
 	slices.Sort(kinds)
-	return fault.New(fault.NoTemplateHosts, "instance_type %.64q: no host serves it; hosts serve %s", kind, strings.Join(slices.Compact(kinds), ", "))
+	return fault.New(fault.NoTemplateHosts, "no host serves instance_type %.64q; available types: %s", kind, strings.Join(slices.Compact(kinds), ", "))
 }

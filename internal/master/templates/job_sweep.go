@@ -12,10 +12,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// sweepBuilt resumes jobs that are built, or whose bytes are moved, and go no
-// further, the one that waits longest first. In a process that has just begun
-// that is each of them: whoever had them before may have ended. Jobs that cannot
-// go on yet hide none behind them: it looks past the first page.
+// sweepBuilt resumes stuck distributions and migrations, oldest first. Shortly after startup it
+// resumes all of them, because their previous owner may have exited. It pages past the jobs that
+// cannot proceed yet.
 func (svc *Service) sweepBuilt(ctx context.Context) error {
 	f := templatedb.JobFilter{States: []template.JobState{template.JobBuilt, template.JobDistributing, template.JobMigrating}, Limit: sweep.BatchSize}
 	for range sweep.MaxPages {
@@ -33,7 +32,7 @@ func (svc *Service) sweepBuilt(ctx context.Context) error {
 			if j.State == template.JobMigrating {
 				slots = svc.migrateSlots
 			}
-			svc.goOn(ctx, j.ID, slots)
+			svc.startJob(ctx, j.ID, slots)
 			f.After = templatedb.Place{At: j.ChangedAt, ID: string(j.ID)}
 		}
 		if err != nil || len(list) < sweep.BatchSize {
@@ -43,11 +42,11 @@ func (svc *Service) sweepBuilt(ctx context.Context) error {
 	return nil
 }
 
-// sweepStalled ends builds that nobody reported on for too long. The template
-// centre does so too; this is for one that is away for good.
+// sweepStalled fails builds that have stopped reporting. The template center does the same; this
+// covers one that never comes back.
 func (svc *Service) sweepStalled(ctx context.Context) error {
 	after := svc.RunningStaleAfter + svc.CenterReconcileInterval
-	list, err := svc.stalled(ctx, after)
+	list, err := svc.stalledBuilds(ctx, after)
 	errs := []error{err}
 	for _, j := range list {
 		j.Error, j.ErrorCode = fault.New(fault.BuildStalled, "job %s: %s with no report for over %s", j.ID, j.Phase, after).Error(), fault.BuildStalled.Name
@@ -55,16 +54,16 @@ func (svc *Service) sweepStalled(ctx context.Context) error {
 			_, err := templatedb.MoveJob(ctx, tx, j, template.OnJobStalled)
 			return err
 		})
-		if !errors.Is(err, fault.VersionConflict) { // else somebody reported meanwhile
+		if !errors.Is(err, fault.VersionConflict) { // a conflict means that the job made progress
 			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// stalled returns the builds on which nothing happened for that long, unless
-// they have a builder, or wait for another while there is one.
-func (svc *Service) stalled(ctx context.Context, after time.Duration) (old []template.Job, err error) {
+// stalledBuilds returns the builds idle for longer than after, except those that have a builder or
+// can be taken over by a running template center.
+func (svc *Service) stalledBuilds(ctx context.Context, after time.Duration) (old []template.Job, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		list, err := templatedb.ListJobs(ctx, tx, templatedb.JobFilter{States: []template.JobState{template.JobBuilding}, ChangedBefore: tx.Now.Add(-after), Limit: sweep.BatchSize})
 		if err != nil {

@@ -15,15 +15,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// pageLooks bounds how often more rows are read to fill one page.
-const pageLooks = 20
+// maxPageReads limits the queries made to fill one page.
+const maxPageReads = 20
 
-// filterOf reads which templates a request asks for.
-func filterOf(r *http.Request) (f templatedb.Filter, err error) {
+func parseFilter(r *http.Request) (f templatedb.Filter, err error) {
 	q := r.URL.Query()
 	f = templatedb.Filter{InstanceType: q.Get("instance_type"), AliasPrefix: q.Get("alias"), Image: q.Get("image")}
-	if len(f.InstanceType) > spec.MaxTypeLength || len(f.AliasPrefix) > spec.MaxTypeLength || len(f.Image) > maxRef {
-		return f, fault.New(fault.InvalidInput, "instance_type, alias or image is longer than any can be")
+	if len(f.InstanceType) > spec.MaxTypeLength || len(f.AliasPrefix) > spec.MaxTypeLength || len(f.Image) > maxImageRefLength {
+		return f, fault.New(fault.InvalidInput, "instance_type, alias or image is too long")
 	}
 	if words := q.Get("status"); words != "" {
 		for word := range strings.SplitSeq(words, ",") {
@@ -37,7 +36,7 @@ func filterOf(r *http.Request) (f templatedb.Filter, err error) {
 	return f, nil
 }
 
-// serveTemplates answers one template when template_id is given, else a page.
+// serveTemplates returns one template if template_id is set, and a page otherwise.
 func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 	if name := r.URL.Query().Get("template_id"); name != "" {
 		svc.serveTemplate(w, r, name)
@@ -47,7 +46,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 	limit, after, err := httpapi.ParsePage(r)
 	var f templatedb.Filter
 	if err == nil {
-		f, err = filterOf(r)
+		f, err = parseFilter(r)
 	}
 	if err == nil {
 		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
@@ -62,8 +61,8 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// templatePage returns the templates behind a cursor, newest first, and then
-// what only a job tells of.
+// templatePage returns the templates after a cursor, newest first, followed by the unpublished
+// ones, which exist only as jobs.
 func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit int, after httpapi.Cursor) (page []cubeapi.Template, next string, err error) {
 	page = []cubeapi.Template{}
 	f.Limit = limit + 1
@@ -77,13 +76,13 @@ func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit 
 			last := list[limit-1]
 			list, next = list[:limit], httpapi.Cursor{Place: templatedb.Place{At: last.CreatedAt, ID: string(last.ID)}}.String()
 		}
-		if page, err = showTemplates(ctx, tx, list); err != nil || next != "" {
+		if page, err = templateViews(ctx, tx, list); err != nil || next != "" {
 			return page, next, err
 		}
 		after = httpapi.Cursor{}
 	}
 	f.After = after.Place
-	for range pageLooks {
+	for range maxPageReads {
 		jobs, err := templatedb.PageOfPending(ctx, tx, f)
 		if err != nil {
 			return nil, "", err
@@ -93,7 +92,7 @@ func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit 
 				return page, httpapi.Cursor{Place: f.After, Pending: true}.OrFirst(), nil
 			}
 			f.After = templatedb.Place{At: j.CreatedAt, ID: string(j.ID)}
-			if t := showPending(j); f.InstanceType == "" || t.InstanceType == f.InstanceType {
+			if t := unpublishedView(j); f.InstanceType == "" || t.InstanceType == f.InstanceType {
 				page = append(page, t)
 			}
 		}
@@ -104,7 +103,7 @@ func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit 
 	return page, httpapi.Cursor{Place: f.After, Pending: true}.String(), nil
 }
 
-func showTemplates(ctx context.Context, tx *store.Tx, list []template.Definition) ([]cubeapi.Template, error) {
+func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition) ([]cubeapi.Template, error) {
 	ids := make([]template.ArtifactID, 0, len(list))
 	for _, d := range list {
 		ids = append(ids, d.ArtifactID)
@@ -112,7 +111,7 @@ func showTemplates(ctx context.Context, tx *store.Tx, list []template.Definition
 	backends, err := templatedb.Backends(ctx, tx, ids)
 	page := make([]cubeapi.Template, 0, len(list))
 	for _, d := range list {
-		t := showTemplate(d)
+		t := templateView(d)
 		t.Backend = backends[d.ArtifactID]
 		page = append(page, t)
 	}

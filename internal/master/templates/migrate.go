@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	// movesAtOnce bounds the moves of one process. They are slow, and must not
-	// hold up distributions.
-	movesAtOnce    = 2
-	progressMoving = 20
-	progressMoved  = 80
+	// maxConcurrentMigrations is a separate per-process limit, because migrations are slow and must
+	// not delay distributions.
+	maxConcurrentMigrations = 2
+	progressMigrating       = 20
+	progressMigrated        = 80
 )
 
 func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
@@ -37,9 +37,9 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		switch {
 		case req.TemplateID == "":
-			err = fault.New(fault.InvalidInput, "template_id is missing")
+			err = fault.New(fault.InvalidInput, "template_id is required")
 		case len(req.RequestID) > spec.MaxRequestIDLength:
-			err = fault.New(fault.InvalidInput, "requestID has %d characters, at most %d", len(req.RequestID), spec.MaxRequestIDLength)
+			err = fault.New(fault.InvalidInput, "requestID has %d characters; the limit is %d", len(req.RequestID), spec.MaxRequestIDLength)
 		}
 	}
 	answer := cubeapi.MigrateAnswer{Envelope: cubeapi.OK(req.RequestID)}
@@ -50,7 +50,7 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 	default:
 		var j template.Job
 		if j, err = svc.submitMigrate(r.Context(), req); err == nil {
-			answer.Job = showJob(j)
+			answer.Job = jobView(j)
 		}
 	}
 	if err != nil {
@@ -60,16 +60,16 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// serveMigrateJob answers the job of a move; another one is none of its.
+// serveMigrateJob is serveJob restricted to migrations.
 func (svc *Service) serveMigrateJob(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("job_id")
 	if name == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is missing"))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
 		return
 	}
 	j, err := svc.DB.Job(r.Context(), template.JobID(name))
 	if err == nil && j.Operation != template.OpMigrate {
-		err = fault.New(fault.JobNotFound, "job %s moves no bytes, it is a %s", j.ID, cubeapi.Operations.Word(j.Operation))
+		err = fault.New(fault.JobNotFound, "job %s is not a migration; its operation is %s", j.ID, cubeapi.Operations.Word(j.Operation))
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)
@@ -78,9 +78,8 @@ func (svc *Service) serveMigrateJob(w http.ResponseWriter, r *http.Request) {
 	svc.serveJob(w, r)
 }
 
-// movable returns the template called name and its artifact, if the bytes may
-// be moved.
-func movable(ctx context.Context, tx *store.Tx, name string) (d template.Definition, a template.Artifact, err error) {
+// loadMigratable returns a template and its artifact, if they can be migrated.
+func loadMigratable(ctx context.Context, tx *store.Tx, name string) (d template.Definition, a template.Artifact, err error) {
 	if d, err = templatedb.Resolve(ctx, tx, name); err != nil {
 		return d, a, err
 	}
@@ -94,14 +93,13 @@ func movable(ctx context.Context, tx *store.Tx, name string) (d template.Definit
 	if errors.Is(err, fault.ArtifactNotFound) || err == nil && a.State == template.ArtifactFailed {
 		err = fault.New(fault.BytesLost, "template %s: artifact %s: %s", d.ID, d.ArtifactID, a.Error)
 	} else if err == nil {
-		err = servable(a)
+		err = checkServable(a)
 	}
 	return d, a, err
 }
 
-// submitMigrate stores the job of a move. While a template's bytes are being
-// moved, whoever asks gets that job: the first one wins, whichever master it
-// came to.
+// submitMigrate stores a migration job. While it is active, further requests for the template
+// return the same job, on any master.
 func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateRequest) (template.Job, error) {
 	fresh := template.JobID(id.New(template.JobPrefix))
 	var j template.Job
@@ -112,11 +110,11 @@ func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateReques
 		}
 		if found {
 			if j = old; old.Plan.Asked != req.TemplateID {
-				return fault.New(fault.SubmissionReused, "request %s, which asked for job %s", old.RequestID, old.ID)
+				return fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", old.RequestID, old.ID)
 			}
 			return nil
 		}
-		d, a, err := movable(ctx, tx, req.TemplateID)
+		d, a, err := loadMigratable(ctx, tx, req.TemplateID)
 		if err != nil {
 			return err
 		}
@@ -138,12 +136,12 @@ func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateReques
 			Phase: template.PhaseMigrating, Request: d.Request, ImageRef: d.ImageRef, Digest: d.Digest, ArtifactID: a.ID, Spec: latest.Spec, PhaseTimes: template.PhaseTimes{},
 		})
 		if errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // another request was faster: look again
+			return fault.VersionConflict // a concurrent request committed first: retry
 		}
 		if err != nil {
 			return err
 		}
-		enter(&j, template.PhaseMigrating, progressMoving, tx)
+		enterPhase(&j, template.PhaseMigrating, progressMigrating, tx)
 		if j, err = templatedb.MoveJob(ctx, tx, j, template.OnJobMoving); err != nil {
 			return err
 		}
@@ -155,93 +153,91 @@ func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateReques
 	if err := svc.Failpoint("master.migrate.after_commit"); err != nil {
 		return j, err
 	}
-	svc.goOn(ctx, j.ID, svc.migrateSlots)
+	svc.startJob(ctx, j.ID, svc.migrateSlots)
 	return j, nil
 }
 
-// migrate does the job of a move, whose artifact nobody else has in hand. It
-// can be run again from any step.
-func (svc *Service) migrate(ctx context.Context, name template.JobID) error {
+// runMigration runs a migration job under the artifact's lock. It can be restarted after any step.
+func (svc *Service) runMigration(ctx context.Context, name template.JobID) error {
 	var j template.Job
 	var a template.Artifact
-	var late bool // a try that fails now is the last
+	var late bool
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		if j, err = templatedb.GetJob(ctx, tx, name); err == nil && j.State == template.JobMigrating {
-			// Not by its last sign of life: each try gives one.
+			// Measure from creation, because each attempt updates the heartbeat.
 			late = tx.Now.Sub(j.CreatedAt) > svc.Timings.MigrateRetryWindow
 			a, err = templatedb.GetArtifact(ctx, tx, j.ArtifactID)
 		}
 		return err
 	})
 	if errors.Is(err, fault.ArtifactNotFound) {
-		return svc.giveUp(ctx, j, 0, fault.New(fault.BytesLost, "artifact %s", j.ArtifactID))
+		return svc.failJob(ctx, j, 0, fault.New(fault.BytesLost, "artifact %s", j.ArtifactID))
 	}
 	if err != nil || j.State != template.JobMigrating {
 		return err
 	}
-	if err := svc.putBack(a); err != nil {
+	if err := svc.restoreBackup(a); err != nil {
 		return err
 	}
-	working, stop := svc.keepAlive(ctx, name)
-	moved, err := svc.moveBytes(working, a)
+	working, stop := svc.heartbeat(ctx, name)
+	moved, err := svc.moveToStore(working, a)
 	over := working.Err() != nil
 	stop()
 	switch {
-	case errors.Is(err, errStep) || ctx.Err() != nil:
+	case errors.Is(err, errFailpoint) || ctx.Err() != nil:
 		return errors.Join(err, ctx.Err())
 	case over:
-		return svc.leaveJob(ctx, name) // somebody ended it; nothing was changed
+		return svc.cleanUpAborted(ctx, name) // aborted before anything changed
 	case err != nil && fault.Of(err).Class.Retry && !late:
-		return err // a sweep tries again
+		return err // a sweep retries
 	case err != nil:
-		return svc.giveUp(ctx, j, 0, err)
+		return svc.failJob(ctx, j, 0, err)
 	}
-	if err := svc.noteMoved(ctx, name, moved); err != nil {
+	if err := svc.recordLocation(ctx, name, moved); err != nil {
 		if errors.Is(err, fault.StateConflict) {
-			return svc.giveUp(ctx, j, 0, err)
+			return svc.failJob(ctx, j, 0, err)
 		}
 		return err
 	}
 	if err := svc.Failpoint("master.migrate.after_row"); err != nil {
 		return err
 	}
-	return svc.endMove(ctx, name, svc.dropCopies(ctx, a, moved))
+	return svc.finishMigration(ctx, name, svc.removeOldCopies(ctx, a, moved))
 }
 
-// errStep is what a place in the code where tests break the program returned.
-var errStep = errors.New("broken off")
+// errFailpoint marks an error injected by a failpoint.
+var errFailpoint = errors.New("interrupted by a failpoint")
 
-// moveBytes makes the template centre's store have an artifact's bytes: from
-// its own directory of before, else from this master's disk.
-func (svc *Service) moveBytes(ctx context.Context, a template.Artifact) (cubeapi.TCArtifactAnswer, error) {
+// moveToStore gets an artifact into the template center's store, from the center's legacy directory
+// or else from this master's disk.
+func (svc *Service) moveToStore(ctx context.Context, a template.Artifact) (cubeapi.TCArtifactAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, svc.Timings.MigrateAttemptTimeout)
 	defer cancel()
-	if err := servable(a); err != nil {
+	if err := checkServable(a); err != nil {
 		return cubeapi.TCArtifactAnswer{}, fault.Wrap(fault.BytesLost, err, "artifact %s", a.ID)
 	}
 	s, err := svc.Center.MoveArtifact(ctx, string(a.ID))
-	if errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere) && svc.Verifier.onOwnDisk(a) {
+	if errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere) && svc.Verifier.hasLocalCopy(a) {
 		s, err = svc.upload(ctx, a)
 	}
 	switch {
 	case err != nil:
 		return s, err
 	case s.SizeBytes != a.SizeBytes:
-		return s, fault.New(fault.BytesLost, "the template centre has %d bytes of artifact %s, its row says %d", s.SizeBytes, a.ID, a.SizeBytes)
+		return s, fault.New(fault.BytesLost, "the template center has %d bytes of artifact %s, expected %d", s.SizeBytes, a.ID, a.SizeBytes)
 	}
 	if err := svc.Failpoint("master.migrate.after_move"); err != nil {
-		return s, errors.Join(errStep, err)
+		return s, errors.Join(errFailpoint, err)
 	}
 	return s, nil
 }
 
-// upload sends the file that this master has to the template centre, which
-// looks at its size and hash before it takes it.
+// upload sends this master's local copy to the template center, which verifies its size and hash.
 func (svc *Service) upload(ctx context.Context, a template.Artifact) (s cubeapi.TCArtifactAnswer, err error) {
-	if !svc.Verifier.onOwnDisk(a) {
-		return s, fault.New(fault.BytesLost, "artifact %s is neither in the store, nor in the template centre's directory of before, nor in %s on this master", a.ID, svc.LocalArtifactDir)
+	if !svc.Verifier.hasLocalCopy(a) {
+		return s, fault.New(fault.BytesLost, "artifact %s is not in the store, the template center's legacy directory, or %s on this master", a.ID, svc.LocalArtifactDir)
 	}
-	dir := svc.Verifier.ownDir()
+	dir := svc.Verifier.localDir()
 	data, _, err := dir.Open(ctx, artifactKey(a.ID))
 	if err != nil {
 		return s, err
@@ -257,9 +253,8 @@ func (svc *Service) upload(ctx context.Context, a template.Artifact) (s cubeapi.
 	return svc.Center.UploadArtifact(ctx, string(a.ID), data, receipt)
 }
 
-// noteMoved writes where the bytes are now, if the artifact is still the one
-// that was moved.
-func (svc *Service) noteMoved(ctx context.Context, name template.JobID, moved cubeapi.TCArtifactAnswer) error {
+// recordLocation stores the artifact's new location, unless it changed during the migration.
+func (svc *Service) recordLocation(ctx context.Context, name template.JobID, moved cubeapi.TCArtifactAnswer) error {
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(ctx, tx, name)
 		if err != nil {
@@ -271,11 +266,11 @@ func (svc *Service) noteMoved(ctx context.Context, name template.JobID, moved cu
 		a, err := templatedb.GetArtifact(ctx, tx, j.ArtifactID)
 		switch {
 		case errors.Is(err, fault.ArtifactNotFound) || err == nil && a.State != template.ArtifactReady:
-			return fault.New(fault.StateConflict, "artifact %s is not ready any more", j.ArtifactID)
+			return fault.New(fault.StateConflict, "artifact %s is no longer ready", j.ArtifactID)
 		case err != nil:
 			return err
 		case a.SizeBytes != moved.SizeBytes || moved.SHA256 != "" && a.SHA256 != moved.SHA256:
-			return fault.New(fault.StateConflict, "artifact %s was built again meanwhile", a.ID)
+			return fault.New(fault.StateConflict, "artifact %s was rebuilt during the migration", a.ID)
 		}
 		if a.Backend != moved.Backend || a.Location != moved.ObjectKey {
 			a.Backend, a.Location = moved.Backend, moved.ObjectKey
@@ -283,33 +278,32 @@ func (svc *Service) noteMoved(ctx context.Context, name template.JobID, moved cu
 				return err
 			}
 		}
-		enter(&j, template.PhaseMigrating, progressMoved, tx)
+		enterPhase(&j, template.PhaseMigrating, progressMigrated, tx)
 		_, err = templatedb.TouchJob(ctx, tx, j)
 		return err
 	})
 }
 
-// dropCopies removes what is left of moved bytes elsewhere. The move is good
-// without it: what cannot be removed is a warning.
-func (svc *Service) dropCopies(ctx context.Context, a template.Artifact, moved cubeapi.TCArtifactAnswer) (warning error) {
+// removeOldCopies removes a migrated artifact from its old locations. A failure is only a warning.
+func (svc *Service) removeOldCopies(ctx context.Context, a template.Artifact, moved cubeapi.TCArtifactAnswer) (warning error) {
 	ctx, cancel := context.WithTimeout(ctx, svc.Timings.MigrateAttemptTimeout)
 	defer cancel()
 	if _, err := svc.Center.MoveArtifact(ctx, string(a.ID)); err != nil {
-		return fmt.Errorf("a copy of the bytes may be left at the template centre: %w", err)
+		return fmt.Errorf("a copy of the artifact may remain at the template center: %w", err)
 	}
-	if err := svc.dropOwn(ctx, a, moved); err != nil {
-		return fmt.Errorf("a copy of the bytes is left on this master: %w", err)
+	if err := svc.removeLocalCopy(ctx, a, moved); err != nil {
+		return fmt.Errorf("a copy of the artifact remains on this master: %w", err)
 	}
 	return nil
 }
 
-// dropOwn removes this master's own copy, unless it is the very file that the
-// template centre serves: that one is put back.
-func (svc *Service) dropOwn(ctx context.Context, a template.Artifact, moved cubeapi.TCArtifactAnswer) error {
-	if !svc.Verifier.onOwnDisk(a) {
+// removeLocalCopy removes this master's copy, unless the template center serves that very file. To
+// find out, it renames the file and checks that the center still has the artifact.
+func (svc *Service) removeLocalCopy(ctx context.Context, a template.Artifact, moved cubeapi.TCArtifactAnswer) error {
+	if !svc.Verifier.hasLocalCopy(a) {
 		return nil
 	}
-	dir := svc.Verifier.ownDir()
+	dir := svc.Verifier.localDir()
 	file := dir.Location(artifactKey(a.ID))
 	if moved.Path != "" {
 		own, err := os.Stat(file)
@@ -320,7 +314,7 @@ func (svc *Service) dropOwn(ctx context.Context, a template.Artifact, moved cube
 			return nil
 		}
 	}
-	aside := svc.aside(a)
+	aside := svc.backupPath(a)
 	if err := os.Rename(file, aside); err != nil {
 		return err
 	}
@@ -329,44 +323,43 @@ func (svc *Service) dropOwn(ctx context.Context, a template.Artifact, moved cube
 	}
 	s, err := svc.Center.StatArtifact(ctx, string(a.ID), false)
 	if err == nil && (s.Legacy || s.SizeBytes != a.SizeBytes) {
-		err = fault.New(fault.ArtifactNotFound, "the template centre has no copy of its own")
+		err = fault.New(fault.ArtifactNotFound, "the template center has no separate copy")
 	}
 	if err != nil {
 		return errors.Join(err, os.Rename(aside, file))
 	}
-	svc.Log.InfoContext(ctx, "copy of moved bytes removed", slog.String("artifact_id", string(a.ID)), slog.String("path", file))
+	svc.Log.InfoContext(ctx, "removed the local copy of a migrated artifact", slog.String("artifact_id", string(a.ID)), slog.String("path", file))
 	return errors.Join(os.Remove(aside), dir.Remove(ctx, receiptKey(a.ID)))
 }
 
-// aside is where this master's own copy is while it is seen whether anybody
-// needs it.
-func (svc *Service) aside(a template.Artifact) string {
-	return svc.Verifier.ownDir().Location(artifactKey(a.ID)) + ".moved"
+// backupPath is the temporary name that removeLocalCopy gives the local copy.
+func (svc *Service) backupPath(a template.Artifact) string {
+	return svc.Verifier.localDir().Location(artifactKey(a.ID)) + ".moved"
 }
 
-// putBack puts a copy back that a process which ended had put aside: it may be
-// the only one.
-func (svc *Service) putBack(a template.Artifact) error {
-	dir := svc.Verifier.ownDir()
+// restoreBackup restores a copy that an interrupted removeLocalCopy renamed. It may be the only
+// one.
+func (svc *Service) restoreBackup(a template.Artifact) error {
+	dir := svc.Verifier.localDir()
 	if dir == nil {
 		return nil
 	}
 	file := dir.Location(artifactKey(a.ID))
 	if _, err := os.Lstat(file); err == nil {
-		return ignoreAbsent(os.Remove(svc.aside(a)))
+		return ignoreNotExist(os.Remove(svc.backupPath(a)))
 	}
-	return ignoreAbsent(os.Rename(svc.aside(a), file))
+	return ignoreNotExist(os.Rename(svc.backupPath(a), file))
 }
 
-func ignoreAbsent(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// endMove ends the job, with a word on what is left to do by hand.
-func (svc *Service) endMove(ctx context.Context, name template.JobID, warning error) error {
+// finishMigration completes the job, with a warning if manual cleanup is needed.
+func (svc *Service) finishMigration(ctx context.Context, name template.JobID, warning error) error {
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(ctx, tx, name)
 		if err != nil || j.State != template.JobMigrating {
@@ -375,15 +368,15 @@ func (svc *Service) endMove(ctx context.Context, name template.JobID, warning er
 		if warning != nil {
 			j.Error = httpapi.Clip(warning.Error())
 		}
-		enter(&j, template.PhaseReady, 100, tx)
+		enterPhase(&j, template.PhaseReady, 100, tx)
 		_, err = templatedb.MoveJob(ctx, tx, j, template.OnJobDone)
 		return err
 	})
 }
 
-// sweepMoves ends moves that showed no sign of life for too long: their master
-// or the template centre is away for good.
-func (svc *Service) sweepMoves(ctx context.Context) error {
+// sweepMigrations fails migrations whose heartbeat has stopped because their master or the template
+// center is gone.
+func (svc *Service) sweepMigrations(ctx context.Context) error {
 	var list []template.Job
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		list, err = templatedb.ListJobs(ctx, tx, templatedb.JobFilter{States: []template.JobState{template.JobMigrating}, ChangedBefore: tx.Now.Add(-svc.Timings.MigrateStaleAfter), Limit: sweep.BatchSize})
@@ -391,39 +384,39 @@ func (svc *Service) sweepMoves(ctx context.Context) error {
 	})
 	errs := []error{err}
 	for _, j := range list {
-		j.Error, j.ErrorCode = fault.New(fault.BuildStalled, "job %s: its bytes were not moved, and nobody was at work on it for over %s", j.ID, svc.Timings.MigrateStaleAfter).Error(), fault.BuildStalled.Name
+		j.Error, j.ErrorCode = fault.New(fault.BuildStalled, "job %s: the migration had no heartbeat for over %s", j.ID, svc.Timings.MigrateStaleAfter).Error(), fault.BuildStalled.Name
 		err := svc.DB.Update(ctx, func(tx *store.Tx) error {
 			_, err := templatedb.MoveJob(ctx, tx, j, template.OnJobStalled)
 			return err
 		})
-		if !errors.Is(err, fault.VersionConflict) { // else somebody is at work on it
+		if !errors.Is(err, fault.VersionConflict) {
 			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// planMigrate says what a move would do.
+// planMigrate is the dry run of a migration.
 func (svc *Service) planMigrate(ctx context.Context, req cubeapi.MigrateRequest) (*cubeapi.MigratePlan, error) {
 	var d template.Definition
 	var a template.Artifact
 	var shared []string
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if d, a, err = movable(ctx, tx, req.TemplateID); err != nil {
+		if d, a, err = loadMigratable(ctx, tx, req.TemplateID); err != nil {
 			return err
 		}
-		shared, err = sharers(ctx, tx, d)
+		shared, err = templatesSharing(ctx, tx, d)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	p := &cubeapi.MigratePlan{TemplateID: string(d.ID), ArtifactID: string(a.ID), Templates: shared, From: "master", To: "templatecenter", Moves: true, BytesToMove: a.SizeBytes}
-	ctx, cancel := context.WithTimeout(ctx, centerCall)
+	ctx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
 	s, err := svc.Center.StatArtifact(ctx, string(a.ID), false)
 	switch {
-	case (errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere)) && svc.Verifier.onOwnDisk(a):
+	case (errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere)) && svc.Verifier.hasLocalCopy(a):
 		return p, nil
 	case errors.Is(err, fault.ArtifactNotFound):
 		return nil, fault.New(fault.BytesLost, "artifact %s", a.ID)

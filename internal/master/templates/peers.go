@@ -17,32 +17,31 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// peersAtMost is how many hosts another is told of.
-const peersAtMost = 8
+// maxPeers limits the peers offered to a fetching host.
+const maxPeers = 8
 
-// spread lets hosts take an artifact from each other: as many may fetch it at
-// once as hold it, and one when none does. So the store sends it about once,
-// and who holds it doubles with each round. It is safe for concurrent use.
-type spread struct {
-	mu   sync.Mutex
-	runs map[template.ArtifactID]*run
+// peerTracker paces peer-to-peer distribution: as many hosts may fetch an artifact at once as have
+// it, or one if none does. The store thus sends it about once, and the number of holders doubles
+// each round. It is safe for concurrent use.
+type peerTracker struct {
+	mu        sync.Mutex
+	transfers map[template.ArtifactID]*transfer
 }
 
-// run is one artifact on its way to hosts.
-type run struct {
-	callers int // between beginFetch and endFetch, and those who keep it
+// transfer tracks the distribution of one artifact.
+type transfer struct {
+	refs    int // reference count: fetches and retain calls
 	active  int
-	extra   int                // let in because nothing came to an end for long
-	holders map[host.ID]string // their addresses
-	changed chan struct{}      // closed when somebody's turn may have come
+	extra   int                // additional fetches admitted after PeerWait without progress
+	holders map[host.ID]string // addresses
+	changed chan struct{}      // closed when a waiter may be able to proceed
 }
 
-// beginFetch waits until f may fetch the artifact and returns whom it may ask for it.
-// Who waits for so long without any fetch coming to an end goes ahead: one host
-// that hangs must not hold up the rest. endFetch must follow, unless there is an
-// error.
+// beginFetch waits until f may fetch the artifact and returns its peers. If no fetch ends within
+// PeerWait, one more is admitted, so that a hung host does not block the rest. On success the
+// caller must call endFetch.
 func (dist *Distributor) beginFetch(ctx context.Context, id template.ArtifactID, f host.Facts) (peers []string, err error) {
-	s := &dist.spread
+	s := &dist.peers
 	s.mu.Lock()
 	r := s.join(id)
 	known := r.holders != nil
@@ -64,7 +63,7 @@ func (dist *Distributor) beginFetch(ctx context.Context, id template.ArtifactID,
 		case <-changed:
 		case <-time.After(dist.Timings.PeerWait):
 			s.mu.Lock()
-			if changed == r.changed { // nothing happened, and nobody else saw it first
+			if changed == r.changed { // no progress, and no other waiter timed out first
 				r.extra++
 				r.wake()
 			}
@@ -79,12 +78,11 @@ func (dist *Distributor) beginFetch(ctx context.Context, id template.ArtifactID,
 	return nil, err
 }
 
-// endFetch notes what came of a fetch.
 func (dist *Distributor) endFetch(id template.ArtifactID, f host.Facts, err error) {
-	s := &dist.spread
+	s := &dist.peers
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.runs[id]
+	r := s.transfers[id]
 	r.active--
 	if delete(r.holders, f.ID); err == nil {
 		r.holders[f.ID] = hostconn.Address(f)
@@ -93,9 +91,8 @@ func (dist *Distributor) endFetch(id template.ArtifactID, f host.Facts, err erro
 	s.drop(id, r)
 }
 
-// keep has it remembered who holds an artifact until the returned function is
-// called.
-func (s *spread) keep(id template.ArtifactID) (end func()) {
+// retain keeps an artifact's holders in memory until release is called.
+func (s *peerTracker) retain(id template.ArtifactID) (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.join(id)
@@ -106,45 +103,44 @@ func (s *spread) keep(id template.ArtifactID) (end func()) {
 	}
 }
 
-// join returns the run of an artifact; drop must follow.
-func (s *spread) join(id template.ArtifactID) *run {
-	r := s.runs[id]
+// join returns an artifact's transfer. The caller must call drop.
+func (s *peerTracker) join(id template.ArtifactID) *transfer {
+	r := s.transfers[id]
 	if r == nil {
-		r = &run{changed: make(chan struct{})}
-		s.runs[id] = r
+		r = &transfer{changed: make(chan struct{})}
+		s.transfers[id] = r
 	}
-	r.callers++
+	r.refs++
 	return r
 }
 
-func (s *spread) drop(id template.ArtifactID, r *run) {
-	if r.callers--; r.callers == 0 {
-		delete(s.runs, id)
+func (s *peerTracker) drop(id template.ArtifactID, r *transfer) {
+	if r.refs--; r.refs == 0 {
+		delete(s.transfers, id)
 	}
 }
 
-func (r *run) wake() {
+func (r *transfer) wake() {
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
 
-// peersOf returns holders for a host to ask. Each host gets another order, so
-// that no holder has all of the work.
-func (r *run) peersOf(id host.ID) []string {
+// peersOf returns holders in a random order, to spread the load among them.
+func (r *transfer) peersOf(id host.ID) []string {
 	var list []string
-	for h, at := range r.holders { // in a random order
+	for h, at := range r.holders {
 		if h != id {
 			list = append(list, at)
 		}
-		if len(list) == peersAtMost {
+		if len(list) == maxPeers {
 			break
 		}
 	}
 	return list
 }
 
-// ensureOn makes one host hold an artifact.
-func (dist *Distributor) ensureOn(ctx context.Context, a template.Artifact, f host.Facts) error {
+// ensureArtifact makes a host fetch an artifact unless it has it.
+func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact, f host.Facts) error {
 	client, err := dist.Hosts.Client(f)
 	if err != nil {
 		return err
@@ -156,7 +152,7 @@ func (dist *Distributor) ensureOn(ctx context.Context, a template.Artifact, f ho
 	bounded, cancel := context.WithTimeout(ctx, dist.DistributeTimeout)
 	defer cancel()
 	manifest := dist.manifestOf(bounded, a.ID)
-	err = dist.handOut(bounded, a, func(t tickets) error {
+	err = dist.withTokens(bounded, a, func(t fetchTokens) error {
 		_, err := client.EnsureArtifact(bounded, &hostpb.EnsureArtifactRequest{
 			ArtifactId: string(a.ID), Token: t.download, Sha256: a.SHA256, SizeBytes: a.SizeBytes,
 			Url: dist.downloadURL(cubeapi.PathArtifactDownload, a), ManifestUrl: dist.downloadURL(cubeapi.PathArtifactManifest, a),
@@ -168,22 +164,22 @@ func (dist *Distributor) ensureOn(ctx context.Context, a template.Artifact, f ho
 	return err
 }
 
-// manifestOf returns the sha256 of an artifact's chunk manifest. Without it the
-// host proves the whole, which takes longer and is as good.
+// manifestOf returns the SHA-256 of an artifact's chunk manifest. Without it the host verifies the
+// whole file, which is slower but equally safe.
 func (dist *Distributor) manifestOf(ctx context.Context, id template.ArtifactID) (sum string) {
 	err := dist.DB.View(ctx, func(tx *store.Tx) (err error) {
 		sum, err = templatedb.ManifestOf(ctx, tx, id)
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
-		dist.Log.WarnContext(ctx, "chunk manifest not known", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
+		dist.Log.WarnContext(ctx, "failed to read the chunk manifest's hash", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
 	}
 	return sum
 }
 
-// findHolders reads which healthy hosts hold the artifact: hosts of another
-// template, or of an earlier try.
-func (dist *Distributor) findHolders(ctx context.Context, id template.ArtifactID, r *run) error {
+// findHolders loads the responsive hosts that already have the artifact, from another template or
+// an earlier attempt.
+func (dist *Distributor) findHolders(ctx context.Context, id template.ArtifactID, r *transfer) error {
 	found := map[host.ID]string{}
 	err := dist.DB.View(ctx, func(tx *store.Tx) error {
 		clear(found)
@@ -202,8 +198,8 @@ func (dist *Distributor) findHolders(ctx context.Context, id template.ArtifactID
 	if err != nil {
 		return err
 	}
-	dist.spread.mu.Lock()
-	defer dist.spread.mu.Unlock()
+	dist.peers.mu.Lock()
+	defer dist.peers.mu.Unlock()
 	if r.holders == nil {
 		r.holders = found
 	}

@@ -27,15 +27,13 @@ import (
 )
 
 const (
-	maxScope = 10_000 // hosts that a request may name
-	// redoTries bounds how often a redo decides again because the artifact that
-	// it asked the store about was changed meanwhile.
-	redoTries = 5
+	maxScope = 10_000 // hosts per request
+	// maxRedoAttempts limits the retries after errStaleRead.
+	maxRedoAttempts = 5
 )
 
-// errLookAgain says that what was asked outside of the transaction is of rows
-// that have changed.
-var errLookAgain = errors.New("the rows changed meanwhile")
+// errStaleRead means that rows changed while the store was queried outside the transaction.
+var errStaleRead = errors.New("the template changed concurrently")
 
 func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.RedoRequest
@@ -52,7 +50,7 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 	default:
 		var j template.Job
 		if j, err = svc.Redo(r.Context(), req); err == nil {
-			answer.Job = showJob(j)
+			answer.Job = jobView(j)
 		}
 	}
 	if err != nil {
@@ -68,11 +66,11 @@ func checkRedo(r *cubeapi.RedoRequest) error {
 	}
 	switch {
 	case r.TemplateID == "":
-		return fault.New(fault.InvalidInput, "template_id is missing")
+		return fault.New(fault.InvalidInput, "template_id is required")
 	case len(r.DistributionScope) > maxScope:
-		return fault.New(fault.InvalidInput, "distribution_scope has %d hosts, at most %d", len(r.DistributionScope), maxScope)
+		return fault.New(fault.InvalidInput, "distribution_scope has %d hosts; the limit is %d", len(r.DistributionScope), maxScope)
 	case r.RegistryPassword != "" && r.RegistryUsername == "":
-		return fault.New(fault.InvalidInput, "registry_password without registry_username")
+		return fault.New(fault.InvalidInput, "registry_password requires registry_username")
 	}
 	slices.Sort(r.DistributionScope)
 	r.DistributionScope = slices.Compact(r.DistributionScope)
@@ -91,35 +89,35 @@ func redoMode(r cubeapi.RedoRequest) template.RedoMode {
 	return template.RedoAll
 }
 
-// redoing is what the rows say of a redo before anything is touched.
-type redoing struct {
-	definition template.Definition
-	defined    bool         // else only jobs tell of the template: it never came to be
-	latest     template.Job // whatever it was for
-	request    spec.StoredTemplate
-	alias      string    // that a template which never came to be asked for
-	asked      time.Time // for the alias
-	ref        string    // of the image, for people
-	digest     string
-	artifact   template.Artifact
-	found      bool // there is a row of the artifact
-	replicas   map[host.ID]template.Replica
-	targets    []host.Facts
-	rebuild    string // why the bytes must be built again; empty: they are reused
-	lost       bool   // the row says ready, and the bytes are gone
+// redoState is what a redo reads before it changes anything.
+type redoState struct {
+	definition       template.Definition
+	published        bool         // false if the template was never published
+	latest           template.Job // of any operation
+	request          spec.StoredTemplate
+	alias            string    // requested for an unpublished template
+	aliasRequestedAt time.Time // when the alias was requested
+	ref              string    // image reference, for display
+	digest           string
+	artifact         template.Artifact
+	hasArtifact      bool // the artifact has a row
+	replicas         map[host.ID]template.Replica
+	targets          []host.Facts
+	rebuildReason    string // why the artifact must be rebuilt; empty if it is reused
+	lost             bool   // the artifact is marked as ready, but its data is gone
 }
 
-func (r *redoing) id() template.ID { return r.latest.TemplateID }
+func (r *redoState) id() template.ID { return r.latest.TemplateID }
 
-// look reads what a redo is about and refuses what the rows rule out.
-func (svc *Service) look(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (r redoing, err error) {
+// loadRedo loads a redo's state and validates it against the database.
+func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (r redoState, err error) {
 	r.definition, err = templatedb.Resolve(ctx, tx, req.TemplateID)
-	r.defined = err == nil
+	r.published = err == nil
 	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
 		return r, err
 	}
 	name := template.ID(req.TemplateID)
-	if r.defined {
+	if r.published {
 		name = r.definition.ID
 	}
 	var any bool
@@ -127,12 +125,12 @@ func (svc *Service) look(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequ
 		return r, err
 	}
 	switch {
-	case !any || r.latest.TemplateID != name: // MySQL takes "x " for "x"
+	case !any || r.latest.TemplateID != name: // MySQL treats "x " and "x" as equal
 		return r, fault.New(fault.TemplateNotFound, "template %.128q", req.TemplateID)
-	case r.defined && r.definition.State == template.Deleting:
+	case r.published && r.definition.State == template.Deleting:
 		return r, fault.New(fault.StateConflict, "template %s is being deleted", name)
 	case r.latest.State.Active() && r.latest.Operation == template.OpRedo && r.latest.RequestID == req.RequestID:
-		return r, errLookAgain // the twin of this request was committed meanwhile
+		return r, errStaleRead // a duplicate request committed first
 	case r.latest.State.Active():
 		return r, fault.New(fault.BuildInProgress, "template %s: job %s is %s", name, r.latest.ID, cubeapi.JobStatus[r.latest.State])
 	}
@@ -145,45 +143,43 @@ func (svc *Service) look(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequ
 	return r, svc.readTargets(ctx, tx, req, &r)
 }
 
-// readSource finds the request that the template is made of.
-func (r *redoing) readSource(ctx context.Context, tx *store.Tx) (err error) {
+// readSource loads the request that the template was created from.
+func (r *redoState) readSource(ctx context.Context, tx *store.Tx) (err error) {
 	stored := r.definition.Request
 	r.ref, r.digest = r.definition.ImageRef, r.definition.Digest
-	if !r.defined {
+	if !r.published {
 		j, found, err := templatedb.LatestRequest(ctx, tx, r.latest.TemplateID)
 		if err != nil {
 			return err
 		}
 		if !found {
-			return fault.New(fault.TemplateNotFound, "template %s: no job says how it is made", r.latest.TemplateID)
+			return fault.New(fault.TemplateNotFound, "template %s: no job has its build request", r.latest.TemplateID)
 		}
 		stored, r.alias, r.ref, r.digest = j.Request, j.Alias, j.ImageRef, j.Digest
-		r.definition.ArtifactID, r.asked = j.ArtifactID, j.AliasAsked()
+		r.definition.ArtifactID, r.aliasRequestedAt = j.ArtifactID, j.AliasAsked()
 	}
 	r.request, err = spec.DecodeTemplate(stored)
 	return err
 }
 
-func (r *redoing) readArtifact(ctx context.Context, tx *store.Tx) (err error) {
+func (r *redoState) readArtifact(ctx context.Context, tx *store.Tx) (err error) {
 	r.artifact, err = templatedb.GetArtifact(ctx, tx, r.definition.ArtifactID)
 	if errors.Is(err, fault.ArtifactNotFound) {
-		r.rebuild = "nothing is left of the artifact"
+		r.rebuildReason = "the artifact no longer exists"
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	r.found = true
-	// Only a ready one may be reused: what is being built is half written, and
-	// what is being removed will be gone.
-	if err := servable(r.artifact); err != nil {
-		r.rebuild = err.Error()
+	r.hasArtifact = true
+	// Only a ready artifact can be reused; any other is incomplete or about to be removed.
+	if err := checkServable(r.artifact); err != nil {
+		r.rebuildReason = err.Error()
 	}
 	return nil
 }
 
-// readTargets chooses the hosts.
-func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest, r *redoing) error {
+func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest, r *redoState) error {
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return err
@@ -198,16 +194,16 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.R
 	}
 	failed := func(f host.Facts) bool {
 		p, there := r.replicas[f.ID]
-		return !r.defined || there && p.State != template.ReplicaReady
+		return !r.published || there && p.State != template.ReplicaReady
 	}
 	if len(req.DistributionScope) > 0 {
 		scoped := r.request.FromImageRequest
 		scoped.DistributionScope = req.DistributionScope
-		if r.targets, err = svc.Distributor.inScope(all, scoped, tx.Now); err != nil {
+		if r.targets, err = svc.Distributor.targetHosts(all, scoped, tx.Now); err != nil {
 			return err
 		}
 	} else {
-		r.targets = svc.Distributor.fit(all, r.request.FromImageRequest, tx.Now, func(id host.ID) bool { _, there := r.replicas[id]; return there })
+		r.targets = svc.Distributor.eligibleHosts(all, r.request.FromImageRequest, tx.Now, func(id host.ID) bool { _, there := r.replicas[id]; return there })
 	}
 	if req.FailedOnly {
 		if !slices.ContainsFunc(all, failed) {
@@ -220,47 +216,46 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.R
 		}
 	}
 	if len(r.targets) == 0 {
-		return fault.New(fault.NoTemplateHosts, "template %s: of %d hosts none that is meant is healthy", r.id(), len(all))
+		return fault.New(fault.NoTemplateHosts, "template %s: none of the %d hosts is both eligible and healthy", r.id(), len(all))
 	}
 	return nil
 }
 
-// decide asks the store for the bytes and says whether they are built again. It
-// refuses when they must be and cannot. A store that cannot tell is an error,
-// and nothing was touched.
-func (svc *Service) decide(ctx context.Context, req cubeapi.RedoRequest, r *redoing) error {
-	if r.rebuild == "" {
-		state, why, err := svc.Verifier.askBytes(ctx, r.artifact, false)
+// decideRebuild checks the store to decide whether the artifact must be rebuilt. It fails, having
+// changed nothing, if a required rebuild is impossible or the store cannot be checked.
+func (svc *Service) decideRebuild(ctx context.Context, req cubeapi.RedoRequest, r *redoState) error {
+	if r.rebuildReason == "" {
+		state, why, err := svc.Verifier.locate(ctx, r.artifact, false)
 		switch {
 		case err != nil:
 			return err
-		case state == bytesHere:
-			return fault.New(fault.StateConflict, "template %s: its bytes are on this master's own disk, where no host can fetch them; run `paddock tpl merge %s` first", r.id(), r.id())
-		case state == bytesGone:
-			r.rebuild, r.lost = why, true
+		case state == dataLocalOnly:
+			return fault.New(fault.StateConflict, "template %s: its artifact is only on this master's disk, where hosts cannot fetch it; run `paddock tpl merge %s` first", r.id(), r.id())
+		case state == dataLost:
+			r.rebuildReason, r.lost = why, true
 		}
 	}
 	switch {
-	case r.rebuild == "":
+	case r.rebuildReason == "":
 	case r.request.SourceImageRef == "":
-		return fault.New(fault.BytesLost, "template %s was made of no image and cannot be built again (%s)", r.id(), r.rebuild)
+		return fault.New(fault.BytesLost, "template %s has no source image and cannot be rebuilt (%s)", r.id(), r.rebuildReason)
 	case r.request.EnvdSHA256 != "":
-		return fault.New(fault.EnvdNeeded, "template %s (%s)", r.id(), r.rebuild)
+		return fault.New(fault.EnvdNeeded, "template %s (%s)", r.id(), r.rebuildReason)
 	case r.request.Private && req.RegistryUsername == "":
-		return fault.New(fault.CredentialsNeeded, "template %s must be built again (%s)", r.id(), r.rebuild)
+		return fault.New(fault.CredentialsNeeded, "template %s must be rebuilt (%s)", r.id(), r.rebuildReason)
 	}
 	return nil
 }
 
-// Redo submits a redo. Everything that could refuse it is looked at before
-// anything is touched. The same request again returns the job of the first.
+// Redo submits a job that redistributes a template, and rebuilds it if necessary. It validates
+// everything before it changes anything. A repeated request returns the original job.
 func (svc *Service) Redo(ctx context.Context, req cubeapi.RedoRequest) (template.Job, error) {
 	for try := 1; ; try++ {
 		j, err := svc.tryRedo(ctx, req)
-		if !errors.Is(err, errLookAgain) {
+		if !errors.Is(err, errStaleRead) {
 			return j, err
 		}
-		if try == redoTries {
+		if try == maxRedoAttempts {
 			return j, fault.Wrap(fault.VersionConflict, err, "template %.128q", req.TemplateID)
 		}
 	}
@@ -269,94 +264,93 @@ func (svc *Service) Redo(ctx context.Context, req cubeapi.RedoRequest) (template
 func (svc *Service) tryRedo(ctx context.Context, req cubeapi.RedoRequest) (template.Job, error) {
 	var old template.Job
 	var again bool
-	var r redoing
+	var r redoState
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if old, again, err = sameRedo(ctx, tx, req); err != nil || again {
+		if old, again, err = findRedoJob(ctx, tx, req); err != nil || again {
 			return err
 		}
-		r, err = svc.look(ctx, tx, req)
+		r, err = svc.loadRedo(ctx, tx, req)
 		return err
 	})
 	if err != nil || again {
 		return old, err
 	}
-	if err := svc.decide(ctx, req, &r); err != nil {
+	if err := svc.decideRebuild(ctx, req, &r); err != nil {
 		return template.Job{}, err
 	}
 	return svc.storeRedo(ctx, req, r)
 }
 
-// sameRedo returns the job that the same request asked for before.
-func sameRedo(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (template.Job, bool, error) {
+// findRedoJob returns the job of an earlier submission of the same request.
+func findRedoJob(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (template.Job, bool, error) {
 	j, found, err := templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpRedo)
 	if err != nil || !found {
 		return j, false, err
 	}
 	if p := j.Plan; p.Asked != req.TemplateID || p.RedoMode != redoMode(req) || !slices.Equal(p.Scope, req.DistributionScope) {
-		return j, true, fault.New(fault.SubmissionReused, "request %s, which asked for job %s", j.RequestID, j.ID)
+		return j, true, fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", j.RequestID, j.ID)
 	}
 	return j, true, nil
 }
 
-// storeRedo stores the job of a redo and what hands it on, in one transaction
-// that looks at everything again.
-func (svc *Service) storeRedo(ctx context.Context, req cubeapi.RedoRequest, seen redoing) (template.Job, error) {
+// storeRedo stores a redo job and its dispatch message in one transaction, which validates
+// everything again.
+func (svc *Service) storeRedo(ctx context.Context, req cubeapi.RedoRequest, seen redoState) (template.Job, error) {
 	creds := credentials{username: req.RegistryUsername, password: req.RegistryPassword}
-	private := seen.rebuild != "" && creds != credentials{}
+	private := seen.rebuildReason != "" && creds != credentials{}
 	fresh := template.JobID(id.New(template.JobPrefix))
 	if private {
-		// Before the commit, so that whoever hands it over finds them.
-		if err := svc.lend(fresh, creds); err != nil {
+		// Before the commit, so that the dispatcher finds them.
+		if err := svc.holdCredentials(fresh, creds); err != nil {
 			return template.Job{}, err
 		}
 	}
 	var j template.Job
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		var again bool
-		if j, again, err = sameRedo(ctx, tx, req); err != nil || again {
+		if j, again, err = findRedoJob(ctx, tx, req); err != nil || again {
 			return err
 		}
-		r, err := svc.look(ctx, tx, req)
+		r, err := svc.loadRedo(ctx, tx, req)
 		if err != nil {
 			return err
 		}
-		if r.found != seen.found || r.artifact.Version != seen.artifact.Version {
-			return errLookAgain
+		if r.hasArtifact != seen.hasArtifact || r.artifact.Version != seen.artifact.Version {
+			return errStaleRead
 		}
-		r.rebuild, r.lost = seen.rebuild, seen.lost
-		if j, err = r.job(req, fresh, private); err != nil {
+		r.rebuildReason, r.lost = seen.rebuildReason, seen.lost
+		if j, err = r.newJob(req, fresh, private); err != nil {
 			return err
 		}
 		if err := beginRedo(ctx, tx, r, &j, private); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionTemplateRedo, string(r.id()), "job", string(j.ID), "mode", string(redoMode(req)), "scope", strings.Join(req.DistributionScope, " "), "rebuild", r.rebuild)
+		return audit.Record(ctx, tx, audit.ActionTemplateRedo, string(r.id()), "job", string(j.ID), "mode", string(redoMode(req)), "scope", strings.Join(req.DistributionScope, " "), "rebuild", r.rebuildReason)
 	})
 	if err != nil || j.ID != fresh {
-		svc.forget(fresh)
+		svc.dropCredentials(fresh)
 		return j, err
 	}
 	if err := svc.Failpoint("master.redo.after_commit"); err != nil {
 		return j, err
 	}
 	switch {
-	case seen.rebuild == "":
-		svc.resumeSoon(ctx, j.ID)
+	case seen.rebuildReason == "":
+		svc.startDistribution(ctx, j.ID)
 	case private:
-		svc.Tasks.Go(ctx, func(ctx context.Context) { svc.handPrivate(ctx, fresh) })
+		svc.Tasks.Go(ctx, func(ctx context.Context) { svc.dispatchPrivate(ctx, fresh) })
 	}
 	svc.Outbox.Notify(outbox.TopicBuild)
 	return j, nil
 }
 
-// job is the row of a redo.
-func (r *redoing) job(req cubeapi.RedoRequest, fresh template.JobID, private bool) (template.Job, error) {
+func (r *redoState) newJob(req cubeapi.RedoRequest, fresh template.JobID, private bool) (template.Job, error) {
 	source := r.request
 	source.RequestID, source.Private = req.RequestID, private || source.Private
 	resume := template.PhaseDistributing
-	if r.rebuild != "" {
+	if r.rebuildReason != "" {
 		resume = template.PhasePulling
-		source.SourceImageRef = pinned(source.SourceImageRef, r.digest)
+		source.SourceImageRef = pinDigest(source.SourceImageRef, r.digest)
 	}
 	if r.onlyTrial() {
 		resume = template.PhaseSnapshotting
@@ -364,22 +358,21 @@ func (r *redoing) job(req cubeapi.RedoRequest, fresh template.JobID, private boo
 	stored, err := json.Marshal(source)
 	j := template.Job{
 		ID: fresh, TemplateID: r.id(), RequestID: req.RequestID, Operation: template.OpRedo, AttemptNo: r.latest.AttemptNo + 1, RetryOf: r.latest.ID, Alias: r.alias,
-		Plan:  template.Plan{RedoMode: redoMode(req), Asked: req.TemplateID, Scope: req.DistributionScope, ResumePhase: resume, AliasAsked: r.asked},
+		Plan:  template.Plan{RedoMode: redoMode(req), Asked: req.TemplateID, Scope: req.DistributionScope, ResumePhase: resume, AliasAsked: r.aliasRequestedAt},
 		Phase: resume, Request: stored, ImageRef: r.ref, Digest: r.digest, PhaseTimes: template.PhaseTimes{},
 	}
 	for _, f := range r.targets {
 		j.Plan.Targets = append(j.Plan.Targets, f.ID)
 	}
-	if r.rebuild == "" {
+	if r.rebuildReason == "" {
 		j.ArtifactID, j.Spec = r.artifact.ID, r.latest.Spec
 	}
 	return j, err
 }
 
-// beginRedo writes a redo's job, and what makes a delete that decided before
-// decide again.
-func beginRedo(ctx context.Context, tx *store.Tx, r redoing, j *template.Job, private bool) (err error) {
-	if r.defined {
+// beginRedo inserts a redo job and bumps the versions that make a concurrent delete conflict.
+func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, private bool) (err error) {
+	if r.published {
 		_, err = templatedb.TouchDefinition(ctx, tx, r.definition)
 	} else {
 		_, err = templatedb.TouchJob(ctx, tx, r.latest)
@@ -388,54 +381,54 @@ func beginRedo(ctx context.Context, tx *store.Tx, r redoing, j *template.Job, pr
 	case err != nil:
 		return err
 	case r.lost:
-		err = loseBytes(ctx, tx, r.artifact, r.rebuild)
-	case r.rebuild == "":
+		err = markLost(ctx, tx, r.artifact, r.rebuildReason)
+	case r.rebuildReason == "":
 		_, err = templatedb.MoveArtifact(ctx, tx, r.artifact, template.OnArtifactStored)
 	}
 	if err != nil {
 		return err
 	}
 	if *j, err = templatedb.AddJob(ctx, tx, *j); errors.Is(err, fault.Exists) {
-		return fault.VersionConflict // another request was faster: look again
+		return fault.VersionConflict // a concurrent request committed first: retry
 	}
 	switch {
 	case err != nil || private:
 		return err
-	case r.rebuild != "":
+	case r.rebuildReason != "":
 		return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicBuild, Key: string(j.ID), Trace: outbox.TraceParent(ctx)}, 0)
 	}
-	enter(j, j.Plan.ResumePhase, progressDistributing, tx)
+	enterPhase(j, j.Plan.ResumePhase, progressDistributing, tx)
 	j.Expected = len(r.targets)
 	*j, err = templatedb.MoveJob(ctx, tx, *j, template.OnJobResumed)
 	return err
 }
 
-// loseBytes notes that the bytes of a ready artifact are gone.
-func loseBytes(ctx context.Context, tx *store.Tx, a template.Artifact, why string) error {
+// markLost records that a ready artifact's data is gone.
+func markLost(ctx context.Context, tx *store.Tx, a template.Artifact, why string) error {
 	a.Error = httpapi.Clip(why)
 	_, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactLost)
 	return err
 }
 
-// pinned names the very image that a template was made of: a tag may have moved,
-// and a redo must not change what the template is.
-func pinned(ref, digest string) string {
+// pinDigest pins an image reference, because its tag may have moved and a redo must not change the
+// template's content.
+func pinDigest(ref, digest string) string {
 	if digest == "" || strings.Contains(ref, "@") {
 		return ref
 	}
 	return ref + "@" + digest
 }
 
-// planRedo says what a redo would do.
+// planRedo is the dry run of a redo.
 func (svc *Service) planRedo(ctx context.Context, req cubeapi.RedoRequest) (*cubeapi.RedoPlan, error) {
-	var r redoing
+	var r redoState
 	var shared []string
 	var sandboxes int
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if r, err = svc.look(ctx, tx, req); err != nil {
+		if r, err = svc.loadRedo(ctx, tx, req); err != nil {
 			return err
 		}
-		if shared, err = sharers(ctx, tx, r.definition); err != nil {
+		if shared, err = templatesSharing(ctx, tx, r.definition); err != nil {
 			return err
 		}
 		users, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{TemplateID: r.id(), States: masterdb.LiveStates, Limit: masterdb.ListLimit})
@@ -443,23 +436,23 @@ func (svc *Service) planRedo(ctx context.Context, req cubeapi.RedoRequest) (*cub
 		return err
 	})
 	if err == nil {
-		err = svc.decide(ctx, req, &r)
+		err = svc.decideRebuild(ctx, req, &r)
 	}
 	if err != nil {
 		return nil, err
 	}
 	p := &cubeapi.RedoPlan{
-		TemplateID: string(r.id()), RedoMode: cubeapi.RedoModes.Word(redoMode(req)), Rebuild: r.rebuild != "", Why: r.rebuild, ArtifactID: string(r.artifact.ID), ArtifactBytes: r.artifact.SizeBytes,
+		TemplateID: string(r.id()), RedoMode: cubeapi.RedoModes.Word(redoMode(req)), Rebuild: r.rebuildReason != "", Why: r.rebuildReason, ArtifactID: string(r.artifact.ID), ArtifactBytes: r.artifact.SizeBytes,
 		Sandboxes: sandboxes, Templates: shared,
 	}
-	if r.defined {
+	if r.published {
 		p.TemplateState = cubeapi.TemplateStatus.Word(r.definition.State)
 	}
 	if !p.Rebuild {
 		p.Why = fmt.Sprintf("the store has all %d bytes", r.artifact.SizeBytes)
 	}
 	for _, f := range r.targets {
-		t := cubeapi.RedoTarget{NodeID: string(f.ID), NodeIP: f.IP, Replica: cubeapi.ReplicaPhase.Word(r.replicas[f.ID].State), Holds: r.found && slices.Contains(f.Artifacts, string(r.artifact.ID))}
+		t := cubeapi.RedoTarget{NodeID: string(f.ID), NodeIP: f.IP, Replica: cubeapi.ReplicaPhase.Word(r.replicas[f.ID].State), Holds: r.hasArtifact && slices.Contains(f.Artifacts, string(r.artifact.ID))}
 		if !t.Holds {
 			p.BytesToMove += r.artifact.SizeBytes
 		}
@@ -468,15 +461,14 @@ func (svc *Service) planRedo(ctx context.Context, req cubeapi.RedoRequest) (*cub
 	return p, nil
 }
 
-// maxSharers is how many templates of the same bytes a plan names.
-const maxSharers = 1000
+const maxSharingTemplates = 1000
 
-// sharers returns the other templates of the same bytes.
-func sharers(ctx context.Context, tx *store.Tx, d template.Definition) (names []string, err error) {
+// templatesSharing returns up to maxSharingTemplates other templates with the same artifact.
+func templatesSharing(ctx context.Context, tx *store.Tx, d template.Definition) (names []string, err error) {
 	if d.ArtifactID == "" {
 		return nil, nil
 	}
-	list, err := templatedb.DefinitionsOf(ctx, tx, d.ArtifactID, maxSharers)
+	list, err := templatedb.DefinitionsOf(ctx, tx, d.ArtifactID, maxSharingTemplates)
 	for _, other := range list {
 		if other.ID != d.ID {
 			names = append(names, string(other.ID))

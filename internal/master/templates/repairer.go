@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	repairLock  = "paddock_master_repair"
-	repairLook  = 200 // templates, and artifacts, that one round looks at
-	repairTries = 64  // hosts that one round serves
+	repairLock         = "paddock_master_repair"
+	repairBatchSize    = 200 // templates or artifacts examined per round
+	maxRepairsPerRound = 64  // hosts repaired per round
 )
 
 // RepairerConfig holds the dependencies and settings of a Repairer.
@@ -76,42 +76,40 @@ func NewRepairer(c RepairerConfig) *Repairer {
 	}
 }
 
-// repairState is what the rounds of repair remember between each other. It may be
-// lost at any time: the rows have what matters.
+// repairState holds the cursors and backoff between repair rounds. Losing it is harmless.
 type repairState struct {
-	template template.ID         // the last that was looked at
-	artifact template.ArtifactID // the last whose bytes were asked for
-	scan     time.Time           // when they are asked for again from the first
-	lost     template.ArtifactID // the last of those that are lost
-	failed   map[lack]*pause
+	lastTemplate template.ID         // last template examined
+	lastArtifact template.ArtifactID // last artifact checked in the store
+	nextScan     time.Time           // start of the next full scan of the store
+	lastLost     template.ArtifactID // last lost artifact examined
+	retries      map[repairKey]*retryState
 }
 
-// lack is a template that a host should have; without a template it is a host
-// that does not answer.
-type lack struct {
+// repairKey identifies a missing replica or, without a template, an unresponsive host.
+type repairKey struct {
 	template template.ID
 	host     host.ID
 }
 
-// pause is how long a host that failed is left alone: ever longer.
-type pause struct {
-	until time.Time // by this process's clock
+// retryState is the exponential backoff of a failed repair.
+type retryState struct {
+	until time.Time // local clock
 	last  time.Duration
 }
 
-// Run finishes what jobs left open: hosts that failed or came later get
-// their templates, and bytes that the store has lost are built again.
+// Run repairs templates until ctx ends: it replicates them to hosts that failed or joined later,
+// and rebuilds artifacts that the store has lost.
 func (rp *Repairer) Run(ctx context.Context) {
-	r := &repairState{failed: map[lack]*pause{}}
+	r := &repairState{retries: map[repairKey]*retryState{}}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(rp.Timings.Interval):
 		}
-		// One master at a time: the rest have nothing to add.
+		// One master at a time is enough.
 		_, err := rp.DB.WithLock(ctx, repairLock, 0, func(ctx context.Context) error {
-			return errors.Join(rp.repairHosts(ctx, r), rp.repairBytes(ctx, r))
+			return errors.Join(rp.repairReplicas(ctx, r), rp.repairArtifacts(ctx, r))
 		})
 		if err != nil && ctx.Err() == nil {
 			rp.Log.WarnContext(ctx, "repair", slog.String("error", err.Error()))
@@ -119,12 +117,12 @@ func (rp *Repairer) Run(ctx context.Context) {
 	}
 }
 
-// repairable are the states of templates that can be better than they are.
+// repairable lists the template states that repair applies to.
 var repairable = []template.State{template.Ready, template.PartiallyReady, template.Failed}
 
-// repairHosts looks at the next templates, by id, so that each has its turn,
-// and serves the hosts that lack one of them, as many as fit in a round.
-func (rp *Repairer) repairHosts(ctx context.Context, r *repairState) error {
+// repairReplicas examines the next batch of templates, in ID order so that none starves, and
+// restores up to maxRepairsPerRound missing replicas.
+func (rp *Repairer) repairReplicas(ctx context.Context, r *repairState) error {
 	var list []template.Definition
 	var all []host.Facts
 	var now time.Time
@@ -133,43 +131,42 @@ func (rp *Repairer) repairHosts(ctx context.Context, r *repairState) error {
 		if all, err = sandboxdb.ListHosts(ctx, tx); err != nil {
 			return err
 		}
-		list, err = templatedb.DefinitionsAfter(ctx, tx, r.template, repairLook, repairable...)
+		list, err = templatedb.DefinitionsAfter(ctx, tx, r.lastTemplate, repairBatchSize, repairable...)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if len(list) < repairLook {
-		r.template = "" // the next round begins anew
+	if len(list) < repairBatchSize {
+		r.lastTemplate = "" // the next round starts over
 	} else {
-		r.template = list[len(list)-1].ID
+		r.lastTemplate = list[len(list)-1].ID
 	}
-	left, errs := repairTries, []error{}
+	left, errs := maxRepairsPerRound, []error{}
 	for _, d := range list {
 		if ctx.Err() != nil || left <= 0 {
 			break
 		}
-		lacking, stale, err := rp.lacking(ctx, r, d, all, now)
+		lacking, stale, err := rp.missingReplicas(ctx, r, d, all, now)
 		errs = append(errs, err)
 		switch lacking = lacking[:min(len(lacking), left)]; {
 		case len(lacking) > 0:
 			left -= len(lacking)
 			errs = append(errs, rp.repairTemplate(ctx, r, d.ID, lacking))
-		case stale: // a host was removed, or whoever changed a replica ended then
-			errs = append(errs, rp.judgeRepaired(ctx, d.ID, d.ArtifactID, &round{}))
+		case stale: // a host was removed, or a master stopped after updating a replica
+			errs = append(errs, rp.finishRepair(ctx, d.ID, d.ArtifactID, &distribution{}))
 		}
 		if left <= 0 {
-			r.template = d.ID // whoever comes after it is next
+			r.lastTemplate = d.ID // the next round continues after it
 		}
 	}
-	r.forget(time.Now())
+	r.prune(time.Now())
 	return errors.Join(errs...)
 }
 
-// lacking returns the healthy hosts that a template is meant for and that do
-// not have it, without those that failed a short while ago; and whether the
-// template's state is not what its replicas make of it.
-func (rp *Repairer) lacking(ctx context.Context, r *repairState, d template.Definition, all []host.Facts, now time.Time) (list []host.Facts, stale bool, err error) {
+// missingReplicas returns the eligible hosts that lack a template and are not in backoff. stale
+// reports whether the template's state disagrees with its replicas.
+func (rp *Repairer) missingReplicas(ctx context.Context, r *repairState, d template.Definition, all []host.Facts, now time.Time) (list []host.Facts, stale bool, err error) {
 	req, err := spec.DecodeTemplate(d.Request)
 	if err != nil {
 		return nil, false, err
@@ -182,122 +179,118 @@ func (rp *Repairer) lacking(ctx context.Context, r *repairState, d template.Defi
 		}
 		return err
 	})
-	for _, f := range rp.Distributor.fit(all, req.FromImageRequest, now, func(id host.ID) bool { _, there := replicas[id]; return there }) {
+	for _, f := range rp.Distributor.eligibleHosts(all, req.FromImageRequest, now, func(id host.ID) bool { _, there := replicas[id]; return there }) {
 		p, there := replicas[f.ID]
 		switch {
-		case r.waits(lack{d.ID, f.ID}) || r.waits(lack{"", f.ID}):
+		case r.inBackoff(repairKey{d.ID, f.ID}) || r.inBackoff(repairKey{"", f.ID}):
 		case !there, p.State == template.ReplicaReady && p.ArtifactID != d.ArtifactID:
 			list = append(list, f)
 		case p.State == template.ReplicaReady:
-			// What it was given long ago and does not report is not there any more.
+			// The host has lost an artifact that it still does not report after the grace period.
 			if !slices.Contains(f.Artifacts, string(d.ArtifactID)) && now.Sub(p.ChangedAt) > rp.Timings.OrphanGrace {
 				list = append(list, f)
 			}
-		case now.Sub(p.ChangedAt) >= rp.Timings.MinBackoff: // another master may just have tried
+		case now.Sub(p.ChangedAt) >= rp.Timings.MinBackoff: // another master may have just tried
 			list = append(list, f)
 		}
 	}
 	rows := slices.Collect(maps.Values(replicas))
-	on, _ := verdict(rows)
+	on, _ := readiness(rows)
 	to, stepErr := template.Definitions.Step(d.State, on, fsm.None{})
 	return list, len(rows) > 0 && stepErr == nil && to != d.State, err
 }
 
-func (r *repairState) waits(k lack) bool {
-	p := r.failed[k]
+func (r *repairState) inBackoff(k repairKey) bool {
+	p := r.retries[k]
 	return p != nil && time.Now().Before(p.until)
 }
 
-// heard remembers how a host did with a template. One that did not answer is
-// not asked for its other templates either: each would take the time of all.
-func (rp *Repairer) heard(r *repairState, name template.ID, h host.ID, err error) {
+// recordAttempt updates the backoff after a repair. An unresponsive host backs off for all
+// templates, because each attempt would last until its timeout.
+func (rp *Repairer) recordAttempt(r *repairState, name template.ID, h host.ID, err error) {
 	first, last := rp.Timings.MinBackoff, rp.Timings.MaxBackoff
-	r.note(lack{name, h}, err, first, last)
+	r.updateBackoff(repairKey{name, h}, err, first, last)
 	if err == nil || errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.Deadline) {
-		r.note(lack{"", h}, err, first, last)
+		r.updateBackoff(repairKey{"", h}, err, first, last)
 	}
 }
 
-// note remembers how one thing went.
-func (r *repairState) note(k lack, err error, first, last time.Duration) {
+func (r *repairState) updateBackoff(k repairKey, err error, first, last time.Duration) {
 	if err == nil {
-		delete(r.failed, k)
+		delete(r.retries, k)
 		return
 	}
-	p := r.failed[k]
+	p := r.retries[k]
 	if p == nil {
-		p = &pause{}
-		r.failed[k] = p
+		p = &retryState{}
+		r.retries[k] = p
 	}
 	p.last = min(max(2*p.last, first), last)
 	p.until = time.Now().Add(p.last)
 }
 
-// forget drops the pauses that ended so long ago that their template or host
-// must have gone.
-func (r *repairState) forget(now time.Time) {
-	for k, p := range r.failed {
+// prune drops backoff entries that expired so long ago that their template or host must be gone.
+func (r *repairState) prune(now time.Time) {
+	for k, p := range r.retries {
 		if now.Sub(p.until) > 2*p.last+time.Hour {
-			delete(r.failed, k)
+			delete(r.retries, k)
 		}
 	}
 }
 
-// repairTemplate brings a template to hosts that lack it, and writes what it
-// is then. Whoever has the artifact in hand is let go first; a template with a
-// job is the job's.
+// repairTemplate replicates a template to hosts and updates its state. It skips a template that has
+// an active job or whose artifact is locked.
 func (rp *Repairer) repairTemplate(ctx context.Context, r *repairState, name template.ID, hosts []host.Facts) error {
 	d, a, ok, err := rp.mayRepair(ctx, name)
 	if err != nil || !ok {
 		return err
 	}
 	_, err = rp.DB.WithLock(ctx, artifactLock(d.ArtifactID), 0, func(ctx context.Context) error {
-		// Once more: what was read before the lock may be over.
+		// Check again under the lock.
 		now, a2, ok, err := rp.mayRepair(ctx, name)
 		if err != nil || !ok || now.ArtifactID != d.ArtifactID {
 			return err
 		}
 		a = a2
-		w := &round{job: template.Job{ID: now.JobID, TemplateID: now.ID, ArtifactID: a.ID, Request: now.Request}, artifact: a, hosts: hosts, expected: len(hosts), failed: map[host.ID]error{}}
-		rp.repairRound(ctx, w)
+		w := &distribution{job: template.Job{ID: now.JobID, TemplateID: now.ID, ArtifactID: a.ID, Request: now.Request}, artifact: a, hosts: hosts, expected: len(hosts), failed: map[host.ID]error{}}
+		rp.replicateAll(ctx, w)
 		for _, f := range hosts {
-			rp.heard(r, name, f.ID, w.failed[f.ID])
+			rp.recordAttempt(r, name, f.ID, w.failed[f.ID])
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		rp.Verifier.doubtBytes(ctx, w)
-		return rp.judgeRepaired(ctx, now.ID, a.ID, w)
+		rp.Verifier.recheck(ctx, w)
+		return rp.finishRepair(ctx, now.ID, a.ID, w)
 	})
 	return err
 }
 
-// repairRound serves the hosts of a round. A ready replica whose host has lost
-// the bytes is not counted as ready meanwhile.
-func (rp *Repairer) repairRound(ctx context.Context, w *round) {
-	ctx, cancel := context.WithTimeout(ctx, resumeTime)
+// replicateAll makes one replication attempt per host. A ready replica whose host has lost the
+// artifact does not count as ready in the meantime.
+func (rp *Repairer) replicateAll(ctx context.Context, w *distribution) {
+	ctx, cancel := context.WithTimeout(ctx, maxDistributionTime)
 	defer cancel()
 	var group errgroup.Group
 	group.SetLimit(rp.DistributeWorkers)
 	for _, f := range w.hosts {
 		group.Go(func() error {
-			over, err := rp.Distributor.bring(ctx, w.job, w.artifact, f)
-			if !over { // it is tried again later, too
-				err = rp.Distributor.endBring(ctx, w.job, w.artifact, f, true, err)
+			over, err := rp.Distributor.replicate(ctx, w.job, w.artifact, f)
+			if !over { // no capacity for the trial; a later round retries
+				err = rp.Distributor.recordResult(ctx, w.job, w.artifact, f, true, err)
 			}
 			if err != nil {
 				w.fail(f.ID, err)
-				rp.Log.InfoContext(ctx, "host not repaired; it is tried again later", slog.String("template_id", string(w.job.TemplateID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
+				rp.Log.InfoContext(ctx, "failed to repair a replica; will retry", slog.String("template_id", string(w.job.TemplateID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
 			}
 			return nil
 		})
 	}
-	_ = group.Wait() // each failure is in the round
+	_ = group.Wait() // errors are collected in r
 	rp.Fleet.Invalidate()
 }
 
-// mayRepair reports whether nobody else is at work on a template, and its
-// artifact can be brought to hosts.
+// mayRepair reports whether a template has no active job and a servable artifact.
 func (rp *Repairer) mayRepair(ctx context.Context, name template.ID) (d template.Definition, a template.Artifact, ok bool, err error) {
 	err = rp.DB.View(ctx, func(tx *store.Tx) (err error) {
 		d, err = templatedb.GetDefinition(ctx, tx, name)
@@ -310,7 +303,7 @@ func (rp *Repairer) mayRepair(ctx context.Context, name template.ID) (d template
 		if a, err = templatedb.GetArtifact(ctx, tx, d.ArtifactID); err != nil {
 			return err
 		}
-		ok = servable(a) == nil
+		ok = checkServable(a) == nil
 		return nil
 	})
 	if errors.Is(err, fault.TemplateNotFound) || errors.Is(err, fault.ArtifactNotFound) {
@@ -319,9 +312,9 @@ func (rp *Repairer) mayRepair(ctx context.Context, name template.ID) (d template
 	return d, a, ok, err
 }
 
-// noRepair reports whether a repair, which names the template's last job, is of
-// no use any more: the template is deleted, or made of other bytes.
-func noRepair(ctx context.Context, tx *store.Tx, j template.Job) (bool, error) {
+// repairObsolete reports whether the template under repair was deleted or has a different artifact
+// now.
+func repairObsolete(ctx context.Context, tx *store.Tx, j template.Job) (bool, error) {
 	d, err := templatedb.GetDefinition(ctx, tx, j.TemplateID)
 	if errors.Is(err, fault.TemplateNotFound) {
 		return true, nil
@@ -329,9 +322,9 @@ func noRepair(ctx context.Context, tx *store.Tx, j template.Job) (bool, error) {
 	return err == nil && (!slices.Contains(repairable, d.State) || d.ArtifactID != j.ArtifactID), err
 }
 
-// judgeRepaired writes what a template is after a repair, unless a job has
-// begun meanwhile: then that is the job's to say.
-func (rp *Repairer) judgeRepaired(ctx context.Context, name template.ID, artifact template.ArtifactID, w *round) error {
+// finishRepair updates a template's state after a repair, unless a job has started, which then owns
+// the state.
+func (rp *Repairer) finishRepair(ctx context.Context, name template.ID, artifact template.ArtifactID, w *distribution) error {
 	return rp.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		d, err := templatedb.GetDefinition(ctx, tx, name)
 		if errors.Is(err, fault.TemplateNotFound) {
@@ -343,47 +336,46 @@ func (rp *Repairer) judgeRepaired(ctx context.Context, name template.ID, artifac
 		if _, active, err := templatedb.ActiveJob(ctx, tx, name); err != nil || active {
 			return err
 		}
-		if err := settleReplicas(ctx, tx, d, w.took); err != nil {
+		if err := finalizeReplicas(ctx, tx, d, w.succeeded); err != nil {
 			return err
 		}
-		_, err = judge(ctx, tx, d)
+		_, err = updateTemplateState(ctx, tx, d)
 		return err
 	})
 }
 
-// repairBytes has lost bytes built again, and looks for more that are lost.
-func (rp *Repairer) repairBytes(ctx context.Context, r *repairState) error {
+// repairArtifacts scans the store for lost artifacts and rebuilds them.
+func (rp *Repairer) repairArtifacts(ctx context.Context, r *repairState) error {
 	errs := []error{}
-	if !time.Now().Before(r.scan) {
-		errs = append(errs, rp.scanBytes(ctx, r))
+	if !time.Now().Before(r.nextScan) {
+		errs = append(errs, rp.scanStore(ctx, r))
 	}
 	var lost []template.Artifact
 	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		lost, err = templatedb.ArtifactsAfter(ctx, tx, r.lost, repairLook, template.ArtifactFailed)
+		lost, err = templatedb.ArtifactsAfter(ctx, tx, r.lastLost, repairBatchSize, template.ArtifactFailed)
 		return err
 	})
 	errs = append(errs, err)
 	for _, a := range lost {
-		errs = append(errs, rp.heal(ctx, a))
+		errs = append(errs, rp.rebuild(ctx, a))
 	}
-	r.lost = ""
-	if len(lost) == repairLook {
-		r.lost = lost[repairLook-1].ID
+	r.lastLost = ""
+	if len(lost) == repairBatchSize {
+		r.lastLost = lost[repairBatchSize-1].ID
 	}
 	return errors.Join(errs...)
 }
 
-// scanTries bounds the artifacts of which a round is told nothing: then it is the
-// template centre or its store that is away.
-const scanTries = 3
+// maxScanErrors ends a round's scan, on the assumption that the template center or its store is
+// unavailable.
+const maxScanErrors = 3
 
-// scanBytes asks for the bytes of the next artifacts, by id. Once all were asked
-// for it rests for a while. One of which nothing can be told hides none behind
-// it.
-func (rp *Repairer) scanBytes(ctx context.Context, r *repairState) error {
+// scanStore checks the next batch of artifacts in the store, in ID order, and waits for
+// ScanInterval after a full pass. It moves past an artifact that cannot be checked.
+func (rp *Repairer) scanStore(ctx context.Context, r *repairState) error {
 	var list []template.Artifact
 	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.ArtifactsAfter(ctx, tx, r.artifact, repairLook, template.ArtifactReady)
+		list, err = templatedb.ArtifactsAfter(ctx, tx, r.lastArtifact, repairBatchSize, template.ArtifactReady)
 		return err
 	})
 	if err != nil {
@@ -391,30 +383,30 @@ func (rp *Repairer) scanBytes(ctx context.Context, r *repairState) error {
 	}
 	var errs []error
 	for _, a := range list {
-		err := rp.Verifier.checkBytes(ctx, a, false)
+		err := rp.Verifier.check(ctx, a, false)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		r.artifact = a.ID
+		r.lastArtifact = a.ID
 		if err != nil {
-			if errs = append(errs, err); len(errs) == scanTries {
+			if errs = append(errs, err); len(errs) == maxScanErrors {
 				return errors.Join(errs...)
 			}
 		}
 	}
-	if len(list) < repairLook {
-		r.artifact, r.scan = "", time.Now().Add(rp.Timings.ScanInterval)
+	if len(list) < repairBatchSize {
+		r.lastArtifact, r.nextScan = "", time.Now().Add(rp.Timings.ScanInterval)
 	}
 	return errors.Join(errs...)
 }
 
-// heal has the templates of a lost artifact built again, or says on each why
-// that cannot be done.
-func (rp *Repairer) heal(ctx context.Context, a template.Artifact) error {
+// rebuild submits a redo for each template of a lost artifact, or records on the template why it
+// cannot.
+func (rp *Repairer) rebuild(ctx context.Context, a template.Artifact) error {
 	var list []template.Definition
 	due := map[template.ID]bool{}
 	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if list, err = templatedb.DefinitionsOf(ctx, tx, a.ID, repairLook); err != nil {
+		if list, err = templatedb.DefinitionsOf(ctx, tx, a.ID, repairBatchSize); err != nil {
 			return err
 		}
 		for _, d := range list {
@@ -436,23 +428,23 @@ func (rp *Repairer) heal(ctx context.Context, a template.Artifact) error {
 		if rp.HealRebuild {
 			var j template.Job
 			if j, why = rp.Redo(ctx, cubeapi.RedoRequest{RequestID: id.New("heal-"), TemplateID: string(d.ID)}); why == nil {
-				rp.Log.InfoContext(ctx, "lost bytes are built again", slog.String("template_id", string(d.ID)), slog.String("artifact_id", string(a.ID)), slog.String("job_id", string(j.ID)))
+				rp.Log.InfoContext(ctx, "rebuilding a lost artifact", slog.String("template_id", string(d.ID)), slog.String("artifact_id", string(a.ID)), slog.String("job_id", string(j.ID)))
 			}
 		}
 		if why != nil {
-			errs = append(errs, rp.mourn(ctx, d.ID, a, why))
+			errs = append(errs, rp.recordLoss(ctx, d.ID, a, why))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// mourn says on a template that its bytes are lost. Hosts that hold them still
-// serve it.
-func (rp *Repairer) mourn(ctx context.Context, name template.ID, a template.Artifact, why error) error {
+// recordLoss sets a template's error to say that its artifact is lost. Hosts that have the artifact
+// keep serving it.
+func (rp *Repairer) recordLoss(ctx context.Context, name template.ID, a template.Artifact, why error) error {
 	if fault.Of(why).Class.Retry || errors.Is(why, fault.BuildInProgress) || errors.Is(why, fault.NoTemplateHosts) {
-		return nil // it is tried again
+		return nil // a later round retries
 	}
-	words := httpapi.Clip(fmt.Sprintf("%s; hosts that hold them go on serving the template: %v", a.Error, why))
+	words := httpapi.Clip(fmt.Sprintf("%s; hosts that have the artifact keep serving the template: %v", a.Error, why))
 	return rp.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		d, err := templatedb.GetDefinition(ctx, tx, name)
 		if errors.Is(err, fault.TemplateNotFound) {

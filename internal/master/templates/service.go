@@ -32,7 +32,7 @@ type Config struct {
 	Outbox      *outbox.Dispatcher
 	Hosts       *hostconn.Pool
 	Center      *cubeapi.CenterClient
-	Progress    ProgressCache // nil: progress comes from the database only
+	Progress    ProgressCache // if nil, progress comes from the database only
 	Sandboxes   Sandboxes
 	Verifier    *Verifier
 	Distributor *Distributor
@@ -102,8 +102,8 @@ func New(c Config) *Service {
 			CommitSnapshotTTL:      24 * time.Hour,
 		},
 		started:         time.Now(),
-		distributeSlots: make(chan struct{}, resumesAtOnce),
-		migrateSlots:    make(chan struct{}, movesAtOnce),
+		distributeSlots: make(chan struct{}, maxConcurrentDistributions),
+		migrateSlots:    make(chan struct{}, maxConcurrentMigrations),
 		uploadSlots:     make(chan struct{}, template.GuestsHeld),
 		credentials:     map[template.JobID]credentials{},
 		running:         map[template.JobID]bool{},
@@ -118,7 +118,7 @@ func (svc *Service) SweepSteps() []sweep.Step {
 		{Run: svc.sweepQueued},
 		{Run: svc.sweepBuilt},
 		{Lock: "cubemaster_templatecenter_image_job_reconcile_v1", Run: svc.sweepStalled},
-		{Lock: "paddock_master_moves", Run: svc.sweepMoves},
+		{Lock: "paddock_master_moves", Run: svc.sweepMigrations},
 	}
 }
 

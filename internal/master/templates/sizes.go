@@ -31,7 +31,7 @@ func templateSizes(r cubeapi.FromImageRequest) *cubeapi.TemplateResources {
 // sizeWarnings describes what is probably unintended in the sizes of a stored
 // template request: a bare number of GiB, or more than any host offers.
 func (svc *Service) sizeWarnings(ctx context.Context, stored []byte) (list []string) {
-	k, _ := spec.DecodeTemplate(stored) // a request that cannot be read has no sizes
+	k, _ := spec.DecodeTemplate(stored) // an undecodable request has no sizes
 	size := templateSizes(k.FromImageRequest)
 	if size == nil {
 		return nil

@@ -17,68 +17,65 @@ import (
 )
 
 const (
-	// ticketMargin is how much longer a ticket is good than a host has for its
-	// download: a host may be behind others in a download that it shares with them,
-	// and clocks differ.
-	ticketMargin = 5 * time.Minute
-	// handOuts is how often a host is given another ticket in one call.
-	handOuts = 3
+	// tokenMargin extends a token's lifetime beyond the download timeout, because a host may queue
+	// behind others in a shared download, and clocks differ.
+	tokenMargin = 5 * time.Minute
+	// maxTokenAttempts limits the tokens issued to a host in one call.
+	maxTokenAttempts = 3
 )
 
-// tickets are what a host needs to fetch one artifact, and to let others read
-// it. They are made for each hand-out and kept nowhere.
-type tickets struct{ download, peers, peerKey string }
+// fetchTokens let a host fetch one artifact and serve it to peers. They are issued per call and
+// never stored.
+type fetchTokens struct{ download, peers, peerKey string }
 
-func (dist *Distributor) ticketsFor(a template.Artifact, now time.Time) (t tickets, until time.Time, err error) {
-	until = now.Add(dist.DistributeTimeout + ticketMargin)
+func (dist *Distributor) issueTokens(a template.Artifact, now time.Time) (t fetchTokens, until time.Time, err error) {
+	until = now.Add(dist.DistributeTimeout + tokenMargin)
 	download, err := auth.NewTicketKey(dist.CallbackToken, a.Token, auth.ForDownload, string(a.ID), a.SHA256)
 	if err != nil {
 		return t, until, err
 	}
-	// Hosts do not know the roles' secret: each gets the key of this artifact,
-	// which opens nothing but bytes that it has, on hosts that trust it.
+	// Hosts do not know the shared secret. They get a per-artifact key, which only grants access to
+	// that artifact on hosts that trust the key.
 	peers, err := auth.NewTicketKey(dist.CallbackToken, a.Token, auth.ForPeers, string(a.ID), a.SHA256)
-	return tickets{download.Ticket(until), peers.Ticket(until), peers.Reveal()}, until, err
+	return fetchTokens{download.Ticket(until), peers.Ticket(until), peers.Reveal()}, until, err
 }
 
-// handOut calls with tickets, and again with new ones when the host says that
-// they are over: it goes on where it stopped.
-func (dist *Distributor) handOut(ctx context.Context, a template.Artifact, call func(tickets) error) error {
+// withTokens calls call with new tokens, and again if they expire. The host resumes its download.
+func (dist *Distributor) withTokens(ctx context.Context, a template.Artifact, call func(fetchTokens) error) error {
 	for try := 1; ; try++ {
-		var t tickets
-		err := dist.DB.View(ctx, func(tx *store.Tx) (err error) { // for the clock of all roles
-			t, _, err = dist.ticketsFor(a, tx.Now)
+		var t fetchTokens
+		err := dist.DB.View(ctx, func(tx *store.Tx) (err error) { // the database's clock is common to all roles
+			t, _, err = dist.issueTokens(a, tx.Now)
 			return err
 		})
 		if err == nil {
 			err = call(t)
 		}
-		if !errors.Is(err, fault.TokenExpired) || try == handOuts || ctx.Err() != nil {
+		if !errors.Is(err, fault.TokenExpired) || try == maxTokenAttempts || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// downloadURL is where hosts and users fetch from: as the configuration says,
-// never a request's Host header.
+// downloadURL builds a download URL from the configuration, never from a request's Host header.
 func (dist *Distributor) downloadURL(path string, a template.Artifact) string {
 	return dist.DownloadBaseURL + path + "?artifact_id=" + url.QueryEscape(string(a.ID))
 }
 
-// linkTo lets a user fetch an artifact's bytes, for a while.
-func (dist *Distributor) linkTo(a template.Artifact, now time.Time) (*cubeapi.Download, error) {
-	if err := servable(a); err != nil {
+// downloadLink returns a temporary link to an artifact for a user.
+func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*cubeapi.Download, error) {
+	if err := checkServable(a); err != nil {
 		return nil, err
 	}
-	t, until, err := dist.ticketsFor(a, now)
+	t, until, err := dist.issueTokens(a, now)
 	if err != nil {
 		return nil, err
 	}
 	return &cubeapi.Download{URL: dist.downloadURL(cubeapi.PathArtifactDownload, a), Token: t.download, ExpiresAt: httpapi.Timestamp(until)}, nil
 }
 
-// RequireJobToken admits word of the job that a path names: with a ticket of
-// that job, or with the secret that the roles share.
+// RequireJobToken authenticates a report about the job in the path, by that job's token or the
+// roles' shared secret.
 func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
 	shared := auth.RequireToken(cubeapi.HeaderCallbackToken, svc.CallbackToken, svc.InsecureOpen)(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -87,7 +84,7 @@ func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
 			shared.ServeHTTP(w, r)
 			return
 		}
-		if err := svc.checkReportTicket(r.Context(), r.PathValue("job_id"), given); err != nil {
+		if err := svc.checkJobToken(r.Context(), r.PathValue("job_id"), given); err != nil {
 			serve.WriteError(w, r, err)
 			return
 		}
@@ -95,10 +92,10 @@ func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
 	})
 }
 
-func (svc *Service) checkReportTicket(ctx context.Context, job, given string) error {
+func (svc *Service) checkJobToken(ctx context.Context, job, given string) error {
 	key, err := auth.NewTicketKey(svc.CallbackToken, "", auth.ForReport, job)
 	if err != nil {
 		return err
 	}
-	return svc.DB.View(ctx, func(tx *store.Tx) error { return key.Check(given, tx.Now, "report of a job") })
+	return svc.DB.View(ctx, func(tx *store.Tx) error { return key.Check(given, tx.Now, "job report") })
 }

@@ -20,17 +20,16 @@ import (
 const (
 	progressSnapshotting = 80
 
-	// A host without room for a trial is asked again, ever later.
-	trialFirst = 100 * time.Millisecond
-	trialLast  = 5 * time.Second
+	// Backoff for a host that has no capacity for a trial.
+	minTrialBackoff = 100 * time.Millisecond
+	maxTrialBackoff = 5 * time.Second
 )
 
-// try makes a sandbox of a template on a host that has its bytes, has its probe
-// asked, and removes it again. A template without a probe is not tried. A host
-// that has no room for it just now proves nothing about the template: it is
-// asked again for a short while, and then fault.HostFull leaves it to the caller,
-// who has more to do, to try it again. first says that nobody tried it yet.
-func (dist *Distributor) try(ctx context.Context, j template.Job, a template.Artifact, f host.Facts, first bool) error {
+// runTrial validates a template on a host that has its artifact: it creates a sandbox, runs the
+// probe and removes the sandbox. It skips a template without a probe. A lack of capacity says
+// nothing about the template, so runTrial retries briefly and then returns fault.HostFull, for the
+// caller to retry after its other work. first is set on the first attempt.
+func (dist *Distributor) runTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts, first bool) error {
 	p, err := dist.Trials.PlanTrial(j, a)
 	if err != nil || p.Probe == nil {
 		return err
@@ -47,13 +46,13 @@ func (dist *Distributor) try(ctx context.Context, j template.Job, a template.Art
 		}
 	}
 	began := time.Now()
-	for wait := trialFirst; ; wait = min(2*wait, trialLast) {
+	for wait := minTrialBackoff; ; wait = min(2*wait, maxTrialBackoff) {
 		err := p.Run(ctx, f)
 		if !hostconn.IsNoCapacity(err) && !errors.Is(err, fault.DiskFull) {
 			return err
 		}
 		if time.Since(began)+wait > dist.Timings.TrialCapacityWait {
-			return fault.Wrap(fault.HostFull, err, "a trial of template %s found no room", j.TemplateID)
+			return fault.Wrap(fault.HostFull, err, "no capacity for a trial sandbox of template %s", j.TemplateID)
 		}
 		select {
 		case <-ctx.Done():
@@ -63,8 +62,8 @@ func (dist *Distributor) try(ctx context.Context, j template.Job, a template.Art
 	}
 }
 
-// clearTrials removes what earlier trials of a template left on a host: whoever
-// made them has gone, since the artifact's lock is ours.
+// clearTrials removes a template's leftover trial sandboxes from a host. Their owner is gone, since
+// the caller holds the artifact's lock.
 func (dist *Distributor) clearTrials(ctx context.Context, name template.ID, f host.Facts) error {
 	client, err := dist.Hosts.Client(f)
 	if err != nil {
@@ -85,17 +84,17 @@ func (dist *Distributor) clearTrials(ctx context.Context, name template.ID, f ho
 	return errors.Join(errs...)
 }
 
-// beginTrial notes that a host has the bytes of a template and tries it.
+// beginTrial records that a host has the artifact and is starting a trial.
 func (dist *Distributor) beginTrial(ctx context.Context, j template.Job, artifact template.ArtifactID, p spec.Trial, h host.ID) error {
 	return dist.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		gone := ended
-		if j.State == "" { // see setReplica
-			gone = noRepair
+		gone := jobEnded
+		if j.State == "" {
+			gone = repairObsolete
 		}
 		if over, err := gone(ctx, tx, j); err != nil || over {
-			return errors.Join(err, lateReplica(ctx, tx, j, h, template.OnReplicaRetried)) // bring notes the bytes
+			return errors.Join(err, lateReplica(ctx, tx, j, h, template.OnReplicaRetried)) // recordResult records the placement
 		}
-		if err := inBooks(ctx, tx, h); err != nil {
+		if err := checkRegistered(ctx, tx, h); err != nil {
 			return err
 		}
 		if err := templatedb.PutPlacement(ctx, tx, artifact, h); err != nil {
@@ -111,31 +110,30 @@ func (dist *Distributor) beginTrial(ctx context.Context, j template.Job, artifac
 				return err
 			}
 		}
-		if err := enterTrial(ctx, tx, j); err != nil {
+		if err := enterTrialPhase(ctx, tx, j); err != nil {
 			return err
 		}
-		return say(ctx, tx, j.ID, "host %s has the bytes; trial sandbox %s is asked: %s, for up to %s", h, p.ID, p.Probe, short(p.Probe.Limit()))
+		return logJob(ctx, tx, j.ID, "host %s has the artifact; probing trial sandbox %s: %s, for up to %s", h, p.ID, p.Probe, formatDuration(p.Probe.Limit()))
 	})
 }
 
-// enterTrial shows that the first host of a job has come so far.
-func enterTrial(ctx context.Context, tx *store.Tx, j template.Job) error {
+// enterTrialPhase advances a job when its first host starts a trial.
+func enterTrialPhase(ctx context.Context, tx *store.Tx, j template.Job) error {
 	if j.State == "" {
-		return nil // a repair shows in no job
+		return nil // a repair has no job
 	}
 	now, err := templatedb.GetJob(ctx, tx, j.ID)
 	if err != nil || now.State != template.JobDistributing || now.Phase == template.PhaseSnapshotting && now.Progress >= progressSnapshotting {
 		return err
 	}
-	enter(&now, template.PhaseSnapshotting, progressSnapshotting, tx)
+	enterPhase(&now, template.PhaseSnapshotting, progressSnapshotting, tx)
 	_, err = templatedb.MoveJob(ctx, tx, now, template.OnJobResumed)
 	return err
 }
 
-// onlyTrial reports whether a redo has nothing to bring: every host has the
-// bytes, and only the trial is left.
-func (r *redoing) onlyTrial() bool {
-	if r.rebuild != "" || r.request.Overrides == nil || r.request.Overrides.Probe == nil {
+// onlyTrial reports whether every target already has the artifact, so that only the trial remains.
+func (r *redoState) onlyTrial() bool {
+	if r.rebuildReason != "" || r.request.Overrides == nil || r.request.Overrides.Probe == nil {
 		return false
 	}
 	return !slices.ContainsFunc(r.targets, func(f host.Facts) bool { return !slices.Contains(f.Artifacts, string(r.artifact.ID)) })

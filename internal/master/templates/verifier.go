@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	bytesThere bytesState = iota // where hosts can fetch them
-	bytesHere                    // only on this master's own disk
-	bytesGone
+	dataInStore   dataState = iota // hosts can fetch it
+	dataLocalOnly                  // only on this master's disk
+	dataLost
 )
 
 // Verifier checks that an artifact's data is in the store, and marks the artifact as
@@ -34,17 +34,16 @@ type Verifier struct {
 	LocalArtifactDir  string
 }
 
-// ownDir is the directory of artifacts on this master's disk, nil when there is
-// none.
-func (vf *Verifier) ownDir() *artifact.Dir { return artifact.FindDir(vf.LocalArtifactDir) }
+// localDir returns this master's artifact directory, or nil if there is none.
+func (vf *Verifier) localDir() *artifact.Dir { return artifact.FindDir(vf.LocalArtifactDir) }
 
 func artifactKey(id template.ArtifactID) string { return string(id) + ".ext4" }
 
 func receiptKey(id template.ArtifactID) string { return string(id) + ".receipt.json" }
 
-// onOwnDisk reports whether this master has an artifact's file, whole.
-func (vf *Verifier) onOwnDisk(a template.Artifact) bool {
-	dir := vf.ownDir()
+// hasLocalCopy reports whether this master has an artifact's complete file.
+func (vf *Verifier) hasLocalCopy(a template.Artifact) bool {
+	dir := vf.localDir()
 	if dir == nil {
 		return false
 	}
@@ -52,14 +51,12 @@ func (vf *Verifier) onOwnDisk(a template.Artifact) bool {
 	return err == nil && s.Mode().IsRegular() && s.Size() == a.SizeBytes
 }
 
-// bytesState is where the bytes of an artifact are.
-type bytesState int
+type dataState int
 
-// askBytes asks the template centre for an artifact's bytes: whether all are
-// there and, with verify, whether they are the right ones. An error says that
-// it cannot tell, and nothing may be concluded from it.
-func (vf *Verifier) askBytes(ctx context.Context, a template.Artifact, verify bool) (state bytesState, why string, err error) {
-	limit := centerCall
+// locate asks the template center whether an artifact's data is complete and, with verify, whether
+// its hash matches. After an error the data's state is unknown.
+func (vf *Verifier) locate(ctx context.Context, a template.Artifact, verify bool) (state dataState, why string, err error) {
+	limit := centerCallTimeout
 	if verify {
 		limit = vf.DistributeTimeout
 	}
@@ -69,24 +66,24 @@ func (vf *Verifier) askBytes(ctx context.Context, a template.Artifact, verify bo
 	switch {
 	case errors.Is(err, fault.ArtifactNotFound), errors.Is(err, fault.BytesElsewhere):
 		switch {
-		case vf.onOwnDisk(a):
-			return bytesHere, "", nil
+		case vf.hasLocalCopy(a):
+			return dataLocalOnly, "", nil
 		case errors.Is(err, fault.BytesElsewhere):
 			return 0, "", err
 		}
-		return bytesGone, fmt.Sprintf("the artifact store has lost the bytes of %s", a.ID), nil
+		return dataLost, fmt.Sprintf("the artifact store has lost the data of %s", a.ID), nil
 	case err != nil:
-		return 0, "", fmt.Errorf("whether the bytes of artifact %s are there: %w", a.ID, err)
+		return 0, "", fmt.Errorf("check artifact %s in the store: %w", a.ID, err)
 	case s.SizeBytes != a.SizeBytes:
-		return bytesGone, fmt.Sprintf("the artifact store has %d bytes of %s, its row says %d", s.SizeBytes, a.ID, a.SizeBytes), nil
+		return dataLost, fmt.Sprintf("the artifact store has %d bytes of %s, expected %d", s.SizeBytes, a.ID, a.SizeBytes), nil
 	case s.SHA256 != "" && s.SHA256 != a.SHA256:
-		return bytesGone, fmt.Sprintf("the artifact store has other bytes of %s than its row says", a.ID), nil
+		return dataLost, fmt.Sprintf("the data of %s in the artifact store has the wrong checksum", a.ID), nil
 	}
-	return bytesThere, "", nil
+	return dataInStore, "", nil
 }
 
-// doubtBytes looks at the store when hosts say that it has not what it should.
-func (vf *Verifier) doubtBytes(ctx context.Context, r *round) {
+// recheck checks the store if hosts reported a missing or corrupt artifact.
+func (vf *Verifier) recheck(ctx context.Context, r *distribution) {
 	missing, corrupt := false, false
 	for _, err := range r.failed {
 		missing = missing || errors.Is(err, fault.ArtifactNotFound)
@@ -95,27 +92,27 @@ func (vf *Verifier) doubtBytes(ctx context.Context, r *round) {
 	if !missing && !corrupt {
 		return
 	}
-	if err := vf.checkBytes(ctx, r.artifact, corrupt); err != nil && ctx.Err() == nil {
-		vf.Log.WarnContext(ctx, "bytes that hosts did not get", slog.String("artifact_id", string(r.artifact.ID)), slog.String("error", err.Error()))
+	if err := vf.check(ctx, r.artifact, corrupt); err != nil && ctx.Err() == nil {
+		vf.Log.WarnContext(ctx, "failed to check an artifact that hosts could not fetch", slog.String("artifact_id", string(r.artifact.ID)), slog.String("error", err.Error()))
 	}
 }
 
-// checkBytes demotes an artifact whose bytes are gone: nothing reuses it then,
-// and the next round of repair builds it again if it can.
-func (vf *Verifier) checkBytes(ctx context.Context, a template.Artifact, verify bool) error {
-	state, why, err := vf.askBytes(ctx, a, verify)
-	if err != nil || state != bytesGone {
+// check marks an artifact as lost if its data is gone. That prevents its reuse, and the next repair
+// round rebuilds it if possible.
+func (vf *Verifier) check(ctx context.Context, a template.Artifact, verify bool) error {
+	state, why, err := vf.locate(ctx, a, verify)
+	if err != nil || state != dataLost {
 		return err
 	}
 	vf.Log.WarnContext(ctx, "artifact lost", slog.String("artifact_id", string(a.ID)), slog.String("why", why))
 	return vf.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		now, err := templatedb.GetArtifact(ctx, tx, a.ID)
 		if errors.Is(err, fault.ArtifactNotFound) || err == nil && (now.State != template.ArtifactReady || now.Version != a.Version) {
-			return nil // it is another now
+			return nil // it changed since the check
 		}
 		if err != nil {
 			return err
 		}
-		return loseBytes(ctx, tx, now, why)
+		return markLost(ctx, tx, now, why)
 	})
 }

@@ -19,12 +19,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func showJob(j template.Job) *cubeapi.Job {
+func jobView(j template.Job) *cubeapi.Job {
 	began := map[string]int64{}
 	for p, t := range j.PhaseTimes {
 		began[cubeapi.Phases.Word(p)] = t.UnixMilli()
 	}
-	k, _ := spec.DecodeTemplate(j.Request) // a request that cannot be read must not hide its job
+	k, _ := spec.DecodeTemplate(j.Request) // an undecodable request must not hide its job
 	return &cubeapi.Job{
 		Resources: templateSizes(k.FromImageRequest), Warnings: jobWarnings(j),
 		JobID: string(j.ID), TemplateID: string(j.TemplateID), RequestID: j.RequestID, AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Operation: cubeapi.Operations.Word(j.Operation),
@@ -36,25 +36,24 @@ func showJob(j template.Job) *cubeapi.Job {
 	}
 }
 
-func showArtifact(a template.Artifact) *cubeapi.Artifact {
+func artifactView(a template.Artifact) *cubeapi.Artifact {
 	return &cubeapi.Artifact{ArtifactID: string(a.ID), ContentKey: a.ContentKey, SourceImageRef: a.ImageRef, SourceImageDigest: a.Digest, Ext4SHA256: a.SHA256, Ext4SizeBytes: a.SizeBytes, Status: cubeapi.ArtifactStatus.Word(a.State), LastError: a.Error}
 }
 
-func showTemplate(d template.Definition) cubeapi.Template {
+func templateView(d template.Definition) cubeapi.Template {
 	info := d.ImageRef
 	if d.Digest != "" {
 		info += "@" + d.Digest
 	}
-	k, _ := spec.DecodeTemplate(d.Request) // a request that cannot be read must not hide its template
+	k, _ := spec.DecodeTemplate(d.Request) // an undecodable request must not hide its template
 	return cubeapi.Template{
 		TemplateID: string(d.ID), Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: cubeapi.TemplateStatus.Word(d.State), LastError: d.Error,
 		ArtifactID: string(d.ArtifactID), CreatedAt: httpapi.Timestamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Resources: templateSizes(k.FromImageRequest),
 	}
 }
 
-// showPending shows a template of which only a job tells: it is being made, or
-// never came to be.
-func showPending(j template.Job) cubeapi.Template {
+// unpublishedView describes a template that exists only as a running or failed job.
+func unpublishedView(j template.Job) cubeapi.Template {
 	d := template.Definition{ID: j.TemplateID, State: template.Creating, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, CreatedAt: j.CreatedAt}
 	if !j.State.Active() {
 		d.State, d.Error = template.Failed, j.Error
@@ -62,15 +61,15 @@ func showPending(j template.Job) cubeapi.Template {
 	if k, err := spec.DecodeTemplate(j.Request); err == nil {
 		d.InstanceType, d.Request = k.InstanceType, j.Request
 	}
-	return showTemplate(d)
+	return templateView(d)
 }
 
-func (svc *Service) answerJob(w http.ResponseWriter, r *http.Request, id string, j template.Job, err error, warnings ...string) {
+func (svc *Service) respondJob(w http.ResponseWriter, r *http.Request, id string, j template.Job, err error, warnings ...string) {
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: showJob(j)}
+	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: jobView(j)}
 	answer.Warnings = append(warnings, svc.sizeWarnings(r.Context(), j.Request)...)
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
@@ -78,25 +77,25 @@ func (svc *Service) answerJob(w http.ResponseWriter, r *http.Request, id string,
 func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("job_id")
 	if id == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is missing"))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
 		return
 	}
 	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	pull, sooner := svc.pull(r.Context(), template.JobID(id))
-	var ready []byte // the request of a job that has made its template
+	pull, sooner := svc.cachedPull(r.Context(), template.JobID(id))
+	var ready []byte // the job's request, once it has succeeded
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(r.Context(), tx, template.JobID(id))
 		if err != nil {
 			return err
 		}
-		if sooner && building(j.State) && pull.DoneBytes >= j.Pull.DoneBytes {
+		if sooner && isBuilding(j.State) && pull.DoneBytes >= j.Pull.DoneBytes {
 			j.Pull = pull
 		}
-		answer.Job = showJob(j)
+		answer.Job = jobView(j)
 		if j.State == template.JobReady {
 			ready = j.Request
 		}
-		if err := queuePlace(r.Context(), tx, j, answer.Job); err != nil {
+		if err := setQueuePosition(r.Context(), tx, j, answer.Job); err != nil {
 			return err
 		}
 		d, err := templatedb.GetDefinition(r.Context(), tx, j.TemplateID)
@@ -109,7 +108,7 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 		if errors.Is(err, fault.ArtifactNotFound) {
 			return nil
 		}
-		answer.Job.Artifact, answer.Job.ArtifactStatus = showArtifact(a), cubeapi.ArtifactStatus.Word(a.State)
+		answer.Job.Artifact, answer.Job.ArtifactStatus = artifactView(a), cubeapi.ArtifactStatus.Word(a.State)
 		return err
 	})
 	if err != nil {
@@ -120,15 +119,15 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// pull asks the board how far a job's pull is. A board that is away is worth a
-// word and no failure: the row says what was last reported.
-func (svc *Service) pull(ctx context.Context, id template.JobID) (template.Pull, bool) {
+// cachedPull returns a job's pull progress from the cache. A cache failure is only logged, because
+// the job's row has the last reported progress.
+func (svc *Service) cachedPull(ctx context.Context, id template.JobID) (template.Pull, bool) {
 	if svc.Progress == nil {
 		return template.Pull{}, false
 	}
 	p, ok, err := svc.Progress.Get(ctx, id)
 	if err != nil && ctx.Err() == nil {
-		svc.Log.DebugContext(ctx, "progress board", slog.String("error", err.Error()))
+		svc.Log.DebugContext(ctx, "failed to read the progress cache", slog.String("error", err.Error()))
 	}
 	return p, ok && err == nil
 }
@@ -160,7 +159,7 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 		if errors.Is(err, fault.TemplateNotFound) {
 			j, found, late := templatedb.LatestJob(r.Context(), tx, template.ID(name))
 			if late == nil && found {
-				answer.Template = showPending(j)
+				answer.Template = unpublishedView(j)
 				return nil
 			}
 			return errors.Join(err, late)
@@ -173,7 +172,7 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 			answer.Warnings = jobWarnings(j)
 		}
 		v := r.URL.Query().Get("include_request")
-		answer.Template, err = showWhole(r.Context(), tx, d, v == "true" || v == "1")
+		answer.Template, err = templateDetail(r.Context(), tx, d, v == "true" || v == "1")
 		return err
 	})
 	if err != nil {
@@ -184,9 +183,9 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// showWhole shows a template with its replicas.
-func showWhole(ctx context.Context, tx *store.Tx, d template.Definition, request bool) (cubeapi.Template, error) {
-	page, err := showTemplates(ctx, tx, []template.Definition{d})
+// templateDetail describes a template with its replicas.
+func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, request bool) (cubeapi.Template, error) {
+	page, err := templateViews(ctx, tx, []template.Definition{d})
 	if err != nil {
 		return cubeapi.Template{}, err
 	}
@@ -212,7 +211,6 @@ func showWhole(ctx context.Context, tx *store.Tx, d template.Definition, request
 	return t, err
 }
 
-// rawJSON is shown as it is stored.
 type rawJSON []byte
 
 func (j rawJSON) MarshalJSON() ([]byte, error) { return j, nil }
@@ -221,16 +219,16 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	id := q.Get("artifact_id")
 	if id == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is missing"))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is required"))
 		return
 	}
 	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		a, err := templatedb.GetArtifact(r.Context(), tx, template.ArtifactID(id))
 		if err == nil && q.Get("link") == "true" {
-			answer.Download, err = svc.Distributor.linkTo(a, tx.Now)
+			answer.Download, err = svc.Distributor.downloadLink(a, tx.Now)
 		}
-		answer.Job = &cubeapi.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: showArtifact(a)}
+		answer.Job = &cubeapi.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
 		return err
 	})
 	if err != nil {
@@ -240,13 +238,11 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-// receiptCall bounds how long a receipt may take on its way.
-const receiptCall = 2 * time.Minute
+const receiptTimeout = 2 * time.Minute
 
-// serveReceipt hands on what a template's image was made of, which the template
-// centre keeps.
+// serveReceipt relays a template's build receipt from the template center.
 func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), receiptCall)
+	ctx, cancel := context.WithTimeout(r.Context(), receiptTimeout)
 	defer cancel()
 	receipt, err := svc.receipt(ctx, r.PathValue("template_id"))
 	if err != nil {
@@ -256,7 +252,7 @@ func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
 	defer receipt.Close()
 	w.Header().Set("Content-Type", "application/json")
 	if _, err := io.Copy(w, receipt); err != nil {
-		panic(http.ErrAbortHandler) // what came must not pass for the whole
+		panic(http.ErrAbortHandler) // a truncated receipt must not look complete
 	}
 }
 
