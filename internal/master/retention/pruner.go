@@ -16,7 +16,6 @@ import (
 
 const jobLogRetention = 30 * 24 * time.Hour
 
-// Config holds the dependencies and settings of a Pruner.
 type Config struct {
 	DB      *masterdb.DB
 	Metrics prometheus.Registerer
@@ -52,7 +51,6 @@ func New(c Config) *Pruner {
 	return pr
 }
 
-// SweepSteps returns the steps that the Pruner adds to the sweep.
 func (pr *Pruner) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Lock: "paddock_master_forget", Run: pr.prune},

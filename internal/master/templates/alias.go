@@ -20,22 +20,18 @@ func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 	if err == nil && req.Alias != "" {
 		err = template.CheckAlias(req.Alias)
 	}
-	answer := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
 			d, err := setAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)
 			if err != nil {
 				return err
 			}
-			answer.Template, err = templateDetail(r.Context(), tx, d, false)
+			resp.Template, err = templateDetail(r.Context(), tx, d, false)
 			return err
 		})
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	respond(w, r, resp, err)
 }
 
 // setAlias sets or clears a template's alias, taking it from another template if necessary. Only a

@@ -27,7 +27,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// CleanerConfig holds the dependencies and settings of a Cleaner.
 type CleanerConfig struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
@@ -65,11 +64,30 @@ func NewCleaner(c CleanerConfig) *Cleaner {
 	return cl
 }
 
-// SweepSteps returns the steps that the Cleaner adds to the sweep.
 func (cl *Cleaner) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Lock: "paddock_master_deletes", Run: cl.sweepDeletes},
 	}
+}
+
+// releaseIfUnused marks an unreferenced artifact for cleanup.
+func releaseIfUnused(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
+	if id == "" {
+		return nil
+	}
+	n, err := templatedb.ArtifactReferences(ctx, tx, id)
+	if err != nil || n > 0 {
+		return err
+	}
+	a, err := templatedb.GetArtifact(ctx, tx, id)
+	if errors.Is(err, fault.ArtifactNotFound) {
+		return nil
+	}
+	if err != nil || a.State == template.ArtifactCleanup || a.State == template.ArtifactDeleting {
+		return err
+	}
+	_, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactUnused)
+	return err
 }
 
 // cleanArtifact removes a released artifact from its hosts, then asks the template center, which
@@ -88,16 +106,16 @@ func (cl *Cleaner) cleanArtifact(ctx context.Context, id template.ArtifactID, wa
 type holder struct {
 	template.Placement
 	host       host.Facts
-	registered bool // false for a deregistered host, which needs no cleanup
-	skipReason string
+	registered bool   // false for a deregistered host, which needs no cleanup
+	skipReason string // set if the host must not be called
 }
 
 func (cl *Cleaner) cleanLocked(ctx context.Context, id template.ArtifactID) ([]cubeapi.PendingHost, error) {
-	a, held, err := cl.loadHolders(ctx, id)
+	a, holders, err := cl.loadHolders(ctx, id)
 	if err != nil || a.State != template.ArtifactCleanup {
 		return nil, err
 	}
-	pending, err := cl.cleanHosts(ctx, held)
+	pending, err := cl.cleanHosts(ctx, holders)
 	if err != nil {
 		return nil, err
 	}
@@ -138,19 +156,19 @@ func (cl *Cleaner) loadHolders(ctx context.Context, id template.ArtifactID) (a t
 		if err != nil || a.State != template.ArtifactCleanup {
 			return err
 		}
-		held, err := templatedb.ListPlacements(ctx, tx, id)
+		placements, err := templatedb.ListPlacements(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		list, err = cl.holdersOf(ctx, tx, held)
+		list, err = cl.holdersOf(ctx, tx, placements)
 		return err
 	})
 	return a, list, err
 }
 
-func (cl *Cleaner) holdersOf(ctx context.Context, tx *store.Tx, held []template.Placement) ([]holder, error) {
+func (cl *Cleaner) holdersOf(ctx context.Context, tx *store.Tx, placements []template.Placement) ([]holder, error) {
 	var list []holder
-	for _, p := range held {
+	for _, p := range placements {
 		h := holder{Placement: p, registered: true}
 		var err error
 		h.host, err = sandboxdb.GetHost(ctx, tx, p.HostID)
@@ -170,26 +188,26 @@ func (cl *Cleaner) holdersOf(ctx context.Context, tx *store.Tx, held []template.
 
 // cleanHosts removes an artifact from the available holders and returns the rest, each with a
 // reason. A failure on a host is not an error.
-func (cl *Cleaner) cleanHosts(ctx context.Context, held []holder) ([]cubeapi.PendingHost, error) {
+func (cl *Cleaner) cleanHosts(ctx context.Context, holders []holder) ([]cubeapi.PendingHost, error) {
 	var mu sync.Mutex
 	var pending []cubeapi.PendingHost
-	wait := func(h holder, why string) {
+	postpone := func(h holder, reason string) {
 		mu.Lock()
 		defer mu.Unlock()
-		pending = append(pending, cubeapi.PendingHost{NodeID: string(h.HostID), Reason: why})
+		pending = append(pending, cubeapi.PendingHost{NodeID: string(h.HostID), Reason: reason})
 	}
 	var group errgroup.Group
 	group.SetLimit(cl.DistributeWorkers)
-	for _, h := range held {
+	for _, h := range holders {
 		if h.skipReason != "" {
-			wait(h, h.skipReason)
+			postpone(h, h.skipReason)
 			continue
 		}
 		group.Go(func() error {
 			if h.registered {
 				if err := cl.removeFromHost(ctx, h.host, h.ArtifactID); err != nil {
 					cl.Log.InfoContext(ctx, "failed to remove the artifact from a host; will retry", slog.String("host_id", string(h.HostID)), slog.String("artifact_id", string(h.ArtifactID)), logs.Err(err))
-					wait(h, fault.DetailOf(err).Message)
+					postpone(h, fault.DetailOf(err).Message)
 					return nil
 				}
 			}
@@ -215,11 +233,11 @@ func (cl *Cleaner) enqueueDelete(ctx context.Context, id template.ArtifactID) er
 		if err != nil {
 			return err
 		}
-		left, err := templatedb.ListPlacements(ctx, tx, id)
+		placements, err := templatedb.ListPlacements(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		if len(left) > 0 {
+		if len(placements) > 0 {
 			return fault.New(fault.StateConflict, "artifact %s was distributed again during its cleanup", id)
 		}
 		n, err := templatedb.ArtifactReferences(ctx, tx, id)
@@ -242,9 +260,9 @@ func (cl *Cleaner) removeFromHost(ctx context.Context, f host.Facts, id template
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	_, err = client.RemoveArtifact(bounded, &hostpb.RemoveArtifactRequest{ArtifactId: string(id)})
+	_, err = client.RemoveArtifact(callCtx, &hostpb.RemoveArtifactRequest{ArtifactId: string(id)})
 	return hostconn.Error(ctx, err, f.ID)
 }
 
@@ -261,16 +279,16 @@ func (cl *Cleaner) deleteFromStore(ctx context.Context, msg store.Message) error
 
 // sweepDeletes continues the deletes that were waiting for a host.
 func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
-	var unclean, kept []template.Artifact
+	var released, stuck []template.Artifact
 	err := cl.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if unclean, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactCleanup}, Limit: sweep.BatchSize}); err != nil {
+		if released, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactCleanup}, Limit: sweep.BatchSize}); err != nil {
 			return err
 		}
-		kept, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactDeleting}, ChangedBefore: tx.Now.Add(-cl.Timings.DeleteRetryAfter), Limit: sweep.BatchSize})
+		stuck, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactDeleting}, ChangedBefore: tx.Now.Add(-cl.Timings.DeleteRetryAfter), Limit: sweep.BatchSize})
 		return err
 	})
 	errs := []error{err}
-	for _, a := range kept {
+	for _, a := range stuck {
 		// The outbox message is dead or the deletion keeps failing: start over.
 		err := cl.DB.Update(ctx, func(tx *store.Tx) error {
 			_, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactKept)
@@ -280,7 +298,7 @@ func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
 			errs = append(errs, err)
 		}
 	}
-	errs = append(errs, cl.cleanAll(ctx, unclean))
+	errs = append(errs, cl.cleanAll(ctx, released))
 	return errors.Join(append(errs, cl.purgeDeletedTemplates(ctx))...)
 }
 
@@ -326,25 +344,25 @@ func (cl *Cleaner) purgeDeletedTemplates(ctx context.Context) error {
 
 // purgeTemplate removes a deleted template's rows once its hosts are clean. Until then it moves the
 // template to the back of the queue.
-func (cl *Cleaner) purgeTemplate(ctx context.Context, d template.Definition) (gone bool, err error) {
+func (cl *Cleaner) purgeTemplate(ctx context.Context, d template.Definition) (purged bool, err error) {
 	err = cl.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		gone = true
-		now, err := templatedb.GetDefinition(ctx, tx, d.ID)
+		purged = true
+		current, err := templatedb.GetDefinition(ctx, tx, d.ID)
 		if errors.Is(err, fault.TemplateNotFound) {
 			return nil
 		}
-		if err != nil || now.State != template.Deleting {
+		if err != nil || current.State != template.Deleting {
 			return err
 		}
-		a, err := templatedb.GetArtifact(ctx, tx, now.ArtifactID)
+		a, err := templatedb.GetArtifact(ctx, tx, current.ArtifactID)
 		if err != nil && !errors.Is(err, fault.ArtifactNotFound) {
 			return err
 		}
 		if err == nil && a.State == template.ArtifactCleanup {
-			gone = false
-			return templatedb.DeferDefinition(ctx, tx, now)
+			purged = false
+			return templatedb.DeferDefinition(ctx, tx, current)
 		}
-		return templatedb.RemoveDefinition(ctx, tx, now)
+		return templatedb.RemoveDefinition(ctx, tx, current)
 	})
-	return gone, err
+	return purged, err
 }

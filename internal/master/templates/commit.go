@@ -70,12 +70,12 @@ func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (temp
 	}
 	id := sandbox.SnapshotID(req.SnapshotID)
 	if req.SandboxID != "" {
-		without := false
-		taken := cubeapi.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &without}
-		if err := spec.CheckRequestID(taken.RequestID); err != nil {
+		memory := false
+		snapshotReq := cubeapi.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &memory}
+		if err := spec.CheckRequestID(snapshotReq.RequestID); err != nil {
 			return template.Job{}, err
 		}
-		n, err := svc.Sandboxes.CreateSnapshot(ctx, taken, svc.Timings.CommitSnapshotTTL)
+		n, err := svc.Sandboxes.CreateSnapshot(ctx, snapshotReq, svc.Timings.CommitSnapshotTTL)
 		if err != nil {
 			return template.Job{}, err
 		}
@@ -116,9 +116,9 @@ func (svc *Service) findCommitJob(ctx context.Context, req cubeapi.CommitRequest
 		if j, found, err = templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpCreate); err != nil || !found {
 			return err
 		}
-		of, ok := snapshotOf(j)
+		source, ok := snapshotOf(j)
 		same := ok && j.Alias == req.Alias
-		if n, err := sandboxdb.GetSnapshot(ctx, tx, of); same && err == nil {
+		if n, err := sandboxdb.GetSnapshot(ctx, tx, source); same && err == nil {
 			same = string(n.SandboxID) == req.SandboxID || string(n.ID) == req.SnapshotID
 		} else if err != nil && !errors.Is(err, fault.SnapshotNotFound) {
 			return err
@@ -164,15 +164,15 @@ func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) error {
-	given := r.URL.Query().Get("snapshot_id")
-	if err := spec.CheckSnapshotID(given); err != nil {
+	id := r.URL.Query().Get("snapshot_id")
+	if err := spec.CheckSnapshotID(id); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	var n sandbox.Snapshot
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		n, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(given))
+		n, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(id))
 		return err
 	})
 	if err != nil {
@@ -182,7 +182,7 @@ func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) e
 	if err != nil {
 		return err
 	}
-	stream, err := client.ExportRoot(ctx, &hostpb.ExportRootRequest{SnapshotId: given})
+	stream, err := client.ExportRoot(ctx, &hostpb.ExportRootRequest{SnapshotId: id})
 	if err != nil {
 		return hostconn.Error(ctx, err, n.HostID)
 	}
@@ -192,13 +192,13 @@ func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) e
 	}
 	w.Header().Set("Content-Type", "application/x-tar")
 	for err == nil {
-		if _, gone := w.Write(part.GetData()); gone != nil {
+		if _, writeErr := w.Write(part.GetData()); writeErr != nil {
 			return nil // the client disconnected
 		}
 		part, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		svc.Log.WarnContext(ctx, "failed to stream the snapshot's root file system", slog.String("snapshot_id", given), slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to stream the snapshot's root file system", slog.String("snapshot_id", id), slog.String("error", err.Error()))
 		panic(http.ErrAbortHandler) // a truncated archive must not look complete
 	}
 	return nil

@@ -36,20 +36,20 @@ func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) 
 	if err == nil && req.TemplateID == "" {
 		err = fault.New(fault.InvalidInput, "template_id is required")
 	}
-	var answer cubeapi.TemplateDeleteAnswer
+	var resp cubeapi.TemplateDeleteAnswer
 	if err == nil {
-		answer, err = svc.deleteTemplate(r.Context(), req)
+		resp, err = svc.deleteTemplate(r.Context(), req)
 	}
 	if err != nil {
-		serve.WriteErrorWith(w, r, err, answer)
+		serve.WriteErrorWith(w, r, err, resp)
 		return
 	}
 	status := http.StatusOK
-	if answer.Outcome == cubeapi.DeletePending {
+	if resp.Outcome == cubeapi.DeletePending {
 		status = http.StatusAccepted
 	}
-	answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	serve.WriteJSON(w, status, answer)
+	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	serve.WriteJSON(w, status, resp)
 }
 
 // deletion describes what a template delete affects and what blocks it.
@@ -67,30 +67,30 @@ type deletion struct {
 // deleteTemplate takes a template out of use immediately, cleans its hosts and releases its
 // artifact unless that is shared. An unresponsive host does not block the call: the template stays
 // DELETING, and a sweep finishes when the host returns or is deregistered.
-func (svc *Service) deleteTemplate(ctx context.Context, req cubeapi.TemplateDeleteRequest) (answer cubeapi.TemplateDeleteAnswer, err error) {
+func (svc *Service) deleteTemplate(ctx context.Context, req cubeapi.TemplateDeleteRequest) (resp cubeapi.TemplateDeleteAnswer, err error) {
 	var d deletion
-	decide := func(tx *store.Tx) error {
+	apply := func(tx *store.Tx) error {
 		d = deletion{}
 		return d.apply(ctx, tx, req)
 	}
 	if req.DryRun {
-		err = svc.DB.View(ctx, decide)
+		err = svc.DB.View(ctx, apply)
 	} else {
-		err = svc.DB.UpdateWithRetry(ctx, decide)
+		err = svc.DB.UpdateWithRetry(ctx, apply)
 	}
-	answer = d.response(req)
+	resp = d.response(req)
 	if err != nil || req.DryRun {
-		return answer, err
+		return resp, err
 	}
 	if err := svc.Failpoint("master.delete.after_commit"); err != nil {
-		return answer, err
+		return resp, err
 	}
 	svc.Sweeper.Trigger() // the sweep finishes the delete if this call does not
-	answer.PendingHosts, err = svc.awaitDelete(ctx, d, req.Sync)
-	if len(answer.PendingHosts) > 0 {
-		answer.Outcome = cubeapi.DeletePending
+	resp.PendingHosts, err = svc.awaitDelete(ctx, d, req.Sync)
+	if len(resp.PendingHosts) > 0 {
+		resp.Outcome = cubeapi.DeletePending
 	}
-	return answer, err
+	return resp, err
 }
 
 // apply loads the deletion and, except in a dry run, makes its database changes. Nothing, not even
@@ -143,16 +143,6 @@ func (d *deletion) apply(ctx context.Context, tx *store.Tx, req cubeapi.Template
 	return releaseIfUnused(ctx, tx, d.artifact.ID)
 }
 
-// cancelJob marks a job as canceled. The worker that runs it notices shortly.
-func cancelJob(ctx context.Context, tx *store.Tx, j template.Job, why string) (template.Job, error) {
-	j.Error, j.ErrorCode = fault.New(fault.BuildCancelled, "job %s: %s", j.ID, why).Error(), fault.BuildCancelled.Name
-	j, err := templatedb.MoveJob(ctx, tx, j, template.OnJobCancelled)
-	if err != nil {
-		return j, err
-	}
-	return j, logJob(ctx, tx, j.ID, "%s", j.Error)
-}
-
 // find resolves the template, falling back on the jobs of one that was never published.
 func (d *deletion) find(ctx context.Context, tx *store.Tx, name string) (err error) {
 	d.definition, err = templatedb.Resolve(ctx, tx, name)
@@ -163,9 +153,9 @@ func (d *deletion) find(ctx context.Context, tx *store.Tx, name string) (err err
 	if !errors.Is(err, fault.TemplateNotFound) {
 		return err
 	}
-	j, found, late := templatedb.LatestJob(ctx, tx, template.ID(name))
-	if late != nil || !found {
-		return errors.Join(late, err)
+	j, found, jobErr := templatedb.LatestJob(ctx, tx, template.ID(name))
+	if jobErr != nil || !found {
+		return errors.Join(jobErr, err)
 	}
 	d.definition = template.Definition{ID: j.TemplateID, ArtifactID: j.ArtifactID}
 	return nil
@@ -270,26 +260,6 @@ func (d *deletion) response(req cubeapi.TemplateDeleteRequest) cubeapi.TemplateD
 	return a
 }
 
-// releaseIfUnused marks an unreferenced artifact for cleanup.
-func releaseIfUnused(ctx context.Context, tx *store.Tx, id template.ArtifactID) error {
-	if id == "" {
-		return nil
-	}
-	n, err := templatedb.ArtifactReferences(ctx, tx, id)
-	if err != nil || n > 0 {
-		return err
-	}
-	a, err := templatedb.GetArtifact(ctx, tx, id)
-	if errors.Is(err, fault.ArtifactNotFound) {
-		return nil
-	}
-	if err != nil || a.State == template.ArtifactCleanup || a.State == template.ArtifactDeleting {
-		return err
-	}
-	_, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactUnused)
-	return err
-}
-
 // awaitDelete runs finishDelete in the background and waits for it up to a timeout. After that,
 // this process or any master's sweep completes the delete.
 func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]cubeapi.PendingHost, error) {
@@ -333,9 +303,9 @@ func pendingHosts(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]
 	if err != nil {
 		return nil, err
 	}
-	held, err := templatedb.ListPlacements(ctx, tx, id)
+	placements, err := templatedb.ListPlacements(ctx, tx, id)
 	var list []cubeapi.PendingHost
-	for _, p := range held {
+	for _, p := range placements {
 		list = append(list, cubeapi.PendingHost{NodeID: string(p.HostID)})
 	}
 	return list, err
@@ -355,16 +325,16 @@ func (svc *Service) finishDelete(ctx context.Context, d deletion) ([]cubeapi.Pen
 	if !d.published {
 		return nil, nil
 	}
-	gone, err := svc.Cleaner.purgeTemplate(ctx, d.definition)
-	if err == nil && !gone {
+	purged, err := svc.Cleaner.purgeTemplate(ctx, d.definition)
+	if err == nil && !purged {
 		return []cubeapi.PendingHost{{Reason: "the artifact was distributed again during its cleanup"}}, nil
 	}
 	return nil, err
 }
 
-func sortedHostIDs(held []template.Placement) []string {
+func sortedHostIDs(placements []template.Placement) []string {
 	var names []string
-	for _, p := range held {
+	for _, p := range placements {
 		names = append(names, string(p.HostID))
 	}
 	slices.Sort(names)

@@ -17,16 +17,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// DistributorConfig holds the dependencies and settings of a Distributor.
 type DistributorConfig struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
@@ -58,7 +55,6 @@ type Distributor struct {
 	peers peerTracker
 }
 
-// NewDistributor returns a Distributor with the default timings.
 func NewDistributor(c DistributorConfig) *Distributor {
 	return &Distributor{
 		DistributorConfig: c,
@@ -70,15 +66,20 @@ func NewDistributor(c DistributorConfig) *Distributor {
 	}
 }
 
+// selects reports whether a host matches a request's scope or, if it has none, its
+// instance type.
+func selects(req cubeapi.FromImageRequest, f host.Facts) bool {
+	if scope := req.DistributionScope; len(scope) > 0 {
+		return slices.Contains(scope, string(f.ID)) || slices.Contains(scope, f.IP)
+	}
+	return f.InstanceType == req.InstanceType
+}
+
 // eligibleHosts returns the healthy hosts that should have a template: those that match its scope
 // or instance type and offer its driver, and those that already have a replica.
-func (dist *Distributor) eligibleHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time, has func(host.ID) bool) (list []host.Facts) {
+func (dist *Distributor) eligibleHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time, hasReplica func(host.ID) bool) (list []host.Facts) {
 	for _, f := range all {
-		wanted := f.InstanceType == req.InstanceType
-		if len(req.DistributionScope) > 0 {
-			wanted = slices.Contains(req.DistributionScope, string(f.ID)) || slices.Contains(req.DistributionScope, f.IP)
-		}
-		if (wanted && f.Offers(req.Driver) || has(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
+		if (selects(req, f) && f.Offers(req.Driver) || hasReplica(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}
@@ -141,10 +142,7 @@ func (dist *Distributor) selectRedoTargets(r *distribution, all []host.Facts, ta
 func (dist *Distributor) targetHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time) ([]host.Facts, error) {
 	var list []host.Facts
 	for _, f := range all {
-		wanted := f.InstanceType == req.InstanceType
-		if len(req.DistributionScope) > 0 {
-			wanted = slices.Contains(req.DistributionScope, string(f.ID)) || slices.Contains(req.DistributionScope, f.IP)
-		}
+		wanted := selects(req, f)
 		if wanted && !f.Offers(req.Driver) && len(req.DistributionScope) > 0 {
 			return nil, fault.New(fault.DriverMissing, "host %s in distribution_scope does not offer driver %s", f.ID, req.Driver)
 		}
@@ -175,31 +173,28 @@ func (dist *Distributor) distribute(ctx context.Context, r *distribution) {
 	// The database lists a holder only after its fetch, so track holders in memory.
 	defer dist.peers.retain(r.artifact.ID)()
 	full := dist.forEachHost(ctx, r, r.hosts, dist.replicate)
-	for began := time.Now(); len(full) > 0; {
-		select {
-		case <-ctx.Done():
-		case <-time.After(dist.Timings.TrialCapacityWait):
+	for start := time.Now(); len(full) > 0; {
+		_ = backoff.Sleep(ctx, dist.Timings.TrialCapacityWait) // cancellation leads to finalTrial
+		step := dist.retryTrial
+		if ctx.Err() != nil || time.Since(start) > dist.DistributeTimeout {
+			step = dist.finalTrial
 		}
-		again := dist.retryTrial
-		if ctx.Err() != nil || time.Since(began) > dist.DistributeTimeout {
-			again = dist.finalTrial
-		}
-		full = dist.forEachHost(ctx, r, full, again)
+		full = dist.forEachHost(ctx, r, full, step)
 	}
 	dist.Fleet.Invalidate()
 }
 
 // forEachHost runs step on hosts concurrently and records failures in r. It returns the hosts that
 // are not done because they lack capacity for a trial.
-func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts []host.Facts, serve func(context.Context, template.Job, template.Artifact, host.Facts) (bool, error)) (full []host.Facts) {
+func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts []host.Facts, step func(context.Context, template.Job, template.Artifact, host.Facts) (bool, error)) (full []host.Facts) {
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(dist.DistributeWorkers)
 	for _, f := range hosts {
 		group.Go(func() error {
-			over, err := serve(ctx, r.job, r.artifact, f)
+			done, err := step(ctx, r.job, r.artifact, f)
 			switch {
-			case !over:
+			case !done:
 				mu.Lock()
 				defer mu.Unlock()
 				full = append(full, f)
@@ -216,7 +211,7 @@ func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts
 // replicate copies the artifact to a host, runs the trial there and records the result. done is
 // false if the host has no capacity for the trial. The replica's row is written, as not ready,
 // before the host is called.
-func (dist *Distributor) replicate(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
+func (dist *Distributor) replicate(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (done bool, err error) {
 	if err := dist.updateReplica(ctx, j, f.ID, template.OnReplicaRetried, nil); err != nil {
 		return true, err
 	}
@@ -234,7 +229,7 @@ func (dist *Distributor) replicate(ctx context.Context, j template.Job, a templa
 }
 
 // retryTrial repeats the trial on a host that has the artifact but lacked capacity.
-func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
+func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (done bool, err error) {
 	if err = dist.runTrial(ctx, j, a, f, false); errors.Is(err, fault.HostFull) {
 		return false, err
 	}
@@ -242,8 +237,8 @@ func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a templ
 }
 
 // finalTrial is like retryTrial, but records a lack of capacity as a failure.
-func (dist *Distributor) finalTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (over bool, err error) {
-	if over, err = dist.retryTrial(ctx, j, a, f); !over {
+func (dist *Distributor) finalTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (done bool, err error) {
+	if done, err = dist.retryTrial(ctx, j, a, f); !done {
 		err = dist.recordResult(ctx, j, a, f, true, err)
 	}
 	return true, err
@@ -259,88 +254,9 @@ func (dist *Distributor) recordResult(ctx context.Context, j template.Job, a tem
 	err = errors.Join(err, dist.updateReplica(ctx, j, f.ID, event, err))
 	if held && err != nil {
 		// Ignore cancellation: an artifact without a placement row would leak on the host.
-		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
+		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
 		defer cancel()
-		err = errors.Join(err, dist.DB.UpdateWithRetry(late, func(tx *store.Tx) error { return recordPlacement(late, tx, a.ID, f.ID) }))
+		err = errors.Join(err, dist.DB.UpdateWithRetry(detached, func(tx *store.Tx) error { return recordPlacement(detached, tx, a.ID, f.ID) }))
 	}
 	return err
-}
-
-// checkRegistered rejects a host that has been deregistered. If it returns, its artifacts are
-// removed as orphans.
-func checkRegistered(ctx context.Context, tx *store.Tx, h host.ID) error {
-	known, err := sandboxdb.HoldHost(ctx, tx, h)
-	if err == nil && !known {
-		err = fault.New(fault.HostUnknown, "host %s was removed", h)
-	}
-	return err
-}
-
-// updateReplica applies an event to a host's replica for job j. A ready replica of the template's
-// current artifact stays ready until the host itself shows otherwise: a failed job must not reduce
-// availability.
-func (dist *Distributor) updateReplica(ctx context.Context, j template.Job, h host.ID, on template.ReplicaEvent, why error) error {
-	return dist.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		gone := jobEnded
-		if j.State == "" { // a repair has no job; j.ID is the template's last one
-			gone = repairObsolete
-		}
-		if over, err := gone(ctx, tx, j); err != nil || over {
-			return errors.Join(err, lateReplica(ctx, tx, j, h, on))
-		}
-		if err := checkRegistered(ctx, tx, h); err != nil {
-			return err
-		}
-		if on == template.OnReplicaHeld {
-			if err := templatedb.PutPlacement(ctx, tx, j.ArtifactID, h); err != nil {
-				return err
-			}
-		}
-		p, found, err := templatedb.GetReplica(ctx, tx, j.TemplateID, h)
-		if err == nil && !found {
-			p, err = templatedb.AddReplica(ctx, tx, template.Replica{TemplateID: j.TemplateID, HostID: h, ArtifactID: j.ArtifactID, JobID: j.ID})
-		}
-		if err != nil {
-			return err
-		}
-		if p.State == template.ReplicaReady {
-			switch {
-			case on == template.OnReplicaRetried: // a resumed job or a redo
-				return nil
-			case p.ArtifactID != j.ArtifactID: // until the job is published
-				return nil
-			case on == template.OnReplicaFailed && !errors.Is(why, fault.ProbeFailed):
-				f, err := sandboxdb.GetHost(ctx, tx, h)
-				if err != nil || slices.Contains(f.Artifacts, string(p.ArtifactID)) || !f.HeardAt.After(p.ChangedAt) {
-					return err
-				}
-			}
-		}
-		p.ArtifactID, p.JobID = j.ArtifactID, j.ID
-		switch {
-		case errors.Is(why, fault.ProbeFailed):
-			p.Phase = template.PhaseSnapshotting
-		case on == template.OnReplicaRetried || p.Phase == "":
-			p.Phase = template.PhaseDistributing
-		}
-		switch {
-		case why != nil:
-			p.Error = httpapi.Clip(why.Error())
-		case on == template.OnReplicaHeld:
-			p.Error = "" // otherwise keep the last error visible during a retry
-		}
-		was := p
-		if p, err = templatedb.MoveReplica(ctx, tx, p, on); err != nil {
-			return err
-		}
-		switch {
-		case on == template.OnReplicaFailed:
-			return logJob(ctx, tx, j.ID, "host %s failed after %s: %s", h, formatDuration(tx.Now.Sub(was.ChangedAt)), p.Error)
-		case on == template.OnReplicaHeld && was.State == template.ReplicaReady:
-			return logJob(ctx, tx, j.ID, "host %s is still ready", h)
-		case on == template.OnReplicaHeld:
-			return logJob(ctx, tx, j.ID, "host %s is ready after %s", h, formatDuration(tx.Now.Sub(was.ChangedAt)))
-		}
-		return nil
-	})
 }

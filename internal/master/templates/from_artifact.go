@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"path"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -45,32 +47,26 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 	if err == nil && len(unknown) > 0 {
 		err = fault.New(fault.Unsupported, "%s: unknown template field", strings.Join(unknown, ", "))
 	}
-	answer := cubeapi.TemplateAnswer{}
+	var resp cubeapi.TemplateAnswer
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
+		resp.Envelope = cubeapi.OK(req.RequestID)
 		var j template.Job
 		if j, err = svc.createTemplate(r.Context(), req); err == nil {
 			err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
 				d, err := templatedb.GetDefinition(r.Context(), tx, j.TemplateID)
 				if err == nil {
-					answer.Template, err = templateDetail(r.Context(), tx, d, true)
+					resp.Template, err = templateDetail(r.Context(), tx, d, true)
 				}
 				return err
 			})
 		}
 		if j.Error != "" {
-			answer.Warnings = []string{j.Error}
+			resp.Warnings = []string{j.Error}
 		}
-		answer.Warnings = append(answer.Warnings, svc.sizeWarnings(r.Context(), j.Request)...)
+		resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), j.Request)...)
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	warned := answer.Warnings
-	answer.Envelope = cubeapi.OK(req.RequestID)
-	answer.Warnings = warned
-	serve.WriteJSON(w, http.StatusOK, answer)
+	respond(w, r, resp, err)
 }
 
 // createTemplate submits a job that starts at distribution, and waits for it. Crash recovery,
@@ -142,10 +138,7 @@ func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j t
 		if _, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactStored); err != nil {
 			return err
 		}
-		if j, err = templatedb.AddJob(ctx, tx, fresh); errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // a duplicate request committed first: retry
-		}
-		if err != nil {
+		if j, err = insertJob(ctx, tx, fresh); err != nil {
 			return err
 		}
 		enterPhase(&j, template.PhaseDistributing, progressDistributing, tx)
@@ -178,7 +171,8 @@ func checkSameCreate(old template.Job, k spec.StoredTemplate) error {
 func (svc *Service) awaitJob(ctx context.Context, id template.JobID) (template.Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, createWait)
 	defer cancel()
-	for pause := masterdb.MinPollInterval; ; pause = min(2*pause, maxJobPollInterval) {
+	poll := backoff.New(masterdb.MinPollInterval, maxJobPollInterval)
+	for {
 		j, err := svc.DB.Job(ctx, id)
 		switch {
 		case ctx.Err() != nil:
@@ -190,10 +184,7 @@ func (svc *Service) awaitJob(ctx context.Context, id template.JobID) (template.J
 		case j.State == template.JobReady:
 			return j, nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = poll.Wait(ctx) // the next iteration reports the timeout
 	}
 }
 
@@ -284,7 +275,7 @@ func checkLabels(labels map[string]string) error {
 // checkClaims rejects a request whose annotations describe a different artifact.
 func checkClaims(k spec.StoredTemplate, a template.Artifact) error {
 	for key, have := range map[string]string{cubeapi.AnnotationArtifact: string(a.ID), cubeapi.AnnotationSHA256: a.SHA256, cubeapi.AnnotationSize: strconv.FormatInt(a.SizeBytes, 10)} {
-		if want, said := k.Claims[key]; said && want != have {
+		if want, ok := k.Claims[key]; ok && want != have {
 			return fault.New(fault.InvalidInput, "%s %.128q: artifact %s has %s", key, want, a.ID, have)
 		}
 	}
@@ -299,11 +290,11 @@ func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
 			return "", fault.New(fault.Unsupported, "volumes %.64q: the only supported volume is %s, an empty_dir", v.Name, cubeapi.VolumeRootfs)
 		}
 		var e cubeapi.EmptyDir
-		left, err := decode.JSON(dir, &e)
+		unknown, err := decode.JSON(dir, &e)
 		if err != nil {
 			return "", fmt.Errorf("volumes %s: empty_dir: %w", v.Name, err)
 		}
-		if e.Medium != 0 || len(left) > 0 {
+		if e.Medium != 0 || len(unknown) > 0 {
 			return "", fault.New(fault.Unsupported, "volumes %s: empty_dir supports only size_limit and medium 0", v.Name)
 		}
 		if size, err = spec.MergeAlias("size_limit", size, "size_limit", e.SizeLimit); err != nil {
@@ -317,9 +308,7 @@ func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
 // rejects those that request an unsupported feature.
 func mergeAnnotations(list, more map[string]string) (map[string]string, error) {
 	all := map[string]string{}
-	for name, v := range more {
-		all[name] = v
-	}
+	maps.Copy(all, more)
 	for name, v := range list {
 		switch {
 		case name == cubeapi.AnnotationPorts || name == cubeapi.AnnotationWritable:

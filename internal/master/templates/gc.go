@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -32,7 +31,6 @@ const (
 	gcLockWait = 10 * time.Second
 )
 
-// CollectorConfig holds the dependencies and settings of a Collector.
 type CollectorConfig struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
@@ -54,11 +52,9 @@ type Collector struct {
 	CollectorConfig
 	Timings CollectorTimings
 
-	mu      sync.Mutex
-	LastRun time.Time // of the last periodic collection; guarded by mu
+	LastRun time.Time // of the last periodic collection; only the sweep uses it
 }
 
-// NewCollector returns a Collector with the default timings.
 func NewCollector(c CollectorConfig) *Collector {
 	return &Collector{
 		CollectorConfig: c,
@@ -69,7 +65,6 @@ func NewCollector(c CollectorConfig) *Collector {
 	}
 }
 
-// SweepSteps returns the steps that the Collector adds to the sweep.
 func (gc *Collector) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Lock: gcLock, Run: gc.sweepGC},
@@ -79,38 +74,29 @@ func (gc *Collector) SweepSteps() []sweep.Step {
 func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.GCRequest
 	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
-	var answer cubeapi.GCAnswer
+	var resp cubeapi.GCAnswer
 	if err == nil {
 		var locked bool
 		locked, err = gc.DB.WithLock(r.Context(), gcLock, gcLockWait, func(ctx context.Context) (err error) {
-			answer, err = gc.collect(ctx, req.DryRun)
+			resp, err = gc.collect(ctx, req.DryRun)
 			return err
 		})
 		if err == nil && !locked {
 			err = fault.New(fault.StateConflict, "garbage collection is already running on another master")
 		}
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	respond(w, r, resp, err)
 }
 
 // sweepGC runs the periodic garbage collection if it is due. It finds what jobs leave behind when
 // they are interrupted between two steps.
 func (gc *Collector) sweepGC(ctx context.Context) error {
-	gc.mu.Lock()
-	due := time.Since(gc.LastRun) >= gc.Timings.Interval
-	gc.mu.Unlock()
-	if !due {
+	if time.Since(gc.LastRun) < gc.Timings.Interval {
 		return nil
 	}
 	_, err := gc.collect(ctx, false)
 	if err == nil {
-		gc.mu.Lock()
-		defer gc.mu.Unlock()
 		gc.LastRun = time.Now()
 	}
 	return err
@@ -118,26 +104,26 @@ func (gc *Collector) sweepGC(ctx context.Context) error {
 
 // collect releases unused artifacts, oldest first. The Cleaner's sweep then removes them from the
 // hosts and the store.
-func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, error) {
-	answer := cubeapi.GCAnswer{DryRun: dry, Artifacts: []cubeapi.GCArtifact{}}
+func (gc *Collector) collect(ctx context.Context, dryRun bool) (cubeapi.GCAnswer, error) {
+	resp := cubeapi.GCAnswer{DryRun: dryRun, Artifacts: []cubeapi.GCArtifact{}}
 	var list []template.Artifact
 	var replicas []template.Replica
-	var stray []holder
-	var shown []cubeapi.GCArtifact
+	var orphans []holder
+	var views []cubeapi.GCArtifact
 	err := gc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		shown = nil
+		views = nil
 		if list, err = templatedb.UnusedArtifacts(ctx, tx, tx.Now.Add(-gc.ArtifactGCAfter), sweep.BatchSize+1); err != nil {
 			return err
 		}
-		if answer.More = len(list) > sweep.BatchSize; answer.More {
+		if resp.More = len(list) > sweep.BatchSize; resp.More {
 			list = list[:sweep.BatchSize]
 		}
 		for _, a := range list {
-			held, err := templatedb.ListPlacements(ctx, tx, a.ID)
+			placed, err := templatedb.ListPlacements(ctx, tx, a.ID)
 			if err != nil {
 				return err
 			}
-			shown = append(shown, cubeapi.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: sortedHostIDs(held)})
+			views = append(views, cubeapi.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: sortedHostIDs(placed)})
 		}
 		old := tx.Now.Add(-gc.Timings.OrphanRowGrace)
 		if replicas, err = templatedb.OrphanReplicas(ctx, tx, old, sweep.BatchSize); err != nil {
@@ -147,43 +133,43 @@ func (gc *Collector) collect(ctx context.Context, dry bool) (cubeapi.GCAnswer, e
 		if err != nil {
 			return err
 		}
-		stray, err = gc.Cleaner.holdersOf(ctx, tx, placements)
+		orphans, err = gc.Cleaner.holdersOf(ctx, tx, placements)
 		return err
 	})
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
-	answer.OrphanRows = len(replicas) + len(stray)
+	resp.OrphanRows = len(replicas) + len(orphans)
 	errs := []error{}
 	for i, a := range list {
-		taken := dry
-		if !dry {
-			taken, err = gc.collectOne(ctx, a)
+		released := dryRun
+		if !dryRun {
+			released, err = gc.collectOne(ctx, a)
 			errs = append(errs, err)
 		}
-		if taken {
-			answer.Artifacts = append(answer.Artifacts, shown[i])
-			answer.TotalBytes += a.SizeBytes
+		if released {
+			resp.Artifacts = append(resp.Artifacts, views[i])
+			resp.TotalBytes += a.SizeBytes
 		}
 	}
-	if !dry {
-		errs = append(errs, gc.dropOrphans(ctx, replicas, stray))
-		if len(answer.Artifacts) > 0 {
+	if !dryRun {
+		errs = append(errs, gc.dropOrphans(ctx, replicas, orphans))
+		if len(resp.Artifacts) > 0 {
 			gc.Sweeper.Trigger()
 		}
 	}
-	return answer, errors.Join(errs...)
+	return resp, errors.Join(errs...)
 }
 
 // collectOne releases an unused artifact unless it is in use again. The build lock excludes a build
 // that is about to reuse it, and the update checks state and version.
-func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (taken bool, err error) {
+func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (released bool, err error) {
 	_, err = gc.DB.WithLock(ctx, a.ID.BuildLock(), 0, func(ctx context.Context) error {
 		if err := gc.Failpoint("master.gc.before_release"); err != nil {
 			return err
 		}
 		return gc.DB.Update(ctx, func(tx *store.Tx) error {
-			taken = false
+			released = false
 			n, err := templatedb.ArtifactReferences(ctx, tx, a.ID)
 			if err != nil || n > 0 {
 				return err
@@ -191,22 +177,22 @@ func (gc *Collector) collectOne(ctx context.Context, a template.Artifact) (taken
 			if _, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactUnused); err != nil {
 				return err
 			}
-			taken = true
+			released = true
 			return audit.Record(ctx, tx, audit.ActionArtifactGC, string(a.ID), "bytes", strconv.FormatInt(a.SizeBytes, 10))
 		})
 	})
 	if errors.Is(err, fault.VersionConflict) {
 		return false, nil // reused or released concurrently
 	}
-	if err == nil && taken {
+	if err == nil && released {
 		gc.Log.InfoContext(ctx, "garbage collecting an unused artifact", slog.String("artifact_id", string(a.ID)), slog.Int64("bytes", a.SizeBytes))
 	}
-	return taken && err == nil, err
+	return released && err == nil, err
 }
 
 // dropOrphans removes replicas that were recorded after their template's delete, and placements of
 // artifacts that do not exist.
-func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replica, stray []holder) error {
+func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replica, orphans []holder) error {
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		for _, p := range replicas {
 			if err := templatedb.RemoveReplica(ctx, tx, p); err != nil {
@@ -216,15 +202,8 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 		return nil
 	})
 	errs := []error{err}
-	for _, h := range stray {
-		_, err := gc.DB.WithLock(ctx, artifactLock(h.ArtifactID), 0, func(ctx context.Context) error {
-			err := gc.DB.View(ctx, func(tx *store.Tx) error {
-				_, err := templatedb.GetArtifact(ctx, tx, h.ArtifactID)
-				return err
-			})
-			if !errors.Is(err, fault.ArtifactNotFound) {
-				return err
-			}
+	for _, h := range orphans {
+		err := gc.ifOrphaned(ctx, h.ArtifactID, func(ctx context.Context) error {
 			pending, err := gc.Cleaner.cleanHosts(ctx, []holder{h})
 			if err != nil || len(pending) == 0 {
 				return err
@@ -240,22 +219,22 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 // distribution stopped between the copy and the database write. It removes orphans from the host
 // and records the others, so that a delete finds them.
 func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Facts) error {
-	var stray []template.ArtifactID
+	var orphans []template.ArtifactID
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		stray = stray[:0]
-		noted, err := templatedb.PlacementsOfHost(ctx, tx, f.ID)
+		orphans = orphans[:0]
+		recorded, err := templatedb.PlacementsOfHost(ctx, tx, f.ID)
 		if err != nil {
 			return err
 		}
 		for _, name := range f.Artifacts {
 			id := template.ArtifactID(name)
-			if slices.ContainsFunc(noted, func(p template.Placement) bool { return p.ArtifactID == id }) {
+			if slices.ContainsFunc(recorded, func(p template.Placement) bool { return p.ArtifactID == id }) {
 				continue
 			}
 			a, err := templatedb.GetArtifact(ctx, tx, id)
 			switch {
 			case errors.Is(err, fault.ArtifactNotFound):
-				stray = append(stray, id)
+				orphans = append(orphans, id)
 				continue
 			case err != nil:
 				return err
@@ -269,7 +248,7 @@ func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Facts) error
 		return nil
 	})
 	errs := []error{err}
-	for _, id := range stray {
+	for _, id := range orphans {
 		errs = append(errs, gc.removeOrphan(ctx, f, id))
 	}
 	return errors.Join(errs...)
@@ -280,6 +259,15 @@ func (gc *Collector) removeOrphan(ctx context.Context, f host.Facts, id template
 	if !strings.HasPrefix(string(id), template.ArtifactPrefix) {
 		return nil // not created by Paddock
 	}
+	return gc.ifOrphaned(ctx, id, func(ctx context.Context) error {
+		gc.Log.InfoContext(ctx, "removing an orphaned artifact from a host", slog.String("artifact_id", string(id)), slog.String("host_id", string(f.ID)))
+		return gc.Cleaner.removeFromHost(ctx, f, id)
+	})
+}
+
+// ifOrphaned runs fn under an artifact's lock, if that is free and the artifact still
+// has no row.
+func (gc *Collector) ifOrphaned(ctx context.Context, id template.ArtifactID, fn func(context.Context) error) error {
 	_, err := gc.DB.WithLock(ctx, artifactLock(id), 0, func(ctx context.Context) error {
 		err := gc.DB.View(ctx, func(tx *store.Tx) error {
 			_, err := templatedb.GetArtifact(ctx, tx, id)
@@ -288,13 +276,11 @@ func (gc *Collector) removeOrphan(ctx context.Context, f host.Facts, id template
 		if !errors.Is(err, fault.ArtifactNotFound) {
 			return err
 		}
-		gc.Log.InfoContext(ctx, "removing an orphaned artifact from a host", slog.String("artifact_id", string(id)), slog.String("host_id", string(f.ID)))
-		return gc.Cleaner.removeFromHost(ctx, f, id)
+		return fn(ctx)
 	})
 	return err
 }
 
-// Routes returns the HTTP routes that the Collector serves.
 func (gc *Collector) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{

@@ -82,16 +82,16 @@ func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req c
 // beginUpload waits for an upload slot and sets a read deadline, because an agent is large and its
 // sender may be slow. The caller must call done. After a rejection the deadline stays in place, to
 // bound draining the rest of the body.
-func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done func(whole bool) error, err error) {
+func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done func(complete bool) error, err error) {
 	c := http.NewResponseController(w)
 	if err := c.SetReadDeadline(time.Now().Add(svc.Timings.GuestUploadWait + svc.Timings.GuestUploadTimeout)); err != nil {
 		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
 	}
-	late := time.NewTimer(svc.Timings.GuestUploadWait)
-	defer late.Stop()
+	timeout := time.NewTimer(svc.Timings.GuestUploadWait)
+	defer timeout.Stop()
 	select {
 	case svc.uploadSlots <- struct{}{}:
-	case <-late.C:
+	case <-timeout.C:
 		return nil, fault.New(fault.TooManyWaiting, "envd: the limit of %d concurrent uploads has been reached", template.GuestsHeld)
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
@@ -100,9 +100,9 @@ func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done fu
 		<-svc.uploadSlots
 		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
 	}
-	return func(whole bool) error {
+	return func(complete bool) error {
 		<-svc.uploadSlots
-		if !whole {
+		if !complete {
 			return nil
 		}
 		return c.SetReadDeadline(time.Time{})

@@ -4,20 +4,20 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
-
-const centerCallTimeout = 30 * time.Second
 
 // dispatch notifies the template center of a public job, which it would also find in the queue. The
 // outbox retries while it is unavailable. The job fails only if the retries run out or it is
@@ -27,8 +27,8 @@ func (svc *Service) dispatch(ctx context.Context, msg store.Message) error {
 	if err == nil || fault.Of(err).Class.Retry && msg.Attempts < svc.Timings.DispatchAttempts {
 		return err
 	}
-	if up, late := svc.centersUp(ctx); up || late != nil {
-		return late // a template center will take it from the queue
+	if up, dbErr := svc.centersUp(ctx); up || dbErr != nil {
+		return dbErr // a template center will take it from the queue
 	}
 	return svc.failQueued(ctx, template.JobID(msg.Key), err)
 }
@@ -43,22 +43,20 @@ func (svc *Service) centersUp(ctx context.Context) (up bool, err error) {
 
 // dispatchPrivate dispatches, with backoff, a job whose credentials only this process has.
 func (svc *Service) dispatchPrivate(ctx context.Context, id template.JobID) {
-	pause := 100 * time.Millisecond
-	for began := time.Now(); ; pause = min(2*pause, 5*time.Second) {
+	retry := backoff.New(100*time.Millisecond, 5*time.Second)
+	for start := time.Now(); ; {
 		err := svc.sendToCenter(ctx, id)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if !fault.Of(err).Class.Retry || time.Since(began) > svc.Timings.PrivateDispatchTimeout {
+		if !fault.Of(err).Class.Retry || time.Since(start) > svc.Timings.PrivateDispatchTimeout {
 			if err := svc.failQueued(ctx, id, err); err != nil && ctx.Err() == nil {
 				svc.Log.ErrorContext(ctx, "failed to mark the job as failed; a sweep will retry", slog.String("job_id", string(id)), slog.String("error", err.Error()))
 			}
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Wait(ctx) != nil {
 			return
-		case <-time.After(pause):
 		}
 	}
 }
@@ -84,9 +82,9 @@ func (svc *Service) sendToCenter(ctx context.Context, id template.JobID) error {
 	}
 	b := cubeapi.TCBuildRequest{JobID: string(j.ID), TemplateID: string(j.TemplateID), Request: k.FromImageRequest, Trace: telemetry.Carrier(ctx)}
 	b.Request.RegistryUsername, b.Request.RegistryPassword, b.EnvdData = creds.username, creds.password, []byte(creds.envd)
-	bounded, cancel := context.WithTimeout(ctx, centerCallTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
-	err = svc.Center.Build(bounded, b)
+	err = svc.Center.Build(callCtx, b)
 	if err != nil && !errors.Is(err, fault.StateConflict) && !errors.Is(err, fault.BuildInProgress) {
 		return err // a conflict means that the build has started or finished
 	}
@@ -108,74 +106,9 @@ func (svc *Service) touchQueued(ctx context.Context, id template.JobID) error {
 	})
 }
 
-// sweepQueued dispatches long-queued jobs again, because a restarted template center has lost their
-// credentials. Each master does so for the jobs whose credentials it holds; a job fails if no
-// master has them. Public jobs need no dispatch while a template center is up, because the database
-// is its queue.
-func (svc *Service) sweepQueued(ctx context.Context) error {
-	f := templatedb.JobFilter{States: []template.JobState{template.JobQueued}, Limit: sweep.BatchSize}
-	var errs []error
-	for range sweep.MaxPages { // page past the jobs that are merely waiting
-		var list []template.Job
-		var now time.Time
-		var up bool
-		err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-			now, f.ChangedBefore = tx.Now, tx.Now.Add(-svc.Timings.RedispatchAfter)
-			if up, err = templatedb.CentersUp(ctx, tx); err != nil {
-				return err
-			}
-			list, err = templatedb.ListJobs(ctx, tx, f)
-			return err
-		})
-		errs = append(errs, err)
-		for _, j := range list {
-			if ctx.Err() != nil {
-				break
-			}
-			errs = append(errs, svc.redispatch(ctx, j, now, up))
-			f.After = templatedb.Place{At: j.ChangedAt, ID: string(j.ID)}
-		}
-		if err != nil || ctx.Err() != nil || len(list) < sweep.BatchSize {
-			break
-		}
-	}
-	return errors.Join(append(errs, svc.pruneCredentials(ctx))...)
-}
-
-// redispatch dispatches a long-queued job again, or fails it. up reports whether a template center
-// is up.
-func (svc *Service) redispatch(ctx context.Context, j template.Job, now time.Time, up bool) error {
-	if k, err := spec.DecodeTemplate(j.Request); !j.NeedsBuilder() || err == nil && !k.Private && up {
-		return nil
-	}
-	quiet := now.Sub(j.ChangedAt)
-	err := svc.sendToCenter(ctx, j.ID)
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, fault.CredentialsLost) && quiet < svc.Timings.CredentialsLostAfter:
-		return nil // another master may have them
-	case fault.Of(err).Class.Retry && quiet < svc.PendingStaleAfter && !errors.Is(err, fault.CredentialsLost):
-		return err
-	}
-	return svc.failQueued(ctx, j.ID, err)
-}
-
-// setQueuePosition fills in the position of a job that waits for a builder.
-func setQueuePosition(ctx context.Context, tx *store.Tx, j template.Job, shown *cubeapi.Job) (err error) {
-	if j.State != template.JobQueued || !j.NeedsBuilder() {
-		return nil
-	}
-	if shown.QueuePosition, err = templatedb.QueuePlace(ctx, tx, j); err != nil {
-		return err
-	}
-	shown.QueueLength, err = templatedb.QueueLen(ctx, tx)
-	return err
-}
-
 // failQueued fails a job that could not be dispatched. A job that has left the queue was dispatched
 // after all, and only the response was lost.
-func (svc *Service) failQueued(ctx context.Context, id template.JobID, why error) error {
+func (svc *Service) failQueued(ctx context.Context, id template.JobID, cause error) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(ctx, tx, id)
 		if err != nil || j.State != template.JobQueued {
@@ -184,7 +117,7 @@ func (svc *Service) failQueued(ctx context.Context, id template.JobID, why error
 		if hold, _, err := templatedb.HoldOf(ctx, tx, j); err != nil || hold == template.Held {
 			return err // a builder started it and has not reported yet
 		}
-		d := fault.DetailOf(why)
+		d := fault.DetailOf(cause)
 		j.Error, j.ErrorCode = httpapi.Clip(d.Message), d.Code
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobFailed); err != nil {
 			return err
@@ -195,4 +128,65 @@ func (svc *Service) failQueued(ctx context.Context, id template.JobID, why error
 		svc.dropCredentials(id) // only after the commit, or a sweep would report them as lost
 	}
 	return err
+}
+
+// credentials are a job's registry credentials and custom guest agent. They exist only in memory,
+// and only while the job waits for a builder.
+type credentials struct{ username, password, envd string }
+
+// holdCredentials stores a job's credentials, unless its guest agent would exceed the memory limit
+// for waiting agents.
+func (svc *Service) holdCredentials(id template.JobID, c credentials) error {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	size := len(c.envd)
+	for other, o := range svc.credentials {
+		if other != id {
+			size += len(o.envd)
+		}
+	}
+	if limit := svc.MaxEnvdMiB; c.envd != "" && !template.RoomForGuests(size, limit) {
+		return fault.New(fault.TooManyWaiting, "envd: queued builds would hold %d bytes of guest agents in memory; the limit is %d", size, template.GuestsHeld*limit<<20)
+	}
+	svc.credentials[id] = c
+	return nil
+}
+
+func (svc *Service) credentialsFor(id template.JobID) (credentials, bool) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	c, ok := svc.credentials[id]
+	return c, ok
+}
+
+// HoldsCredentials reports whether this process has a job's credentials in memory.
+func (svc *Service) HoldsCredentials(id template.JobID) bool {
+	_, ok := svc.credentialsFor(id)
+	return ok
+}
+
+func (svc *Service) dropCredentials(id template.JobID) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	delete(svc.credentials, id)
+}
+
+// pruneCredentials drops the credentials of jobs that have left the queue.
+func (svc *Service) pruneCredentials(ctx context.Context) error {
+	svc.mu.Lock()
+	ids := slices.Collect(maps.Keys(svc.credentials))
+	svc.mu.Unlock()
+	return svc.DB.View(ctx, func(tx *store.Tx) error {
+		for _, id := range ids {
+			j, err := templatedb.GetJob(ctx, tx, id)
+			switch {
+			case errors.Is(err, fault.JobNotFound): // its submission is not committed yet
+			case err != nil:
+				return err
+			case j.State != template.JobQueued:
+				svc.dropCredentials(id)
+			}
+		}
+		return nil
+	})
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 
+	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -78,84 +80,21 @@ func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template
 		audit.Record(ctx, tx, audit.ActionAliasMove, string(d.ID), "alias", j.Alias, "from", string(from)))
 }
 
-// finalizeReplicas marks the replicas on hosts that succeeded as ready. It fails those that an
-// earlier attempt left pending, since nothing will complete them, and those that hold an artifact
-// other than the template's.
-func finalizeReplicas(ctx context.Context, tx *store.Tx, d template.Definition, took func(host.ID) bool) error {
-	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
-	if err != nil {
-		return err
-	}
-	for _, p := range list {
-		on := template.OnReplicaFailed
-		switch {
-		case took(p.HostID) && (p.State != template.ReplicaReady || p.ArtifactID != d.ArtifactID):
-			on, p.ArtifactID, p.JobID, p.Error = template.OnReplicaHeld, d.ArtifactID, d.JobID, ""
-			if p.State == template.ReplicaFailed { // marked as failed concurrently
-				if p, err = templatedb.MoveReplica(ctx, tx, p, template.OnReplicaRetried); err != nil {
-					return err
-				}
-			}
-		case p.State == template.ReplicaPending:
-			p.Error = "distribution ended before the host received the template"
-		case p.State == template.ReplicaReady && p.ArtifactID != d.ArtifactID:
-			p.Error = fmt.Sprintf("the host has artifact %s, but the template now uses %s", p.ArtifactID, d.ArtifactID)
-		default:
-			continue
-		}
-		if _, err := templatedb.MoveReplica(ctx, tx, p, on); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// updateTemplateState derives a template's state from its replicas and stores it.
-func updateTemplateState(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
-	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
-	if err != nil {
-		return d, err
-	}
-	on, lacks := readiness(list)
-	d.Error = ""
-	if len(lacks) > 0 {
-		d.Error = httpapi.Clip(errors.Join(lacks...).Error())
-	}
-	return templatedb.MoveDefinition(ctx, tx, d, on)
-}
-
-// readiness returns the template event that the replicas imply, and an error for each replica that
-// is not ready.
-func readiness(list []template.Replica) (on template.Event, lacks []error) {
-	for _, p := range list {
-		if p.State != template.ReplicaReady {
-			lacks = append(lacks, fmt.Errorf("host %s: %s", p.HostID, p.Error))
-		}
-	}
-	switch len(lacks) {
-	case len(list):
-		return template.OnNoneReady, lacks
-	case 0:
-		return template.OnAllReady, lacks
-	}
-	return template.OnSomeReady, lacks
-}
-
 // failJob marks an active job as failed and rolls it back.
-func (svc *Service) failJob(ctx context.Context, j template.Job, failed int, why error) error {
+func (svc *Service) failJob(ctx context.Context, j template.Job, failed int, cause error) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		now, err := templatedb.GetJob(ctx, tx, j.ID)
-		if err != nil || !now.State.Active() {
+		current, err := templatedb.GetJob(ctx, tx, j.ID)
+		if err != nil || !current.State.Active() {
 			return err
 		}
-		now.Error, now.ErrorCode, now.Failed = httpapi.Clip(why.Error()), fault.Of(why).Name, failed
-		if now, err = templatedb.MoveJob(ctx, tx, now, template.OnJobFailed); err != nil {
+		current.Error, current.ErrorCode, current.Failed = httpapi.Clip(cause.Error()), fault.Of(cause).Name, failed
+		if current, err = templatedb.MoveJob(ctx, tx, current, template.OnJobFailed); err != nil {
 			return err
 		}
-		if err := logJob(ctx, tx, j.ID, "failed: %s", now.Error); err != nil {
+		if err := logJob(ctx, tx, j.ID, "failed: %s", current.Error); err != nil {
 			return err
 		}
-		return rollBack(ctx, tx, now)
+		return rollBack(ctx, tx, current)
 	})
 	svc.Sweeper.Trigger()
 	return err
@@ -196,4 +135,48 @@ func rollBack(ctx context.Context, tx *store.Tx, j template.Job) error {
 		return err
 	}
 	return releaseIfUnused(ctx, tx, j.ArtifactID)
+}
+
+func (svc *Service) serveCancel(w http.ResponseWriter, r *http.Request) {
+	j, err := svc.cancel(r.Context(), template.JobID(r.PathValue("job_id")), httpapi.RequestID(r))
+	svc.respondJob(w, r, httpapi.RequestID(r), j, err)
+}
+
+// cancel cancels a job in any phase and rolls back its rows. The job's worker notices at its next
+// report or poll and cleans up the rest. The call is idempotent.
+func (svc *Service) cancel(ctx context.Context, id template.JobID, request string) (j template.Job, err error) {
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if j, err = templatedb.LockJob(ctx, tx, id); err != nil {
+			return err
+		}
+		switch {
+		case j.State == template.JobFailed && j.ErrorCode == fault.BuildCancelled.Name:
+			return nil
+		case !j.State.Active():
+			return fault.New(fault.StateConflict, "job %s is %s and cannot be cancelled", j.ID, cubeapi.JobStatus[j.State])
+		}
+		if j, err = cancelJob(ctx, tx, j, fmt.Sprintf("cancelled in phase %s by a user, request %s", j.Phase, request)); err != nil {
+			return err
+		}
+		if err := rollBack(ctx, tx, j); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionJobCancel, string(j.TemplateID), "job", string(j.ID), "phase", string(j.Phase))
+	})
+	if err != nil {
+		return j, err
+	}
+	svc.dropCredentials(id)
+	svc.Sweeper.Trigger()
+	return j, nil
+}
+
+// cancelJob marks a job as canceled. The worker that runs it notices shortly.
+func cancelJob(ctx context.Context, tx *store.Tx, j template.Job, reason string) (template.Job, error) {
+	j.Error, j.ErrorCode = fault.New(fault.BuildCancelled, "job %s: %s", j.ID, reason).Error(), fault.BuildCancelled.Name
+	j, err := templatedb.MoveJob(ctx, tx, j, template.OnJobCancelled)
+	if err != nil {
+		return j, err
+	}
+	return j, logJob(ctx, tx, j.ID, "%s", j.Error)
 }

@@ -43,19 +43,19 @@ func dropLoggedLines(j *template.Job, rep cubeapi.JobReport) cubeapi.JobReport {
 	if rep.LogFrom <= 0 || len(rep.Log) == 0 {
 		return rep
 	}
-	said := &j.Plan.Said
-	if said.Epoch != rep.Epoch {
-		*said = template.Said{Epoch: rep.Epoch}
+	logged := &j.Plan.Said
+	if logged.Epoch != rep.Epoch {
+		*logged = template.Said{Epoch: rep.Epoch}
 	}
-	known := min(max(0, said.Lines+1-rep.LogFrom), int64(len(rep.Log)))
-	said.Lines = max(said.Lines, rep.LogFrom-1+int64(len(rep.Log)))
+	known := min(max(0, logged.Lines+1-rep.LogFrom), int64(len(rep.Log)))
+	logged.Lines = max(logged.Lines, rep.LogFrom-1+int64(len(rep.Log)))
 	rep.Log = rep.Log[known:]
 	return rep
 }
 
 // logReport appends a builder's lines to the job log, followed by the master's.
-func logReport(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi.JobReport, then ...string) error {
-	lines := make([]templatedb.LogLine, 0, len(rep.Log)+len(then))
+func logReport(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi.JobReport, masterLines ...string) error {
+	lines := make([]templatedb.LogLine, 0, len(rep.Log)+len(masterLines))
 	for _, l := range rep.Log {
 		at := time.UnixMilli(l.AtMS)
 		if at.Before(tx.Now.Add(-maxClockSkew)) || at.After(tx.Now.Add(maxClockSkew)) {
@@ -63,23 +63,23 @@ func logReport(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi
 		}
 		lines = append(lines, templatedb.LogLine{At: at, Source: sourceCenter, Line: l.Line})
 	}
-	for _, l := range then {
+	for _, l := range masterLines {
 		lines = append(lines, templatedb.LogLine{At: tx.Now, Source: sourceMaster, Line: l})
 	}
 	return templatedb.AddLog(ctx, tx, id, lines...)
 }
 
 // phaseLines returns the log lines for a job's phase transition.
-func phaseLines(tx *store.Tx, before, now template.Job) []string {
-	switch began, ok := before.PhaseTimes[before.Phase]; {
+func phaseLines(tx *store.Tx, before, after template.Job) []string {
+	switch start, ok := before.PhaseTimes[before.Phase]; {
 	case before.State == template.JobQueued:
 		return []string{fmt.Sprintf("started after %s in the queue", formatDuration(tx.Now.Sub(before.CreatedAt)))}
-	case before.Phase == now.Phase:
+	case before.Phase == after.Phase:
 		return nil
 	case !ok:
-		return []string{fmt.Sprintf("phase %s", now.Phase)}
+		return []string{fmt.Sprintf("phase %s", after.Phase)}
 	default:
-		return []string{fmt.Sprintf("phase %s, after %s of %s", now.Phase, formatDuration(tx.Now.Sub(began)), before.Phase)}
+		return []string{fmt.Sprintf("phase %s, after %s of %s", after.Phase, formatDuration(tx.Now.Sub(start)), before.Phase)}
 	}
 }
 
@@ -123,19 +123,19 @@ func (svc *Service) serveLogs(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	until := time.NewTimer(time.Duration(seconds) * time.Second)
-	defer until.Stop()
-	look := time.NewTicker(logPollInterval)
-	defer look.Stop()
+	timeout := time.NewTimer(time.Duration(seconds) * time.Second)
+	defer timeout.Stop()
+	poll := time.NewTicker(logPollInterval)
+	defer poll.Stop()
 	for waiting := seconds > 0; ; {
-		answer, err := svc.readLog(r.Context(), template.JobID(r.PathValue("job_id")), after, int(limit))
+		resp, err := svc.readLog(r.Context(), template.JobID(r.PathValue("job_id")), after, int(limit))
 		if err != nil {
 			serve.WriteError(w, r, err)
 			return
 		}
-		if !waiting || answer.Ended || len(answer.Lines) > 0 {
-			answer.Envelope = cubeapi.OK(httpapi.RequestID(r))
-			serve.WriteJSON(w, http.StatusOK, answer)
+		if !waiting || resp.Ended || len(resp.Lines) > 0 {
+			resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
+			serve.WriteJSON(w, http.StatusOK, resp)
 			return
 		}
 		select {
@@ -143,21 +143,21 @@ func (svc *Service) serveLogs(w http.ResponseWriter, r *http.Request) {
 			return
 		case <-svc.Tasks.Context().Done():
 			waiting = false
-		case <-until.C:
+		case <-timeout.C:
 			waiting = false
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }
 
 // parseBounded parses an integer query parameter, which defaults to fallback.
-func parseBounded(s string, otherwise, least, most int64) (int64, error) {
+func parseBounded(s string, fallback, lo, hi int64) (int64, error) {
 	if s == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
-	if err == nil && (n < least || n > most) {
-		err = fmt.Errorf("%d is not between %d and %d", n, least, most)
+	if err == nil && (n < lo || n > hi) {
+		err = fmt.Errorf("%d is not between %d and %d", n, lo, hi)
 	}
 	return n, err
 }

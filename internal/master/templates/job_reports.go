@@ -37,11 +37,7 @@ func (svc *Service) serveReport(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = svc.report(r.Context(), template.JobID(r.PathValue("job_id")), rep)
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.TCAnswer{Status: "ok"})
+	respond(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
 }
 
 func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.JobReport) error {
@@ -92,24 +88,26 @@ func checkReport(r cubeapi.JobReport) error {
 // fencedJob returns the job of a report, after checking that the builder still holds its lease:
 // another one may have restarted the build. A report without a lease is accepted only for a job
 // that was never leased.
-func fencedJob(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi.JobReport) error {
+func fencedJob(ctx context.Context, tx *store.Tx, id template.JobID, rep cubeapi.JobReport) (template.Job, error) {
 	if rep.Holder != "" || rep.Epoch != 0 {
-		return tx.Guard(ctx, lease.Fence{Subject: template.BuildSubject(id), Holder: rep.Holder, Epoch: lease.Epoch(rep.Epoch)})
+		if err := tx.Guard(ctx, lease.Fence{Subject: template.BuildSubject(id), Holder: rep.Holder, Epoch: lease.Epoch(rep.Epoch)}); err != nil {
+			return template.Job{}, err
+		}
+	} else if hold, l, err := templatedb.HoldOf(ctx, tx, template.Job{ID: id}); err != nil {
+		return template.Job{}, err
+	} else if hold != template.Unheld {
+		return template.Job{}, fault.New(fault.StaleController, "job %s is leased at epoch %d, but the report has no lease", id, l.Epoch)
 	}
-	hold, l, err := templatedb.HoldOf(ctx, tx, template.Job{ID: id})
-	if err == nil && hold != template.Unheld {
-		err = fault.New(fault.StaleController, "job %s is leased at epoch %d, but the report has no lease", id, l.Epoch)
-	}
-	return err
+	return templatedb.GetJob(ctx, tx, id)
 }
 
 // checkLateReport handles a report that arrives after the build. It acknowledges one that repeats
 // the outcome or precedes it, and rejects one that would change it.
-func checkLateReport(j template.Job, asked string) error {
-	if j.State.Active() || cubeapi.JobStatus[j.State] == asked {
+func checkLateReport(j template.Job, reported string) error {
+	if j.State.Active() || cubeapi.JobStatus[j.State] == reported {
 		return nil
 	}
-	return fault.New(fault.StateConflict, "job %s is %s and cannot become %s", j.ID, cubeapi.JobStatus[j.State], asked)
+	return fault.New(fault.StateConflict, "job %s is %s and cannot become %s", j.ID, cubeapi.JobStatus[j.State], reported)
 }
 
 func isBuilding(s template.JobState) bool {
@@ -128,10 +126,7 @@ func (svc *Service) reportProgress(ctx context.Context, id template.JobID, rep c
 		}
 	}
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := fencedJob(ctx, tx, id, rep); err != nil {
-			return err
-		}
-		j, err := templatedb.GetJob(ctx, tx, id)
+		j, err := fencedJob(ctx, tx, id, rep)
 		if err != nil {
 			return err
 		}
@@ -183,10 +178,7 @@ func enterPhase(j *template.Job, phase template.Phase, progress int, tx *store.T
 // template center may only have missed the response to its BUILT report.
 func (svc *Service) reportFailed(ctx context.Context, id template.JobID, rep cubeapi.JobReport) error {
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := fencedJob(ctx, tx, id, rep); err != nil {
-			return err
-		}
-		j, err := templatedb.GetJob(ctx, tx, id)
+		j, err := fencedJob(ctx, tx, id, rep)
 		switch {
 		case err != nil:
 			return err
@@ -221,17 +213,14 @@ func (svc *Service) reportBuilt(ctx context.Context, jobID template.JobID, rep c
 	if err := checkBuilt(rep); err != nil {
 		return err
 	}
-	kept := rep
-	kept.Log = nil // stored in the job log
-	result, err := json.Marshal(kept)
+	withoutLog := rep
+	withoutLog.Log = nil // stored in the job log
+	result, err := json.Marshal(withoutLog)
 	if err != nil {
 		return err
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if err := fencedJob(ctx, tx, jobID, rep); err != nil {
-			return err
-		}
-		j, err := templatedb.GetJob(ctx, tx, jobID)
+		j, err := fencedJob(ctx, tx, jobID, rep)
 		if err != nil {
 			return err
 		}
@@ -298,15 +287,6 @@ func registerArtifact(ctx context.Context, tx *store.Tx, j template.Job, rep cub
 	if err != nil {
 		return err
 	}
-	describe := func() {
-		a.SHA256, a.SizeBytes, a.Backend, a.Location, a.Error = rep.Ext4SHA256, rep.Ext4SizeBytes, rep.StorageBackend, rep.ObjectKey, ""
-		if a.Token == "" {
-			a.Token = id.Secret("", 16)
-		}
-		if c := rep.ImageConfig; c != nil {
-			a.ImageConfig = template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User}
-		}
-	}
 	switch a.State {
 	case template.ArtifactReady:
 		// Bump the version even if nothing changed, so that a concurrent release conflicts.
@@ -322,7 +302,13 @@ func registerArtifact(ctx context.Context, tx *store.Tx, j template.Job, rep cub
 		// Its data is being deleted or already gone, so it must not become ready.
 		return fault.New(fault.StateConflict, "artifact %s is being removed", a.ID)
 	}
-	describe()
+	a.SHA256, a.SizeBytes, a.Backend, a.Location, a.Error = rep.Ext4SHA256, rep.Ext4SizeBytes, rep.StorageBackend, rep.ObjectKey, ""
+	if a.Token == "" {
+		a.Token = id.Secret("", 16)
+	}
+	if c := rep.ImageConfig; c != nil {
+		a.ImageConfig = template.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User}
+	}
 	if _, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactStored); err != nil {
 		return err
 	}

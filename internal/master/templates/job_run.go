@@ -39,10 +39,10 @@ func (svc *Service) startDistribution(ctx context.Context, id template.JobID) {
 // job; the artifact's lock lets only one run it.
 func (svc *Service) startJob(ctx context.Context, id template.JobID, slots chan struct{}) {
 	svc.mu.Lock()
-	taken := svc.running[id]
+	running := svc.running[id]
 	svc.running[id] = true
 	svc.mu.Unlock()
-	if taken {
+	if running {
 		return
 	}
 	svc.Tasks.Go(ctx, func(ctx context.Context) {
@@ -68,15 +68,15 @@ func (svc *Service) runJob(ctx context.Context, id template.JobID) error {
 	if err != nil {
 		return err
 	}
-	todo := svc.runDistribution
+	run := svc.runDistribution
 	switch j.State {
 	case template.JobBuilt, template.JobDistributing:
 	case template.JobMigrating:
-		todo = svc.runMigration
+		run = svc.runMigration
 	default:
 		return nil
 	}
-	_, err = svc.DB.WithLock(ctx, artifactLock(j.ArtifactID), artifactLockWait, func(ctx context.Context) error { return todo(ctx, id) })
+	_, err = svc.DB.WithLock(ctx, artifactLock(j.ArtifactID), artifactLockWait, func(ctx context.Context) error { return run(ctx, id) })
 	return err
 }
 
@@ -100,9 +100,9 @@ func (svc *Service) runDistribution(ctx context.Context, id template.JobID) erro
 	if err := svc.Failpoint("master.resume.after_targets"); err != nil {
 		return err
 	}
-	working, stop := svc.heartbeat(ctx, id)
-	svc.Distributor.distribute(working, r)
-	over := working.Err() != nil
+	jobCtx, stop := svc.heartbeat(ctx, id)
+	svc.Distributor.distribute(jobCtx, r)
+	aborted := jobCtx.Err() != nil
 	stop()
 	if err := svc.Failpoint("master.resume.after_distribute"); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (svc *Service) runDistribution(ctx context.Context, id template.JobID) erro
 	if ctx.Err() != nil {
 		return ctx.Err() // the master is stopping; the hosts did not fail
 	}
-	if over {
+	if aborted {
 		return svc.cleanUpAborted(ctx, id)
 	}
 	svc.Verifier.recheck(ctx, r)
@@ -140,11 +140,11 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		r = &distribution{failed: map[host.ID]error{}}
-		now, err := templatedb.GetJob(ctx, tx, j.ID)
+		current, err := templatedb.GetJob(ctx, tx, j.ID)
 		if err != nil {
 			return err
 		}
-		if r.artifact, err = templatedb.GetArtifact(ctx, tx, now.ArtifactID); err != nil {
+		if r.artifact, err = templatedb.GetArtifact(ctx, tx, current.ArtifactID); err != nil {
 			return err
 		}
 		if err := checkServable(r.artifact); err != nil {
@@ -154,8 +154,8 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 		if err != nil {
 			return err
 		}
-		if now.Operation == template.OpRedo {
-			err = svc.Distributor.selectRedoTargets(r, all, now.Plan.Targets, tx.Now)
+		if current.Operation == template.OpRedo {
+			err = svc.Distributor.selectRedoTargets(r, all, current.Plan.Targets, tx.Now)
 		} else {
 			r.hosts, err = svc.Distributor.targetHosts(all, req.FromImageRequest, tx.Now)
 		}
@@ -163,11 +163,11 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 			return err
 		}
 		r.expected = len(r.hosts) + len(r.failed)
-		if now.Phase != template.PhaseSnapshotting { // a job resumed during its trials stays in that phase
-			enterPhase(&now, template.PhaseDistributing, progressDistributing, tx)
+		if current.Phase != template.PhaseSnapshotting { // a job resumed during its trials stays in that phase
+			enterPhase(&current, template.PhaseDistributing, progressDistributing, tx)
 		}
-		now.Expected = r.expected
-		if r.job, err = templatedb.MoveJob(ctx, tx, now, template.OnJobResumed); err != nil {
+		current.Expected = r.expected
+		if r.job, err = templatedb.MoveJob(ctx, tx, current, template.OnJobResumed); err != nil {
 			return err
 		}
 		return logJob(ctx, tx, j.ID, "distributing artifact %s, %d bytes, to %d hosts", r.artifact.ID, r.artifact.SizeBytes, len(r.hosts))
@@ -189,9 +189,9 @@ func checkServable(a template.Artifact) error {
 
 // heartbeat updates a job's heartbeat until stop is called. The returned context is canceled when
 // the job is canceled or marked as stalled.
-func (svc *Service) heartbeat(ctx context.Context, id template.JobID) (working context.Context, stop func()) {
-	working, done := svc.whileActive(ctx, id)
-	end := background.Every(working, svc.Timings.JobHeartbeat, func(ctx context.Context) {
+func (svc *Service) heartbeat(ctx context.Context, id template.JobID) (jobCtx context.Context, stop func()) {
+	jobCtx, stopWatching := svc.whileActive(ctx, id)
+	stopHeartbeat := background.Every(jobCtx, svc.Timings.JobHeartbeat, func(ctx context.Context) {
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 			j, err := templatedb.GetJob(ctx, tx, id)
 			if err == nil && j.State.Active() {
@@ -203,11 +203,21 @@ func (svc *Service) heartbeat(ctx context.Context, id template.JobID) (working c
 			svc.Log.WarnContext(ctx, "failed to update the job's heartbeat", slog.String("job_id", string(id)), slog.String("error", err.Error()))
 		}
 	})
-	return working, func() { end(); done() }
+	return jobCtx, func() { stopHeartbeat(); stopWatching() }
 }
 
-// ProgressCache has fresher pull progress than the job reports. It may be empty or unavailable at
-// any time.
-type ProgressCache interface {
-	Get(ctx context.Context, id template.JobID) (p template.Pull, ok bool, err error)
+// cancelPollInterval is how often a job's worker checks for cancellation.
+const cancelPollInterval = time.Second
+
+// whileActive returns a context that is canceled when the job ends, and a function that stops
+// watching the job.
+func (svc *Service) whileActive(ctx context.Context, id template.JobID) (context.Context, func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := background.Every(ctx, min(cancelPollInterval, svc.Timings.JobHeartbeat), func(ctx context.Context) {
+		j, err := svc.DB.Job(ctx, id)
+		if errors.Is(err, fault.JobNotFound) || err == nil && !j.State.Active() {
+			cancel()
+		}
+	})
+	return ctx, func() { stop(); cancel() }
 }

@@ -41,26 +41,22 @@ const (
 
 func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 	req, unknown, err := svc.readFromImage(w, r)
-	said := httpapi.UnknownFieldWarnings(unknown)
+	warnings := httpapi.UnknownFieldWarnings(unknown)
 	if err == nil {
 		if req.Wait {
-			said = append(said, "wait has no effect: poll the job instead")
+			warnings = append(warnings, "wait has no effect: poll the job instead")
 		}
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
-		err = normalise(&req)
+		err = checkImage(&req)
+	}
+	if err == nil {
+		err = normalizeSpec(&req)
 	}
 	var j template.Job
 	if err == nil {
 		j, err = svc.submit(r.Context(), req)
 	}
-	svc.respondJob(w, r, req.RequestID, j, err, said...)
-}
-
-func normalise(r *cubeapi.FromImageRequest) error {
-	if err := checkImage(r); err != nil {
-		return err
-	}
-	return normalizeSpec(r)
+	svc.respondJob(w, r, req.RequestID, j, err, warnings...)
 }
 
 // normalizeSpec fills in defaults and runs every validation that does not need the database, except
@@ -196,10 +192,7 @@ func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (t
 				return err
 			}
 		}
-		j, err = templatedb.AddJob(ctx, tx, fresh)
-		if errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // a duplicate request committed first: retry
-		}
+		j, err = insertJob(ctx, tx, fresh)
 		if err == nil {
 			err = errors.Join(audit.Record(ctx, tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "image", j.ImageRef, "alias", j.Alias),
 				logJob(ctx, tx, j.ID, "queued with priority %d: %s as template %s", j.Priority, j.ImageRef, j.TemplateID))
@@ -317,4 +310,14 @@ func (svc *Service) checkInstanceType(ctx context.Context, tx *store.Tx, kind, d
 	}
 	slices.Sort(kinds)
 	return fault.New(fault.NoTemplateHosts, "no host serves instance_type %.64q; available types: %s", kind, strings.Join(slices.Compact(kinds), ", "))
+}
+
+// insertJob adds a job. If a concurrent request committed first, it returns a conflict,
+// so that the transaction is retried and finds that request's job.
+func insertJob(ctx context.Context, tx *store.Tx, j template.Job) (template.Job, error) {
+	j, err := templatedb.AddJob(ctx, tx, j)
+	if errors.Is(err, fault.Exists) {
+		return j, fault.VersionConflict
+	}
+	return j, err
 }

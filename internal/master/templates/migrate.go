@@ -14,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -42,22 +41,18 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 			err = fault.New(fault.InvalidInput, "requestID has %d characters; the limit is %d", len(req.RequestID), spec.MaxRequestIDLength)
 		}
 	}
-	answer := cubeapi.MigrateAnswer{Envelope: cubeapi.OK(req.RequestID)}
+	resp := cubeapi.MigrateAnswer{Envelope: cubeapi.OK(req.RequestID)}
 	switch {
 	case err != nil:
 	case req.DryRun:
-		answer.Plan, err = svc.planMigrate(r.Context(), req)
+		resp.Plan, err = svc.planMigrate(r.Context(), req)
 	default:
 		var j template.Job
 		if j, err = svc.submitMigrate(r.Context(), req); err == nil {
-			answer.Job = jobView(j)
+			resp.Job = jobView(j)
 		}
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	respond(w, r, resp, err)
 }
 
 // serveMigrateJob is serveJob restricted to migrations.
@@ -131,13 +126,10 @@ func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateReques
 		if _, err := templatedb.TouchDefinition(ctx, tx, d); err != nil {
 			return err
 		}
-		j, err = templatedb.AddJob(ctx, tx, template.Job{
+		j, err = insertJob(ctx, tx, template.Job{
 			ID: fresh, TemplateID: d.ID, RequestID: req.RequestID, Operation: template.OpMigrate, AttemptNo: latest.AttemptNo + 1, RetryOf: latest.ID, Plan: template.Plan{Asked: req.TemplateID},
 			Phase: template.PhaseMigrating, Request: d.Request, ImageRef: d.ImageRef, Digest: d.Digest, ArtifactID: a.ID, Spec: latest.Spec, PhaseTimes: template.PhaseTimes{},
 		})
-		if errors.Is(err, fault.Exists) {
-			return fault.VersionConflict // a concurrent request committed first: retry
-		}
 		if err != nil {
 			return err
 		}
@@ -158,14 +150,14 @@ func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateReques
 }
 
 // runMigration runs a migration job under the artifact's lock. It can be restarted after any step.
-func (svc *Service) runMigration(ctx context.Context, name template.JobID) error {
+func (svc *Service) runMigration(ctx context.Context, id template.JobID) error {
 	var j template.Job
 	var a template.Artifact
-	var late bool
+	var lastAttempt bool
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if j, err = templatedb.GetJob(ctx, tx, name); err == nil && j.State == template.JobMigrating {
+		if j, err = templatedb.GetJob(ctx, tx, id); err == nil && j.State == template.JobMigrating {
 			// Measure from creation, because each attempt updates the heartbeat.
-			late = tx.Now.Sub(j.CreatedAt) > svc.Timings.MigrateRetryWindow
+			lastAttempt = tx.Now.Sub(j.CreatedAt) > svc.Timings.MigrateRetryWindow
 			a, err = templatedb.GetArtifact(ctx, tx, j.ArtifactID)
 		}
 		return err
@@ -179,21 +171,21 @@ func (svc *Service) runMigration(ctx context.Context, name template.JobID) error
 	if err := svc.restoreBackup(a); err != nil {
 		return err
 	}
-	working, stop := svc.heartbeat(ctx, name)
-	moved, err := svc.moveToStore(working, a)
-	over := working.Err() != nil
+	jobCtx, stop := svc.heartbeat(ctx, id)
+	moved, err := svc.moveToStore(jobCtx, a)
+	aborted := jobCtx.Err() != nil
 	stop()
 	switch {
 	case errors.Is(err, errFailpoint) || ctx.Err() != nil:
 		return errors.Join(err, ctx.Err())
-	case over:
-		return svc.cleanUpAborted(ctx, name) // aborted before anything changed
-	case err != nil && fault.Of(err).Class.Retry && !late:
+	case aborted:
+		return svc.cleanUpAborted(ctx, id) // aborted before anything changed
+	case err != nil && fault.Of(err).Class.Retry && !lastAttempt:
 		return err // a sweep retries
 	case err != nil:
 		return svc.failJob(ctx, j, 0, err)
 	}
-	if err := svc.recordLocation(ctx, name, moved); err != nil {
+	if err := svc.recordLocation(ctx, id, moved); err != nil {
 		if errors.Is(err, fault.StateConflict) {
 			return svc.failJob(ctx, j, 0, err)
 		}
@@ -202,7 +194,7 @@ func (svc *Service) runMigration(ctx context.Context, name template.JobID) error
 	if err := svc.Failpoint("master.migrate.after_row"); err != nil {
 		return err
 	}
-	return svc.finishMigration(ctx, name, svc.removeOldCopies(ctx, a, moved))
+	return svc.finishMigration(ctx, id, svc.removeOldCopies(ctx, a, moved))
 }
 
 // errFailpoint marks an error injected by a failpoint.
@@ -254,9 +246,9 @@ func (svc *Service) upload(ctx context.Context, a template.Artifact) (s cubeapi.
 }
 
 // recordLocation stores the artifact's new location, unless it changed during the migration.
-func (svc *Service) recordLocation(ctx context.Context, name template.JobID, moved cubeapi.TCArtifactAnswer) error {
+func (svc *Service) recordLocation(ctx context.Context, id template.JobID, moved cubeapi.TCArtifactAnswer) error {
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, name)
+		j, err := templatedb.GetJob(ctx, tx, id)
 		if err != nil {
 			return err
 		}
@@ -314,8 +306,8 @@ func (svc *Service) removeLocalCopy(ctx context.Context, a template.Artifact, mo
 			return nil
 		}
 	}
-	aside := svc.backupPath(a)
-	if err := os.Rename(file, aside); err != nil {
+	backup := svc.backupPath(a)
+	if err := os.Rename(file, backup); err != nil {
 		return err
 	}
 	if err := svc.Failpoint("master.migrate.aside"); err != nil {
@@ -326,10 +318,10 @@ func (svc *Service) removeLocalCopy(ctx context.Context, a template.Artifact, mo
 		err = fault.New(fault.ArtifactNotFound, "the template center has no separate copy")
 	}
 	if err != nil {
-		return errors.Join(err, os.Rename(aside, file))
+		return errors.Join(err, os.Rename(backup, file))
 	}
 	svc.Log.InfoContext(ctx, "removed the local copy of a migrated artifact", slog.String("artifact_id", string(a.ID)), slog.String("path", file))
-	return errors.Join(os.Remove(aside), dir.Remove(ctx, receiptKey(a.ID)))
+	return errors.Join(os.Remove(backup), dir.Remove(ctx, receiptKey(a.ID)))
 }
 
 // backupPath is the temporary name that removeLocalCopy gives the local copy.
@@ -359,9 +351,9 @@ func ignoreNotExist(err error) error {
 }
 
 // finishMigration completes the job, with a warning if manual cleanup is needed.
-func (svc *Service) finishMigration(ctx context.Context, name template.JobID, warning error) error {
+func (svc *Service) finishMigration(ctx context.Context, id template.JobID, warning error) error {
 	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, name)
+		j, err := templatedb.GetJob(ctx, tx, id)
 		if err != nil || j.State != template.JobMigrating {
 			return err
 		}
@@ -372,28 +364,6 @@ func (svc *Service) finishMigration(ctx context.Context, name template.JobID, wa
 		_, err = templatedb.MoveJob(ctx, tx, j, template.OnJobDone)
 		return err
 	})
-}
-
-// sweepMigrations fails migrations whose heartbeat has stopped because their master or the template
-// center is gone.
-func (svc *Service) sweepMigrations(ctx context.Context) error {
-	var list []template.Job
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.ListJobs(ctx, tx, templatedb.JobFilter{States: []template.JobState{template.JobMigrating}, ChangedBefore: tx.Now.Add(-svc.Timings.MigrateStaleAfter), Limit: sweep.BatchSize})
-		return err
-	})
-	errs := []error{err}
-	for _, j := range list {
-		j.Error, j.ErrorCode = fault.New(fault.BuildStalled, "job %s: the migration had no heartbeat for over %s", j.ID, svc.Timings.MigrateStaleAfter).Error(), fault.BuildStalled.Name
-		err := svc.DB.Update(ctx, func(tx *store.Tx) error {
-			_, err := templatedb.MoveJob(ctx, tx, j, template.OnJobStalled)
-			return err
-		})
-		if !errors.Is(err, fault.VersionConflict) {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // planMigrate is the dry run of a migration.

@@ -92,7 +92,7 @@ func (dist *Distributor) endFetch(id template.ArtifactID, f host.Facts, err erro
 }
 
 // retain keeps an artifact's holders in memory until release is called.
-func (s *peerTracker) retain(id template.ArtifactID) (end func()) {
+func (s *peerTracker) retain(id template.ArtifactID) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.join(id)
@@ -149,11 +149,11 @@ func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, dist.DistributeTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, dist.DistributeTimeout)
 	defer cancel()
-	manifest := dist.manifestOf(bounded, a.ID)
-	err = dist.withTokens(bounded, a, func(t fetchTokens) error {
-		_, err := client.EnsureArtifact(bounded, &hostpb.EnsureArtifactRequest{
+	manifest := dist.manifestOf(callCtx, a.ID)
+	err = dist.withTokens(callCtx, a, func(t fetchTokens) error {
+		_, err := client.EnsureArtifact(callCtx, &hostpb.EnsureArtifactRequest{
 			ArtifactId: string(a.ID), Token: t.download, Sha256: a.SHA256, SizeBytes: a.SizeBytes,
 			Url: dist.downloadURL(cubeapi.PathArtifactDownload, a), ManifestUrl: dist.downloadURL(cubeapi.PathArtifactManifest, a),
 			Peers: peers, PeerToken: t.peers, PeerKey: t.peerKey, ManifestSha256: manifest,

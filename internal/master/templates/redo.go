@@ -42,22 +42,18 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		err = checkRedo(&req)
 	}
-	answer := cubeapi.RedoAnswer{Envelope: cubeapi.OK(req.RequestID)}
+	resp := cubeapi.RedoAnswer{Envelope: cubeapi.OK(req.RequestID)}
 	switch {
 	case err != nil:
 	case req.DryRun:
-		answer.Plan, err = svc.planRedo(r.Context(), req)
+		resp.Plan, err = svc.planRedo(r.Context(), req)
 	default:
 		var j template.Job
 		if j, err = svc.Redo(r.Context(), req); err == nil {
-			answer.Job = jobView(j)
+			resp.Job = jobView(j)
 		}
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	respond(w, r, resp, err)
 }
 
 func checkRedo(r *cubeapi.RedoRequest) error {
@@ -120,12 +116,12 @@ func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req cubeapi.Redo
 	if r.published {
 		name = r.definition.ID
 	}
-	var any bool
-	if r.latest, any, err = templatedb.LatestJob(ctx, tx, name); err != nil {
+	var found bool
+	if r.latest, found, err = templatedb.LatestJob(ctx, tx, name); err != nil {
 		return r, err
 	}
 	switch {
-	case !any || r.latest.TemplateID != name: // MySQL treats "x " and "x" as equal
+	case !found || r.latest.TemplateID != name: // MySQL treats "x " and "x" as equal
 		return r, fault.New(fault.TemplateNotFound, "template %.128q", req.TemplateID)
 	case r.published && r.definition.State == template.Deleting:
 		return r, fault.New(fault.StateConflict, "template %s is being deleted", name)
@@ -193,8 +189,8 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.R
 		r.replicas[p.HostID] = p
 	}
 	failed := func(f host.Facts) bool {
-		p, there := r.replicas[f.ID]
-		return !r.published || there && p.State != template.ReplicaReady
+		p, ok := r.replicas[f.ID]
+		return !r.published || ok && p.State != template.ReplicaReady
 	}
 	if len(req.DistributionScope) > 0 {
 		scoped := r.request.FromImageRequest
@@ -203,7 +199,7 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.R
 			return err
 		}
 	} else {
-		r.targets = svc.Distributor.eligibleHosts(all, r.request.FromImageRequest, tx.Now, func(id host.ID) bool { _, there := r.replicas[id]; return there })
+		r.targets = svc.Distributor.eligibleHosts(all, r.request.FromImageRequest, tx.Now, func(id host.ID) bool { _, ok := r.replicas[id]; return ok })
 	}
 	if req.FailedOnly {
 		if !slices.ContainsFunc(all, failed) {
@@ -225,14 +221,14 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.R
 // changed nothing, if a required rebuild is impossible or the store cannot be checked.
 func (svc *Service) decideRebuild(ctx context.Context, req cubeapi.RedoRequest, r *redoState) error {
 	if r.rebuildReason == "" {
-		state, why, err := svc.Verifier.locate(ctx, r.artifact, false)
+		state, reason, err := svc.Verifier.locate(ctx, r.artifact, false)
 		switch {
 		case err != nil:
 			return err
 		case state == dataLocalOnly:
 			return fault.New(fault.StateConflict, "template %s: its artifact is only on this master's disk, where hosts cannot fetch it; run `paddock tpl merge %s` first", r.id(), r.id())
 		case state == dataLost:
-			r.rebuildReason, r.lost = why, true
+			r.rebuildReason, r.lost = reason, true
 		}
 	}
 	switch {
@@ -263,16 +259,16 @@ func (svc *Service) Redo(ctx context.Context, req cubeapi.RedoRequest) (template
 
 func (svc *Service) tryRedo(ctx context.Context, req cubeapi.RedoRequest) (template.Job, error) {
 	var old template.Job
-	var again bool
+	var repeated bool
 	var r redoState
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if old, again, err = findRedoJob(ctx, tx, req); err != nil || again {
+		if old, repeated, err = findRedoJob(ctx, tx, req); err != nil || repeated {
 			return err
 		}
 		r, err = svc.loadRedo(ctx, tx, req)
 		return err
 	})
-	if err != nil || again {
+	if err != nil || repeated {
 		return old, err
 	}
 	if err := svc.decideRebuild(ctx, req, &r); err != nil {
@@ -307,8 +303,8 @@ func (svc *Service) storeRedo(ctx context.Context, req cubeapi.RedoRequest, seen
 	}
 	var j template.Job
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		var again bool
-		if j, again, err = findRedoJob(ctx, tx, req); err != nil || again {
+		var repeated bool
+		if j, repeated, err = findRedoJob(ctx, tx, req); err != nil || repeated {
 			return err
 		}
 		r, err := svc.loadRedo(ctx, tx, req)
@@ -370,6 +366,14 @@ func (r *redoState) newJob(req cubeapi.RedoRequest, fresh template.JobID, privat
 	return j, err
 }
 
+// onlyTrial reports whether every target already has the artifact, so that only the trial remains.
+func (r *redoState) onlyTrial() bool {
+	if r.rebuildReason != "" || r.request.Overrides == nil || r.request.Overrides.Probe == nil {
+		return false
+	}
+	return !slices.ContainsFunc(r.targets, func(f host.Facts) bool { return !slices.Contains(f.Artifacts, string(r.artifact.ID)) })
+}
+
 // beginRedo inserts a redo job and bumps the versions that make a concurrent delete conflict.
 func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, private bool) (err error) {
 	if r.published {
@@ -388,9 +392,7 @@ func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, 
 	if err != nil {
 		return err
 	}
-	if *j, err = templatedb.AddJob(ctx, tx, *j); errors.Is(err, fault.Exists) {
-		return fault.VersionConflict // a concurrent request committed first: retry
-	}
+	*j, err = insertJob(ctx, tx, *j)
 	switch {
 	case err != nil || private:
 		return err
@@ -400,13 +402,6 @@ func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, 
 	enterPhase(j, j.Plan.ResumePhase, progressDistributing, tx)
 	j.Expected = len(r.targets)
 	*j, err = templatedb.MoveJob(ctx, tx, *j, template.OnJobResumed)
-	return err
-}
-
-// markLost records that a ready artifact's data is gone.
-func markLost(ctx context.Context, tx *store.Tx, a template.Artifact, why string) error {
-	a.Error = httpapi.Clip(why)
-	_, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactLost)
 	return err
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
-// Routes returns the HTTP routes that the Service serves.
 func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 	toCenter, asMaster := svc.centerProxy(center, ""), svc.centerProxy(center, svc.CallbackToken.Reveal())
 	return []httpapi.Route{
@@ -71,7 +71,7 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Mode:      httpapi.Proxied,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: "templates", Summary: "Rescans the hosts, or adopts the current guest agent as the baseline of a template that has none recorded.", In: openapi.JSON(cubeapi.CompatRequest{}), Out: openapi.JSON(cubeapi.CompatActionAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: "templates", Summary: "Rescans the hosts, or adopts the current guest version as the baseline of replicas that have none.", In: openapi.JSON(cubeapi.CompatRequest{}), Out: openapi.JSON(cubeapi.CompatActionAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   asMaster.ServeHTTP,
 			Mode:      httpapi.Proxied,
 		},
@@ -102,4 +102,13 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveSnapshotRoot,
 		},
 	}
+}
+
+// respond writes err if it is set, and resp otherwise.
+func respond(w http.ResponseWriter, r *http.Request, resp any, err error) {
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	serve.WriteJSON(w, http.StatusOK, resp)
 }

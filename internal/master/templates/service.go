@@ -22,7 +22,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-// Config holds the dependencies and settings of a Service.
 type Config struct {
 	DB          *masterdb.DB
 	Log         *slog.Logger
@@ -66,6 +65,8 @@ type Timings struct {
 	GuestUploadTimeout     time.Duration // for reading that upload
 	CommitSnapshotTTL      time.Duration // of the snapshot of a commit whose job does not finish
 }
+
+const centerCallTimeout = 30 * time.Second
 
 // Service serves the template API and runs its jobs.
 type Service struct {
@@ -112,7 +113,6 @@ func New(c Config) *Service {
 	return svc
 }
 
-// SweepSteps returns the steps that the Service adds to the sweep.
 func (svc *Service) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Run: svc.sweepQueued},
@@ -135,8 +135,8 @@ type TrialPlanner interface {
 	PlanTrial(template.Job, template.Artifact) (spec.Trial, error)
 }
 
-// HoldsCredentials reports whether this process has a job's credentials in memory.
-func (svc *Service) HoldsCredentials(id template.JobID) bool {
-	_, ok := svc.credentialsFor(id)
-	return ok
+// ProgressCache has fresher pull progress than the job reports. It may be empty or unavailable at
+// any time.
+type ProgressCache interface {
+	Get(ctx context.Context, id template.JobID) (p template.Pull, ok bool, err error)
 }

@@ -79,12 +79,12 @@ func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*cube
 func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
 	shared := auth.RequireToken(cubeapi.HeaderCallbackToken, svc.CallbackToken, svc.InsecureOpen)(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		given := r.Header.Get(cubeapi.HeaderCallbackToken)
-		if !auth.IsTicket(given) || svc.CallbackToken == "" || svc.InsecureOpen {
+		token := r.Header.Get(cubeapi.HeaderCallbackToken)
+		if !auth.IsTicket(token) || svc.CallbackToken == "" || svc.InsecureOpen {
 			shared.ServeHTTP(w, r)
 			return
 		}
-		if err := svc.checkJobToken(r.Context(), r.PathValue("job_id"), given); err != nil {
+		if err := svc.checkJobToken(r.Context(), r.PathValue("job_id"), token); err != nil {
 			serve.WriteError(w, r, err)
 			return
 		}
@@ -92,10 +92,10 @@ func (svc *Service) RequireJobToken(next http.Handler) http.Handler {
 	})
 }
 
-func (svc *Service) checkJobToken(ctx context.Context, job, given string) error {
+func (svc *Service) checkJobToken(ctx context.Context, job, token string) error {
 	key, err := auth.NewTicketKey(svc.CallbackToken, "", auth.ForReport, job)
 	if err != nil {
 		return err
 	}
-	return svc.DB.View(ctx, func(tx *store.Tx) error { return key.Check(given, tx.Now, "job report") })
+	return svc.DB.View(ctx, func(tx *store.Tx) error { return key.Check(token, tx.Now, "job report") })
 }

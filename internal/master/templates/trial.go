@@ -3,7 +3,6 @@ package templates
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -11,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -45,19 +45,19 @@ func (dist *Distributor) runTrial(ctx context.Context, j template.Job, a templat
 			return err
 		}
 	}
-	began := time.Now()
-	for wait := minTrialBackoff; ; wait = min(2*wait, maxTrialBackoff) {
+	start := time.Now()
+	retry := backoff.New(minTrialBackoff, maxTrialBackoff)
+	for {
 		err := p.Run(ctx, f)
 		if !hostconn.IsNoCapacity(err) && !errors.Is(err, fault.DiskFull) {
 			return err
 		}
-		if time.Since(began)+wait > dist.Timings.TrialCapacityWait {
+		wait := retry.Next()
+		if time.Since(start)+wait > dist.Timings.TrialCapacityWait {
 			return fault.Wrap(fault.HostFull, err, "no capacity for a trial sandbox of template %s", j.TemplateID)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
+		if err := backoff.Sleep(ctx, wait); err != nil {
+			return err
 		}
 	}
 }
@@ -69,16 +69,16 @@ func (dist *Distributor) clearTrials(ctx context.Context, name template.ID, f ho
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	answer, err := client.ListSandboxes(bounded, &hostpb.ListSandboxesRequest{})
+	resp, err := client.ListSandboxes(callCtx, &hostpb.ListSandboxesRequest{})
 	if err != nil {
 		return hostconn.Error(ctx, err, f.ID)
 	}
 	var errs []error
-	for _, s := range answer.GetSandboxes() {
+	for _, s := range resp.GetSandboxes() {
 		if sandbox.Trial(s.GetSandboxId()) && s.GetTemplateId() == string(name) {
-			errs = append(errs, dist.Sandboxes.RemoveFromHost(bounded, sandbox.ID(s.GetSandboxId()), f.ID, "trial"))
+			errs = append(errs, dist.Sandboxes.RemoveFromHost(callCtx, sandbox.ID(s.GetSandboxId()), f.ID, "trial"))
 		}
 	}
 	return errors.Join(errs...)
@@ -87,15 +87,8 @@ func (dist *Distributor) clearTrials(ctx context.Context, name template.ID, f ho
 // beginTrial records that a host has the artifact and is starting a trial.
 func (dist *Distributor) beginTrial(ctx context.Context, j template.Job, artifact template.ArtifactID, p spec.Trial, h host.ID) error {
 	return dist.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		gone := jobEnded
-		if j.State == "" {
-			gone = repairObsolete
-		}
-		if over, err := gone(ctx, tx, j); err != nil || over {
-			return errors.Join(err, lateReplica(ctx, tx, j, h, template.OnReplicaRetried)) // recordResult records the placement
-		}
-		if err := checkRegistered(ctx, tx, h); err != nil {
-			return err
+		if ok, err := checkWanted(ctx, tx, j, h, template.OnReplicaRetried); !ok {
+			return err // recordResult records the placement
 		}
 		if err := templatedb.PutPlacement(ctx, tx, artifact, h); err != nil {
 			return err
@@ -119,22 +112,14 @@ func (dist *Distributor) beginTrial(ctx context.Context, j template.Job, artifac
 
 // enterTrialPhase advances a job when its first host starts a trial.
 func enterTrialPhase(ctx context.Context, tx *store.Tx, j template.Job) error {
-	if j.State == "" {
-		return nil // a repair has no job
+	if isRepair(j) {
+		return nil
 	}
-	now, err := templatedb.GetJob(ctx, tx, j.ID)
-	if err != nil || now.State != template.JobDistributing || now.Phase == template.PhaseSnapshotting && now.Progress >= progressSnapshotting {
+	current, err := templatedb.GetJob(ctx, tx, j.ID)
+	if err != nil || current.State != template.JobDistributing || current.Phase == template.PhaseSnapshotting && current.Progress >= progressSnapshotting {
 		return err
 	}
-	enterPhase(&now, template.PhaseSnapshotting, progressSnapshotting, tx)
-	_, err = templatedb.MoveJob(ctx, tx, now, template.OnJobResumed)
+	enterPhase(&current, template.PhaseSnapshotting, progressSnapshotting, tx)
+	_, err = templatedb.MoveJob(ctx, tx, current, template.OnJobResumed)
 	return err
-}
-
-// onlyTrial reports whether every target already has the artifact, so that only the trial remains.
-func (r *redoState) onlyTrial() bool {
-	if r.rebuildReason != "" || r.request.Overrides == nil || r.request.Overrides.Probe == nil {
-		return false
-	}
-	return !slices.ContainsFunc(r.targets, func(f host.Facts) bool { return !slices.Contains(f.Artifacts, string(r.artifact.ID)) })
 }

@@ -11,16 +11,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
-)
-
-const (
-	dataInStore   dataState = iota // hosts can fetch it
-	dataLocalOnly                  // only on this master's disk
-	dataLost
 )
 
 // Verifier checks that an artifact's data is in the store, and marks the artifact as
@@ -33,6 +28,14 @@ type Verifier struct {
 	DistributeTimeout time.Duration
 	LocalArtifactDir  string
 }
+
+type dataState int
+
+const (
+	dataInStore   dataState = iota // hosts can fetch it
+	dataLocalOnly                  // only on this master's disk
+	dataLost
+)
 
 // localDir returns this master's artifact directory, or nil if there is none.
 func (vf *Verifier) localDir() *artifact.Dir { return artifact.FindDir(vf.LocalArtifactDir) }
@@ -51,11 +54,9 @@ func (vf *Verifier) hasLocalCopy(a template.Artifact) bool {
 	return err == nil && s.Mode().IsRegular() && s.Size() == a.SizeBytes
 }
 
-type dataState int
-
 // locate asks the template center whether an artifact's data is complete and, with verify, whether
 // its hash matches. After an error the data's state is unknown.
-func (vf *Verifier) locate(ctx context.Context, a template.Artifact, verify bool) (state dataState, why string, err error) {
+func (vf *Verifier) locate(ctx context.Context, a template.Artifact, verify bool) (state dataState, reason string, err error) {
 	limit := centerCallTimeout
 	if verify {
 		limit = vf.DistributeTimeout
@@ -100,19 +101,26 @@ func (vf *Verifier) recheck(ctx context.Context, r *distribution) {
 // check marks an artifact as lost if its data is gone. That prevents its reuse, and the next repair
 // round rebuilds it if possible.
 func (vf *Verifier) check(ctx context.Context, a template.Artifact, verify bool) error {
-	state, why, err := vf.locate(ctx, a, verify)
+	state, reason, err := vf.locate(ctx, a, verify)
 	if err != nil || state != dataLost {
 		return err
 	}
-	vf.Log.WarnContext(ctx, "artifact lost", slog.String("artifact_id", string(a.ID)), slog.String("why", why))
+	vf.Log.WarnContext(ctx, "artifact lost", slog.String("artifact_id", string(a.ID)), slog.String("why", reason))
 	return vf.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		now, err := templatedb.GetArtifact(ctx, tx, a.ID)
-		if errors.Is(err, fault.ArtifactNotFound) || err == nil && (now.State != template.ArtifactReady || now.Version != a.Version) {
+		current, err := templatedb.GetArtifact(ctx, tx, a.ID)
+		if errors.Is(err, fault.ArtifactNotFound) || err == nil && (current.State != template.ArtifactReady || current.Version != a.Version) {
 			return nil // it changed since the check
 		}
 		if err != nil {
 			return err
 		}
-		return markLost(ctx, tx, now, why)
+		return markLost(ctx, tx, current, reason)
 	})
+}
+
+// markLost records that a ready artifact's data is gone.
+func markLost(ctx context.Context, tx *store.Tx, a template.Artifact, reason string) error {
+	a.Error = httpapi.Clip(reason)
+	_, err := templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactLost)
+	return err
 }

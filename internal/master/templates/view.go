@@ -1,18 +1,23 @@
 package templates
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"io"
+	"fmt"
 	"log/slog"
 	"net/http"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -20,9 +25,9 @@ import (
 )
 
 func jobView(j template.Job) *cubeapi.Job {
-	began := map[string]int64{}
+	started := map[string]int64{}
 	for p, t := range j.PhaseTimes {
-		began[cubeapi.Phases.Word(p)] = t.UnixMilli()
+		started[cubeapi.Phases.Word(p)] = t.UnixMilli()
 	}
 	k, _ := spec.DecodeTemplate(j.Request) // an undecodable request must not hide its job
 	return &cubeapi.Job{
@@ -32,7 +37,7 @@ func jobView(j template.Job) *cubeapi.Job {
 		ArtifactID: string(j.ArtifactID), SpecFingerprint: j.Spec, Priority: j.Priority, Status: cubeapi.JobStatus[j.State], Phase: cubeapi.Phases.Word(j.Phase), Progress: j.Progress, ErrorMessage: j.Error, ErrorCode: j.ErrorCode,
 		ExpectedNodeCount: j.Expected, ReadyNodeCount: j.Ready, FailedNodeCount: j.Failed, Alias: j.Alias, SourceImageRef: j.ImageRef, SourceImageDigest: j.Digest,
 		PullTotalBytes: j.Pull.TotalBytes, PullDoneBytes: j.Pull.DoneBytes, PullTotalLayers: j.Pull.TotalLayers, PullDoneLayers: j.Pull.DoneLayers, PullBytesPerSecond: j.Pull.BytesPerSecond,
-		PhaseStartedMS: began, CreatedAt: httpapi.Timestamp(j.CreatedAt), UpdatedAt: httpapi.Timestamp(j.ChangedAt),
+		PhaseStartedMS: started, CreatedAt: httpapi.Timestamp(j.CreatedAt), UpdatedAt: httpapi.Timestamp(j.ChangedAt),
 	}
 }
 
@@ -52,6 +57,21 @@ func templateView(d template.Definition) cubeapi.Template {
 	}
 }
 
+func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition) ([]cubeapi.Template, error) {
+	ids := make([]template.ArtifactID, 0, len(list))
+	for _, d := range list {
+		ids = append(ids, d.ArtifactID)
+	}
+	backends, err := templatedb.Backends(ctx, tx, ids)
+	page := make([]cubeapi.Template, 0, len(list))
+	for _, d := range list {
+		t := templateView(d)
+		t.Backend = backends[d.ArtifactID]
+		page = append(page, t)
+	}
+	return page, err
+}
+
 // unpublishedView describes a template that exists only as a running or failed job.
 func unpublishedView(j template.Job) cubeapi.Template {
 	d := template.Definition{ID: j.TemplateID, State: template.Creating, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, CreatedAt: j.CreatedAt}
@@ -69,118 +89,9 @@ func (svc *Service) respondJob(w http.ResponseWriter, r *http.Request, id string
 		serve.WriteError(w, r, err)
 		return
 	}
-	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: jobView(j)}
-	answer.Warnings = append(warnings, svc.sizeWarnings(r.Context(), j.Request)...)
-	serve.WriteJSON(w, http.StatusOK, answer)
-}
-
-func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
-	id := r.URL.Query().Get("job_id")
-	if id == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
-		return
-	}
-	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	pull, sooner := svc.cachedPull(r.Context(), template.JobID(id))
-	var ready []byte // the job's request, once it has succeeded
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(r.Context(), tx, template.JobID(id))
-		if err != nil {
-			return err
-		}
-		if sooner && isBuilding(j.State) && pull.DoneBytes >= j.Pull.DoneBytes {
-			j.Pull = pull
-		}
-		answer.Job = jobView(j)
-		if j.State == template.JobReady {
-			ready = j.Request
-		}
-		if err := setQueuePosition(r.Context(), tx, j, answer.Job); err != nil {
-			return err
-		}
-		d, err := templatedb.GetDefinition(r.Context(), tx, j.TemplateID)
-		if err == nil {
-			answer.Job.TemplateStatus = cubeapi.TemplateStatus.Word(d.State)
-		} else if !errors.Is(err, fault.TemplateNotFound) {
-			return err
-		}
-		a, err := templatedb.GetArtifact(r.Context(), tx, j.ArtifactID)
-		if errors.Is(err, fault.ArtifactNotFound) {
-			return nil
-		}
-		answer.Job.Artifact, answer.Job.ArtifactStatus = artifactView(a), cubeapi.ArtifactStatus.Word(a.State)
-		return err
-	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer.Warnings = svc.sizeWarnings(r.Context(), ready)
-	serve.WriteJSON(w, http.StatusOK, answer)
-}
-
-// cachedPull returns a job's pull progress from the cache. A cache failure is only logged, because
-// the job's row has the last reported progress.
-func (svc *Service) cachedPull(ctx context.Context, id template.JobID) (template.Pull, bool) {
-	if svc.Progress == nil {
-		return template.Pull{}, false
-	}
-	p, ok, err := svc.Progress.Get(ctx, id)
-	if err != nil && ctx.Err() == nil {
-		svc.Log.DebugContext(ctx, "failed to read the progress cache", slog.String("error", err.Error()))
-	}
-	return p, ok && err == nil
-}
-
-func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
-	j, err := svc.DB.Job(r.Context(), template.JobID(r.PathValue("build_id")))
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer := cubeapi.BuildStatusAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), BuildID: string(j.ID), TemplateID: string(j.TemplateID), AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Status: "building", Progress: j.Progress, Message: j.Error}
-	switch j.State {
-	case template.JobReady:
-		answer.Status = "ready"
-	case template.JobFailed:
-		answer.Status = "error"
-	}
-	if answer.Message == "" {
-		answer.Message = cubeapi.Phases.Word(j.Phase)
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
-}
-
-func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {
-	answer := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	var request []byte
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		d, err := templatedb.Resolve(r.Context(), tx, name)
-		if errors.Is(err, fault.TemplateNotFound) {
-			j, found, late := templatedb.LatestJob(r.Context(), tx, template.ID(name))
-			if late == nil && found {
-				answer.Template = unpublishedView(j)
-				return nil
-			}
-			return errors.Join(err, late)
-		}
-		if err != nil {
-			return err
-		}
-		request = d.Request
-		if j, err := templatedb.GetJob(r.Context(), tx, d.JobID); err == nil { // old jobs are purged
-			answer.Warnings = jobWarnings(j)
-		}
-		v := r.URL.Query().Get("include_request")
-		answer.Template, err = templateDetail(r.Context(), tx, d, v == "true" || v == "1")
-		return err
-	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	answer.Warnings = append(answer.Warnings, svc.sizeWarnings(r.Context(), request)...)
-	serve.WriteJSON(w, http.StatusOK, answer)
+	resp := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: jobView(j)}
+	resp.Warnings = append(warnings, svc.sizeWarnings(r.Context(), j.Request)...)
+	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
 // templateDetail describes a template with its replicas.
@@ -191,7 +102,7 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 	}
 	t := page[0]
 	if request {
-		t.CreateRequest = rawJSON(d.Request)
+		t.CreateRequest = json.RawMessage(d.Request)
 	}
 	if d.State == template.Deleting {
 		if t.PendingHosts, err = pendingHosts(ctx, tx, d.ArtifactID); err != nil {
@@ -200,73 +111,83 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 	}
 	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
 	for _, p := range list {
-		shown := cubeapi.Replica{NodeID: string(p.HostID), Status: cubeapi.ReplicaStatus(p.State), Phase: cubeapi.ReplicaPhaseOf(p), ArtifactID: string(p.ArtifactID), LastJobID: string(p.JobID), LastErrorPhase: cubeapi.ReplicaErrorPhase(p), CleanupRequired: p.State != template.ReplicaReady, ErrorMessage: p.Error}
-		f, unknown := sandboxdb.GetHost(ctx, tx, p.HostID)
-		if unknown != nil && !errors.Is(unknown, fault.HostUnknown) {
-			return t, unknown
+		view := cubeapi.Replica{NodeID: string(p.HostID), Status: cubeapi.ReplicaStatus(p.State), Phase: cubeapi.ReplicaPhaseOf(p), ArtifactID: string(p.ArtifactID), LastJobID: string(p.JobID), LastErrorPhase: cubeapi.ReplicaErrorPhase(p), CleanupRequired: p.State != template.ReplicaReady, ErrorMessage: p.Error}
+		f, hostErr := sandboxdb.GetHost(ctx, tx, p.HostID)
+		if hostErr != nil && !errors.Is(hostErr, fault.HostUnknown) {
+			return t, hostErr
 		}
-		shown.NodeIP, shown.InstanceType = f.IP, f.InstanceType
-		t.Replicas = append(t.Replicas, shown)
+		view.NodeIP, view.InstanceType = f.IP, f.InstanceType
+		t.Replicas = append(t.Replicas, view)
 	}
 	return t, err
 }
 
-type rawJSON []byte
-
-func (j rawJSON) MarshalJSON() ([]byte, error) { return j, nil }
-
-func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	id := q.Get("artifact_id")
-	if id == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is required"))
-		return
+// templateSizes resolves the sizes of a template's request. It returns nil for a
+// request without valid sizes.
+func templateSizes(r cubeapi.FromImageRequest) *cubeapi.TemplateResources {
+	disk, err := sandbox.Bytes(r.WritableLayerSize, "Gi")
+	res, resErr := spec.Resources(r.Overrides, nil, disk)
+	shm, shmErr := spec.ShmSize(r.Overrides, nil)
+	if cmp.Or(err, resErr, shmErr) != nil {
+		return nil
 	}
-	answer := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		a, err := templatedb.GetArtifact(r.Context(), tx, template.ArtifactID(id))
-		if err == nil && q.Get("link") == "true" {
-			answer.Download, err = svc.Distributor.downloadLink(a, tx.Now)
-		}
-		answer.Job = &cubeapi.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
-		return err
-	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	return &cubeapi.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes)}
 }
 
-const receiptTimeout = 2 * time.Minute
-
-// serveReceipt relays a template's build receipt from the template center.
-func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), receiptTimeout)
-	defer cancel()
-	receipt, err := svc.receipt(ctx, r.PathValue("template_id"))
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+// sizeWarnings describes what is probably unintended in the sizes of a stored
+// template request: a bare number of GiB, or more than any host offers.
+func (svc *Service) sizeWarnings(ctx context.Context, stored []byte) (list []string) {
+	k, _ := spec.DecodeTemplate(stored) // an undecodable request has no sizes
+	size := templateSizes(k.FromImageRequest)
+	if size == nil {
+		return nil
 	}
-	defer receipt.Close()
-	w.Header().Set("Content-Type", "application/json")
-	if _, err := io.Copy(w, receipt); err != nil {
-		panic(http.ErrAbortHandler) // a truncated receipt must not look complete
+	if !sandbox.HasUnit(k.WritableLayerSize) {
+		list = append(list, fmt.Sprintf("the writable layer size %s has no unit and counts in GiB: each sandbox gets %s", k.WritableLayerSize, sandbox.FormatBytes(size.DiskBytes)))
 	}
-}
-
-func (svc *Service) receipt(ctx context.Context, name string) (io.ReadCloser, error) {
-	var d template.Definition
+	var hosts []host.Facts
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		d, err = templatedb.Resolve(ctx, tx, name)
+		hosts, err = sandboxdb.ListHosts(ctx, tx)
 		return err
 	})
-	switch {
-	case err != nil:
-		return nil, err
-	case d.ArtifactID == "":
-		return nil, fault.New(fault.TemplateNotReady, "template %s is %s", d.ID, d.State)
+	if err != nil { // a missing warning must not fail the request
+		svc.Log.WarnContext(ctx, "template sizes were not compared with the hosts", slog.String("error", err.Error()))
 	}
-	return svc.Center.Receipt(ctx, string(d.ArtifactID))
+	hosts = slices.DeleteFunc(hosts, func(f host.Facts) bool {
+		return !selects(k.FromImageRequest, f) || len(k.DistributionScope) == 0 && !f.Offers(k.Driver)
+	})
+	if w := oversizeWarning(*size, hosts); w != "" {
+		list = append(list, w)
+	}
+	return list
+}
+
+// oversizeWarning explains why not even an empty host could run a sandbox of this
+// size. It returns "" if one could, or if there are no hosts to compare with.
+func oversizeWarning(size cubeapi.TemplateResources, hosts []host.Facts) string {
+	var nearest []string
+	var name host.ID
+	for _, f := range hosts {
+		has := f.Allocatable
+		var lacks []string
+		if size.MilliCPU > has.MilliCPU {
+			lacks = append(lacks, fmt.Sprintf("%s, not %s", sandbox.FormatCPU(has.MilliCPU), sandbox.FormatCPU(size.MilliCPU)))
+		}
+		if size.MemBytes > has.MemBytes {
+			lacks = append(lacks, fmt.Sprintf("%s of memory, not %s", sandbox.FormatBytes(has.MemBytes), sandbox.FormatBytes(size.MemBytes)))
+		}
+		if size.DiskBytes > has.DiskBytes {
+			lacks = append(lacks, fmt.Sprintf("%s of disk, not %s", sandbox.FormatBytes(has.DiskBytes), sandbox.FormatBytes(size.DiskBytes)))
+		}
+		if lacks == nil {
+			return ""
+		}
+		if nearest == nil || len(lacks) < len(nearest) {
+			nearest, name = lacks, f.ID
+		}
+	}
+	if nearest == nil {
+		return ""
+	}
+	return fmt.Sprintf("no host can fit a sandbox of this template: host %s offers %s", name, strings.Join(nearest, "; "))
 }

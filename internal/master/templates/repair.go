@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/fsm"
@@ -19,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -32,7 +31,6 @@ const (
 	maxRepairsPerRound = 64  // hosts repaired per round
 )
 
-// RepairerConfig holds the dependencies and settings of a Repairer.
 type RepairerConfig struct {
 	DB          *masterdb.DB
 	Log         *slog.Logger
@@ -59,9 +57,15 @@ type RepairerTimings struct {
 type Repairer struct {
 	RepairerConfig
 	Timings RepairerTimings
+
+	// Cursors and backoff between rounds. Only Run uses them, and losing them is harmless.
+	lastTemplate template.ID         // last template examined
+	lastArtifact template.ArtifactID // last artifact checked in the store
+	nextScan     time.Time           // start of the next full scan of the store
+	lastLost     template.ArtifactID // last lost artifact examined
+	retries      map[repairKey]retryState
 }
 
-// NewRepairer returns a Repairer with the default timings.
 func NewRepairer(c RepairerConfig) *Repairer {
 	return &Repairer{
 		RepairerConfig: c,
@@ -73,16 +77,8 @@ func NewRepairer(c RepairerConfig) *Repairer {
 			MaxBackoff:        30 * time.Minute,
 			RebuildRetryAfter: 30 * time.Minute,
 		},
+		retries: map[repairKey]retryState{},
 	}
-}
-
-// repairState holds the cursors and backoff between repair rounds. Losing it is harmless.
-type repairState struct {
-	lastTemplate template.ID         // last template examined
-	lastArtifact template.ArtifactID // last artifact checked in the store
-	nextScan     time.Time           // start of the next full scan of the store
-	lastLost     template.ArtifactID // last lost artifact examined
-	retries      map[repairKey]*retryState
 }
 
 // repairKey identifies a missing replica or, without a template, an unresponsive host.
@@ -93,26 +89,21 @@ type repairKey struct {
 
 // retryState is the exponential backoff of a failed repair.
 type retryState struct {
-	until time.Time // local clock
-	last  time.Duration
+	failures int
+	delay    time.Duration
+	until    time.Time // local clock
 }
 
 // Run repairs templates until ctx ends: it replicates them to hosts that failed or joined later,
 // and rebuilds artifacts that the store has lost.
 func (rp *Repairer) Run(ctx context.Context) {
-	r := &repairState{retries: map[repairKey]*retryState{}}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(rp.Timings.Interval):
-		}
+	for backoff.Sleep(ctx, rp.Timings.Interval) == nil {
 		// One master at a time is enough.
 		_, err := rp.DB.WithLock(ctx, repairLock, 0, func(ctx context.Context) error {
-			return errors.Join(rp.repairReplicas(ctx, r), rp.repairArtifacts(ctx, r))
+			return errors.Join(rp.repairReplicas(ctx), rp.repairArtifacts(ctx))
 		})
 		if err != nil && ctx.Err() == nil {
-			rp.Log.WarnContext(ctx, "repair", slog.String("error", err.Error()))
+			rp.Log.WarnContext(ctx, "template repair failed", slog.String("error", err.Error()))
 		}
 	}
 }
@@ -122,7 +113,7 @@ var repairable = []template.State{template.Ready, template.PartiallyReady, templ
 
 // repairReplicas examines the next batch of templates, in ID order so that none starves, and
 // restores up to maxRepairsPerRound missing replicas.
-func (rp *Repairer) repairReplicas(ctx context.Context, r *repairState) error {
+func (rp *Repairer) repairReplicas(ctx context.Context) error {
 	var list []template.Definition
 	var all []host.Facts
 	var now time.Time
@@ -131,42 +122,42 @@ func (rp *Repairer) repairReplicas(ctx context.Context, r *repairState) error {
 		if all, err = sandboxdb.ListHosts(ctx, tx); err != nil {
 			return err
 		}
-		list, err = templatedb.DefinitionsAfter(ctx, tx, r.lastTemplate, repairBatchSize, repairable...)
+		list, err = templatedb.DefinitionsAfter(ctx, tx, rp.lastTemplate, repairBatchSize, repairable...)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	if len(list) < repairBatchSize {
-		r.lastTemplate = "" // the next round starts over
+		rp.lastTemplate = "" // the next round starts over
 	} else {
-		r.lastTemplate = list[len(list)-1].ID
+		rp.lastTemplate = list[len(list)-1].ID
 	}
-	left, errs := maxRepairsPerRound, []error{}
+	budget, errs := maxRepairsPerRound, []error{}
 	for _, d := range list {
-		if ctx.Err() != nil || left <= 0 {
+		if ctx.Err() != nil || budget <= 0 {
 			break
 		}
-		lacking, stale, err := rp.missingReplicas(ctx, r, d, all, now)
+		missing, stale, err := rp.missingReplicas(ctx, d, all, now)
 		errs = append(errs, err)
-		switch lacking = lacking[:min(len(lacking), left)]; {
-		case len(lacking) > 0:
-			left -= len(lacking)
-			errs = append(errs, rp.repairTemplate(ctx, r, d.ID, lacking))
+		switch missing = missing[:min(len(missing), budget)]; {
+		case len(missing) > 0:
+			budget -= len(missing)
+			errs = append(errs, rp.repairTemplate(ctx, d.ID, missing))
 		case stale: // a host was removed, or a master stopped after updating a replica
 			errs = append(errs, rp.finishRepair(ctx, d.ID, d.ArtifactID, &distribution{}))
 		}
-		if left <= 0 {
-			r.lastTemplate = d.ID // the next round continues after it
+		if budget <= 0 {
+			rp.lastTemplate = d.ID // the next round continues after it
 		}
 	}
-	r.prune(time.Now())
+	rp.pruneBackoff(time.Now())
 	return errors.Join(errs...)
 }
 
 // missingReplicas returns the eligible hosts that lack a template and are not in backoff. stale
 // reports whether the template's state disagrees with its replicas.
-func (rp *Repairer) missingReplicas(ctx context.Context, r *repairState, d template.Definition, all []host.Facts, now time.Time) (list []host.Facts, stale bool, err error) {
+func (rp *Repairer) missingReplicas(ctx context.Context, d template.Definition, all []host.Facts, now time.Time) (list []host.Facts, stale bool, err error) {
 	req, err := spec.DecodeTemplate(d.Request)
 	if err != nil {
 		return nil, false, err
@@ -179,11 +170,11 @@ func (rp *Repairer) missingReplicas(ctx context.Context, r *repairState, d templ
 		}
 		return err
 	})
-	for _, f := range rp.Distributor.eligibleHosts(all, req.FromImageRequest, now, func(id host.ID) bool { _, there := replicas[id]; return there }) {
-		p, there := replicas[f.ID]
+	for _, f := range rp.Distributor.eligibleHosts(all, req.FromImageRequest, now, func(id host.ID) bool { _, ok := replicas[id]; return ok }) {
+		p, ok := replicas[f.ID]
 		switch {
-		case r.inBackoff(repairKey{d.ID, f.ID}) || r.inBackoff(repairKey{"", f.ID}):
-		case !there, p.State == template.ReplicaReady && p.ArtifactID != d.ArtifactID:
+		case rp.inBackoff(repairKey{d.ID, f.ID}) || rp.inBackoff(repairKey{"", f.ID}):
+		case !ok, p.State == template.ReplicaReady && p.ArtifactID != d.ArtifactID:
 			list = append(list, f)
 		case p.State == template.ReplicaReady:
 			// The host has lost an artifact that it still does not report after the grace period.
@@ -200,93 +191,80 @@ func (rp *Repairer) missingReplicas(ctx context.Context, r *repairState, d templ
 	return list, len(rows) > 0 && stepErr == nil && to != d.State, err
 }
 
-func (r *repairState) inBackoff(k repairKey) bool {
-	p := r.retries[k]
-	return p != nil && time.Now().Before(p.until)
+func (rp *Repairer) inBackoff(k repairKey) bool {
+	return time.Now().Before(rp.retries[k].until)
 }
 
 // recordAttempt updates the backoff after a repair. An unresponsive host backs off for all
 // templates, because each attempt would last until its timeout.
-func (rp *Repairer) recordAttempt(r *repairState, name template.ID, h host.ID, err error) {
-	first, last := rp.Timings.MinBackoff, rp.Timings.MaxBackoff
-	r.updateBackoff(repairKey{name, h}, err, first, last)
+func (rp *Repairer) recordAttempt(name template.ID, h host.ID, err error) {
+	rp.updateBackoff(repairKey{name, h}, err)
 	if err == nil || errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.Deadline) {
-		r.updateBackoff(repairKey{"", h}, err, first, last)
+		rp.updateBackoff(repairKey{"", h}, err)
 	}
 }
 
-func (r *repairState) updateBackoff(k repairKey, err error, first, last time.Duration) {
+func (rp *Repairer) updateBackoff(k repairKey, err error) {
 	if err == nil {
-		delete(r.retries, k)
+		delete(rp.retries, k)
 		return
 	}
-	p := r.retries[k]
-	if p == nil {
-		p = &retryState{}
-		r.retries[k] = p
-	}
-	p.last = min(max(2*p.last, first), last)
-	p.until = time.Now().Add(p.last)
+	p := rp.retries[k]
+	delay := backoff.Delay(rp.Timings.MinBackoff, rp.Timings.MaxBackoff, p.failures)
+	rp.retries[k] = retryState{failures: p.failures + 1, delay: delay, until: time.Now().Add(delay)}
 }
 
-// prune drops backoff entries that expired so long ago that their template or host must be gone.
-func (r *repairState) prune(now time.Time) {
-	for k, p := range r.retries {
-		if now.Sub(p.until) > 2*p.last+time.Hour {
-			delete(r.retries, k)
+// pruneBackoff drops backoff entries that expired so long ago that their template or host must be gone.
+func (rp *Repairer) pruneBackoff(now time.Time) {
+	for k, p := range rp.retries {
+		if now.Sub(p.until) > 2*p.delay+time.Hour {
+			delete(rp.retries, k)
 		}
 	}
 }
 
 // repairTemplate replicates a template to hosts and updates its state. It skips a template that has
 // an active job or whose artifact is locked.
-func (rp *Repairer) repairTemplate(ctx context.Context, r *repairState, name template.ID, hosts []host.Facts) error {
-	d, a, ok, err := rp.mayRepair(ctx, name)
+func (rp *Repairer) repairTemplate(ctx context.Context, name template.ID, hosts []host.Facts) error {
+	d, _, ok, err := rp.mayRepair(ctx, name)
 	if err != nil || !ok {
 		return err
 	}
 	_, err = rp.DB.WithLock(ctx, artifactLock(d.ArtifactID), 0, func(ctx context.Context) error {
 		// Check again under the lock.
-		now, a2, ok, err := rp.mayRepair(ctx, name)
-		if err != nil || !ok || now.ArtifactID != d.ArtifactID {
+		current, a, ok, err := rp.mayRepair(ctx, name)
+		if err != nil || !ok || current.ArtifactID != d.ArtifactID {
 			return err
 		}
-		a = a2
-		w := &distribution{job: template.Job{ID: now.JobID, TemplateID: now.ID, ArtifactID: a.ID, Request: now.Request}, artifact: a, hosts: hosts, expected: len(hosts), failed: map[host.ID]error{}}
-		rp.replicateAll(ctx, w)
+		r := &distribution{job: template.Job{ID: current.JobID, TemplateID: current.ID, ArtifactID: a.ID, Request: current.Request}, artifact: a, hosts: hosts, expected: len(hosts), failed: map[host.ID]error{}}
+		rp.replicateAll(ctx, r)
 		for _, f := range hosts {
-			rp.recordAttempt(r, name, f.ID, w.failed[f.ID])
+			rp.recordAttempt(name, f.ID, r.failed[f.ID])
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		rp.Verifier.recheck(ctx, w)
-		return rp.finishRepair(ctx, now.ID, a.ID, w)
+		rp.Verifier.recheck(ctx, r)
+		return rp.finishRepair(ctx, current.ID, a.ID, r)
 	})
 	return err
 }
 
 // replicateAll makes one replication attempt per host. A ready replica whose host has lost the
 // artifact does not count as ready in the meantime.
-func (rp *Repairer) replicateAll(ctx context.Context, w *distribution) {
+func (rp *Repairer) replicateAll(ctx context.Context, r *distribution) {
 	ctx, cancel := context.WithTimeout(ctx, maxDistributionTime)
 	defer cancel()
-	var group errgroup.Group
-	group.SetLimit(rp.DistributeWorkers)
-	for _, f := range w.hosts {
-		group.Go(func() error {
-			over, err := rp.Distributor.replicate(ctx, w.job, w.artifact, f)
-			if !over { // no capacity for the trial; a later round retries
-				err = rp.Distributor.recordResult(ctx, w.job, w.artifact, f, true, err)
-			}
-			if err != nil {
-				w.fail(f.ID, err)
-				rp.Log.InfoContext(ctx, "failed to repair a replica; will retry", slog.String("template_id", string(w.job.TemplateID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // errors are collected in r
+	rp.Distributor.forEachHost(ctx, r, r.hosts, func(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (bool, error) {
+		done, err := rp.Distributor.replicate(ctx, j, a, f)
+		if !done { // no capacity for the trial; a later round retries
+			err = rp.Distributor.recordResult(ctx, j, a, f, true, err)
+		}
+		if err != nil {
+			rp.Log.InfoContext(ctx, "failed to repair a replica; will retry", slog.String("template_id", string(j.TemplateID)), slog.String("host_id", string(f.ID)), slog.String("error", err.Error()))
+		}
+		return true, err
+	})
 	rp.Fleet.Invalidate()
 }
 
@@ -312,19 +290,9 @@ func (rp *Repairer) mayRepair(ctx context.Context, name template.ID) (d template
 	return d, a, ok, err
 }
 
-// repairObsolete reports whether the template under repair was deleted or has a different artifact
-// now.
-func repairObsolete(ctx context.Context, tx *store.Tx, j template.Job) (bool, error) {
-	d, err := templatedb.GetDefinition(ctx, tx, j.TemplateID)
-	if errors.Is(err, fault.TemplateNotFound) {
-		return true, nil
-	}
-	return err == nil && (!slices.Contains(repairable, d.State) || d.ArtifactID != j.ArtifactID), err
-}
-
 // finishRepair updates a template's state after a repair, unless a job has started, which then owns
 // the state.
-func (rp *Repairer) finishRepair(ctx context.Context, name template.ID, artifact template.ArtifactID, w *distribution) error {
+func (rp *Repairer) finishRepair(ctx context.Context, name template.ID, artifact template.ArtifactID, r *distribution) error {
 	return rp.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		d, err := templatedb.GetDefinition(ctx, tx, name)
 		if errors.Is(err, fault.TemplateNotFound) {
@@ -336,7 +304,7 @@ func (rp *Repairer) finishRepair(ctx context.Context, name template.ID, artifact
 		if _, active, err := templatedb.ActiveJob(ctx, tx, name); err != nil || active {
 			return err
 		}
-		if err := finalizeReplicas(ctx, tx, d, w.succeeded); err != nil {
+		if err := finalizeReplicas(ctx, tx, d, r.succeeded); err != nil {
 			return err
 		}
 		_, err = updateTemplateState(ctx, tx, d)
@@ -345,23 +313,23 @@ func (rp *Repairer) finishRepair(ctx context.Context, name template.ID, artifact
 }
 
 // repairArtifacts scans the store for lost artifacts and rebuilds them.
-func (rp *Repairer) repairArtifacts(ctx context.Context, r *repairState) error {
+func (rp *Repairer) repairArtifacts(ctx context.Context) error {
 	errs := []error{}
-	if !time.Now().Before(r.nextScan) {
-		errs = append(errs, rp.scanStore(ctx, r))
+	if !time.Now().Before(rp.nextScan) {
+		errs = append(errs, rp.scanStore(ctx))
 	}
 	var lost []template.Artifact
 	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		lost, err = templatedb.ArtifactsAfter(ctx, tx, r.lastLost, repairBatchSize, template.ArtifactFailed)
+		lost, err = templatedb.ArtifactsAfter(ctx, tx, rp.lastLost, repairBatchSize, template.ArtifactFailed)
 		return err
 	})
 	errs = append(errs, err)
 	for _, a := range lost {
 		errs = append(errs, rp.rebuild(ctx, a))
 	}
-	r.lastLost = ""
+	rp.lastLost = ""
 	if len(lost) == repairBatchSize {
-		r.lastLost = lost[repairBatchSize-1].ID
+		rp.lastLost = lost[repairBatchSize-1].ID
 	}
 	return errors.Join(errs...)
 }
@@ -372,10 +340,10 @@ const maxScanErrors = 3
 
 // scanStore checks the next batch of artifacts in the store, in ID order, and waits for
 // ScanInterval after a full pass. It moves past an artifact that cannot be checked.
-func (rp *Repairer) scanStore(ctx context.Context, r *repairState) error {
+func (rp *Repairer) scanStore(ctx context.Context) error {
 	var list []template.Artifact
 	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.ArtifactsAfter(ctx, tx, r.lastArtifact, repairBatchSize, template.ArtifactReady)
+		list, err = templatedb.ArtifactsAfter(ctx, tx, rp.lastArtifact, repairBatchSize, template.ArtifactReady)
 		return err
 	})
 	if err != nil {
@@ -387,7 +355,7 @@ func (rp *Repairer) scanStore(ctx context.Context, r *repairState) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		r.lastArtifact = a.ID
+		rp.lastArtifact = a.ID
 		if err != nil {
 			if errs = append(errs, err); len(errs) == maxScanErrors {
 				return errors.Join(errs...)
@@ -395,7 +363,7 @@ func (rp *Repairer) scanStore(ctx context.Context, r *repairState) error {
 		}
 	}
 	if len(list) < repairBatchSize {
-		r.lastArtifact, r.nextScan = "", time.Now().Add(rp.Timings.ScanInterval)
+		rp.lastArtifact, rp.nextScan = "", time.Now().Add(rp.Timings.ScanInterval)
 	}
 	return errors.Join(errs...)
 }
@@ -424,15 +392,15 @@ func (rp *Repairer) rebuild(ctx context.Context, a template.Artifact) error {
 		if !due[d.ID] {
 			continue
 		}
-		why := fault.New(fault.BytesLost, "template %s: master.heal_rebuild is off", d.ID)
+		cause := fault.New(fault.BytesLost, "template %s: master.heal_rebuild is off", d.ID)
 		if rp.HealRebuild {
 			var j template.Job
-			if j, why = rp.Redo(ctx, cubeapi.RedoRequest{RequestID: id.New("heal-"), TemplateID: string(d.ID)}); why == nil {
+			if j, cause = rp.Redo(ctx, cubeapi.RedoRequest{RequestID: id.New("heal-"), TemplateID: string(d.ID)}); cause == nil {
 				rp.Log.InfoContext(ctx, "rebuilding a lost artifact", slog.String("template_id", string(d.ID)), slog.String("artifact_id", string(a.ID)), slog.String("job_id", string(j.ID)))
 			}
 		}
-		if why != nil {
-			errs = append(errs, rp.recordLoss(ctx, d.ID, a, why))
+		if cause != nil {
+			errs = append(errs, rp.recordLoss(ctx, d.ID, a, cause))
 		}
 	}
 	return errors.Join(errs...)
@@ -440,21 +408,21 @@ func (rp *Repairer) rebuild(ctx context.Context, a template.Artifact) error {
 
 // recordLoss sets a template's error to say that its artifact is lost. Hosts that have the artifact
 // keep serving it.
-func (rp *Repairer) recordLoss(ctx context.Context, name template.ID, a template.Artifact, why error) error {
-	if fault.Of(why).Class.Retry || errors.Is(why, fault.BuildInProgress) || errors.Is(why, fault.NoTemplateHosts) {
+func (rp *Repairer) recordLoss(ctx context.Context, name template.ID, a template.Artifact, cause error) error {
+	if fault.Of(cause).Class.Retry || errors.Is(cause, fault.BuildInProgress) || errors.Is(cause, fault.NoTemplateHosts) {
 		return nil // a later round retries
 	}
-	words := httpapi.Clip(fmt.Sprintf("%s; hosts that have the artifact keep serving the template: %v", a.Error, why))
+	message := httpapi.Clip(fmt.Sprintf("%s; hosts that have the artifact keep serving the template: %v", a.Error, cause))
 	return rp.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		d, err := templatedb.GetDefinition(ctx, tx, name)
 		if errors.Is(err, fault.TemplateNotFound) {
 			return nil
 		}
-		if err != nil || d.ArtifactID != a.ID || d.Error == words || !slices.Contains(repairable, d.State) {
+		if err != nil || d.ArtifactID != a.ID || d.Error == message || !slices.Contains(repairable, d.State) {
 			return err
 		}
 		on := map[template.State]template.Event{template.Ready: template.OnAllReady, template.PartiallyReady: template.OnSomeReady, template.Failed: template.OnNoneReady}[d.State]
-		d.Error = words
+		d.Error = message
 		_, err = templatedb.MoveDefinition(ctx, tx, d, on)
 		return err
 	})

@@ -1,0 +1,104 @@
+package templates
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// centerProxy forwards requests to the template center. With a token, it replaces the caller's API
+// key, which the master has checked, by that token. Without one, the template center authenticates
+// the caller.
+func (svc *Service) centerProxy(center *url.URL, token string) http.Handler {
+	return &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(center)
+			if token != "" {
+				r.Out.Header.Del(cubeapi.HeaderAPIKey)
+				r.Out.Header.Del("Authorization")
+				r.Out.Header.Set(cubeapi.HeaderCallbackToken, token)
+			}
+		},
+		FlushInterval: -1,
+		BufferPool:    &bufferPool{},
+		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			serve.WriteError(w, r, fault.Wrap(fault.PeerUnavailable, err, "template center at %s", center))
+		},
+	}
+}
+
+// bufferPool holds large copy buffers, because whole images pass through the proxy.
+type bufferPool struct{ pool sync.Pool }
+
+func (b *bufferPool) Get() []byte {
+	if p, ok := b.pool.Get().(*[]byte); ok {
+		return *p
+	}
+	return make([]byte, 256<<10)
+}
+
+func (b *bufferPool) Put(p []byte) { b.pool.Put(&p) }
+
+func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	id := q.Get("artifact_id")
+	if id == "" {
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is required"))
+		return
+	}
+	resp := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
+		a, err := templatedb.GetArtifact(r.Context(), tx, template.ArtifactID(id))
+		if err == nil && q.Get("link") == "true" {
+			resp.Download, err = svc.Distributor.downloadLink(a, tx.Now)
+		}
+		resp.Job = &cubeapi.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
+		return err
+	})
+	respond(w, r, resp, err)
+}
+
+const receiptTimeout = 2 * time.Minute
+
+// serveReceipt relays a template's build receipt from the template center.
+func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), receiptTimeout)
+	defer cancel()
+	receipt, err := svc.receipt(ctx, r.PathValue("template_id"))
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	defer receipt.Close()
+	w.Header().Set("Content-Type", "application/json")
+	if _, err := io.Copy(w, receipt); err != nil {
+		panic(http.ErrAbortHandler) // a truncated receipt must not look complete
+	}
+}
+
+func (svc *Service) receipt(ctx context.Context, name string) (io.ReadCloser, error) {
+	var d template.Definition
+	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
+		d, err = templatedb.Resolve(ctx, tx, name)
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case d.ArtifactID == "":
+		return nil, fault.New(fault.TemplateNotReady, "template %s is %s", d.ID, d.State)
+	}
+	return svc.Center.Receipt(ctx, string(d.ArtifactID))
+}

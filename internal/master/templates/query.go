@@ -1,0 +1,223 @@
+package templates
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// maxPageReads limits the queries made to fill one page.
+const maxPageReads = 20
+
+func parseFilter(r *http.Request) (f templatedb.Filter, err error) {
+	q := r.URL.Query()
+	f = templatedb.Filter{InstanceType: q.Get("instance_type"), AliasPrefix: q.Get("alias"), Image: q.Get("image")}
+	if len(f.InstanceType) > spec.MaxTypeLength || len(f.AliasPrefix) > spec.MaxTypeLength || len(f.Image) > maxImageRefLength {
+		return f, fault.New(fault.InvalidInput, "instance_type, alias or image is too long")
+	}
+	if statuses := q.Get("status"); statuses != "" {
+		for status := range strings.SplitSeq(statuses, ",") {
+			s, err := cubeapi.TemplateStatus.Of(strings.ToUpper(strings.TrimSpace(status)))
+			if err != nil {
+				return f, err
+			}
+			f.States = append(f.States, s)
+		}
+	}
+	return f, nil
+}
+
+// serveTemplates returns one template if template_id is set, and a page otherwise.
+func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
+	if name := r.URL.Query().Get("template_id"); name != "" {
+		svc.serveTemplate(w, r, name)
+		return
+	}
+	resp := cubeapi.TemplateListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	limit, after, err := httpapi.ParsePage(r)
+	var f templatedb.Filter
+	if err == nil {
+		f, err = parseFilter(r)
+	}
+	if err == nil {
+		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
+			resp.Data, resp.NextCursor, err = templatePage(r.Context(), tx, f, limit, after)
+			return err
+		})
+	}
+	respond(w, r, resp, err)
+}
+
+func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {
+	resp := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	var request []byte
+	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
+		d, err := templatedb.Resolve(r.Context(), tx, name)
+		if errors.Is(err, fault.TemplateNotFound) {
+			j, found, jobErr := templatedb.LatestJob(r.Context(), tx, template.ID(name))
+			if jobErr == nil && found {
+				resp.Template = unpublishedView(j)
+				return nil
+			}
+			return errors.Join(err, jobErr)
+		}
+		if err != nil {
+			return err
+		}
+		request = d.Request
+		if j, err := templatedb.GetJob(r.Context(), tx, d.JobID); err == nil { // old jobs are purged
+			resp.Warnings = jobWarnings(j)
+		}
+		v := r.URL.Query().Get("include_request")
+		resp.Template, err = templateDetail(r.Context(), tx, d, v == "true" || v == "1")
+		return err
+	})
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), request)...)
+	serve.WriteJSON(w, http.StatusOK, resp)
+}
+
+// templatePage returns the templates after a cursor, newest first, followed by the unpublished
+// ones, which exist only as jobs.
+func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit int, after httpapi.Cursor) (page []cubeapi.Template, next string, err error) {
+	page = []cubeapi.Template{}
+	f.Limit = limit + 1
+	if !after.Pending {
+		f.After = after.Place
+		list, err := templatedb.PageOfDefinitions(ctx, tx, f)
+		if err != nil {
+			return nil, "", err
+		}
+		if len(list) > limit {
+			last := list[limit-1]
+			list, next = list[:limit], httpapi.Cursor{Place: templatedb.Place{At: last.CreatedAt, ID: string(last.ID)}}.String()
+		}
+		if page, err = templateViews(ctx, tx, list); err != nil || next != "" {
+			return page, next, err
+		}
+		after = httpapi.Cursor{}
+	}
+	f.After = after.Place
+	for range maxPageReads {
+		jobs, err := templatedb.PageOfPending(ctx, tx, f)
+		if err != nil {
+			return nil, "", err
+		}
+		for _, j := range jobs {
+			if len(page) == limit {
+				return page, httpapi.Cursor{Place: f.After, Pending: true}.OrFirst(), nil
+			}
+			f.After = templatedb.Place{At: j.CreatedAt, ID: string(j.ID)}
+			if t := unpublishedView(j); f.InstanceType == "" || t.InstanceType == f.InstanceType {
+				page = append(page, t)
+			}
+		}
+		if len(jobs) < f.Limit {
+			return page, "", nil
+		}
+	}
+	return page, httpapi.Cursor{Place: f.After, Pending: true}.String(), nil
+}
+
+func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
+	id := r.URL.Query().Get("job_id")
+	if id == "" {
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
+		return
+	}
+	resp := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	pull, cached := svc.cachedPull(r.Context(), template.JobID(id))
+	var ready []byte // the job's request, once it has succeeded
+	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
+		j, err := templatedb.GetJob(r.Context(), tx, template.JobID(id))
+		if err != nil {
+			return err
+		}
+		if cached && isBuilding(j.State) && pull.DoneBytes >= j.Pull.DoneBytes {
+			j.Pull = pull
+		}
+		resp.Job = jobView(j)
+		if j.State == template.JobReady {
+			ready = j.Request
+		}
+		if err := setQueuePosition(r.Context(), tx, j, resp.Job); err != nil {
+			return err
+		}
+		d, err := templatedb.GetDefinition(r.Context(), tx, j.TemplateID)
+		if err == nil {
+			resp.Job.TemplateStatus = cubeapi.TemplateStatus.Word(d.State)
+		} else if !errors.Is(err, fault.TemplateNotFound) {
+			return err
+		}
+		a, err := templatedb.GetArtifact(r.Context(), tx, j.ArtifactID)
+		if errors.Is(err, fault.ArtifactNotFound) {
+			return nil
+		}
+		resp.Job.Artifact, resp.Job.ArtifactStatus = artifactView(a), cubeapi.ArtifactStatus.Word(a.State)
+		return err
+	})
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	resp.Warnings = svc.sizeWarnings(r.Context(), ready)
+	serve.WriteJSON(w, http.StatusOK, resp)
+}
+
+// setQueuePosition fills in the position of a job that waits for a builder.
+func setQueuePosition(ctx context.Context, tx *store.Tx, j template.Job, view *cubeapi.Job) (err error) {
+	if j.State != template.JobQueued || !j.NeedsBuilder() {
+		return nil
+	}
+	if view.QueuePosition, err = templatedb.QueuePlace(ctx, tx, j); err != nil {
+		return err
+	}
+	view.QueueLength, err = templatedb.QueueLen(ctx, tx)
+	return err
+}
+
+// cachedPull returns a job's pull progress from the cache. A cache failure is only logged, because
+// the job's row has the last reported progress.
+func (svc *Service) cachedPull(ctx context.Context, id template.JobID) (template.Pull, bool) {
+	if svc.Progress == nil {
+		return template.Pull{}, false
+	}
+	p, ok, err := svc.Progress.Get(ctx, id)
+	if err != nil && ctx.Err() == nil {
+		svc.Log.DebugContext(ctx, "failed to read the progress cache", slog.String("error", err.Error()))
+	}
+	return p, ok && err == nil
+}
+
+func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
+	j, err := svc.DB.Job(r.Context(), template.JobID(r.PathValue("build_id")))
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	resp := cubeapi.BuildStatusAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), BuildID: string(j.ID), TemplateID: string(j.TemplateID), AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Status: "building", Progress: j.Progress, Message: j.Error}
+	switch j.State {
+	case template.JobReady:
+		resp.Status = "ready"
+	case template.JobFailed:
+		resp.Status = "error"
+	}
+	if resp.Message == "" {
+		resp.Message = cubeapi.Phases.Word(j.Phase)
+	}
+	serve.WriteJSON(w, http.StatusOK, resp)
+}
