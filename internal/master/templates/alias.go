@@ -31,7 +31,7 @@ func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 // setAlias sets or clears a template's alias, taking it from another template if necessary. Only a

@@ -251,7 +251,7 @@ func (cl *Cleaner) enqueueDelete(ctx context.Context, id template.ArtifactID) er
 		if _, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactHostsClean); err != nil {
 			return err
 		}
-		return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicArtifactDelete, Key: string(id), Trace: outbox.TraceParent(ctx)}, 0)
+		return outbox.Enqueue(ctx, tx, outbox.TopicArtifactDelete, string(id), 0)
 	})
 }
 
@@ -329,10 +329,8 @@ func (cl *Cleaner) cleanAll(ctx context.Context, list []template.Artifact) error
 }
 
 func (cl *Cleaner) purgeDeletedTemplates(ctx context.Context) error {
-	var list []template.Definition
-	err := cl.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.DefinitionsIn(ctx, tx, template.Deleting, sweep.BatchSize)
-		return err
+	list, err := masterdb.Read(ctx, cl.DB, func(tx *store.Tx) ([]template.Definition, error) {
+		return templatedb.DefinitionsIn(ctx, tx, template.Deleting, sweep.BatchSize)
 	})
 	errs := []error{err}
 	for _, d := range list {

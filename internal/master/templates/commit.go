@@ -170,10 +170,8 @@ func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) e
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	var n sandbox.Snapshot
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		n, err = masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(id))
-		return err
+	n, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Snapshot, error) {
+		return masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(id))
 	})
 	if err != nil {
 		return err

@@ -283,10 +283,8 @@ func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]c
 		return nil, ctx.Err()
 	case <-time.After(wait):
 	}
-	var pending []cubeapi.PendingHost
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		pending, err = pendingHosts(ctx, tx, d.artifact.ID)
-		return err
+	pending, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]cubeapi.PendingHost, error) {
+		return pendingHosts(ctx, tx, d.artifact.ID)
 	})
 	if err == nil && len(pending) == 0 {
 		pending = []cubeapi.PendingHost{{Reason: "the delete is still being finalized"}}

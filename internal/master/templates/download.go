@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -67,7 +68,7 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 		resp.Job = &cubeapi.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
 		return err
 	})
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 const receiptTimeout = 2 * time.Minute
@@ -89,10 +90,8 @@ func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) receipt(ctx context.Context, name string) (io.ReadCloser, error) {
-	var d template.Definition
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		d, err = templatedb.Resolve(ctx, tx, name)
-		return err
+	d, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (template.Definition, error) {
+		return templatedb.Resolve(ctx, tx, name)
 	})
 	switch {
 	case err != nil:

@@ -66,7 +66,7 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 		}
 		resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), j.Request)...)
 	}
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 // createTemplate submits a job that starts at distribution, and waits for it. Crash recovery,

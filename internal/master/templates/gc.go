@@ -86,7 +86,7 @@ func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 // sweepGC runs the periodic garbage collection if it is due. It finds what jobs leave behind when

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
@@ -27,18 +28,11 @@ func (svc *Service) dispatch(ctx context.Context, msg store.Message) error {
 	if err == nil || fault.Of(err).Class.Retry && msg.Attempts < svc.Timings.DispatchAttempts {
 		return err
 	}
-	if up, dbErr := svc.centersUp(ctx); up || dbErr != nil {
+	up, dbErr := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return templatedb.CentersUp(ctx, tx) })
+	if up || dbErr != nil {
 		return dbErr // a template center will take it from the queue
 	}
 	return svc.failQueued(ctx, template.JobID(msg.Key), err)
-}
-
-func (svc *Service) centersUp(ctx context.Context) (up bool, err error) {
-	err = svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		up, err = templatedb.CentersUp(ctx, tx)
-		return err
-	})
-	return up, err
 }
 
 // dispatchPrivate dispatches, with backoff, a job whose credentials only this process has.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -82,10 +83,8 @@ func (svc *Service) stalledBuilds(ctx context.Context, after time.Duration) (old
 // sweepMigrations fails migrations whose heartbeat has stopped because their master or the template
 // center is gone.
 func (svc *Service) sweepMigrations(ctx context.Context) error {
-	var list []template.Job
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.ListJobs(ctx, tx, templatedb.JobFilter{States: []template.JobState{template.JobMigrating}, ChangedBefore: tx.Now.Add(-svc.Timings.MigrateStaleAfter), Limit: sweep.BatchSize})
-		return err
+	list, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]template.Job, error) {
+		return templatedb.ListJobs(ctx, tx, templatedb.JobFilter{States: []template.JobState{template.JobMigrating}, ChangedBefore: tx.Now.Add(-svc.Timings.MigrateStaleAfter), Limit: sweep.BatchSize})
 	})
 	errs := []error{err}
 	for _, j := range list {

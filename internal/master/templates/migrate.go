@@ -52,7 +52,7 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 			resp.Job = jobView(j)
 		}
 	}
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 // serveMigrateJob is serveJob restricted to migrations.

@@ -56,7 +56,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {

@@ -53,7 +53,7 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 			resp.Job = jobView(j)
 		}
 	}
-	respond(w, r, resp, err)
+	httpapi.Reply(w, r, resp, err)
 }
 
 func checkRedo(r *cubeapi.RedoRequest) error {
@@ -397,7 +397,7 @@ func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, 
 	case err != nil || private:
 		return err
 	case r.rebuildReason != "":
-		return tx.Enqueue(ctx, store.Message{Topic: outbox.TopicBuild, Key: string(j.ID), Trace: outbox.TraceParent(ctx)}, 0)
+		return outbox.Enqueue(ctx, tx, outbox.TopicBuild, string(j.ID), 0)
 	}
 	enterPhase(j, j.Plan.ResumePhase, progressDistributing, tx)
 	j.Expected = len(r.targets)

@@ -318,10 +318,8 @@ func (rp *Repairer) repairArtifacts(ctx context.Context) error {
 	if !time.Now().Before(rp.nextScan) {
 		errs = append(errs, rp.scanStore(ctx))
 	}
-	var lost []template.Artifact
-	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		lost, err = templatedb.ArtifactsAfter(ctx, tx, rp.lastLost, repairBatchSize, template.ArtifactFailed)
-		return err
+	lost, err := masterdb.Read(ctx, rp.DB, func(tx *store.Tx) ([]template.Artifact, error) {
+		return templatedb.ArtifactsAfter(ctx, tx, rp.lastLost, repairBatchSize, template.ArtifactFailed)
 	})
 	errs = append(errs, err)
 	for _, a := range lost {
@@ -341,10 +339,8 @@ const maxScanErrors = 3
 // scanStore checks the next batch of artifacts in the store, in ID order, and waits for
 // ScanInterval after a full pass. It moves past an artifact that cannot be checked.
 func (rp *Repairer) scanStore(ctx context.Context) error {
-	var list []template.Artifact
-	err := rp.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.ArtifactsAfter(ctx, tx, rp.lastArtifact, repairBatchSize, template.ArtifactReady)
-		return err
+	list, err := masterdb.Read(ctx, rp.DB, func(tx *store.Tx) ([]template.Artifact, error) {
+		return templatedb.ArtifactsAfter(ctx, tx, rp.lastArtifact, repairBatchSize, template.ArtifactReady)
 	})
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 func (svc *Service) Routes(center *url.URL) []httpapi.Route {
@@ -94,21 +93,12 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveReport,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxCommit, Tag: "lives", Summary: "Creates a template from the disk of a sandbox or snapshot and returns the job immediately.", In: openapi.JSON(cubeapi.CommitRequest{}), Out: openapi.JSON(cubeapi.JobAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxCommit, Tag: "lifecycle", Summary: "Creates a template from the disk of a sandbox or snapshot and returns the job immediately.", In: openapi.JSON(cubeapi.CommitRequest{}), Out: openapi.JSON(cubeapi.JobAnswer{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveCommit,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSnapshotRoot, Tag: "lives", Summary: "Streams a snapshot's root file system to the template center as a tar archive.", Params: []openapi.Param{httpapi.Required("snapshot_id")}, Out: openapi.Bytes("application/x-tar"), Security: httpapi.AuthRoleToken},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSnapshotRoot, Tag: "lifecycle", Summary: "Streams a snapshot's root file system to the template center as a tar archive.", Params: []openapi.Param{httpapi.Required("snapshot_id")}, Out: openapi.Bytes("application/x-tar"), Security: httpapi.AuthRoleToken},
 			Handler:   svc.serveSnapshotRoot,
 		},
 	}
-}
-
-// respond writes err if it is set, and resp otherwise.
-func respond(w http.ResponseWriter, r *http.Request, resp any, err error) {
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, resp)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -145,10 +146,8 @@ func (svc *Service) sizeWarnings(ctx context.Context, stored []byte) (list []str
 	if !sandbox.HasUnit(k.WritableLayerSize) {
 		list = append(list, fmt.Sprintf("the writable layer size %s has no unit and counts in GiB: each sandbox gets %s", k.WritableLayerSize, sandbox.FormatBytes(size.DiskBytes)))
 	}
-	var hosts []host.Facts
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		hosts, err = sandboxdb.ListHosts(ctx, tx)
-		return err
+	hosts, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.Facts, error) {
+		return sandboxdb.ListHosts(ctx, tx)
 	})
 	if err != nil { // a missing warning must not fail the request
 		svc.Log.WarnContext(ctx, "template sizes were not compared with the hosts", slog.String("error", err.Error()))
