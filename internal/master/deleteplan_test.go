@@ -64,7 +64,7 @@ func TestADeadHostBlocksNoDelete(t *testing.T) {
 				called := dead.called("remove_artifact")
 				answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "base"})
 				must(t, err)
-				if answer.Outcome != cubeapi.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(dead.id) || !strings.Contains(answer.PendingHosts[0].Reason, "not heard of") {
+				if answer.Outcome != cubeapi.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(dead.id) || !strings.Contains(answer.PendingHosts[0].Reason, "no heartbeat for") {
 					t.Errorf("the delete answers %+v", answer)
 				}
 				if hosts[0].holds(d.ArtifactID) {

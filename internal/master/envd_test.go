@@ -109,9 +109,9 @@ func TestABadFormIsRefused(t *testing.T) {
 		parts [][2]string
 		says  string
 	}{
-		"no envd":     {[][2]string{request}, "must have the parts"},
-		"no request":  {[][2]string{program}, "must have the parts"},
-		"twice":       {[][2]string{request, program, program}, "twice"},
+		"no envd":     {[][2]string{request}, "the parts request (JSON) and envd are required"},
+		"no request":  {[][2]string{program}, "the parts request (JSON) and envd are required"},
+		"twice":       {[][2]string{request, program, program}, "duplicate part"},
 		"more":        {[][2]string{request, program, {"more", ""}}, "more"},
 		"no JSON":     {[][2]string{{"request", "{"}, program}, "JSON"},
 		"no program":  {[][2]string{request, {"envd", "#!/bin/sh"}}, "ELF"},

@@ -60,10 +60,10 @@ func TestTheLogTellsTheStoryOfAJob(t *testing.T) {
 		h.set(func(h *fakeHost) { h.ensure = broken })
 		j := r.template(alias("told"))
 		lines := r.log(j.JobID)
-		says(t, lines, "master: queued with priority 0: registry.local/base:1", "begun after", "phase unpacking, after", "of pulling", "phase storing", "master: built: artifact "+j.ArtifactID, "to 2 hosts", "ready on 1 of 2 hosts")
-		says(t, lines, "host host-a is ready, after")
-		says(t, lines, "host host-b failed, after", "ready on 1 of 2")
-		says(t, lines, "alias told is template "+j.TemplateID)
+		says(t, lines, "master: queued with priority 0: registry.local/base:1", "started after", "phase unpacking, after", "of pulling", "phase storing", "master: built: artifact "+j.ArtifactID, "to 2 hosts", "ready on 1 of 2 hosts")
+		says(t, lines, "host host-a is ready after")
+		says(t, lines, "host host-b failed after", "ready on 1 of 2")
+		says(t, lines, "alias told points to template "+j.TemplateID)
 		if why := strings.Join(lines, "\n"); !strings.Contains(why, "disk_full") {
 			t.Errorf("the log does not name why a host failed:\n%s", why)
 		}
@@ -255,7 +255,7 @@ func TestOldLinesAreForgotten(t *testing.T) {
 		a, err := r.api.JobLogs(t.Context(), j.JobID, 0, 0)
 		must(t, err)
 		lines = a.Lines
-		return strings.HasPrefix(lines[0].Line, "lines 1 to 1 are not kept")
+		return strings.HasPrefix(lines[0].Line, "lines 1 to 1 are no longer retained")
 	})
 	if len(lines) < 2 || lines[0].Seq != 1 || lines[1].Seq != 2 || lines[1].Line != "of 1970" {
 		t.Errorf("%+v", lines)

@@ -66,7 +66,7 @@ func TestRepairDoesNotWaitForRoom(t *testing.T) {
 	b := r.hostWith(1, func(h *fakeHost) { h.create = full })
 	eventually(t, "the full host has failed", func() bool {
 		for _, p := range r.shown("app").Replicas {
-			if p.Status == "FAILED" && strings.Contains(p.ErrorMessage, "room") {
+			if p.Status == "FAILED" && strings.Contains(p.ErrorMessage, "no capacity for a trial") {
 				return true
 			}
 		}

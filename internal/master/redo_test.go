@@ -257,7 +257,7 @@ func TestBytesThatHostsFindCorruptAreBuiltAgain(t *testing.T) {
 	if j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID}); j.Status != "FAILED" || j.ErrorCode != "artifact_corrupt" {
 		t.Errorf("job: %+v", j)
 	}
-	if a := r.artifact(made.ArtifactID); a.State != template.ArtifactFailed || !strings.Contains(a.Error, "other bytes") {
+	if a := r.artifact(made.ArtifactID); a.State != template.ArtifactFailed || !strings.Contains(a.Error, "wrong checksum") {
 		t.Errorf("artifact: %s %s", a.State, a.Error)
 	}
 	if j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID}); j.Status != "READY" || r.center.jobs() != 2 {

@@ -103,7 +103,7 @@ func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
 				t.Errorf("trial: %v", q)
 			}
 		}
-		if said := strings.Join(r.log(j.JobID), "\n"); !strings.Contains(said, "is asked: http GET :8080/health") {
+		if said := strings.Join(r.log(j.JobID), "\n"); !strings.Contains(said, "probing trial sandbox ") || !strings.Contains(said, ": http GET :8080/health") {
 			t.Errorf("log:\n%s", said)
 		}
 		// A user's sandbox has the same probe.
@@ -187,7 +187,7 @@ func TestATrialThatFindsNoRoomFailsItsReplica(t *testing.T) {
 	must(t, err)
 	j, err := r.api.FromImage(t.Context(), image(alias("app"), probed, func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
 	must(t, err)
-	if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "insufficient_capacity" || !strings.Contains(j.ErrorMessage, "found no room") {
+	if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "insufficient_capacity" || !strings.Contains(j.ErrorMessage, "no capacity for a trial") {
 		t.Errorf("%+v", j)
 	}
 }
