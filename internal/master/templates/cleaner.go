@@ -251,7 +251,7 @@ func (cl *Cleaner) enqueueDelete(ctx context.Context, id template.ArtifactID) er
 		if _, err = templatedb.MoveArtifact(ctx, tx, a, template.OnArtifactHostsClean); err != nil {
 			return err
 		}
-		return outbox.Enqueue(ctx, tx, outbox.TopicArtifactDelete, string(id), 0)
+		return outbox.Enqueue(ctx, tx, outbox.TopicArtifactDelete, id, 0)
 	})
 }
 

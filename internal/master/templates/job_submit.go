@@ -200,7 +200,7 @@ func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (t
 		if err != nil || private {
 			return err
 		}
-		return outbox.Enqueue(ctx, tx, outbox.TopicBuild, string(j.ID), 0)
+		return outbox.Enqueue(ctx, tx, outbox.TopicBuild, j.ID, 0)
 	})
 	if err != nil || j.ID != fresh.ID {
 		svc.dropCredentials(fresh.ID)

@@ -397,7 +397,7 @@ func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, 
 	case err != nil || private:
 		return err
 	case r.rebuildReason != "":
-		return outbox.Enqueue(ctx, tx, outbox.TopicBuild, string(j.ID), 0)
+		return outbox.Enqueue(ctx, tx, outbox.TopicBuild, j.ID, 0)
 	}
 	enterPhase(j, j.Plan.ResumePhase, progressDistributing, tx)
 	j.Expected = len(r.targets)
