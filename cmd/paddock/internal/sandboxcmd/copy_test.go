@@ -14,6 +14,7 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 var paddock = clitest.Program(Command)
@@ -93,6 +94,7 @@ func TestDownloadIntoAPipe(t *testing.T) {
 // TestCopyBlamesTheLocalSide: a file of this machine that cannot be read or
 // written is not the master's fault.
 func TestCopyBlamesTheLocalSide(t *testing.T) {
+	tier.Integration(t) // mknod needs root
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_, _ = io.WriteString(w, "{}")
