@@ -95,9 +95,9 @@ func (svc *Service) create(parent context.Context, tenant string, req cubeapi.Sa
 		longer, done := context.WithTimeout(parent, limit)
 		defer done()
 		for err == nil && p.repeated {
-			row, f, hostErr := svc.follow(longer, p.row.ID)
-			if hostErr == nil || !failedCreate(row) {
-				return row, f, nil, wrapTimeout(longer, limit, hostErr)
+			row, f, followErr := svc.follow(longer, p.row.ID)
+			if followErr == nil || !failedCreate(row) {
+				return row, f, nil, wrapTimeout(longer, limit, followErr)
 			}
 			// The earlier attempt failed, so this request starts over.
 			if leave, err = svc.Placer.Admit(longer, tenant, queueType(req), 1); err != nil {

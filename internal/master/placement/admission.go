@@ -192,8 +192,8 @@ func (g *AdmissionQueue) dispatch(now time.Time) {
 	for len(g.kinds) > 0 && g.inFlight < g.queue.InFlight() {
 		kind := g.kinds[0]
 		g.kinds = append(g.kinds[1:], kind)
-		ticket, ok, hostErr := g.queue.Pop(kind, now)
-		for _, l := range hostErr {
+		ticket, ok, late := g.queue.Pop(kind, now)
+		for _, l := range late {
 			g.metrics.shed.WithLabelValues(scheduler.ShedLate).Inc()
 			g.wake(l.ID, scheduler.Busy(g.queue.Wait(l.Tenant, kind), scheduler.ShedLate, "too little time was left for the create when it was admitted"))
 		}

@@ -41,6 +41,9 @@ func Delay(initial, limit time.Duration, doublings int) time.Duration {
 
 // Sleep waits for d. If ctx ends first, it returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return ctx.Err()
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -52,3 +52,13 @@ func TestWaitDoublesUntilResetOrCancelled(t *testing.T) {
 		}
 	})
 }
+
+func TestSleepWithoutDelayReportsAnEndedContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 100 { // a select with both cases ready picks at random
+		if err := backoff.Sleep(ctx, 0); !errors.Is(err, context.Canceled) {
+			t.Fatalf("Sleep returned %v", err)
+		}
+	}
+}
