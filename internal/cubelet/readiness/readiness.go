@@ -56,8 +56,7 @@ func Run(ctx context.Context, p *sandbox.Probe, attempt func(context.Context) er
 	start := time.Now()
 	timeoutCtx, cancel := context.WithTimeout(ctx, p.Limit())
 	defer cancel()
-	// Sleep can return nil for an ended context if the delay is not positive.
-	wait := func(d time.Duration) bool { return backoff.Sleep(timeoutCtx, d) == nil && timeoutCtx.Err() == nil }
+	wait := func(d time.Duration) bool { return backoff.Sleep(timeoutCtx, d) == nil }
 	result.Err = errors.New("none")
 	successes, failures := 0, 0
 	for more := wait(p.InitialDelay); more; {
