@@ -105,7 +105,7 @@ func (m *Master) wire(d Deps) (err error) {
 	})
 	m.repairer = templates.NewRepairer(templates.RepairerConfig{
 		DB: m.db, Log: d.Log, Fleet: m.fleet, Verifier: m.verifier, Distributor: m.distributor, Redo: m.templates.Redo,
-		DistributeWorkers: c.Master.DistributeWorkers, HealRebuild: c.Master.HealRebuild,
+		HealRebuild: c.Master.HealRebuild,
 	})
 
 	m.reconciler = reconcile.New(reconcile.Config{

@@ -39,8 +39,7 @@ type RepairerConfig struct {
 	Distributor *Distributor
 	Redo        func(context.Context, cubeapi.RedoRequest) (template.Job, error)
 
-	DistributeWorkers int
-	HealRebuild       bool
+	HealRebuild bool
 }
 
 // RepairerTimings are the intervals and limits of a Repairer that have no setting.
