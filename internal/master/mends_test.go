@@ -177,6 +177,8 @@ func (r *rig) slow() *bufio.Reader {
 	c, err := net.Dial("tcp", r.front.Listener.Addr().String())
 	must(r.t, err)
 	r.t.Cleanup(func() { _ = c.Close() })
+	// Shorter than the server's idle limit for bodies, which must not be what ends the upload.
+	must(r.t, c.SetReadDeadline(time.Now().Add(30*time.Second)))
 	_, err = fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: a\r\n%s: %s\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: 1000\r\n\r\n--b\r\nContent-Disposition: form-data; name=\"envd\"\r\n\r\nx", cubeapi.PathFromImage, cubeapi.HeaderAPIKey, apiKey)
 	must(r.t, err)
 	return bufio.NewReader(c)

@@ -83,6 +83,7 @@ func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req c
 // sender may be slow. The caller must call done. After a rejection the deadline stays in place, to
 // bound draining the rest of the body.
 func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done func(complete bool) error, err error) {
+	serve.AllowIdle(r) // otherwise every read would replace the deadlines set here
 	c := http.NewResponseController(w)
 	if err := c.SetReadDeadline(time.Now().Add(svc.Timings.GuestUploadWait + svc.Timings.GuestUploadTimeout)); err != nil {
 		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
