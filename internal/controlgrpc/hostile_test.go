@@ -10,9 +10,11 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestHostileRequestsStayWithinTheMemoryBound(t *testing.T) {
+	tier.Slice(t)
 	c := start(t)
 	holder := c.holder()
 	for _, m := range decodetest.Methods("ora.cloud") {

@@ -9,12 +9,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // From every state that a job of an image can be in, with any one process dead
 // for ever, the job ends within its bound. The bounds are short here; that of a
 // state is the longest of those that its row in docs/operations.md names.
 func TestAJobEndsWhoeverIsDead(t *testing.T) {
+	tier.Integration(t)
 	type stand func(t *testing.T, r *rig) string
 	private := func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }
 	states := map[string]stand{
@@ -68,6 +70,7 @@ func TestAJobEndsWhoeverIsDead(t *testing.T) {
 	for state, to := range states {
 		for who, dies := range deaths {
 			t.Run(state+", dead "+who, func(t *testing.T) {
+				t.Parallel() // each case waits for a timeout
 				onBoth(t, func(t *testing.T, dsn string) {
 					r := newRig(t, dsn, func(c *config.Config) {
 						c.TemplateCenter.PendingStaleAfter, c.TemplateCenter.RunningStaleAfter, c.TemplateCenter.ReconcileInterval = time.Second, 500*time.Millisecond, 100*time.Millisecond

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // ready is a rig with a template called base on n hosts of the given room.
@@ -479,6 +480,7 @@ func TestADeleteWinsOverACreate(t *testing.T) {
 
 // A create that takes long is no lost one: nobody ends it while it is made.
 func TestASlowCreateIsLeftAlone(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		t.Parallel()

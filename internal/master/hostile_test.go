@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // quietMaster returns a master without background work, whose allocations can be
@@ -56,6 +57,7 @@ type duplexRecorder struct{ *httptest.ResponseRecorder }
 func (duplexRecorder) EnableFullDuplex() error { return nil }
 
 func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
+	tier.Slice(t)
 	m, job := quietMaster(t)
 	valid := map[string]string{
 		"template_id": strconv.Quote(job.TemplateID), "sandbox_id": `"sbx-0123456789ab"`, "command": `["true"]`, "dry_run": "true",
@@ -88,7 +90,11 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 	if sent < 1000 {
 		t.Errorf("only %d bodies were derived", sent)
 	}
+}
 
+func TestLargestRequestsStayWithinTheMemoryBound(t *testing.T) {
+	tier.Integration(t)
+	m, job := quietMaster(t)
 	entries := strings.Repeat("{},", 339_999) + "{}"
 	for _, c := range []struct{ path, body, want string }{
 		{cubeapi.PathSandboxBatch, `{"requests":[` + entries + `]}`, "requests has 340000 entries, at most 1000"},

@@ -431,8 +431,10 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 	// A host that has forgotten it is told again.
 	h.set(func(h *fakeHost) { h.boxes[id].NetworkRevision = 1 })
 	eventually(t, "the host follows", func() bool { return revision() == 4 })
-	refusal := once(fault.New(fault.InvalidInput, "no such network"))
-	h.set(func(h *fakeHost) { h.life.before = on("update", refusal) })
+	// Every update is rejected: a pending outbox message may reach the host before the call does.
+	h.set(func(h *fakeHost) {
+		h.life.before = on("update", func() error { return fault.New(fault.InvalidInput, "no such network") })
+	})
 	no := false
 	change.Network = &cubeapi.NetworkConfig{AllowInternetAccess: &no}
 	_, err = r.api.Update(t.Context(), change)

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // masters returns clients of n masters on one store, the rig's own among them.
@@ -44,6 +45,7 @@ func neverMore(t *testing.T, hosts []*fakeHost) {
 
 // A thousand at once, and one host that has room for seven.
 func TestAThousandCreatesForSevenPlaces(t *testing.T) {
+	tier.Integration(t)
 	r, hosts := ready(t, sqlite(t), 1, roomFor(7), patient)
 	var made, full atomic.Int64
 	var callers sync.WaitGroup

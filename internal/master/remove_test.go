@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // An operator takes a host that will not return out of the books: what waited
@@ -201,6 +202,7 @@ func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
 
 // A host that goes off the network in the middle of a command is found out.
 func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	through := newTunnel(t, h.address())

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // The environment that makes this test program another process on a database.
@@ -184,6 +185,7 @@ func TestLockEndsWithItsProcess(t *testing.T) {
 }
 
 func TestClaimEndsAfterItsProcess(t *testing.T) {
+	tier.Integration(t)
 	for _, db := range databases {
 		t.Run(db.name, func(t *testing.T) {
 			t.Parallel()

@@ -20,16 +20,19 @@ func sqlite(tb testing.TB) string {
 }
 
 var databases = []struct {
-	name  string
-	fresh storetest.Fresh
+	name            string
+	fresh, migrated storetest.Fresh
 }{
-	{"SQLite", sqlite},
-	{"MariaDB", service.MariaDB},
+	{"SQLite", sqlite, func(tb testing.TB) string { return storetest.MigratedSQLite(tb, service.SQLiteFile(tb)) }},
+	{"MariaDB", service.MariaDB, func(tb testing.TB) string { return storetest.MigratedMySQL(tb, service.KeptMariaDB) }},
 }
 
 func TestStore(t *testing.T) {
 	for _, db := range databases {
-		t.Run(db.name, func(t *testing.T) { storetest.Run(t, db.fresh) })
+		t.Run(db.name, func(t *testing.T) {
+			t.Parallel()
+			storetest.Run(t, db.fresh, db.migrated)
+		})
 	}
 }
 

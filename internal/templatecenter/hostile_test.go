@@ -10,9 +10,11 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
+	tier.Slice(t)
 	r := newRig(t, open(t, sqlite(t)), nil)
 	rejected := 0
 	for _, op := range r.center.Operations() {

@@ -12,9 +12,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
+	tier.Slice(t)
 	r := newRig(t, sqlite(t))
 	r.admin.post("/projects", `{"name":8080}`).is(400, "params.field=name")
 	ids, seen := regexp.MustCompile(`\{\w+\}`), map[reflect.Type]bool{}

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func requests(tb testing.TB, packages ...string) (all []protoreflect.MessageDescriptor) {
@@ -34,6 +35,7 @@ func requests(tb testing.TB, packages ...string) (all []protoreflect.MessageDesc
 
 // The tests of controlgrpc and guest do this for their services, with the handlers.
 func TestHostileHostRequestsStayWithinTheBound(t *testing.T) {
+	tier.Slice(t)
 	for _, d := range requests(t, "paddock.host") {
 		for name, body := range decodetest.Proto(d, 256<<10) {
 			if err := decodetest.Within(len(body), func() { _ = decode.Proto(body, decodetest.New(d)) }); err != nil {
@@ -44,6 +46,7 @@ func TestHostileHostRequestsStayWithinTheBound(t *testing.T) {
 }
 
 func TestDenseValidMessagesAreDecodedWithinTheBound(t *testing.T) {
+	tier.Slice(t)
 	args, env := make([]string, 340_000), denseEnv(115_000)
 	for _, want := range []proto.Message{
 		&hostpb.CreateSandboxRequest{Command: args},

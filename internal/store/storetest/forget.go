@@ -13,11 +13,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // claimsEndOnTime stalls the database under a delivery: its claim cannot be
 // extended, so it ends before another may claim the message.
 func claimsEndOnTime(t *testing.T, fresh Fresh) {
+	tier.Integration(t)
 	s := open(t, fresh(t))
 	enqueue(t, s, "k", "a")
 	began := time.Now()

@@ -17,8 +17,9 @@ import (
 // Fresh returns the DSN of an empty database, which goes with the test.
 type Fresh func(tb testing.TB) (dsn string)
 
-// Run runs the whole suite on databases made by fresh.
-func Run(t *testing.T, fresh Fresh) {
+// Run runs the whole suite. Tests of migrations and query plans get their databases
+// from fresh, and the others from migrated, whose databases already have the schema.
+func Run(t *testing.T, fresh, migrated Fresh) {
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, Fresh)
@@ -62,7 +63,6 @@ func Run(t *testing.T, fresh Fresh) {
 		{"OutboxKeepsTheDead", outboxKeepsTheDead},
 		{"OutboxTakesLongKeys", outboxTakesLongKeys},
 		{"ClaimsEndOnTime", claimsEndOnTime},
-		{"TheQueueReadsNoMore", theQueueReadsNoMore},
 		{"OldRowsAreForgotten", oldRowsAreForgotten},
 		{"HostsAreForgotten", hostsAreForgotten},
 		{"DecisionsGoWithTheirSandbox", decisionsGoWithTheirSandbox},
@@ -72,12 +72,13 @@ func Run(t *testing.T, fresh Fresh) {
 		{"LocksExclude", locksExclude},
 		{"LocksEndWithTheirCall", locksEndWithTheirCall},
 		{"LockNamesAreKeptApart", lockNamesAreKeptApart},
-		{"MigrationsTakeTurns", migrationsTakeTurns},
-		{"MigrationsCanRunTwice", migrationsCanRunTwice},
-		{"UnknownSchemaIsRefused", unknownSchemaIsRefused},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, fresh) })
+		t.Run(c.name, func(t *testing.T) { c.test(t, migrated) })
 	}
+	t.Run("TheQueueReadsNoMore", func(t *testing.T) { theQueueReadsNoMore(t, fresh) })
+	t.Run("MigrationsTakeTurns", func(t *testing.T) { migrationsTakeTurns(t, fresh) })
+	t.Run("MigrationsCanRunTwice", func(t *testing.T) { migrationsCanRunTwice(t, fresh) })
+	t.Run("UnknownSchemaIsRefused", func(t *testing.T) { unknownSchemaIsRefused(t, fresh) })
 }
 
 // bound is how long anything may take, on a loaded machine.
