@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func openDir(t *testing.T, path string) *artifact.Dir {
@@ -44,6 +45,7 @@ func TestDirOnAnotherFilesystem(t *testing.T) {
 
 func mounted(t *testing.T, size string) string {
 	t.Helper()
+	tier.Integration(t)
 	path := filepath.Join(t.TempDir(), "store")
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)

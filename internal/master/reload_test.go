@@ -162,8 +162,8 @@ func TestWhatIsNoFileOfRulesChangesNothing(t *testing.T) {
 	r := newRuled(t, pickHighest)
 	first := r.show()
 	for want, put := range map[string]func() error{
-		"no regular file": func() error { return syscall.Mkfifo(r.path, 0o600) },
-		"it is empty":     func() error { return os.WriteFile(r.path, []byte("\n"), 0o600) },
+		"not a regular file": func() error { return syscall.Mkfifo(r.path, 0o600) },
+		"the file is empty":  func() error { return os.WriteFile(r.path, []byte("\n"), 0o600) },
 	} {
 		must(t, os.Remove(r.path))
 		must(t, put())

@@ -28,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/internal/template"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const (
@@ -123,6 +124,7 @@ func sqlite(t *testing.T) string { return storetest.MigratedSQLite(t, service.SQ
 // configuration.
 func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	t.Helper()
+	tier.Integration(t)
 	r := &rig{t: t, dsn: dsn, front: newFace(t), said: &spoken{}}
 	t.Cleanup(func() {
 		if strings.Contains(r.said.String(), "handler panicked") {

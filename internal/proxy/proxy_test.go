@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/proxy"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const box = "i0123456789abcdef01234567"
@@ -434,6 +435,7 @@ func TestTrailersOfGRPCCome(t *testing.T) {
 
 // One sandbox has no more open requests than it may; others have theirs.
 func TestRequestsAreBounded(t *testing.T) {
+	tier.Integration(t)
 	goOn, begun := make(chan struct{}), make(chan struct{})
 	w := newWorld(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/wait" {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/rootfs"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // manyReader is an archive of n entries that is never in memory.
@@ -106,6 +107,7 @@ func TestFewLayersAreDecodedAtOnce(t *testing.T) {
 
 // TestMemoryIsBoundedByEntries builds an image of very many entries.
 func TestMemoryIsBoundedByEntries(t *testing.T) {
+	tier.Slice(t)
 	h := sha256.New()
 	if _, err := io.Copy(h, many(manyEntries)); err != nil {
 		t.Fatal(err)

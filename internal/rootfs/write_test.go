@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // write makes the image of a request.
@@ -193,6 +194,7 @@ func TestTwoBuildsOfOneImageAtOnce(t *testing.T) {
 // TestFaultsLeaveNothing goes through what can go wrong after an image was
 // found.
 func TestFaultsLeaveNothing(t *testing.T) {
+	tier.Integration(t)
 	big := archive(t, file("big", strings.Repeat("content ", 1<<16)), file("noise", noise(1<<19)))
 	truncate := func(_ *server, w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "100000")
@@ -338,6 +340,7 @@ func TestALayerDamagedInTheCacheIsFetchedAnew(t *testing.T) {
 // TestAFullDiskIsTold builds on a filesystem that is too small although it
 // claims to have room.
 func TestAFullDiskIsTold(t *testing.T) {
+	tier.Integration(t)
 	s := newServer(t)
 	r := request(t, s.pushBare(t, "app", archive(t, file("a", noise(3<<20))), archive(t, file("b", noise(3<<20-1)))))
 	r.WorkDir = filepath.Join(t.TempDir(), "small")

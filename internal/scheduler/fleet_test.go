@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // drawHost is some host of a mixed fleet.
@@ -162,6 +163,7 @@ func TestAgreesWithAPlainSchedulerOnEveryFleet(t *testing.T) {
 // A view made of changes is the view that would be made of the result, and the
 // views before it stay as they were.
 func TestChangesAddUpToANewView(t *testing.T) {
+	tier.Slice(t)
 	s := newScheduler(t)
 	decide := func(v *scheduler.View, l *scheduler.Ledger, seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 3))

@@ -10,12 +10,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // What a ledger remembers of pages never shows: through any history of charges,
 // reports, hosts that come and go, time and breakers, it decides as one that
 // has just been made of the same charges.
 func TestWhatIsRememberedNeverShows(t *testing.T) {
+	tier.Slice(t)
 	config := scheduler.ClusterConfig()
 	config.Relax = []string{"template_locality"}
 	config.Limits.ObserverShare = 0 // hosts fall silent one by one

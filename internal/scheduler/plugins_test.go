@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/scheduler"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // every is a scheduler with every filter, score and factor there is.
@@ -233,6 +234,7 @@ func TestEveryScoreIsFiniteAndWithinBoundsWhateverHostsSay(t *testing.T) {
 // A host that passes a filter passes it with more room, and for a smaller
 // request, too.
 func TestFiltersAreMonotone(t *testing.T) {
+	tier.Slice(t)
 	s := every(t, nil)
 	for seed := range uint64(120) {
 		rng := rand.New(rand.NewPCG(seed, 6))

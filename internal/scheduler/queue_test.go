@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/scheduler"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func newQueue(t *testing.T, change func(*scheduler.QueueConfig)) *scheduler.Queue {
@@ -83,6 +84,7 @@ func TestNobodySavesUpAndNobodyOwes(t *testing.T) {
 // One tenant sends fifty times what can be done; another sends a trickle, and
 // must not notice.
 func TestBurstOfOneTenantDoesNotMoveAnother(t *testing.T) {
+	tier.Slice(t)
 	q := newQueue(t, nil)
 	at, service := now, 10*time.Millisecond
 	pushed := map[string]time.Time{}

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 var now = time.Unix(1_800_000_000, 0)
@@ -128,6 +129,7 @@ func TestLeastAllocatedWins(t *testing.T) {
 }
 
 func TestTiesSpreadAndRepeat(t *testing.T) {
+	tier.Slice(t)
 	var hosts []host.Facts
 	for i := range 20 {
 		hosts = append(hosts, fit(fmt.Sprintf("h%02d", i)))

@@ -17,11 +17,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // commands runs cmd/paddock with testdata/commands.go added, because a main package
 // cannot be imported.
 func commands(t *testing.T) surface {
+	tier.Integration(t)
 	printer, err := filepath.Abs("testdata/commands.go")
 	check(t, err)
 	// The name sorts last, so that its init runs last.

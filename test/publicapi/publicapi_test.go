@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const module = "github.com/paddock-dev/paddock"
@@ -59,6 +61,7 @@ func TestDependencies(t *testing.T) {
 }
 
 func TestNoInternalTypeIsExported(t *testing.T) {
+	tier.Integration(t)
 	exports := map[string]string{}
 	for line := range strings.Lines(goCommand(t, ".", append([]string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, public...)...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -110,6 +113,7 @@ func exportedTypes(o types.Object) []types.Type {
 }
 
 func TestProgramInAnotherModule(t *testing.T) {
+	tier.Integration(t)
 	root, err := filepath.Abs("../..")
 	check(t, err)
 	dir := t.TempDir()

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
 	"github.com/paddock-dev/paddock/internal/platform/decode/decodetest"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 type Embedded struct {
@@ -121,6 +122,7 @@ func TestDenseValidRequestsAreDecodedWithinTheBound(t *testing.T) {
 }
 
 func TestHostileJSONStaysWithinTheBound(t *testing.T) {
+	tier.Slice(t)
 	for name, body := range decodetest.JSON(reflect.TypeFor[sample](), 512<<10, nil) {
 		if err := decodetest.Within(len(body), func() { _, _ = decode.JSON(body, new(sample)) }); err != nil {
 			t.Errorf("%s: %v", name, err)

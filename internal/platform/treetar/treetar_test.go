@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func check(tb testing.TB, err error) {
@@ -73,6 +74,7 @@ func describe(tb testing.TB, dir string) string {
 }
 
 func TestATreeComesBackAsItWas(t *testing.T) {
+	tier.Integration(t)
 	from, to := t.TempDir(), t.TempDir()
 	long := strings.Repeat(strings.Repeat("x", 200)+"/", 10)
 	for _, dir := range []string{"empty", "locked", "sub/deep", long} {
@@ -113,6 +115,7 @@ func TestATreeComesBackAsItWas(t *testing.T) {
 }
 
 func TestWhatIsLeftOutAndDropped(t *testing.T) {
+	tier.Integration(t)
 	from, to := t.TempDir(), t.TempDir()
 	check(t, os.MkdirAll(filepath.Join(from, "proc/1"), 0o755))
 	check(t, os.WriteFile(filepath.Join(from, "s"), nil, 0o755))
@@ -201,6 +204,7 @@ func hard(name, to string) *tar.Header {
 // No archive writes, links or changes anything outside of the directory, and
 // each that tries is named.
 func TestHostileArchives(t *testing.T) {
+	tier.Integration(t)
 	for name, headers := range map[string][]*tar.Header{
 		"climbs":                        {file("../victim")},
 		"climbs inside":                 {file("a/../../victim")},
@@ -272,6 +276,7 @@ func TestLinksInsideAreUsed(t *testing.T) {
 }
 
 func TestADamagedArchive(t *testing.T) {
+	tier.Integration(t)
 	whole := archiveOf(t, file("a"), file("b"), file("c"))
 	for cut := range len(whole) {
 		if err := Unpack(t.Context(), open(t, t.TempDir()), bytes.NewReader(whole[:cut]), UnpackOptions{}); !errors.Is(err, fault.ArchiveRefused) {

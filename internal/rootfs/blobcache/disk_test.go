@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // TestADirectoryThatIsNoneHasACode: an operator can mend it, a caller cannot.
@@ -311,6 +312,7 @@ func small(t *testing.T, n int) string {
 }
 
 func TestAFullDisk(t *testing.T) {
+	tier.Integration(t)
 	const disk = 1 << 20
 	dir := small(t, disk)
 	c := open(t, dir, 0)

@@ -22,6 +22,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/paddock-dev/paddock/internal/rootfs/inflate"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // pack compresses as the standard library does at a level.
@@ -85,6 +86,7 @@ func texts() map[string][]byte {
 }
 
 func TestWhatWasPackedComesBack(t *testing.T) {
+	tier.Integration(t)
 	for name, plain := range texts() {
 		for level := stdlib.HuffmanOnly; level <= stdlib.BestCompression; level++ {
 			packed := append(pack(t, level, plain), "behind"...)
@@ -181,6 +183,7 @@ func headless() []byte {
 }
 
 func TestEveryCutIsNoticed(t *testing.T) {
+	tier.Slice(t)
 	for _, level := range []int{0, 1, 9, stdlib.HuffmanOnly} {
 		packed := pack(t, level, texts()["words"][:3_000])
 		for cut := range len(packed) {
@@ -299,6 +302,7 @@ func compare(t *testing.T, b []byte) {
 }
 
 func TestDamageIsFoundAsTheStandardLibraryFindsIt(t *testing.T) {
+	tier.Slice(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	for name, plain := range texts() {
 		for _, level := range []int{0, 1, 9, stdlib.HuffmanOnly} {

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/scheduler/sim"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const gib = int64(1) << 30
@@ -146,6 +147,7 @@ func TestBurstOfOneTenantDoesNotMoveAnothersLatency(t *testing.T) {
 }
 
 func TestTenThousandHosts(t *testing.T) {
+	tier.Slice(t)
 	var clock time.Duration
 	r := do(t, func(r *sim.Run) {
 		r.Hosts, r.Trace = fleet(10_000).Build(1), sim.Generate(1, load(1500, 1000))
