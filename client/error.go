@@ -23,6 +23,15 @@ type Error struct {
 	err error
 }
 
+// ErrorDetail is the description of a failure in a response body.
+type ErrorDetail struct {
+	Code      string `json:"code" schema:"Detail"` // stable identifier, such as "template_not_found"
+	Message   string `json:"message"`              // what failed, and on which object
+	Cause     string `json:"cause"`
+	Remedy    string `json:"remedy"`
+	Retryable bool   `json:"retryable"` // the same request may succeed later
+}
+
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 

@@ -8,32 +8,40 @@ import (
 
 // Host is a machine that runs sandboxes.
 type Host struct {
-	NodeID        string            `json:"node_id"`
-	HostIP        string            `json:"host_ip"`
-	GRPCPort      int               `json:"grpc_port"`
-	InstanceType  string            `json:"instance_type"`
-	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that the host offers
-	DefaultDriver string            `json:"default_driver,omitempty"` // for sandboxes that specify none
-	Zone          string            `json:"zone,omitempty"`
-	ClusterLabel  string            `json:"cluster_label,omitempty"`
-	Labels        map[string]string `json:"labels,omitempty"`
-	OwnLabels     map[string]string `json:"operator_labels,omitempty"` // the subset of Labels that operators set
-	Version       string            `json:"version,omitempty"`
-	Health        string            `json:"health"`
-	Reason        string            `json:"reason,omitempty"`
-	Cordoned      bool              `json:"cordoned"`
-	Drain         *HostDrain        `json:"drain,omitempty"`
-	Capacity      Resources         `json:"capacity"`    // of the machine
-	Allocatable   Resources         `json:"allocatable"` // total offered to sandboxes
-	Allocated     Resources         `json:"allocated"`
-	Sandboxes     int               `json:"sandboxes"`
-	Artifacts     []string          `json:"local_templates,omitempty"` // IDs of the artifacts on the host
-	CPUUtil       float64           `json:"cpu_util"`
-	Usage         HostUsage         `json:"usage"`
-	Revision      int64             `json:"revision,omitempty"`
-	Quota         *HostQuotaState   `json:"quota,omitempty"`
-	RegisteredAt  string            `json:"registered_at,omitempty"`
-	HeartbeatAt   string            `json:"heartbeat_at,omitempty"`
+	NodeID         string            `json:"node_id"`
+	HostIP         string            `json:"host_ip"`
+	GRPCPort       int               `json:"grpc_port"`
+	InstanceType   string            `json:"instance_type"`
+	Drivers        []string          `json:"drivers,omitempty"`        // runtimes that the host offers
+	DefaultDriver  string            `json:"default_driver,omitempty"` // for sandboxes that specify none
+	Zone           string            `json:"zone,omitempty"`
+	ClusterLabel   string            `json:"cluster_label,omitempty"`
+	Labels         map[string]string `json:"labels,omitempty"`
+	OperatorLabels map[string]string `json:"operator_labels,omitempty"` // the subset of Labels that operators set
+	Version        string            `json:"version,omitempty"`
+	Health         string            `json:"health"`
+	Reason         string            `json:"reason,omitempty"`
+	Cordoned       bool              `json:"cordoned"`
+	Drain          *HostDrain        `json:"drain,omitempty"`
+	Capacity       Resources         `json:"capacity"`    // of the machine
+	Allocatable    Resources         `json:"allocatable"` // total offered to sandboxes
+	Allocated      Resources         `json:"allocated"`
+	Sandboxes      int               `json:"sandboxes"`
+	Artifacts      []string          `json:"local_templates,omitempty"` // IDs of the artifacts on the host
+	CPUUtil        float64           `json:"cpu_util"`
+	Usage          HostUsage         `json:"usage"`
+	Revision       int64             `json:"revision,omitempty"`
+	Quota          *HostQuotaState   `json:"quota,omitempty"`
+	RegisteredAt   string            `json:"registered_at,omitempty"`
+	HeartbeatAt    string            `json:"heartbeat_at,omitempty"`
+}
+
+// Resources is an amount of a host's capacity.
+type Resources struct {
+	MilliCPU  int64 `json:"milli_cpu"` // thousandths of a core
+	MemBytes  int64 `json:"mem_bytes"`
+	DiskBytes int64 `json:"disk_bytes"`
+	Slots     int64 `json:"slots"` // number of sandboxes
 }
 
 // HostUsage holds a host's measured load. Disk usage is in percent.
@@ -112,6 +120,17 @@ func (c *Client) LabelHost(ctx context.Context, id string, r HostLabelsRequest) 
 	return c.callForHost(ctx, http.MethodPut, hostPath(id)+"/labels", r)
 }
 
+// HostQuota overrides the resources that a host offers to sandboxes. For a nil
+// field, the host uses its own value.
+type HostQuota struct {
+	Revision    int64  `json:"revision" schema:"Quota"` // 0 if no quota was ever set
+	MilliCPU    *int64 `json:"milli_cpu,omitempty"`
+	MemBytes    *int64 `json:"mem_bytes,omitempty"`
+	DiskBytes   *int64 `json:"disk_bytes,omitempty"`
+	Slots       *int64 `json:"slots,omitempty"`
+	CreateLimit *int64 `json:"create_concurrent_num,omitempty"` // maximum concurrent creates; 0 means no limit
+}
+
 // HostQuotaState is a host's desired quota and the revision that the host has applied.
 type HostQuotaState struct {
 	Desired         HostQuota `json:"desired"`
@@ -147,13 +166,13 @@ type HostDrainRequest struct {
 
 // HostDrain is the progress of a drain.
 type HostDrain struct {
-	NodeID     string   `json:"node_id"`
-	State      string   `json:"state,omitempty"` // "draining", "ending", "overdue" or "drained"; empty without a drain
-	AskedAt    string   `json:"asked_at,omitempty"`
-	DeadlineAt string   `json:"deadline_at,omitempty"`
-	Force      bool     `json:"force,omitempty"`
-	Left       int      `json:"sandboxes_left"`
-	Sandboxes  []string `json:"sandboxes,omitempty"` // IDs of some of the remaining sandboxes
+	NodeID      string   `json:"node_id"`
+	State       string   `json:"state,omitempty"` // "draining", "ending", "overdue" or "drained"; empty without a drain
+	RequestedAt string   `json:"asked_at,omitempty"`
+	DeadlineAt  string   `json:"deadline_at,omitempty"`
+	Force       bool     `json:"force,omitempty"`
+	Remaining   int      `json:"sandboxes_left"`
+	Sandboxes   []string `json:"sandboxes,omitempty"` // IDs of some of the remaining sandboxes
 }
 
 // HostDrainResponse contains the progress of a drain.

@@ -32,7 +32,7 @@ type Sandbox struct {
 	Driver     string            `json:"driver,omitempty"`
 	SnapshotID string            `json:"snapshot_id,omitempty"` // the snapshot it was created from
 	Memory     bool              `json:"memory,omitempty"`      // its saved state includes memory
-	KeptBytes  int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
+	SavedBytes int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
 	Network    *NetworkConfig    `json:"cube_network_config,omitempty"`
 	Ports      []int32           `json:"exposed_ports,omitempty"`
 	// AccessToken authenticates to the guest API, and TrafficToken to the proxy.
@@ -139,7 +139,7 @@ func (c *Client) DeleteSandbox(ctx context.Context, id string) error {
 type SandboxUsage struct {
 	SandboxID      string `json:"sandbox_id" schema:"Usage"`
 	At             string `json:"at"`
-	CPUUS          int64  `json:"cpu_us"` // CPU time since the sandbox started, in microseconds
+	CPUMicros      int64  `json:"cpu_us"` // CPU time since the sandbox started, in microseconds
 	MilliCPULimit  int64  `json:"milli_cpu_limit"`
 	MemBytes       int64  `json:"mem_bytes"`
 	MemLimitBytes  int64  `json:"mem_limit_bytes"`

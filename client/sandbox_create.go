@@ -37,8 +37,8 @@ type SandboxCreateRequest struct {
 	InsIP string `json:"ins_ip,omitempty"`
 	// Network is merged with the template's policy: AllowInternetAccess replaces
 	// the template's value, and the lists are concatenated.
-	Network    *NetworkConfig `json:"cube_network_config,omitempty"`
-	OldNetwork *NetworkConfig `json:"cubevs_context,omitempty"` // legacy name of Network
+	Network       *NetworkConfig `json:"cube_network_config,omitempty"`
+	LegacyNetwork *NetworkConfig `json:"cubevs_context,omitempty"` // legacy name of Network
 }
 
 // Annotations of a [SandboxCreateRequest].

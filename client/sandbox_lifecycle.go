@@ -8,9 +8,9 @@ import (
 
 // PauseRequest pauses a sandbox.
 type PauseRequest struct {
-	RequestID  string `json:"requestID"`
-	SandboxID  string `json:"sandbox_id,omitempty"`
-	SandboxID2 string `json:"sandboxID,omitempty"` // legacy name of SandboxID
+	RequestID       string `json:"requestID"`
+	SandboxID       string `json:"sandbox_id,omitempty"`
+	LegacySandboxID string `json:"sandboxID,omitempty"` // legacy name of SandboxID
 	// Memory saves memory as well as files, so that processes continue after a
 	// resume. Nil means true if the runtime supports it.
 	Memory *bool `json:"memory,omitempty"`
@@ -24,11 +24,11 @@ func (c *Client) PauseSandbox(ctx context.Context, r PauseRequest) (*Sandbox, er
 
 // ResumeRequest resumes a paused sandbox.
 type ResumeRequest struct {
-	RequestID  string `json:"requestID"`
-	SandboxID  string `json:"sandbox_id,omitempty"`
-	SandboxID2 string `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	Timeout    *int64 `json:"timeout,omitempty"`   // new idle timeout in seconds; -1 means none
-	Reason     string `json:"reason,omitempty"`    // "traffic" resumes the sandbox only if it has AutoResume
+	RequestID       string `json:"requestID"`
+	SandboxID       string `json:"sandbox_id,omitempty"`
+	LegacySandboxID string `json:"sandboxID,omitempty"` // legacy name of SandboxID
+	Timeout         *int64 `json:"timeout,omitempty"`   // new idle timeout in seconds; -1 means none
+	Reason          string `json:"reason,omitempty"`    // "traffic" resumes the sandbox only if it has AutoResume
 	// FilesOnly starts the sandbox from its saved files and discards its saved memory.
 	FilesOnly bool `json:"files_only,omitempty"`
 }
@@ -42,13 +42,13 @@ func (c *Client) ResumeSandbox(ctx context.Context, r ResumeRequest) (*Sandbox, 
 // SandboxUpdateRequest changes a sandbox. Each field that is not nil replaces
 // the whole current value.
 type SandboxUpdateRequest struct {
-	RequestID  string             `json:"requestID"`
-	SandboxID  string             `json:"sandbox_id,omitempty"`
-	SandboxID2 string             `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	Action     string             `json:"action,omitempty"`    // legacy "pause" or "resume"; excludes the fields below
-	Network    *NetworkConfig     `json:"cube_network_config,omitempty"`
-	Ports      *[]int32           `json:"exposed_ports,omitempty"`
-	Labels     *map[string]string `json:"labels,omitempty"`
+	RequestID       string             `json:"requestID"`
+	SandboxID       string             `json:"sandbox_id,omitempty"`
+	LegacySandboxID string             `json:"sandboxID,omitempty"` // legacy name of SandboxID
+	Action          string             `json:"action,omitempty"`    // legacy "pause" or "resume"; excludes the fields below
+	Network         *NetworkConfig     `json:"cube_network_config,omitempty"`
+	Ports           *[]int32           `json:"exposed_ports,omitempty"`
+	Labels          *map[string]string `json:"labels,omitempty"`
 }
 
 // UpdateSandbox changes a sandbox's network policy, exposed ports or labels.
@@ -64,12 +64,12 @@ const (
 
 // TimeoutRequest sets a sandbox's idle timeout.
 type TimeoutRequest struct {
-	RequestID  string `json:"requestID"`
-	SandboxID  string `json:"sandbox_id,omitempty"`
-	SandboxID2 string `json:"sandboxID,omitempty"`    // legacy name of SandboxID
-	Timeout    int64  `json:"timeout" api:"required"` // seconds; -1 means none, and 0 expires immediately
-	OnTimeout  string `json:"on_timeout,omitempty"`   // OnTimeoutKill or OnTimeoutPause; empty means unchanged
-	AutoResume *bool  `json:"auto_resume,omitempty"`  // nil means unchanged
+	RequestID       string `json:"requestID"`
+	SandboxID       string `json:"sandbox_id,omitempty"`
+	LegacySandboxID string `json:"sandboxID,omitempty"`    // legacy name of SandboxID
+	Timeout         int64  `json:"timeout" api:"required"` // seconds; -1 means none, and 0 expires immediately
+	OnTimeout       string `json:"on_timeout,omitempty"`   // OnTimeoutKill or OnTimeoutPause; empty means unchanged
+	AutoResume      *bool  `json:"auto_resume,omitempty"`  // nil means unchanged
 }
 
 // Seconds rounds d to seconds for a timeout field. A negative d becomes -1,
@@ -88,10 +88,10 @@ func (c *Client) SetSandboxTimeout(ctx context.Context, r TimeoutRequest) (*Sand
 
 // RefreshRequest keeps a sandbox from expiring for at least Duration.
 type RefreshRequest struct {
-	RequestID  string `json:"requestID"`
-	SandboxID  string `json:"sandbox_id,omitempty"`
-	SandboxID2 string `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	Duration   int64  `json:"duration,omitempty"`  // seconds, at most 3600; 0 means the sandbox's timeout
+	RequestID       string `json:"requestID"`
+	SandboxID       string `json:"sandbox_id,omitempty"`
+	LegacySandboxID string `json:"sandboxID,omitempty"` // legacy name of SandboxID
+	Duration        int64  `json:"duration,omitempty"`  // seconds, at most 3600; 0 means the sandbox's timeout
 }
 
 // RefreshSandbox records activity on a sandbox, which postpones its idle timeout.

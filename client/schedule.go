@@ -23,21 +23,21 @@ type Decision struct {
 	RunnerUp      string  `json:"runner_up,omitempty"` // the second-best host
 	RunnerUpScore float64 `json:"runner_up_score,omitempty"`
 	Considered    int     `json:"considered"` // hosts evaluated
-	Fit           int     `json:"fit"`        // hosts that passed every filter
+	Feasible      int     `json:"fit"`        // hosts that passed every filter
 	// Dropped lists the filters in execution order. Each rejected host counts for
 	// the first filter that rejected it.
 	Dropped []DropCount `json:"dropped"`
 	Profile string      `json:"profile"`
 	Relaxed []string    `json:"relaxed,omitempty"` // filters that were skipped to find a host
-	// Blind reports that the scheduler used the last known state of the hosts,
+	// Degraded reports that the scheduler used the last known state of the hosts,
 	// because too many became unresponsive at once.
-	Blind   bool        `json:"blind,omitempty"`
-	Nearest *NearestFit `json:"nearest,omitempty"` // set for a rejection due to capacity
-	Code    string      `json:"code,omitempty"`    // error code of a rejection
-	Reason  string      `json:"reason,omitempty"`  // error message of a rejection
-	After   string      `json:"after,omitempty"`   // why the previous attempt failed
-	Request Placement   `json:"request"`
-	Clipped []string    `json:"clipped,omitempty"` // fields that were too large to store in full
+	Degraded        bool        `json:"blind,omitempty"`
+	Nearest         *NearestFit `json:"nearest,omitempty"` // set for a rejection due to capacity
+	Code            string      `json:"code,omitempty"`    // error code of a rejection
+	Reason          string      `json:"reason,omitempty"`  // error message of a rejection
+	PreviousFailure string      `json:"after,omitempty"`   // why the previous attempt failed
+	Request         Placement   `json:"request"`
+	Truncated       []string    `json:"clipped,omitempty"` // fields that were too large to store in full
 }
 
 // DropCount is the number of hosts that one filter rejected.
@@ -48,9 +48,9 @@ type DropCount struct {
 
 // NearestFit is the host with the smallest shortfall among those that lacked only capacity.
 type NearestFit struct {
-	HostID string    `json:"host_id"`
-	Short  Resources `json:"short"` // additional resources that the host would need
-	Text   string    `json:"text"`
+	HostID    string    `json:"host_id"`
+	Shortfall Resources `json:"short"` // additional resources that the host would need
+	Text      string    `json:"text"`
 }
 
 // Placement is the input of a scheduling decision.
@@ -63,7 +63,7 @@ type Placement struct {
 	Labels       map[string]string `json:"labels,omitempty"`
 	Scope        []string          `json:"distribution_scope,omitempty"`
 	Affinity     *AffinityTerms    `json:"affinity,omitempty"`
-	Direct       string            `json:"direct_host,omitempty"` // the host that the request selected explicitly
+	DirectHost   string            `json:"direct_host,omitempty"` // the host that the request selected explicitly
 	Force        bool              `json:"force,omitempty"`
 	Excluded     []string          `json:"excluded,omitempty"` // hosts of failed attempts
 	Tenant       string            `json:"tenant,omitempty"`
@@ -114,7 +114,7 @@ type ScheduleResponse struct {
 	Parts         []ScorePart   `json:"parts,omitempty"`
 	RunnerUpParts []ScorePart   `json:"runner_up_parts,omitempty"`
 	Hosts         []ScoredHost  `json:"hosts"`                   // feasible hosts, best first
-	Out           []DroppedHost `json:"out"`                     // hosts that a filter rejected
+	Rejected      []DroppedHost `json:"out"`                     // hosts that a filter rejected
 	BreakersOpen  []string      `json:"breakers_open,omitempty"` // hosts excluded by an open circuit breaker
 	Cost
 }
@@ -168,7 +168,7 @@ type SchedulerConfig struct {
 	Path     string   `json:"path,omitempty"` // file on the master; empty if the defaults apply
 	Hash     string   `json:"hash,omitempty"` // digest of the active version of the file
 	Since    string   `json:"since"`
-	Good     bool     `json:"good"`            // false if the file failed to load and an earlier version is active
+	Valid    bool     `json:"good"`            // false if the file failed to load and an earlier version is active
 	Error    string   `json:"error,omitempty"` // why it failed to load
 	ErrorAt  string   `json:"error_at,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

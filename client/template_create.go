@@ -30,7 +30,7 @@ type FromImageRequest struct {
 	EnvdSHA256        string             `json:"envd_sha256,omitempty"`  // digest of Envd, set by the server
 	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"` // install the egress proxy's CA certificates; default true
 	Network           *NetworkConfig     `json:"cube_network_config,omitempty"`
-	OldNetwork        *NetworkConfig     `json:"cubevs_context,omitempty"` // legacy name of Network
+	LegacyNetwork     *NetworkConfig     `json:"cubevs_context,omitempty"` // legacy name of Network
 	Backend           string             `json:"backend,omitempty"`        // only "xfs", the default, is supported
 	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"` // true is rejected
 	TemplateID        string             `json:"template_id,omitempty"`    // rejected: the server assigns the ID
@@ -82,10 +82,10 @@ type TemplateCreateRequest struct {
 	Volumes      []Volume            `json:"volumes,omitempty"`         // only VolumeRootfs
 	// Annotations may include AnnotationPorts and AnnotationWritable. Those of other
 	// tools are stored and returned.
-	Annotations map[string]string `json:"annotations,omitempty"`
-	Labels      map[string]string `json:"labels,omitempty"` // applied to every sandbox
-	Network     *NetworkConfig    `json:"cube_network_config,omitempty"`
-	OldNetwork  *NetworkConfig    `json:"cubevs_context,omitempty"` // legacy name of Network
+	Annotations   map[string]string `json:"annotations,omitempty"`
+	Labels        map[string]string `json:"labels,omitempty"` // applied to every sandbox
+	Network       *NetworkConfig    `json:"cube_network_config,omitempty"`
+	LegacyNetwork *NetworkConfig    `json:"cubevs_context,omitempty"` // legacy name of Network
 
 	Timeout        *int64 `json:"timeout,omitempty"`         // rejected: set it when creating a sandbox
 	SnapshotDir    string `json:"snapshot_dir,omitempty"`    // not supported; the server rejects it

@@ -31,7 +31,7 @@ type RedoPlan struct {
 	TemplateState string       `json:"template_status,omitempty"`
 	RedoMode      string       `json:"redo_mode"`
 	Rebuild       bool         `json:"rebuild"`
-	Why           string       `json:"why"`
+	Reason        string       `json:"why"`
 	ArtifactID    string       `json:"artifact_id,omitempty"`
 	ArtifactBytes int64        `json:"artifact_bytes,omitempty"`
 	BytesToMove   int64        `json:"bytes_to_move"` // to hosts that lack the artifact; unknown before a rebuild
@@ -42,10 +42,10 @@ type RedoPlan struct {
 
 // RedoTarget is a host that a redo would distribute to.
 type RedoTarget struct {
-	NodeID  string `json:"node_id"`
-	NodeIP  string `json:"node_ip"`
-	Replica string `json:"replica,omitempty"` // phase of the host's replica; empty if it has none
-	Holds   bool   `json:"holds"`             // the host already has the artifact
+	NodeID      string `json:"node_id"`
+	NodeIP      string `json:"node_ip"`
+	Replica     string `json:"replica,omitempty"` // phase of the host's replica; empty if it has none
+	HasArtifact bool   `json:"holds"`             // the host already has the artifact
 }
 
 // RedoTemplate submits a redo and returns its job, or its plan in a dry run.

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )

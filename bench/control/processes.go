@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/test/service"
 )

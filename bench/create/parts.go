@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -25,7 +25,7 @@ const partRounds = 100
 // is done alone, as often, in the same run. What is left is the master's own,
 // and what it waits for besides.
 func (r *rig) parts(ctx context.Context, db string, per float64) ([]bench.Figure, error) {
-	api := cubeapi.NewClient(r.url, apiKey)
+	api := client.New(r.url, apiKey)
 	host, end, err := r.aHost(ctx, api)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func (r *rig) parts(ctx context.Context, db string, per float64) ([]bench.Figure
 			do   func() error
 		}{
 			{&whole, func() error {
-				made, err := api.CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: r.template, RequestID: r.next()})
+				made, err := api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: r.template, RequestID: r.next()})
 				box = made.SandboxID
 				return err
 			}},
@@ -77,8 +77,8 @@ func (r *rig) parts(ctx context.Context, db string, per float64) ([]bench.Figure
 }
 
 // aHost connects to one of the hosts, as a master does.
-func (r *rig) aHost(ctx context.Context, api *cubeapi.Client) (hostpb.HostServiceClient, func(), error) {
-	list, err := api.Hosts(ctx)
+func (r *rig) aHost(ctx context.Context, api *client.Client) (hostpb.HostServiceClient, func(), error) {
+	list, err := api.ListHosts(ctx)
 	if err != nil || len(list) == 0 {
 		return nil, nil, fmt.Errorf("%d hosts: %w", len(list), err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/cubelets"
@@ -100,13 +100,13 @@ func (r *rig) round(ctx context.Context, clients, n int) (s samples, err error) 
 	if err != nil {
 		return s, err
 	}
-	api := make([]*cubeapi.Client, clients) // each with connections of its own, as programs have
+	api := make([]*client.Client, clients) // each with connections of its own, as programs have
 	for i := range api {
-		api[i] = cubeapi.NewClient(r.url, apiKey)
+		api[i] = client.New(r.url, apiKey)
 	}
 	boxes := make(chan string, n)
 	rate, all, err := together(ctx, clients, n, func(ctx context.Context, c int) error {
-		box, err := api[c].CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: r.template, RequestID: r.next()})
+		box, err := api[c].CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: r.template, RequestID: r.next()})
 		if err == nil {
 			boxes <- box.SandboxID
 		}

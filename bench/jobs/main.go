@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -93,8 +93,8 @@ func round(ctx context.Context, r *rig, each int, reads time.Duration) (s sample
 	var job string
 	if s.submit, err = together(ctx, each, func(ctx context.Context) error {
 		id := r.next()
-		spec := &cubeapi.ContainerOverride{Envs: []cubeapi.KeyValue{{Key: "SPEC", Value: id}}} // else all are one job
-		j, err := r.api.FromImage(ctx, cubeapi.FromImageRequest{SourceImageRef: "registry.invalid/box:1", RequestID: id, Overrides: spec})
+		spec := &client.ContainerOverride{Envs: []client.KeyValue{{Key: "SPEC", Value: id}}} // else all are one job
+		j, err := r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: "registry.invalid/box:1", RequestID: id, Overrides: spec})
 		if err == nil {
 			r.seen(j.JobID)
 		}
@@ -126,7 +126,7 @@ func round(ctx context.Context, r *rig, each int, reads time.Duration) (s sample
 					total += n
 					return nil
 				}
-				if _, err := r.api.Job(ctx, job); err != nil {
+				if _, err := r.api.GetJob(ctx, job); err != nil {
 					return err
 				}
 			}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -25,7 +25,7 @@ import (
 // rig is a master on a MariaDB of its own. Its template centre takes every job
 // in, and builds none.
 type rig struct {
-	api  *cubeapi.Client
+	api  *client.Client
 	db   *store.Store
 	ends []func() error
 
@@ -72,7 +72,7 @@ func newRig(ctx context.Context) (r *rig, err error) {
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
 	r.ends = append(r.ends, func() error { cancel(); return <-ended })
-	r.api = cubeapi.NewClient(front, c.Auth.APIKey.Reveal())
+	r.api = client.New(front, c.Auth.APIKey.Reveal())
 	return r, nil
 }
 

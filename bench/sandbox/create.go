@@ -12,14 +12,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 // steps are the durations that the cubelet reports for the steps of creates.
 type steps map[string]samples
 
 // add takes the steps of one create, and returns them.
-func (s steps) add(box cubeapi.SandboxAnswer) map[string]time.Duration {
+func (s steps) add(box client.SandboxResponse) map[string]time.Duration {
 	one := map[string]time.Duration{}
 	for key, ms := range box.ExtInfo {
 		name, ok := strings.CutPrefix(key, "step-")
@@ -39,7 +39,7 @@ func (s steps) String() string {
 }
 
 // create makes a sandbox and adds the time from the call until it is usable to into.
-func (r *rig) create(ctx context.Context, q cubeapi.SandboxCreateRequest, into *samples) (box cubeapi.SandboxAnswer, err error) {
+func (r *rig) create(ctx context.Context, q client.SandboxCreateRequest, into *samples) (box client.SandboxResponse, err error) {
 	err = into.take(func() error {
 		box, err = r.api.CreateSandbox(ctx, q)
 		return err
@@ -127,7 +127,7 @@ func warmBursts(ctx context.Context, r *rig, level int) error {
 		if err := r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", level); err != nil {
 			return err
 		}
-		boxes, took := make([]cubeapi.SandboxAnswer, level), make([]samples, level)
+		boxes, took := make([]client.SandboxResponse, level), make([]samples, level)
 		var burst errgroup.Group
 		for i := range level {
 			burst.Go(func() (err error) {

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -86,9 +86,9 @@ func measureLeaks(ctx context.Context, o options) error {
 }
 
 // ruled asks for a sandbox with firewall rules of its own. It sends nothing.
-func ruled() cubeapi.SandboxCreateRequest {
+func ruled() client.SandboxCreateRequest {
 	q := sized("250m", "128Mi")
-	q.Network = &cubeapi.NetworkConfig{AllowOut: []string{"198.51.100.0/24"}}
+	q.Network = &client.NetworkConfig{AllowOut: []string{"198.51.100.0/24"}}
 	return q
 }
 
@@ -206,7 +206,7 @@ func (c *churn) look(ctx context.Context) ([]string, error) {
 			found = append(found, "nft "+strings.TrimSpace(line))
 		}
 	}
-	rows, err := c.api.Sandboxes(ctx, false)
+	rows, err := c.api.ListSandboxes(ctx, client.SandboxQuery{})
 	for _, s := range rows {
 		found = append(found, "row "+s.SandboxID+" "+s.Status)
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 // slowStart computes a table before it serves, as an interpreter that imports its libraries does. The table stays in memory.
-var slowStart = &cubeapi.ContainerOverride{
+var slowStart = &client.ContainerOverride{
 	Command: []string{"/bin/busybox", "awk", `BEGIN { for (i = 0; i < 500000; i++) t[i % 50000] += i; system("/bin/busybox httpd -f -p 8000") }`},
-	Probe:   &cubeapi.Probe{Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 8000}}, PeriodMS: 50},
+	Probe:   &client.Probe{Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 8000}}, PeriodMS: 50},
 }
 
 func measureRestore(ctx context.Context, r *rig) error {
@@ -30,7 +30,7 @@ func measureRestore(ctx context.Context, r *rig) error {
 
 // measureCheckpointed times plain creates of the slow program once the host has checkpointed its start by itself.
 func measureCheckpointed(ctx context.Context, r *rig) error {
-	if _, err := r.api.SetAlias(ctx, "slow", "cached"); err != nil {
+	if _, err := r.api.SetTemplateAlias(ctx, "slow", "cached"); err != nil {
 		return err
 	}
 	const learning = 10 // creates, at most
@@ -40,7 +40,7 @@ func measureCheckpointed(ctx context.Context, r *rig) error {
 			return fmt.Errorf("only %d of %d creates were restored from a checkpoint", len(restored), try)
 		}
 		var took samples
-		box, err := r.create(ctx, cubeapi.SandboxCreateRequest{TemplateID: "cached"}, &took)
+		box, err := r.create(ctx, client.SandboxCreateRequest{TemplateID: "cached"}, &took)
 		if err != nil {
 			return err
 		}
@@ -57,17 +57,17 @@ func measureCheckpointed(ctx context.Context, r *rig) error {
 
 // restoreVsCold creates from a template and from a memory snapshot of it in turn. check must succeed in every sandbox.
 func restoreVsCold(ctx context.Context, r *rig, name, alias, note string, check ...string) error {
-	model, err := r.api.CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: alias})
+	model, err := r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: alias})
 	if err != nil {
 		return err
 	}
-	kept, err := r.api.Snapshot(ctx, cubeapi.SnapshotRequest{SandboxID: model.SandboxID})
+	kept, err := r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: model.SandboxID})
 	if err != nil {
 		return err
 	}
 	var took [2]samples
 	for range r.rounds {
-		for i, q := range []cubeapi.SandboxCreateRequest{{SnapshotID: kept.SnapshotID}, {TemplateID: alias}} {
+		for i, q := range []client.SandboxCreateRequest{{SnapshotID: kept.SnapshotID}, {TemplateID: alias}} {
 			box, err := r.create(ctx, q, &took[i])
 			if err != nil {
 				return err
@@ -90,9 +90,9 @@ func measureLives(ctx context.Context, r *rig) error {
 	var snapshot, pause, resume samples
 	for range r.rounds {
 		if err := errors.Join(
-			snapshot.take(func() error { _, err := r.api.Snapshot(ctx, cubeapi.SnapshotRequest{SandboxID: id}); return err }),
-			pause.take(func() error { _, err := r.api.Pause(ctx, cubeapi.PauseRequest{SandboxID: id}); return err }),
-			resume.take(func() error { _, err := r.api.Resume(ctx, cubeapi.ResumeRequest{SandboxID: id}); return err }),
+			snapshot.take(func() error { _, err := r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id}); return err }),
+			pause.take(func() error { _, err := r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id}); return err }),
+			resume.take(func() error { _, err := r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id}); return err }),
 		); err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func measureClone(ctx context.Context, r *rig) error {
 	var wall samples
 	var ids []string
 	if err := wall.take(func() error {
-		made, err := r.api.Clone(ctx, cubeapi.CloneRequest{SandboxID: model.SandboxID, Count: r.clones})
+		made, err := r.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: model.SandboxID, Count: r.clones})
 		for _, one := range made.Data {
 			ids = append(ids, one.SandboxID)
 		}

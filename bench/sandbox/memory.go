@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
@@ -19,7 +19,7 @@ const mb = 1e6
 // memory is what the cgroups of sandboxes are charged, in bytes: runtime, guest and kernel memory, less inactive file cache.
 func (r *rig) memory(ctx context.Context, ids ...string) (sum int64, err error) {
 	for some := range slices.Chunk(ids, 50) {
-		list, err := r.api.Usage(ctx, some...)
+		list, err := r.api.GetSandboxUsage(ctx, some...)
 		if err != nil {
 			return 0, err
 		}
@@ -97,7 +97,7 @@ func measureDensity(ctx context.Context, r *rig) error {
 			limit = "-time, NOT by memory"
 			break
 		}
-		made, err := r.api.CreateSandboxes(ctx, cubeapi.SandboxBatchRequest{SandboxCreateRequest: sized("50m", "64Mi"), Count: more})
+		made, err := r.api.CreateSandboxes(ctx, client.SandboxBatchRequest{SandboxCreateRequest: sized("50m", "64Mi"), Count: more})
 		if err != nil {
 			limit = "a failed create, NOT by memory: " + err.Error()
 			break

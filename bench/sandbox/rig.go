@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -39,7 +40,7 @@ type rig struct {
 	master, proxy string // host:port
 	env           []string
 	roles         map[string]*exec.Cmd
-	api           *cubeapi.Client
+	api           *client.Client
 }
 
 // withRig runs do on a new rig of the given roles and settings, and removes the rig.
@@ -63,14 +64,14 @@ func withRig(ctx context.Context, o options, roles, env []string, do func(contex
 		// The first role makes the secrets and the database that the others share.
 		if err := r.await(ctx, "the master", func() bool {
 			left, err := datadir.ReadClient(r.data)
-			r.api = cubeapi.NewClient(left.Address, left.APIKey)
+			r.api = client.New(left.Address, left.APIKey)
 			return err == nil
 		}); err != nil {
 			return err
 		}
 	}
 	if err := r.await(ctx, "a healthy host", func() bool {
-		hosts, err := r.api.Hosts(ctx)
+		hosts, err := r.api.ListHosts(ctx)
 		return err == nil && len(hosts) == 1 && hosts[0].Health == "healthy"
 	}); err != nil {
 		return err
@@ -141,20 +142,20 @@ func (r *rig) stop(role string, signal syscall.Signal) error {
 	return fmt.Errorf("paddock %s: %w\n%s", role, err, r.logTail())
 }
 
-func (r *rig) makeTemplate(ctx context.Context, alias string, o *cubeapi.ContainerOverride) error {
-	j, err := r.api.FromImage(ctx, cubeapi.FromImageRequest{
+func (r *rig) makeTemplate(ctx context.Context, alias string, o *client.ContainerOverride) error {
+	j, err := r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{
 		SourceImageRef: r.image, Alias: alias, WritableLayerSize: fmt.Sprintf("%dMi", writable>>20), Overrides: o,
 	})
 	if err != nil {
 		return err
 	}
 	err = r.await(ctx, "the template", func() bool {
-		if now, err := r.api.Job(ctx, j.JobID); err == nil {
+		if now, err := r.api.GetJob(ctx, j.JobID); err == nil {
 			j = now
 		}
-		return j.Status == cubeapi.StatusReady || j.Status == cubeapi.StatusFailed
+		return j.Status == client.StatusReady || j.Status == client.StatusFailed
 	})
-	if err == nil && j.Status == cubeapi.StatusFailed {
+	if err == nil && j.Status == client.StatusFailed {
 		err = errors.New(j.ErrorMessage)
 	}
 	return err
@@ -204,18 +205,18 @@ func (r *rig) close() error {
 }
 
 // plain asks for a sandbox with the default resources.
-var plain = cubeapi.SandboxCreateRequest{TemplateID: template}
+var plain = client.SandboxCreateRequest{TemplateID: template}
 
 // sized asks for a sandbox of which many fit the host.
-func sized(cpu, mem string) cubeapi.SandboxCreateRequest {
+func sized(cpu, mem string) client.SandboxCreateRequest {
 	q := plain
-	q.Containers = []cubeapi.Container{{Resources: &cubeapi.Quantity{CPU: cpu, Mem: mem}}}
+	q.Containers = []client.Container{{Resources: &client.ResourceSpec{CPU: cpu, Mem: mem}}}
 	return q
 }
 
 // exec runs a command through the master; it must succeed.
 func (r *rig) exec(ctx context.Context, id string, command ...string) error {
-	exit, err := r.api.Exec(ctx, cubeapi.ExecRequest{SandboxID: id, Command: command}, io.Discard, io.Discard)
+	exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: command}, io.Discard, io.Discard)
 	if err == nil && exit.Code != 0 {
 		err = fmt.Errorf("%s in sandbox %s: exit status %d", command[0], id, exit.Code)
 	}

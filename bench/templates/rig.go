@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -48,7 +49,7 @@ const (
 type rig struct {
 	dir   string
 	cfg   config.Config
-	api   *cubeapi.Client
+	api   *client.Client
 	ref   string // of the image, without its tag
 	stop  context.CancelFunc
 	run   sync.WaitGroup
@@ -98,7 +99,7 @@ func newRig(ctx context.Context, o options) (_ *rig, err error) {
 	c.Cubelet.HeartbeatInterval, c.Master.HostStaleAfter = 500*time.Millisecond, 5*time.Second
 	c.TemplateCenter.WorkDir, c.TemplateCenter.CacheDir, c.ArtifactStore.Dir = filepath.Join(dir, "work"), filepath.Join(dir, "layers"), filepath.Join(dir, "artifacts")
 	c.TemplateCenter.GuestBinary = guest
-	r.cfg, r.api = c, cubeapi.NewClient(front.URL, apiKey)
+	r.cfg, r.api = c, client.New(front.URL, apiKey)
 	db, err := store.Open(ctx, store.Options{DSN: "sqlite:" + filepath.Join(dir, "paddock.db"), AutoMigrate: true})
 	if err != nil {
 		return nil, err
@@ -257,7 +258,7 @@ func (r *rig) beat(ctx context.Context, h *benchHost) {
 // await waits until the master counts with a host.
 func (r *rig) await(ctx context.Context, h *benchHost) error {
 	return until(ctx, "host "+h.name, func() (bool, error) {
-		shown, err := r.api.Host(ctx, h.name)
+		shown, err := r.api.GetHost(ctx, h.name)
 		return err == nil && shown.Health == string(host.Healthy), nil
 	})
 }
@@ -296,19 +297,19 @@ func (r *rig) ready(ctx context.Context, version int, on ...*benchHost) error {
 		}
 		scope = append(scope, h.name)
 	}
-	j, err := r.api.FromImage(ctx, cubeapi.FromImageRequest{SourceImageRef: fmt.Sprintf("%s:v%d", r.ref, version), WritableLayerSize: "64Mi", DistributionScope: scope})
+	j, err := r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: fmt.Sprintf("%s:v%d", r.ref, version), WritableLayerSize: "64Mi", DistributionScope: scope})
 	if err != nil {
 		return err
 	}
 	id := j.JobID
 	err = until(ctx, "template", func() (bool, error) {
-		if j, err = r.api.Job(ctx, id); err != nil {
+		if j, err = r.api.GetJob(ctx, id); err != nil {
 			return false, err
 		}
-		if j.Status == cubeapi.StatusFailed {
+		if j.Status == client.StatusFailed {
 			return false, errors.New(j.ErrorMessage)
 		}
-		return j.Status == cubeapi.StatusReady, nil
+		return j.Status == client.StatusReady, nil
 	})
 	if err == nil && j.ReadyNodeCount != len(on) {
 		err = fmt.Errorf("%d of %d hosts are ready", j.ReadyNodeCount, len(on))

@@ -36,7 +36,7 @@ func TestEveryCodeCrossesTheWire(t *testing.T) {
 			continue // its words are hidden, its code is kept: below
 		}
 		url, _ := answering(t, func(w http.ResponseWriter, r *http.Request) { serve.WriteError(w, r, fault.New(code, "the thing")) })
-		_, err := cubeapi.NewClient(url, "k").Job(t.Context(), "job-x")
+		_, err := client.New(url, "k").GetJob(t.Context(), "job-x")
 		if !errors.Is(err, code) || !strings.Contains(err.Error(), "the thing") {
 			t.Errorf("%s came as %v", code.Name, err)
 		}
@@ -45,16 +45,16 @@ func TestEveryCodeCrossesTheWire(t *testing.T) {
 		}
 	}
 	url, _ := answering(t, func(w http.ResponseWriter, r *http.Request) { serve.WriteError(w, r, errors.New("secret words")) })
-	if _, err := cubeapi.NewClient(url, "k").Hosts(t.Context()); !errors.Is(err, fault.Bug) || strings.Contains(err.Error(), "secret") {
+	if _, err := client.New(url, "k").ListHosts(t.Context()); !errors.Is(err, fault.Bug) || strings.Contains(err.Error(), "secret") {
 		t.Errorf("an internal error came as %v", err)
 	}
 }
 
 func TestACodeOfANewerServerKeepsItsName(t *testing.T) {
 	url, _ := answering(t, func(w http.ResponseWriter, _ *http.Request) {
-		serve.WriteJSON(w, http.StatusConflict, cubeapi.Envelope{Error: &fault.Detail{Code: "brand_new", Message: "it is new"}})
+		serve.WriteJSON(w, http.StatusConflict, client.Envelope{Error: (*client.ErrorDetail)(&fault.Detail{Code: "brand_new", Message: "it is new"})})
 	})
-	_, err := cubeapi.NewClient(url, "k").Templates(t.Context())
+	_, err := client.New(url, "k").ListTemplates(t.Context(), client.TemplateQuery{})
 	if c := fault.Of(err); c.Name != "brand_new" || c.Class != fault.Conflict {
 		t.Errorf("got %v of class %s", err, fault.Of(err).Class.Name)
 	}
@@ -69,14 +69,14 @@ func TestWhatIsNoMasterIsSaidToBeAway(t *testing.T) {
 		"no answer":         func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {
 		url, _ := answering(t, h)
-		if _, err := cubeapi.NewClient(url, "k").Templates(t.Context()); fault.Of(err) != fault.PeerUnavailable {
+		if _, err := client.New(url, "k").ListTemplates(t.Context(), client.TemplateQuery{}); fault.Of(err) != fault.PeerUnavailable {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := cubeapi.NewClient("http://127.0.0.1:1", "k").Health(t.Context()); fault.Of(err) != fault.PeerUnavailable || !strings.Contains(err.Error(), "http://127.0.0.1:1") {
+	if err := client.New("http://127.0.0.1:1", "k").Health(t.Context()); fault.Of(err) != fault.PeerUnavailable || !strings.Contains(err.Error(), "http://127.0.0.1:1") {
 		t.Errorf("nobody there: %v", err)
 	}
-	if err := cubeapi.NewClient("http://bad host", "k").Health(t.Context()); fault.Of(err) != fault.InvalidInput {
+	if err := client.New("http://bad host", "k").Health(t.Context()); fault.Of(err) != fault.InvalidInput {
 		t.Errorf("no address: %v", err)
 	}
 }
@@ -140,7 +140,7 @@ func TestAStreamThatBreaksOffIsNoExit(t *testing.T) {
 	} {
 		url, _ := answering(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.body) })
 		var out bytes.Buffer
-		if _, err := cubeapi.NewClient(url, "k").Exec(t.Context(), cubeapi.ExecRequest{}, &out, io.Discard); !errors.Is(err, c.code) {
+		if _, err := client.New(url, "k").Exec(t.Context(), client.ExecRequest{}, &out, io.Discard); !errors.Is(err, c.code) {
 			t.Errorf("%s: %v, want %s", name, err, c.code.Name)
 		}
 	}
@@ -148,8 +148,8 @@ func TestAStreamThatBreaksOffIsNoExit(t *testing.T) {
 		_, _ = io.WriteString(w, `{"pid":1}`+"\n"+`{"stdout":"b3V0"}`+"\n"+`{"stderr":"ZXJy"}`+"\n"+`{"exit":{"code":7,"signal":"KILL"}}`)
 	})
 	var out, errs bytes.Buffer
-	exit, err := cubeapi.NewClient(url, "k").Exec(t.Context(), cubeapi.ExecRequest{}, &out, &errs)
-	if err != nil || exit != (cubeapi.ExecExit{Code: 7, Signal: "KILL"}) || out.String() != "out" || errs.String() != "err" {
+	exit, err := client.New(url, "k").Exec(t.Context(), client.ExecRequest{}, &out, &errs)
+	if err != nil || exit != (client.ExecExit{Code: 7, Signal: "KILL"}) || out.String() != "out" || errs.String() != "err" {
 		t.Errorf("got %+v %q %q %v", exit, out.String(), errs.String(), err)
 	}
 }
@@ -162,7 +162,7 @@ func TestAFileThatBreaksOffIsAFailure(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	var got bytes.Buffer
-	if err := cubeapi.NewClient(url, "k").ReadFile(t.Context(), "i1", "/a", &got); fault.Of(err) != fault.PeerUnavailable {
+	if err := client.New(url, "k").ReadFile(t.Context(), "i1", "/a", &got); fault.Of(err) != fault.PeerUnavailable {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }

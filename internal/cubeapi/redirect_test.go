@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -23,7 +24,7 @@ func TestSecretsFollowNoRedirect(t *testing.T) {
 	if err := center.DeleteArtifact(t.Context(), "rfs-1"); fault.Of(err) != fault.PeerUnavailable {
 		t.Errorf("%v", err)
 	}
-	_, err := cubeapi.NewClient(front.URL, "key").Templates(t.Context())
+	_, err := client.New(front.URL, "key").ListTemplates(t.Context(), client.TemplateQuery{})
 	if fault.Of(err) != fault.PeerUnavailable {
 		t.Errorf("%v", err)
 	}

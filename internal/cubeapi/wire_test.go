@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -75,7 +76,7 @@ func TestEveryJobStateHasAStatus(t *testing.T) {
 			t.Errorf("%s is %q on the wire, which reads as %v; want %q", s, word, cubeapi.JobStatesOf(word), want[s])
 		}
 	}
-	if got := len(cubeapi.JobStatesOf(cubeapi.StatusRunning)); got != 3 {
+	if got := len(cubeapi.JobStatesOf(client.StatusRunning)); got != 3 {
 		t.Errorf("RUNNING stands for %d states, want 3", got)
 	}
 	if got := cubeapi.JobStatesOf("running"); got != nil {

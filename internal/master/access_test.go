@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -30,10 +31,10 @@ func TestGuestTokenByRequestAndSetting(t *testing.T) {
 	}
 	create := func(secure *bool, wantToken bool) string {
 		t.Helper()
-		q := cubeapi.SandboxCreateRequest{TemplateID: "base", Secure: secure}
+		q := client.SandboxCreateRequest{TemplateID: "base", Secure: secure}
 		a, err := r.api.CreateSandbox(t.Context(), q)
 		must(t, err)
-		batch, err := r.api.CreateSandboxes(t.Context(), cubeapi.SandboxBatchRequest{SandboxCreateRequest: q, Count: 1})
+		batch, err := r.api.CreateSandboxes(t.Context(), client.SandboxBatchRequest{SandboxCreateRequest: q, Count: 1})
 		must(t, err)
 		if (a.Sandbox.AccessToken != "") != wantToken || (batch.Data[0].AccessToken != "") != wantToken || needsKey(a.SandboxID) {
 			t.Errorf("open_guests %s: tokens %q and %q, want one: %t", r.cfg.Auth.OpenGuests, a.Sandbox.AccessToken, batch.Data[0].AccessToken, wantToken)
@@ -52,7 +53,7 @@ func TestGuestTokenByRequestAndSetting(t *testing.T) {
 	if !needsKey(legacy) || needsKey(optedOut) {
 		t.Errorf("after the setting is turned off, the API key is needed by the earlier default sandbox: %t, by the one that opted out: %t", needsKey(legacy), needsKey(optedOut))
 	}
-	preview, err := r.api.Preview(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base"})
+	preview, err := r.api.PreviewSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base"})
 	if err != nil || strings.Contains(string(preview.CubeletRequest), "access_token") {
 		t.Errorf("preview: %s, %v", preview.CubeletRequest, err)
 	}
@@ -61,7 +62,7 @@ func TestGuestTokenByRequestAndSetting(t *testing.T) {
 func TestSandboxAccessIsAudited(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _, id := one(t, dsn)
-		_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo", "secret"}, Envs: map[string]string{"A": "secret"}, User: "app"}, io.Discard, io.Discard)
+		_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"echo", "secret"}, Envs: map[string]string{"A": "secret"}, User: "app"}, io.Discard, io.Discard)
 		must(t, err)
 		_, err = r.api.WriteFile(t.Context(), id, "/f", strings.NewReader("secret"))
 		must(t, err)
@@ -74,7 +75,7 @@ func TestSandboxAccessIsAudited(t *testing.T) {
 		if list[1].Detail["program"] != "echo" || list[1].Detail["user"] != "app" || list[2].Detail["path"] != "/f" || strings.Contains(fmt.Sprint(list), "secret") {
 			t.Errorf("entries: %+v", list)
 		}
-		batch, err := r.api.CreateSandboxes(t.Context(), cubeapi.SandboxBatchRequest{SandboxCreateRequest: cubeapi.SandboxCreateRequest{TemplateID: "base"}, Count: 2})
+		batch, err := r.api.CreateSandboxes(t.Context(), client.SandboxBatchRequest{SandboxCreateRequest: client.SandboxCreateRequest{TemplateID: "base"}, Count: 2})
 		must(t, err)
 		for _, s := range batch.Data {
 			if got := actions(r.audited(s.SandboxID)); got != "sandbox.create" {
@@ -120,15 +121,15 @@ func TestInfoShowsWhatTheHostReportsNow(t *testing.T) {
 
 func TestCreateSetsPortsAndShm(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
-	request := func(shm string, ports ...int32) cubeapi.SandboxCreateRequest {
-		return cubeapi.SandboxCreateRequest{TemplateID: "base", Ports: ports, Containers: []cubeapi.Container{{Resources: &cubeapi.Quantity{Shm: shm}}}}
+	request := func(shm string, ports ...int32) client.SandboxCreateRequest {
+		return client.SandboxCreateRequest{TemplateID: "base", Ports: ports, Containers: []client.Container{{Resources: &client.ResourceSpec{Shm: shm}}}}
 	}
 	a, err := r.api.CreateSandbox(t.Context(), request("128Mi", 8001, 8002, 8001))
 	must(t, err)
 	if s := r.info(a.SandboxID); s.ShmBytes != 128<<20 || !slices.Equal(s.Ports, []int32{8080, 8001, 8002}) {
 		t.Errorf("info: %+v", s)
 	}
-	preview, err := r.api.Preview(t.Context(), request("1Mi"))
+	preview, err := r.api.PreviewSandbox(t.Context(), request("1Mi"))
 	must(t, err)
 	var order struct {
 		Shm string `json:"shm_bytes"`
@@ -136,7 +137,7 @@ func TestCreateSetsPortsAndShm(t *testing.T) {
 	if must(t, json.Unmarshal(preview.CubeletRequest, &order)); order.Shm != "1048576" {
 		t.Errorf("the host is sent %s", preview.CubeletRequest)
 	}
-	for _, bad := range []cubeapi.SandboxCreateRequest{request("0"), request("much"), request("", 0), request("", 65536)} {
+	for _, bad := range []client.SandboxCreateRequest{request("0"), request("much"), request("", 0), request("", 65536)} {
 		_, err := r.api.CreateSandbox(t.Context(), bad)
 		refused(t, err, fault.InvalidInput)
 	}
@@ -144,13 +145,13 @@ func TestCreateSetsPortsAndShm(t *testing.T) {
 
 func TestAnExecTooLargeForAHostIsInvalid(t *testing.T) {
 	r, _, id := one(t, sqlite(t))
-	_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo", strings.Repeat("x", 5<<20)}}, io.Discard, io.Discard)
+	_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"echo", strings.Repeat("x", 5<<20)}}, io.Discard, io.Discard)
 	refused(t, err, fault.InvalidInput)
 }
 
 func TestAStoppingMasterWritesItsPendingAuditEntries(t *testing.T) {
 	r, _, id := one(t, sqlite(t))
-	_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"echo"}}, io.Discard, io.Discard)
+	_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"echo"}}, io.Discard, io.Discard)
 	must(t, err)
 	r.m.stop()
 	r.start()

@@ -7,17 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
 // audited returns what the audit log has, oldest first, as action and subject.
-func (r *rig) audited(subject string) (all []cubeapi.AuditEntry) {
+func (r *rig) audited(subject string) (all []client.AuditEntry) {
 	r.t.Helper()
 	for cursor := ""; ; {
-		page, next, err := r.api.Audit(r.t.Context(), subject, 3, cursor)
+		page, next, err := r.api.ListAuditPage(r.t.Context(), client.AuditQuery{Subject: subject, Limit: 3, Cursor: cursor})
 		must(r.t, err)
 		all = append(all, page...)
 		if cursor = next; next == "" {
@@ -30,7 +30,7 @@ func (r *rig) audited(subject string) (all []cubeapi.AuditEntry) {
 	return all
 }
 
-func actions(list []cubeapi.AuditEntry) string {
+func actions(list []client.AuditEntry) string {
 	var words []string
 	for _, e := range list {
 		words = append(words, e.Action)
@@ -43,16 +43,16 @@ func actions(list []cubeapi.AuditEntry) string {
 func TestWhatUsersChangeIsNoted(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
-		d, err := r.api.Template(t.Context(), "base")
+		d, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		second := r.template(alias("second"))
-		_, err = r.api.SetAlias(t.Context(), second.TemplateID, "base")
+		_, err = r.api.SetTemplateAlias(t.Context(), second.TemplateID, "base")
 		must(t, err)
-		_, err = r.api.SetAlias(t.Context(), second.TemplateID, "base") // says nothing new
+		_, err = r.api.SetTemplateAlias(t.Context(), second.TemplateID, "base") // says nothing new
 		must(t, err)
-		_, err = r.api.SetAlias(t.Context(), "base", "")
+		_, err = r.api.SetTemplateAlias(t.Context(), "base", "")
 		must(t, err)
-		_, err = r.api.SetAlias(t.Context(), d.TemplateID, "again")
+		_, err = r.api.SetTemplateAlias(t.Context(), d.TemplateID, "again")
 		must(t, err)
 		box, err := r.create("again")
 		must(t, err)
@@ -80,14 +80,14 @@ func TestWhatUsersChangeIsNoted(t *testing.T) {
 			t.Errorf("of the host: %s", got)
 		}
 		old := r.leave("old", nil, longAgo)
-		if _, err := r.api.GC(t.Context(), cubeapi.GCRequest{}); err != nil {
+		if _, err := r.api.GC(t.Context(), client.GCRequest{}); err != nil {
 			t.Error(err)
 		}
 		if got := actions(r.audited(string(old.ID))); got != "artifact.gc" && got != "" { // the sweep may have been sooner
 			t.Errorf("of the artifact: %s", got)
 		}
 		// Another key is another actor.
-		_, _, err = cubeapi.NewClient(r.front.URL, "guess").Audit(t.Context(), "", 0, "")
+		_, _, err = client.New(r.front.URL, "guess").ListAuditPage(t.Context(), client.AuditQuery{})
 		refused(t, err, fault.Unauthenticated)
 	})
 }
@@ -96,9 +96,9 @@ func TestTheAuditLogIsForgotten(t *testing.T) {
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.AuditKept = time.Hour })
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	j, err := r.api.FromImage(t.Context(), image(spec(1)))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(spec(1)))
 	must(t, err)
-	_, err = r.api.FromImage(t.Context(), image(spec(2)))
+	_, err = r.api.CreateTemplateFromImage(t.Context(), image(spec(2)))
 	must(t, err)
 	if n := len(r.audited("")); n != 2 {
 		t.Fatalf("%d entries of two builds", n)
@@ -117,13 +117,13 @@ func TestCredentialsAreKeptNowhere(t *testing.T) {
 	r.start()
 	r.host(0, plenty)
 	const user, password = "deploy-robot", "hunter2-hunter2"
-	r.template(alias("base"), func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = user, password })
-	_, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) {
+	r.template(alias("base"), func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = user, password })
+	_, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) {
 		q.SourceImageRef = user + ":" + password + "@registry.local/base:1"
 	}))
 	refused(t, err, fault.ImageRef)
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.StateConflict, "no") })
-	_, err = r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) {
+	_, err = r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) {
 		q.SourceImageRef, q.RegistryUsername, q.RegistryPassword = "registry.local/other:1", user, password
 	}))
 	must(t, err)

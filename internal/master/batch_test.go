@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -37,8 +37,8 @@ func (r *rig) settled(hosts []*fakeHost, n int) {
 	})
 }
 
-func many(n int, mode string) cubeapi.SandboxBatchRequest {
-	return cubeapi.SandboxBatchRequest{SandboxCreateRequest: cubeapi.SandboxCreateRequest{TemplateID: "base"}, Count: n, Mode: mode}
+func many(n int, mode string) client.SandboxBatchRequest {
+	return client.SandboxBatchRequest{SandboxCreateRequest: client.SandboxCreateRequest{TemplateID: "base"}, Count: n, Mode: mode}
 }
 
 func TestABatch(t *testing.T) {
@@ -50,7 +50,7 @@ func TestABatch(t *testing.T) {
 		if len(r.sandboxes()) != 0 || total(hosts) != 0 || r.m.Charged("host-a") != (host.Resources{}) {
 			t.Error("a batch that found no room left something")
 		}
-		q := many(4, cubeapi.BatchAll)
+		q := many(4, client.BatchAll)
 		q.RequestID = "batch-one"
 		first, err := r.api.CreateSandboxes(t.Context(), q)
 		must(t, err)
@@ -69,7 +69,7 @@ func TestABatch(t *testing.T) {
 		_, err = r.api.CreateSandboxes(t.Context(), other)
 		refused(t, err, fault.SubmissionReused)
 		// As many as can.
-		best, err := r.api.CreateSandboxes(t.Context(), many(9, cubeapi.BatchBestEffort))
+		best, err := r.api.CreateSandboxes(t.Context(), many(9, client.BatchBestEffort))
 		must(t, err)
 		if best.Created != 6 || best.Failed != 3 || best.Data[8].Error == nil || best.Data[8].Error.Code != fault.NoCapacity.Name {
 			t.Errorf("%+v", best)
@@ -83,10 +83,10 @@ func TestABatch(t *testing.T) {
 func TestABatchOfWhichOneFails(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 2, plenty, patient)
 	r.strict()
-	q := func(mode string) cubeapi.SandboxBatchRequest {
-		b := cubeapi.SandboxBatchRequest{Mode: mode}
+	q := func(mode string) client.SandboxBatchRequest {
+		b := client.SandboxBatchRequest{Mode: mode}
 		for _, cpu := range []string{"1", "1", "1.5"} {
-			b.Requests = append(b.Requests, cubeapi.SandboxCreateRequest{TemplateID: "base", Containers: []cubeapi.Container{{Resources: &cubeapi.Quantity{CPU: cpu}}}})
+			b.Requests = append(b.Requests, client.SandboxCreateRequest{TemplateID: "base", Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: cpu}}}})
 		}
 		return b
 	}
@@ -100,7 +100,7 @@ func TestABatchOfWhichOneFails(t *testing.T) {
 			}
 		})
 	}
-	_, err := r.api.CreateSandboxes(t.Context(), q(cubeapi.BatchAll))
+	_, err := r.api.CreateSandboxes(t.Context(), q(client.BatchAll))
 	refused(t, err, fault.CommandNotFound)
 	r.settled(hosts, 0)
 	for _, s := range r.sandboxes() {
@@ -108,7 +108,7 @@ func TestABatchOfWhichOneFails(t *testing.T) {
 			t.Errorf("it ended for %q", s.Reason)
 		}
 	}
-	a, err := r.api.CreateSandboxes(t.Context(), q(cubeapi.BatchBestEffort))
+	a, err := r.api.CreateSandboxes(t.Context(), q(client.BatchBestEffort))
 	must(t, err)
 	if a.Created != 2 || a.Data[2].Error == nil || a.Data[2].Error.Code != fault.CommandNotFound.Name {
 		t.Errorf("%+v", a)
@@ -130,7 +130,7 @@ func TestABatchGoesToOtherHosts(t *testing.T) {
 			_, err := tx.Exec(ctx, `UPDATE host SET cordoned = 1 WHERE id = ?`, []byte("host-b"))
 			return err
 		})
-		a, err := r.api.CreateSandboxes(t.Context(), many(12, cubeapi.BatchAll))
+		a, err := r.api.CreateSandboxes(t.Context(), many(12, client.BatchAll))
 		must(t, err)
 		if a.Created != 12 || hosts[1].called("create") != 0 || len(hosts[2].live()) != 12 {
 			t.Errorf("%+v; %d on the last", a, len(hosts[2].live()))
@@ -144,9 +144,9 @@ func TestABatchGoesToOtherHosts(t *testing.T) {
 func TestABatchKeepsApart(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 4, plenty, patient)
 	r.inZones(hosts, func(h *fakeHost) string { return map[bool]string{true: "two", false: "one"}[h == hosts[3]] })
-	q := many(8, cubeapi.BatchAll)
+	q := many(8, client.BatchAll)
 	q.Labels = map[string]string{"app": "web"}
-	q.Affinity = &cubeapi.Affinity{Spread: []cubeapi.Spread{{Key: scheduler.LabelZone, MaxSkew: 1, Hard: true, Labels: q.Labels}}}
+	q.Affinity = &client.Affinity{Spread: []client.SpreadConstraint{{Key: scheduler.LabelZone, MaxSkew: 1, Hard: true, Labels: q.Labels}}}
 	_, err := r.api.CreateSandboxes(t.Context(), q)
 	must(t, err)
 	if n := len(hosts[3].live()); n != 4 || total(hosts) != 8 {
@@ -161,7 +161,7 @@ func TestABatchSurvivesACrash(t *testing.T) {
 			r.crash()
 			crash, reached := crashAt(step)
 			r.start(crash)
-			q := many(5, cubeapi.BatchAll)
+			q := many(5, client.BatchAll)
 			q.RequestID = "batch-one"
 			if _, err := r.api.CreateSandboxes(t.Context(), q); err == nil {
 				t.Fatal("the batch did not end")
@@ -185,12 +185,12 @@ func TestABatchSurvivesACrash(t *testing.T) {
 func TestBadBatchesAreRefused(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	named := many(0, "")
-	named.Requests = []cubeapi.SandboxCreateRequest{{TemplateID: "base", RequestID: "x"}}
+	named.Requests = []client.SandboxCreateRequest{{TemplateID: "base", RequestID: "x"}}
 	both := named
 	both.Count = 2
 	large := many(1000, "")
 	large.Envs = map[string]string{"A": strings.Repeat("x", 8<<10)}
-	for name, q := range map[string]cubeapi.SandboxBatchRequest{"too large": large, "none": many(0, ""), "fewer than none": many(-1, ""), "too many": many(1001, ""), "a mode": many(2, "some"), "an id of one": named, "both": both} {
+	for name, q := range map[string]client.SandboxBatchRequest{"too large": large, "none": many(0, ""), "fewer than none": many(-1, ""), "too many": many(1001, ""), "a mode": many(2, "some"), "an id of one": named, "both": both} {
 		_, err := r.api.CreateSandboxes(t.Context(), q)
 		if !errors.Is(err, fault.InvalidInput) {
 			t.Errorf("%s: %v", name, err)
@@ -205,7 +205,7 @@ func TestACreateKeepsWithinBounds(t *testing.T) {
 	for i := range 65 {
 		words[strconv.Itoa(i)] = ""
 	}
-	for name, q := range map[string]cubeapi.SandboxCreateRequest{
+	for name, q := range map[string]client.SandboxCreateRequest{
 		"labels": {Labels: words}, "no key": {Labels: map[string]string{"": "x"}}, "a control": {Labels: map[string]string{"a\nb": "x"}},
 		"a long key": {Labels: map[string]string{strings.Repeat("k", 129): ""}}, "a long value": {Labels: map[string]string{"k": strings.Repeat("v", 257)}},
 		"a control in a value": {Labels: map[string]string{"k": "\x00"}}, "annotations": {Annotations: words},
@@ -216,7 +216,7 @@ func TestACreateKeepsWithinBounds(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	most := cubeapi.SandboxCreateRequest{TemplateID: "base", Labels: map[string]string{strings.Repeat("k", 128): strings.Repeat("v", 256)}}
+	most := client.SandboxCreateRequest{TemplateID: "base", Labels: map[string]string{strings.Repeat("k", 128): strings.Repeat("v", 256)}}
 	_, err := r.api.CreateSandbox(t.Context(), most)
 	must(t, err)
 }
@@ -224,28 +224,28 @@ func TestACreateKeepsWithinBounds(t *testing.T) {
 // Where sandboxes are stands in Redis while they live, whenever that is there.
 func TestRoutesFollowTheRows(t *testing.T) {
 	addr := service.Redis(t)
-	client := redis.NewClient(&redis.Options{Addr: addr})
-	defer client.Close()
+	conn := redis.NewClient(&redis.Options{Addr: addr})
+	defer conn.Close()
 	r, hosts := ready(t, sqlite(t), 1, plenty, func(c *config.Config) { c.Redis.Addr = addr })
 	key := func(id string) string { return "bypass_host_proxy:" + id }
 	route := func(id string) map[string]string {
-		m, err := client.HGetAll(t.Context(), key(id)).Result()
+		m, err := conn.HGetAll(t.Context(), key(id)).Result()
 		must(t, err)
 		return m
 	}
-	a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Annotations: map[string]string{cubeapi.AnnotationPorts: "9000"}})
+	a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Annotations: map[string]string{client.AnnotationPorts: "9000"}})
 	must(t, err)
 	eventually(t, "its route is there", func() bool {
 		m := route(a.SandboxID)
 		return m["HostIP"] == "127.0.0.1" && m["SandboxIP"] == "10.0.0.2" && len(m["CreatedAt"]) == 19 && m["8080"] == "8080" && m["9000"] == "9000" && len(m) == 5
 	})
 	// What Redis lost, or has for nobody, is put right by a sweep.
-	must(t, client.Del(t.Context(), key(a.SandboxID)).Err())
-	must(t, client.HSet(t.Context(), key("i0123456789abcdef01234567"), "HostIP", "10.1.1.1").Err())
+	must(t, conn.Del(t.Context(), key(a.SandboxID)).Err())
+	must(t, conn.HSet(t.Context(), key("i0123456789abcdef01234567"), "HostIP", "10.1.1.1").Err())
 	eventually(t, "the sweep has been there", func() bool {
 		return len(route(a.SandboxID)) == 5 && len(route("i0123456789abcdef01234567")) == 0
 	})
-	_, err = r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{SandboxID: a.SandboxID, Ports: &[]int32{7000}})
+	_, err = r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: a.SandboxID, Ports: &[]int32{7000}})
 	must(t, err)
 	eventually(t, "its route has the new ports", func() bool {
 		m := route(a.SandboxID)
@@ -319,9 +319,9 @@ func TestWithoutRedisNothingBreaks(t *testing.T) {
 // tries again once there is room, and all who send it get the same.
 func TestABatchThatFoundNoHostMayBeSentAgain(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, roomFor(4), patient)
-	fill, err := r.api.CreateSandboxes(t.Context(), many(4, cubeapi.BatchAll))
+	fill, err := r.api.CreateSandboxes(t.Context(), many(4, client.BatchAll))
 	must(t, err)
-	q := many(2, cubeapi.BatchBestEffort)
+	q := many(2, client.BatchBestEffort)
 	q.RequestID = "batch-late"
 	_, err = r.api.CreateSandboxes(t.Context(), q)
 	refused(t, err, fault.NoCapacity)

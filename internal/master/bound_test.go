@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -18,7 +19,7 @@ import (
 func TestAJobEndsWhoeverIsDead(t *testing.T) {
 	tier.Integration(t)
 	type stand func(t *testing.T, r *rig) string
-	private := func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }
+	private := func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }
 	states := map[string]stand{
 		"queued":          func(_ *testing.T, r *rig) string { j, _ := r.submitIdle(); return j.JobID },
 		"queued, private": func(_ *testing.T, r *rig) string { j, _ := r.submitIdle(private); return j.JobID },
@@ -52,7 +53,7 @@ func TestAJobEndsWhoeverIsDead(t *testing.T) {
 			j, q := r.submitIdle()
 			must(t, r.center.report.Job(t.Context(), j.JobID, r.center.built(q)))
 			eventually(t, "it is distributed", func() bool {
-				now, err := r.api.Job(t.Context(), j.JobID)
+				now, err := r.api.GetJob(t.Context(), j.JobID)
 				return err == nil && (now.Phase == "DISTRIBUTING" || now.Status == "READY")
 			})
 			return j.JobID
@@ -108,12 +109,12 @@ func TestAJobWaitsWhileACentreIsUp(t *testing.T) {
 			_, err := tx.Acquire(ctx, template.CentersSubject, "another", 3*time.Second)
 			return err
 		})
-		j, err := r.api.FromImage(t.Context(), image())
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 		must(t, err)
 		// Its message is given up, and the sweep passes it by, for as long as that.
 		left := true
 		eventually(t, "the centre is gone", func() bool {
-			now, err := r.api.Job(t.Context(), j.JobID)
+			now, err := r.api.GetJob(t.Context(), j.JobID)
 			must(t, err)
 			r.view(func(ctx context.Context, tx *store.Tx) error {
 				l, _, err := tx.LeaseOf(ctx, template.CentersSubject)

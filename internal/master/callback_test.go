@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -17,7 +18,7 @@ func waiting(t *testing.T) (*rig, cubeapi.TCBuildRequest) {
 	r.start()
 	r.host(0, plenty)
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	_, err := r.api.FromImage(t.Context(), image())
+	_, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	eventually(t, "the centre has the job", func() bool { return len(r.center.builds()) > 0 })
 	return r, r.center.builds()[0]
@@ -63,12 +64,12 @@ func TestForgedReportsChangeNothing(t *testing.T) {
 		})
 	}
 	refused(t, r.center.report.Job(t.Context(), "job-nobody", good), fault.JobNotFound)
-	j, err := r.api.Job(t.Context(), q.JobID)
+	j, err := r.api.GetJob(t.Context(), q.JobID)
 	must(t, err)
 	if j.Status != "PENDING" || j.ArtifactID != "" || j.Progress != 0 {
 		t.Errorf("a refused report changed the job: %+v", j)
 	}
-	if _, err := r.api.Artifact(t.Context(), good.ArtifactID); fault.Of(err) != fault.ArtifactNotFound {
+	if _, err := r.api.GetArtifact(t.Context(), good.ArtifactID); fault.Of(err) != fault.ArtifactNotFound {
 		t.Errorf("a refused report registered an artifact: %v", err)
 	}
 }
@@ -119,7 +120,7 @@ func TestTheCallbackFailsClosed(t *testing.T) {
 	if status, body := post(t, url, cubeapi.HeaderCallbackToken, callbackToken, `{"status":"RUNNING","phase":"PULLING","progress":5,"template_status":"READY","state":"ready","job_id":"x"}`); status != 200 {
 		t.Errorf("unknown fields: %d %s", status, body)
 	}
-	j, err := r.api.Job(t.Context(), q.JobID)
+	j, err := r.api.GetJob(t.Context(), q.JobID)
 	must(t, err)
 	if j.Status != "RUNNING" || j.Progress != 5 || j.TemplateStatus != "" {
 		t.Errorf("job: %+v", j)
@@ -146,14 +147,14 @@ func TestAnUnsetTokenAdmitsNobody(t *testing.T) {
 func TestAWrongAPIKeyIsRefusedEverywhere(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
-	api := cubeapi.NewClient(r.front.URL, "e2b_wrong")
-	_, err := api.FromImage(t.Context(), image())
+	api := client.New(r.front.URL, "e2b_wrong")
+	_, err := api.CreateTemplateFromImage(t.Context(), image())
 	refused(t, err, fault.Unauthenticated)
-	_, err = api.Templates(t.Context())
+	_, err = api.ListTemplates(t.Context(), client.TemplateQuery{})
 	refused(t, err, fault.Unauthenticated)
-	_, err = api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{})
+	_, err = api.CreateSandbox(t.Context(), client.SandboxCreateRequest{})
 	refused(t, err, fault.Unauthenticated)
-	_, err = api.Hosts(t.Context())
+	_, err = api.ListHosts(t.Context())
 	refused(t, err, fault.Unauthenticated)
 	refused(t, api.DeleteTemplate(t.Context(), "x"), fault.Unauthenticated)
 	must(t, api.Health(t.Context())) // it is for everybody
@@ -174,7 +175,7 @@ func TestBuiltMayBeToldAgain(t *testing.T) {
 	other.ContentKey = sum([]byte("other"))
 	other.ArtifactID = "rfs-" + other.ContentKey[:24]
 	refused(t, r.center.report.Job(t.Context(), q.JobID, other), fault.StateConflict)
-	if now, err := r.api.Job(t.Context(), q.JobID); err != nil || now.ArtifactID != good.ArtifactID || now.Status != "READY" {
+	if now, err := r.api.GetJob(t.Context(), q.JobID); err != nil || now.ArtifactID != good.ArtifactID || now.Status != "READY" {
 		t.Errorf("job: %+v %v", now, err)
 	}
 }
@@ -193,7 +194,7 @@ func TestAnEndedJobKeepsItsOutcome(t *testing.T) {
 	refused(t, r.center.report.Job(t.Context(), q.JobID, running), fault.StateConflict)
 	refused(t, r.center.report.Job(t.Context(), q.JobID, failed), fault.StateConflict)
 
-	_, err := r.api.FromImage(t.Context(), image())
+	_, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	var second cubeapi.TCBuildRequest
 	eventually(t, "the second job is taken", func() bool {
@@ -208,12 +209,12 @@ func TestAnEndedJobKeepsItsOutcome(t *testing.T) {
 	must(t, r.center.report.Job(t.Context(), second.JobID, failed)) // the same again
 	refused(t, r.center.report.Job(t.Context(), second.JobID, running), fault.StateConflict)
 	refused(t, r.center.report.Job(t.Context(), second.JobID, r.center.built(second)), fault.StateConflict)
-	j, err := r.api.Job(t.Context(), second.JobID)
+	j, err := r.api.GetJob(t.Context(), second.JobID)
 	must(t, err)
 	if j.Status != "FAILED" || j.ErrorCode != "image_not_found" || j.ErrorMessage != "no such image" {
 		t.Errorf("job: %+v", j)
 	}
-	d, err := r.api.Template(t.Context(), second.TemplateID)
+	d, err := r.api.GetTemplate(t.Context(), second.TemplateID)
 	must(t, err)
 	if d.Status != "FAILED" || d.LastError != "no such image" {
 		t.Errorf("template: %+v", d)
@@ -230,14 +231,14 @@ func TestLateReportsTurnNothingBack(t *testing.T) {
 		{Status: "RUNNING", Progress: 99},
 	} {
 		must(t, r.center.report.Job(t.Context(), q.JobID, rep))
-		j, err := r.api.Job(t.Context(), q.JobID)
+		j, err := r.api.GetJob(t.Context(), q.JobID)
 		must(t, err)
 		if j.Phase != "BUILDING_EXT4" || j.Progress != 40 || j.SourceImageDigest == "" {
 			t.Errorf("after %+v: %s %d %q", rep, j.Phase, j.Progress, j.SourceImageDigest)
 		}
 	}
 	must(t, r.center.report.Job(t.Context(), q.JobID, cubeapi.JobReport{Status: "RUNNING", Phase: "STORING", Progress: 100}))
-	if j, err := r.api.Job(t.Context(), q.JobID); err != nil || j.Progress != 60 {
+	if j, err := r.api.GetJob(t.Context(), q.JobID); err != nil || j.Progress != 60 {
 		t.Errorf("the centre's part ends at 60, the job is at %d, %v", j.Progress, err)
 	}
 }
@@ -245,7 +246,7 @@ func TestLateReportsTurnNothingBack(t *testing.T) {
 func TestLongWordsAreBounded(t *testing.T) {
 	r, q := waiting(t)
 	must(t, r.center.report.Job(t.Context(), q.JobID, cubeapi.JobReport{Status: "FAILED", ErrorMessage: strings.Repeat("w", 500_000)}))
-	j, err := r.api.Job(t.Context(), q.JobID)
+	j, err := r.api.GetJob(t.Context(), q.JobID)
 	must(t, err)
 	if len(j.ErrorMessage) != 4096 || j.ErrorCode != "build_failed" {
 		t.Errorf("%d words kept, code %s", len(j.ErrorMessage), j.ErrorCode)
@@ -259,7 +260,7 @@ func TestABuildThatNobodyReportsOnEnds(t *testing.T) {
 	})
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	must(t, r.center.report.Job(t.Context(), j.JobID, cubeapi.JobReport{Status: "RUNNING", Phase: "PULLING", Progress: 5}))
 	r.center.front.hide()

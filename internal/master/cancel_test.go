@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
@@ -35,10 +36,10 @@ func (r *rig) taken(jobID string) (q cubeapi.TCBuildRequest) {
 }
 
 // submitIdle submits a job that the centre only takes.
-func (r *rig) submitIdle(change ...func(*cubeapi.FromImageRequest)) (*cubeapi.Job, cubeapi.TCBuildRequest) {
+func (r *rig) submitIdle(change ...func(*client.FromImageRequest)) (*client.Job, cubeapi.TCBuildRequest) {
 	r.t.Helper()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	j, err := r.api.FromImage(r.t.Context(), image(change...))
+	j, err := r.api.CreateTemplateFromImage(r.t.Context(), image(change...))
 	must(r.t, err)
 	return j, r.taken(j.JobID)
 }
@@ -100,18 +101,18 @@ func (r *rig) artifactGone(id string) {
 
 // A job can be cancelled wherever it stands, and nothing of it is left.
 func TestAJobIsCancelledInEachState(t *testing.T) {
-	for name, stand := range map[string]func(t *testing.T, r *rig) *cubeapi.Job{
-		"queued": func(_ *testing.T, r *rig) *cubeapi.Job {
+	for name, stand := range map[string]func(t *testing.T, r *rig) *client.Job{
+		"queued": func(_ *testing.T, r *rig) *client.Job {
 			j, _ := r.submitIdle(alias("gone"))
 			return j
 		},
-		"building": func(t *testing.T, r *rig) *cubeapi.Job {
+		"building": func(t *testing.T, r *rig) *client.Job {
 			j, _ := r.submitIdle(alias("gone"))
 			must(t, r.center.report.Job(t.Context(), j.JobID, building(cubeapi.JobReport{})))
 			return j
 		},
-		"distributing": func(t *testing.T, r *rig) *cubeapi.Job {
-			j, err := r.api.FromImage(t.Context(), image(alias("gone")))
+		"distributing": func(t *testing.T, r *rig) *client.Job {
+			j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("gone")))
 			must(t, err)
 			return j
 		},
@@ -145,7 +146,7 @@ func TestAJobIsCancelledInEachState(t *testing.T) {
 				case "building":
 					refused(t, r.center.report.Job(t.Context(), j.JobID, building(cubeapi.JobReport{})), fault.StateConflict)
 				case "distributing":
-					now, err := r.api.Job(t.Context(), j.JobID)
+					now, err := r.api.GetJob(t.Context(), j.JobID)
 					must(t, err)
 					r.artifactGone(now.ArtifactID)
 					if n := hosts[0].called("ensure") + hosts[1].called("ensure"); n != 1 || hosts[0].holds(now.ArtifactID) || hosts[1].holds(now.ArtifactID) {
@@ -154,7 +155,7 @@ func TestAJobIsCancelledInEachState(t *testing.T) {
 				}
 				nothingLeft(t, r, j, "gone")
 				must(t, r.api.DeleteTemplate(t.Context(), j.TemplateID))
-				_, err = r.api.Job(t.Context(), j.JobID)
+				_, err = r.api.GetJob(t.Context(), j.JobID)
 				refused(t, err, fault.JobNotFound)
 			})
 		})
@@ -191,13 +192,13 @@ func TestBytesThatCameTooLateAreTakenAway(t *testing.T) {
 	h := r.host(0, plenty)
 	began, goOn := make(chan struct{}), make(chan struct{})
 	h.set(func(h *fakeHost) { h.ensure = func(context.Context) error { close(began); <-goOn; return nil } })
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	wait(t, "the host is called", began)
 	_, err = r.api.CancelJob(t.Context(), j.JobID)
 	must(t, err)
 	close(goOn)
-	now, err := r.api.Job(t.Context(), j.JobID)
+	now, err := r.api.GetJob(t.Context(), j.JobID)
 	must(t, err)
 	r.artifactGone(now.ArtifactID)
 	eventually(t, "the host is clean", func() bool { return !h.holds(now.ArtifactID) })
@@ -214,7 +215,7 @@ func TestWhatCannotBeCancelled(t *testing.T) {
 	if !strings.Contains(err.Error(), "READY") {
 		t.Errorf("the refusal does not name the status: %v", err)
 	}
-	if d, err := r.api.Template(t.Context(), "stays"); err != nil || d.Status != "READY" {
+	if d, err := r.api.GetTemplate(t.Context(), "stays"); err != nil || d.Status != "READY" {
 		t.Errorf("template: %+v, %v", d, err)
 	}
 	failed, _ := r.submitIdle()
@@ -223,7 +224,7 @@ func TestWhatCannotBeCancelled(t *testing.T) {
 	refused(t, err, fault.StateConflict)
 	_, err = r.api.CancelJob(t.Context(), "job-nobody")
 	refused(t, err, fault.JobNotFound)
-	_, err = cubeapi.NewClient(r.front.URL, "guess").CancelJob(t.Context(), failed.JobID)
+	_, err = client.New(r.front.URL, "guess").CancelJob(t.Context(), failed.JobID)
 	refused(t, err, fault.Unauthenticated)
 }
 
@@ -233,7 +234,7 @@ func TestAJobThatNobodyBuildsIsCancelledAndDeleted(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.DiskFull, "work directory") })
-	j, err := r.api.FromImage(t.Context(), image(alias("full"), func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("full"), func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
 	must(t, err)
 	refused(t, r.api.DeleteTemplate(t.Context(), j.TemplateID), fault.BuildInProgress)
 	_, err = r.api.CancelJob(t.Context(), j.JobID)
@@ -274,12 +275,12 @@ func TestASupersededBuilderIsRefused(t *testing.T) {
 				}
 			}
 		}
-		now, err := r.api.Job(t.Context(), j.JobID)
+		now, err := r.api.GetJob(t.Context(), j.JobID)
 		must(t, err)
 		if now.Status != "PENDING" || now.Progress != 0 {
 			t.Errorf("job: %+v", now)
 		}
-		if _, err := r.api.Artifact(t.Context(), good.ArtifactID); fault.Of(err) != fault.ArtifactNotFound {
+		if _, err := r.api.GetArtifact(t.Context(), good.ArtifactID); fault.Of(err) != fault.ArtifactNotFound {
 			t.Errorf("a superseded builder registered an artifact: %v", err)
 		}
 		must(t, r.center.report.Job(t.Context(), j.JobID, by(fences[1], building(cubeapi.JobReport{}))))
@@ -308,10 +309,10 @@ func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
-		priority := func(n int) func(*cubeapi.FromImageRequest) {
-			return func(q *cubeapi.FromImageRequest) { q.Priority = n }
+		priority := func(n int) func(*client.FromImageRequest) {
+			return func(q *client.FromImageRequest) { q.Priority = n }
 		}
-		var jobs []*cubeapi.Job
+		var jobs []*client.Job
 		for i, n := range []int{0, 0, 5, -100, 100} {
 			j, _ := r.submitIdle(priority(n), spec(i))
 			jobs = append(jobs, j)
@@ -323,7 +324,7 @@ func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
 				length = max(length, n)
 			}
 			for i, j := range jobs {
-				now, err := r.api.Job(t.Context(), j.JobID)
+				now, err := r.api.GetJob(t.Context(), j.JobID)
 				must(t, err)
 				if now.QueuePosition != want[i] || want[i] > 0 && now.QueueLength != length {
 					t.Errorf("job %d, priority %d: %d of %d, want %d of %d", i, now.Priority, now.QueuePosition, now.QueueLength, want[i], length)
@@ -336,7 +337,7 @@ func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
 		must(t, err)
 		stand(0, 2, 1, 3, 0)
 		for _, n := range []int{-101, 101} {
-			_, err := r.api.FromImage(t.Context(), image(priority(n)))
+			_, err := r.api.CreateTemplateFromImage(t.Context(), image(priority(n)))
 			refused(t, err, fault.InvalidInput)
 		}
 	})
@@ -345,13 +346,13 @@ func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
 // Whoever ends a job is not starved by those who write that it goes on, also when
 // their commits are so slow that one is always under way.
 func TestTheEndOfAJobIsNotStarved(t *testing.T) {
-	for name, end := range map[string]func(*rig, *cubeapi.Job) error{
-		"cancel": func(r *rig, j *cubeapi.Job) error {
+	for name, end := range map[string]func(*rig, *client.Job) error{
+		"cancel": func(r *rig, j *client.Job) error {
 			_, err := r.api.CancelJob(r.t.Context(), j.JobID)
 			return err
 		},
-		"delete by force": func(r *rig, j *cubeapi.Job) error {
-			_, err := r.api.Delete(r.t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})
+		"delete by force": func(r *rig, j *client.Job) error {
+			_, err := r.api.DeleteTemplateWithOptions(r.t.Context(), client.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})
 			return err
 		},
 	} {
@@ -359,7 +360,7 @@ func TestTheEndOfAJobIsNotStarved(t *testing.T) {
 			r := newRig(t, service.MariaDB(t)) // SQLite has one writer
 			r.center.set(func(c *fakeCenter) { c.idle = true })
 			r.start()
-			j, err := r.api.FromImage(t.Context(), image())
+			j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 			must(t, err)
 			ctx, stop := context.WithCancel(t.Context())
 			var writers sync.WaitGroup

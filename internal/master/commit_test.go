@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -16,13 +16,13 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 		r, h := lively(t, dsn)
 		id := r.live()
 		r.center.set(func(c *fakeCenter) { c.idle = true })
-		asked := cubeapi.CommitRequest{RequestID: "commit-1", SandboxID: id, Alias: "made"}
+		asked := client.CommitRequest{RequestID: "commit-1", SandboxID: id, Alias: "made"}
 		j, err := r.api.Commit(t.Context(), asked)
 		must(t, err)
 		again, err := r.api.Commit(t.Context(), asked)
 		must(t, err)
 		kept := h.snapshots()
-		if again.JobID != j.JobID || len(kept) != 1 || j.SourceImageRef != cubeapi.SnapshotRef+kept[0] {
+		if again.JobID != j.JobID || len(kept) != 1 || j.SourceImageRef != client.SnapshotRefPrefix+kept[0] {
 			t.Fatalf("jobs %+v and %+v, snapshots %v", j, again, kept)
 		}
 		asked.Alias = "other"
@@ -49,7 +49,7 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 			t.Fatalf("it ended as %+v", done)
 		}
 		eventually(t, "the snapshot goes", func() bool { return len(h.snapshots()) == 0 })
-		a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "made"})
+		a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "made"})
 		must(t, err)
 		if a.Sandbox.TemplateID != j.TemplateID {
 			t.Errorf("%+v is of another template than %s", a.Sandbox, j.TemplateID)
@@ -62,7 +62,7 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 func TestATemplateIsMadeOfASnapshot(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	k := r.snapshot(r.live())
-	j, err := r.api.Commit(t.Context(), cubeapi.CommitRequest{SnapshotID: k.SnapshotID})
+	j, err := r.api.Commit(t.Context(), client.CommitRequest{SnapshotID: k.SnapshotID})
 	must(t, err)
 	if done := r.ended(j.JobID); done.Status != "READY" {
 		t.Fatalf("it ended as %+v", done)
@@ -70,13 +70,13 @@ func TestATemplateIsMadeOfASnapshot(t *testing.T) {
 	if got := h.snapshots(); len(got) != 1 || got[0] != k.SnapshotID {
 		t.Errorf("snapshots %v", got)
 	}
-	for _, bad := range []cubeapi.CommitRequest{{}, {SandboxID: "sb-1", SnapshotID: k.SnapshotID}, {SnapshotID: "none"}, {SnapshotID: k.SnapshotID, Alias: strings.Repeat("x", 300)}} {
+	for _, bad := range []client.CommitRequest{{}, {SandboxID: "sb-1", SnapshotID: k.SnapshotID}, {SnapshotID: "none"}, {SnapshotID: k.SnapshotID, Alias: strings.Repeat("x", 300)}} {
 		if _, err := r.api.Commit(t.Context(), bad); err == nil {
 			t.Errorf("%+v was taken", bad)
 		}
 	}
-	_, err = r.api.Commit(t.Context(), cubeapi.CommitRequest{SnapshotID: "snap-000000000000000000000000"})
+	_, err = r.api.Commit(t.Context(), client.CommitRequest{SnapshotID: "snap-000000000000000000000000"})
 	refused(t, err, fault.SnapshotNotFound)
-	_, err = r.api.FromImage(t.Context(), cubeapi.FromImageRequest{SourceImageRef: cubeapi.SnapshotRef + k.SnapshotID, WritableLayerSize: "1Gi"})
+	_, err = r.api.CreateTemplateFromImage(t.Context(), client.FromImageRequest{SourceImageRef: client.SnapshotRefPrefix + k.SnapshotID, WritableLayerSize: "1Gi"})
 	refused(t, err, fault.ImageRef)
 }

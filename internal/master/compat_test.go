@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -18,20 +19,20 @@ func TestCompatIsHandedOn(t *testing.T) {
 	centre := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		seen = append(seen, r.Header)
 		if r.Method == http.MethodPost {
-			serve.WriteJSON(w, http.StatusOK, cubeapi.CompatActionAnswer{Envelope: cubeapi.OK("x"), Updated: 3})
+			serve.WriteJSON(w, http.StatusOK, client.CompatActionResponse{Envelope: cubeapi.OK("x"), Updated: 3})
 			return
 		}
-		serve.WriteJSON(w, http.StatusOK, cubeapi.CompatAnswer{Envelope: cubeapi.OK("x"), Data: cubeapi.CompatReport{Templates: []cubeapi.CompatTemplate{}}})
+		serve.WriteJSON(w, http.StatusOK, client.CompatResponse{Envelope: cubeapi.OK("x"), Data: client.CompatReport{Templates: []client.CompatTemplate{}}})
 	}))
 	t.Cleanup(centre.Close)
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.TemplateCenterAddr = centre.URL })
 	r.start()
-	_, err := r.api.Compat(t.Context())
+	_, err := r.api.GetCompatReport(t.Context())
 	must(t, err)
-	if n, err := r.api.CompatDo(t.Context(), cubeapi.CompatRequest{Action: cubeapi.CompatAdopt, TemplateID: "tpl-1"}); err != nil || n != 3 {
+	if n, err := r.api.UpdateCompat(t.Context(), client.CompatRequest{Action: client.CompatAdopt, TemplateID: "tpl-1"}); err != nil || n != 3 {
 		t.Errorf("adopt: %d %v", n, err)
 	}
-	_, err = cubeapi.NewClient(r.front.URL, "guess").Compat(t.Context())
+	_, err = client.New(r.front.URL, "guess").GetCompatReport(t.Context())
 	refused(t, err, fault.Unauthenticated)
 	if len(seen) != 2 {
 		t.Fatalf("%d calls came through", len(seen))
@@ -42,6 +43,6 @@ func TestCompatIsHandedOn(t *testing.T) {
 		}
 	}
 	centre.Close()
-	_, err = r.api.Compat(t.Context())
+	_, err = r.api.GetCompatReport(t.Context())
 	refused(t, err, fault.PeerUnavailable)
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -28,8 +28,8 @@ func ready(t *testing.T, dsn string, n int, room host.Resources, change ...func(
 	for i := range n {
 		hosts = append(hosts, r.host(i, room))
 	}
-	j := r.template(alias("base"), func(q *cubeapi.FromImageRequest) {
-		q.Overrides = &cubeapi.ContainerOverride{Command: []string{"serve"}, Args: []string{"-p", "80"}, Envs: []cubeapi.KeyValue{{Key: "LANG", Value: "de"}, {Key: "A", Value: "template"}}}
+	j := r.template(alias("base"), func(q *client.FromImageRequest) {
+		q.Overrides = &client.ContainerOverride{Command: []string{"serve"}, Args: []string{"-p", "80"}, Envs: []client.KeyValue{{Key: "LANG", Value: "de"}, {Key: "A", Value: "template"}}}
 		q.ExposedPorts = []int{8080}
 	})
 	if j.ReadyNodeCount != n {
@@ -74,9 +74,9 @@ func total(hosts []*fakeHost) (n int) {
 func TestATemplateBecomesASandbox(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
-		a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{
-			Annotations: map[string]string{cubeapi.AnnotationTemplate: "base"}, Labels: map[string]string{"job": "7"},
-			Envs: map[string]string{"A": "request"}, Containers: []cubeapi.Container{{Resources: &cubeapi.Quantity{CPU: "250m", Mem: "128Mi"}, Envs: []cubeapi.KeyValue{{Key: "B", Value: "container"}}}},
+		a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{
+			Annotations: map[string]string{client.AnnotationTemplate: "base"}, Labels: map[string]string{"job": "7"},
+			Envs: map[string]string{"A": "request"}, Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "250m", Mem: "128Mi"}, Envs: []client.KeyValue{{Key: "B", Value: "container"}}}},
 		})
 		must(t, err)
 		if a.SandboxID == "" || a.SandboxIP != "10.0.0.2" || a.HostID != "host-a" || a.HostIP != "127.0.0.1" || a.ExtInfo["cube-e2e"] == "" || a.ExtInfo["step-runtime"] != "1.5" {
@@ -98,7 +98,7 @@ func TestATemplateBecomesASandbox(t *testing.T) {
 		if got := resourcesOf(q.GetResources()); got != (host.Resources{MilliCPU: 250, MemBytes: 128 << 20, DiskBytes: 64 << 20, Slots: 1}) {
 			t.Errorf("resources %+v", got)
 		}
-		s, err := r.api.Sandbox(t.Context(), a.SandboxID)
+		s, err := r.api.GetSandbox(t.Context(), a.SandboxID)
 		must(t, err)
 		if s.Status != "RUNNING" || s.SandboxIP != "10.0.0.2" || s.Labels["job"] != "7" || s.MilliCPU != 250 {
 			t.Errorf("sandbox: %+v", s)
@@ -114,25 +114,25 @@ func TestATemplateBecomesASandbox(t *testing.T) {
 func TestCreateRefuses(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	pending, err := r.api.FromImage(t.Context(), image())
+	pending, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	with := func(q cubeapi.Quantity) cubeapi.SandboxCreateRequest {
-		return cubeapi.SandboxCreateRequest{TemplateID: "base", Containers: []cubeapi.Container{{Resources: &q}}}
+	with := func(q client.ResourceSpec) client.SandboxCreateRequest {
+		return client.SandboxCreateRequest{TemplateID: "base", Containers: []client.Container{{Resources: &q}}}
 	}
 	for name, c := range map[string]struct {
-		q    cubeapi.SandboxCreateRequest
+		q    client.SandboxCreateRequest
 		code *fault.Code
 	}{
-		"no template":        {cubeapi.SandboxCreateRequest{}, fault.InvalidInput},
-		"unknown template":   {cubeapi.SandboxCreateRequest{TemplateID: "nobody"}, fault.TemplateNotFound},
-		"not a template yet": {cubeapi.SandboxCreateRequest{TemplateID: pending.TemplateID}, fault.TemplateNotFound},
-		"cpu of words":       {with(cubeapi.Quantity{CPU: "two"}), fault.InvalidInput},
-		"memory of words":    {with(cubeapi.Quantity{Mem: "much"}), fault.InvalidInput},
-		"too little":         {with(cubeapi.Quantity{CPU: "0"}), fault.InvalidInput},
-		"beyond any host":    {with(cubeapi.Quantity{Mem: "8Ei"}), fault.InvalidInput},
-		"more than is there": {with(cubeapi.Quantity{CPU: "65"}), fault.NoCapacity},
-		"another host":       {cubeapi.SandboxCreateRequest{TemplateID: "base", Scope: []string{"host-z"}}, fault.NoHost},
-		"variable":           {cubeapi.SandboxCreateRequest{TemplateID: "base", Envs: map[string]string{"A=B": "1"}}, fault.InvalidInput},
+		"no template":        {client.SandboxCreateRequest{}, fault.InvalidInput},
+		"unknown template":   {client.SandboxCreateRequest{TemplateID: "nobody"}, fault.TemplateNotFound},
+		"not a template yet": {client.SandboxCreateRequest{TemplateID: pending.TemplateID}, fault.TemplateNotFound},
+		"cpu of words":       {with(client.ResourceSpec{CPU: "two"}), fault.InvalidInput},
+		"memory of words":    {with(client.ResourceSpec{Mem: "much"}), fault.InvalidInput},
+		"too little":         {with(client.ResourceSpec{CPU: "0"}), fault.InvalidInput},
+		"beyond any host":    {with(client.ResourceSpec{Mem: "8Ei"}), fault.InvalidInput},
+		"more than is there": {with(client.ResourceSpec{CPU: "65"}), fault.NoCapacity},
+		"another host":       {client.SandboxCreateRequest{TemplateID: "base", Scope: []string{"host-z"}}, fault.NoHost},
+		"variable":           {client.SandboxCreateRequest{TemplateID: "base", Envs: map[string]string{"A=B": "1"}}, fault.InvalidInput},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := r.api.CreateSandbox(t.Context(), c.q)
@@ -302,7 +302,7 @@ func TestACallerThatGoesAwayLeavesNothing(t *testing.T) {
 		ctx, goAway := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() {
-			_, err := r.api.CreateSandbox(ctx, cubeapi.SandboxCreateRequest{TemplateID: "base"})
+			_, err := r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "base"})
 			ended <- err
 		}()
 		wait(t, "the host is asked", asked)
@@ -374,12 +374,12 @@ func TestConcurrentCreatesNeverOversell(t *testing.T) {
 		r, hosts := ready(t, dsn, 2, roomFor(5), patient)
 		other := newFace(t)
 		other.show(r.process().Handler())
-		apis := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
+		apis := []*client.Client{r.api, client.New(other.URL, apiKey)}
 		var made, full atomic.Int64
 		var callers sync.WaitGroup
 		for i := range 40 {
 			callers.Go(func() {
-				_, err := apis[i%2].CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base"})
+				_, err := apis[i%2].CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base"})
 				switch {
 				case err == nil:
 					made.Add(1)

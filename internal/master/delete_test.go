@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -15,11 +16,11 @@ import (
 )
 
 // noRows demands that nothing tells of a template any more.
-func noRows(t *testing.T, r *rig, j *cubeapi.Job) {
+func noRows(t *testing.T, r *rig, j *client.Job) {
 	t.Helper()
-	_, err := r.api.Template(t.Context(), j.TemplateID)
+	_, err := r.api.GetTemplate(t.Context(), j.TemplateID)
 	refused(t, err, fault.TemplateNotFound)
-	_, err = r.api.Job(t.Context(), j.JobID)
+	_, err = r.api.GetJob(t.Context(), j.JobID)
 	refused(t, err, fault.JobNotFound)
 	r.view(func(ctx context.Context, tx *store.Tx) error {
 		list, err := templatedb.ListReplicas(ctx, tx, tplID(j))
@@ -33,17 +34,17 @@ func noRows(t *testing.T, r *rig, j *cubeapi.Job) {
 func TestADeletedTemplateLeavesNothing(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
-		d, err := r.api.Template(t.Context(), "base")
+		d, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		must(t, r.api.DeleteTemplate(t.Context(), "base")) // by alias
-		noRows(t, r, &cubeapi.Job{TemplateID: d.TemplateID, JobID: d.JobID})
+		noRows(t, r, &client.Job{TemplateID: d.TemplateID, JobID: d.JobID})
 		for _, h := range hosts {
 			if h.holds(d.ArtifactID) {
 				t.Errorf("host %s still holds it", h.id)
 			}
 		}
 		eventually(t, "the bytes go", func() bool { return len(r.center.removed()) == 1 })
-		_, err = r.api.Artifact(t.Context(), d.ArtifactID)
+		_, err = r.api.GetArtifact(t.Context(), d.ArtifactID)
 		refused(t, err, fault.ArtifactNotFound)
 		refused(t, r.api.DeleteTemplate(t.Context(), "base"), fault.TemplateNotFound)
 		r.template(alias("base")) // the name and the bytes may come again
@@ -60,7 +61,7 @@ func TestATemplateInUseIsNotDeleted(t *testing.T) {
 		if !strings.Contains(err.Error(), a.SandboxID) {
 			t.Errorf("the refusal does not name the sandbox: %v", err)
 		}
-		if d, err := r.api.Template(t.Context(), "base"); err != nil || d.Status != "READY" {
+		if d, err := r.api.GetTemplate(t.Context(), "base"); err != nil || d.Status != "READY" {
 			t.Errorf("template: %+v %v", d, err)
 		}
 		_, err = r.create("base") // a refused delete changes nothing
@@ -77,7 +78,7 @@ func TestATemplateThatIsBeingMadeIsNotDeleted(t *testing.T) {
 	refused(t, r.api.DeleteTemplate(t.Context(), q.TemplateID), fault.BuildInProgress)
 	must(t, r.center.report.Job(t.Context(), q.JobID, cubeapi.JobReport{Status: "FAILED", ErrorMessage: "it broke"}))
 	must(t, r.api.DeleteTemplate(t.Context(), q.TemplateID))
-	_, err := r.api.Job(t.Context(), q.JobID)
+	_, err := r.api.GetJob(t.Context(), q.JobID)
 	refused(t, err, fault.JobNotFound)
 	refused(t, r.api.DeleteTemplate(t.Context(), q.TemplateID), fault.TemplateNotFound)
 	refused(t, r.api.DeleteTemplate(t.Context(), ""), fault.InvalidInput)
@@ -103,15 +104,15 @@ func TestSharedBytesStayForTheLast(t *testing.T) {
 func TestADeleteWaitsForItsHosts(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
-		d, err := r.api.Template(t.Context(), "base")
+		d, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		hosts[1].away()
-		answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "base"})
+		answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: "base"})
 		must(t, err)
-		if answer.Outcome != cubeapi.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(hosts[1].id) || answer.PendingHosts[0].Reason == "" {
+		if answer.Outcome != client.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(hosts[1].id) || answer.PendingHosts[0].Reason == "" {
 			t.Errorf("the delete answers %+v", answer)
 		}
-		shown, err := r.api.Template(t.Context(), d.TemplateID)
+		shown, err := r.api.GetTemplate(t.Context(), d.TemplateID)
 		must(t, err)
 		if shown.Status != "DELETING" || shown.Alias != "" || len(shown.PendingHosts) != 1 {
 			t.Errorf("template: %+v", shown)
@@ -123,7 +124,7 @@ func TestADeleteWaitsForItsHosts(t *testing.T) {
 		}
 		hosts[1].back()
 		eventually(t, "nothing is left", func() bool {
-			_, err := r.api.Template(t.Context(), d.TemplateID)
+			_, err := r.api.GetTemplate(t.Context(), d.TemplateID)
 			return fault.Of(err) == fault.TemplateNotFound && !hosts[1].holds(d.ArtifactID) && len(r.center.removed()) > 0
 		})
 	})
@@ -142,7 +143,7 @@ func TestBytesThatStayAreAskedForAgain(t *testing.T) {
 // The message that lets bytes go was given up: the sweep begins again.
 func TestAnArtifactThatStaysDeletingIsTakenUp(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	// A template centre that says that it is wanted again ends the message.
 	r.center.set(func(c *fakeCenter) { c.keep = fault.New(fault.StateConflict, "artifact") })
@@ -150,7 +151,7 @@ func TestAnArtifactThatStaysDeletingIsTakenUp(t *testing.T) {
 	eventually(t, "the centre refused", func() bool { return r.center.refusals() > 0 })
 	r.center.set(func(c *fakeCenter) { c.keep = nil })
 	eventually(t, "the bytes go", func() bool {
-		_, err := r.api.Artifact(t.Context(), d.ArtifactID)
+		_, err := r.api.GetArtifact(t.Context(), d.ArtifactID)
 		return fault.Of(err) == fault.ArtifactNotFound
 	})
 }
@@ -160,7 +161,7 @@ func TestADeleteSurvivesACrashAtEachStep(t *testing.T) {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
 				r, hosts := ready(t, dsn, 1, plenty)
-				d, err := r.api.Template(t.Context(), "base")
+				d, err := r.api.GetTemplate(t.Context(), "base")
 				must(t, err)
 				r.crash()
 				crash, reached := crashAt(step)
@@ -172,10 +173,10 @@ func TestADeleteSurvivesACrashAtEachStep(t *testing.T) {
 				r.crash()
 				r.start()
 				eventually(t, "nothing is left", func() bool {
-					_, err := r.api.Template(t.Context(), d.TemplateID)
+					_, err := r.api.GetTemplate(t.Context(), d.TemplateID)
 					return fault.Of(err) == fault.TemplateNotFound && !hosts[0].holds(d.ArtifactID) && len(r.center.removed()) > 0
 				})
-				noRows(t, r, &cubeapi.Job{TemplateID: d.TemplateID, JobID: d.JobID})
+				noRows(t, r, &client.Job{TemplateID: d.TemplateID, JobID: d.JobID})
 			})
 		})
 	}
@@ -224,7 +225,7 @@ func TestStrayArtifactsAreRemoved(t *testing.T) {
 	stray := string(template.ArtifactIDOf(sum([]byte("stray"))))
 	hosts[0].set(func(h *fakeHost) { h.artifacts[stray] = true })
 	eventually(t, "the stray goes", func() bool { return !hosts[0].holds(stray) })
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	if !hosts[0].holds(d.ArtifactID) {
 		t.Error("the template's own bytes went too")
@@ -234,21 +235,21 @@ func TestStrayArtifactsAreRemoved(t *testing.T) {
 func TestAnAliasMoves(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	second := r.template(alias("second"))
-	d, err := r.api.SetAlias(t.Context(), second.TemplateID, "base")
+	d, err := r.api.SetTemplateAlias(t.Context(), second.TemplateID, "base")
 	must(t, err)
 	if d.Alias != "base" || d.DisplayName != "base" || d.TemplateID != second.TemplateID {
 		t.Errorf("template: %+v", d)
 	}
-	_, err = r.api.Template(t.Context(), "second")
+	_, err = r.api.GetTemplate(t.Context(), "second")
 	refused(t, err, fault.TemplateNotFound)
-	d, err = r.api.SetAlias(t.Context(), "base", "")
+	d, err = r.api.SetTemplateAlias(t.Context(), "base", "")
 	must(t, err)
 	if d.Alias != "" {
 		t.Errorf("alias %q is left", d.Alias)
 	}
-	_, err = r.api.SetAlias(t.Context(), second.TemplateID, "Bad Name")
+	_, err = r.api.SetTemplateAlias(t.Context(), second.TemplateID, "Bad Name")
 	refused(t, err, fault.AliasInvalid)
-	_, err = r.api.SetAlias(t.Context(), "nobody", "x")
+	_, err = r.api.SetTemplateAlias(t.Context(), "nobody", "x")
 	refused(t, err, fault.TemplateNotFound)
 	if status, _ := put(t, r, strings.Replace(cubeapi.PathAlias, "{template_id}", second.TemplateID, 1), ""); status != 200 {
 		t.Errorf("no body: %d", status)

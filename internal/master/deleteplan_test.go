@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -26,8 +27,8 @@ import (
 func (r *rig) gone(id, artifact string) {
 	r.t.Helper()
 	eventually(r.t, "nothing is left of "+id, func() bool {
-		_, err := r.api.Template(r.t.Context(), id)
-		_, bytes := r.api.Artifact(r.t.Context(), artifact)
+		_, err := r.api.GetTemplate(r.t.Context(), id)
+		_, bytes := r.api.GetArtifact(r.t.Context(), artifact)
 		return fault.Of(err) == fault.TemplateNotFound && (artifact == "" || fault.Of(bytes) == fault.ArtifactNotFound)
 	})
 	r.view(func(ctx context.Context, tx *store.Tx) error {
@@ -52,25 +53,25 @@ func TestADeadHostBlocksNoDelete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
 				r, hosts := ready(t, dsn, 2, plenty)
-				d, err := r.api.Template(t.Context(), "base")
+				d, err := r.api.GetTemplate(t.Context(), "base")
 				must(t, err)
 				dead := hosts[1]
 				r.silence(dead)
 				dead.away()
 				eventually(t, "the host is missed", func() bool {
-					h, err := r.api.Host(t.Context(), string(dead.id))
+					h, err := r.api.GetHost(t.Context(), string(dead.id))
 					return err == nil && h.Health == string(host.Unknown)
 				})
 				called := dead.called("remove_artifact")
-				answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "base"})
+				answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: "base"})
 				must(t, err)
-				if answer.Outcome != cubeapi.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(dead.id) || !strings.Contains(answer.PendingHosts[0].Reason, "no heartbeat for") {
+				if answer.Outcome != client.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(dead.id) || !strings.Contains(answer.PendingHosts[0].Reason, "no heartbeat for") {
 					t.Errorf("the delete answers %+v", answer)
 				}
 				if hosts[0].holds(d.ArtifactID) {
 					t.Error("the host that lives was not cleaned")
 				}
-				shown, err := r.api.Template(t.Context(), d.TemplateID)
+				shown, err := r.api.GetTemplate(t.Context(), d.TemplateID)
 				if must(t, err); shown.Status != "DELETING" {
 					t.Errorf("it is shown as %s", shown.Status)
 				}
@@ -89,14 +90,14 @@ func TestADeadHostBlocksNoDelete(t *testing.T) {
 // A host refuses while a sandbox still maps the file: it is asked again.
 func TestAHostThatStillUsesTheBytesIsAskedAgain(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	hosts[0].set(func(h *fakeHost) {
 		h.removal = func() error { return fault.New(fault.TemplateInUse, "sandbox of another book") }
 	})
-	answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "base"})
+	answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: "base"})
 	must(t, err)
-	if answer.Outcome != cubeapi.DeletePending || !strings.Contains(answer.PendingHosts[0].Reason, "another book") {
+	if answer.Outcome != client.DeletePending || !strings.Contains(answer.PendingHosts[0].Reason, "another book") {
 		t.Errorf("the delete answers %+v", answer)
 	}
 	hosts[0].set(func(h *fakeHost) { h.removal = nil })
@@ -109,14 +110,14 @@ func TestAHostThatStillUsesTheBytesIsAskedAgain(t *testing.T) {
 // A job that is stuck does not make a template undeletable (reports 66, 275).
 func TestForceEndsAStuckJob(t *testing.T) {
 	r, q := waiting(t)
-	_, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: q.TemplateID})
+	_, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: q.TemplateID})
 	refused(t, err, fault.BuildInProgress)
-	answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: q.TemplateID, Force: true})
+	answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: q.TemplateID, Force: true})
 	must(t, err)
-	if answer.Outcome != cubeapi.DeleteDone || !slices.Equal(answer.Jobs, []string{q.JobID}) {
+	if answer.Outcome != client.DeleteDone || !slices.Equal(answer.Jobs, []string{q.JobID}) {
 		t.Errorf("the delete answers %+v", answer)
 	}
-	noRows(t, r, &cubeapi.Job{TemplateID: q.TemplateID, JobID: q.JobID})
+	noRows(t, r, &client.Job{TemplateID: q.TemplateID, JobID: q.JobID})
 	// Its builder goes on and is told that nobody wants it.
 	refused(t, r.center.report.Job(t.Context(), q.JobID, r.center.built(q)), fault.JobNotFound)
 }
@@ -139,16 +140,16 @@ func TestForceEndsADistribution(t *testing.T) {
 				return nil
 			}
 		})
-		j, err := r.api.FromImage(t.Context(), image(alias("base")))
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 		must(t, err)
 		wait(t, "the host is asked", began)
-		answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})
+		answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})
 		close(goOn)
 		must(t, err)
 		if !slices.Equal(answer.Jobs, []string{j.JobID}) {
 			t.Errorf("the delete answers %+v", answer)
 		}
-		_, err = r.api.Template(t.Context(), j.TemplateID)
+		_, err = r.api.GetTemplate(t.Context(), j.TemplateID)
 		refused(t, err, fault.TemplateNotFound)
 		eventually(t, "the bytes go, and the host has none", func() bool { return len(r.center.removed()) > 0 && !h.holds(r.center.removed()[0]) })
 		eventually(t, "no row of a host is left", func() (none bool) {
@@ -163,7 +164,7 @@ func TestForceEndsADistribution(t *testing.T) {
 }
 
 // raw sends a delete and returns the answer as it travels.
-func (r *rig) raw(body string) (int, cubeapi.TemplateDeleteAnswer) {
+func (r *rig) raw(body string) (int, client.TemplateDeleteResponse) {
 	r.t.Helper()
 	q, err := http.NewRequestWithContext(r.t.Context(), http.MethodDelete, r.front.URL+cubeapi.PathTemplate, strings.NewReader(body))
 	must(r.t, err)
@@ -173,7 +174,7 @@ func (r *rig) raw(body string) (int, cubeapi.TemplateDeleteAnswer) {
 	defer a.Body.Close()
 	b, err := io.ReadAll(a.Body)
 	must(r.t, err)
-	var answer cubeapi.TemplateDeleteAnswer
+	var answer client.TemplateDeleteResponse
 	must(r.t, json.Unmarshal(b, &answer))
 	return a.StatusCode, answer
 }
@@ -195,24 +196,24 @@ func TestARefusedDeleteNamesItsUsers(t *testing.T) {
 		if status != http.StatusConflict || a.Ret.Code != 130409 || a.Error.Code != fault.TemplateInUse.Name || !slices.Equal(a.Users, boxes) || !strings.Contains(a.Error.Message, boxes[2]) {
 			t.Errorf("%s: %d %+v", body, status, a)
 		}
-		if d, err := r.api.Template(t.Context(), "base"); err != nil || d.Status != "READY" {
+		if d, err := r.api.GetTemplate(t.Context(), "base"); err != nil || d.Status != "READY" {
 			t.Errorf("a refused delete changed it: %+v %v", d, err)
 		}
 	}
 	status, a := r.raw(`{"template_id":"base","dry_run":true}`)
-	if status != http.StatusOK || a.Outcome != cubeapi.DeletePlanned || a.BlockedBy != fault.TemplateInUse.Name || len(a.Users) != 3 {
+	if status != http.StatusOK || a.Outcome != client.DeletePlanned || a.BlockedBy != fault.TemplateInUse.Name || len(a.Users) != 3 {
 		t.Errorf("plan: %d %+v", status, a)
 	}
 }
 
 func TestADryRunOfADeleteChangesNothing(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 2, plenty)
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
-	art, err := r.api.Artifact(t.Context(), d.ArtifactID)
+	art, err := r.api.GetArtifact(t.Context(), d.ArtifactID)
 	must(t, err)
-	plan := func(name string) cubeapi.TemplateDeleteAnswer {
-		a, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: name, DryRun: true})
+	plan := func(name string) client.TemplateDeleteResponse {
+		a, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: name, DryRun: true})
 		must(t, err)
 		return a
 	}
@@ -220,14 +221,14 @@ func TestADryRunOfADeleteChangesNothing(t *testing.T) {
 	if a.TemplateID != d.TemplateID || a.ArtifactID != d.ArtifactID || a.FreedBytes != art.Ext4SizeBytes || !slices.Equal(a.Hosts, []string{string(hosts[0].id), string(hosts[1].id)}) || a.BlockedBy != "" {
 		t.Errorf("plan: %+v", a)
 	}
-	if after, err := r.api.Template(t.Context(), "base"); err != nil || after.Status != "READY" || !hosts[0].holds(d.ArtifactID) {
+	if after, err := r.api.GetTemplate(t.Context(), "base"); err != nil || after.Status != "READY" || !hosts[0].holds(d.ArtifactID) {
 		t.Errorf("the plan changed it: %+v %v", after, err)
 	}
 	r.template(alias("second")) // of the same bytes
 	if a := plan("base"); a.FreedBytes != 0 || len(a.Hosts) != 0 {
 		t.Errorf("plan of shared bytes: %+v", a)
 	}
-	_, err = r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "nosuch", DryRun: true})
+	_, err = r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: "nosuch", DryRun: true})
 	refused(t, err, fault.TemplateNotFound)
 }
 
@@ -260,12 +261,12 @@ func TestDeletesThatWaitHoldUpNone(t *testing.T) {
 	}))
 	r.start()
 	r.gone(deletingID(many), "")
-	if list, err := r.api.TemplatesBy(t.Context(), cubeapi.TemplateQuery{Status: "DELETING"}); err != nil || len(list) != many {
+	if list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{Status: "DELETING"}); err != nil || len(list) != many {
 		t.Errorf("%d still wait for their host, want %d: %v", len(list), many, err)
 	}
 	must(t, r.api.RemoveHost(t.Context(), string(dead), true))
 	eventually(t, "all go once the host is removed", func() bool {
-		list, err := r.api.Templates(t.Context())
+		list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})
 		return err == nil && len(list) == 0
 	})
 }
@@ -305,7 +306,7 @@ func addDeleting(ctx context.Context, tx *store.Tx, i int) (template.ArtifactID,
 // A caller that has waited enough is answered although a host has not.
 func TestADeleteAnswersThoughAHostHangs(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	goOn := make(chan struct{})
 	hosts[0].set(func(h *fakeHost) {
@@ -316,9 +317,9 @@ func TestADeleteAnswersThoughAHostHangs(t *testing.T) {
 			}
 		}
 	})
-	answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "base"})
+	answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: "base"})
 	must(t, err)
-	if answer.Outcome != cubeapi.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(hosts[0].id) {
+	if answer.Outcome != client.DeletePending || len(answer.PendingHosts) != 1 || answer.PendingHosts[0].NodeID != string(hosts[0].id) {
 		t.Errorf("the delete answers %+v", answer)
 	}
 	close(goOn)
@@ -345,17 +346,17 @@ func TestForceTakesWhatARedoHasBuilt(t *testing.T) {
 		made := r.template(alias("app"))
 		r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID); c.flavour = " with a new guest" })
 		alone.Store(true)
-		a, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app"})
+		a, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app"})
 		must(t, err)
 		var built string
 		eventually(t, "it is built", func() bool {
-			j, err := r.api.Job(t.Context(), a.Job.JobID)
-			if err == nil && j.Status == cubeapi.StatusBuilt {
+			j, err := r.api.GetJob(t.Context(), a.Job.JobID)
+			if err == nil && j.Status == client.StatusBuilt {
 				built = j.ArtifactID
 			}
 			return built != ""
 		})
-		answer, err := r.api.Delete(t.Context(), cubeapi.TemplateDeleteRequest{TemplateID: "app", Force: true})
+		answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: "app", Force: true})
 		if err != nil || built == made.ArtifactID {
 			t.Fatalf("%+v %v", answer, err)
 		}

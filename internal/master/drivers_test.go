@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -15,7 +15,7 @@ func TestASandboxGoesToAHostWithItsDriver(t *testing.T) {
 	r.start()
 	plain := r.host(0, plenty)
 	both := r.host(1, plenty, "runsc", "oci")
-	r.template(alias("trusted"), func(q *cubeapi.FromImageRequest) { q.Driver = "oci" })
+	r.template(alias("trusted"), func(q *client.FromImageRequest) { q.Driver = "oci" })
 	plain.set(func(h *fakeHost) {
 		if len(h.artifacts) > 0 {
 			t.Error("the template was distributed to a host without its driver")
@@ -32,7 +32,7 @@ func TestASandboxGoesToAHostWithItsDriver(t *testing.T) {
 		{"trusted", "", "oci"},
 		{"trusted", "runsc", "runsc"},
 	} {
-		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.TemplateID, q.Driver = c.template, c.asked })
+		id := r.live(func(q *client.SandboxCreateRequest) { q.TemplateID, q.Driver = c.template, c.asked })
 		var onPlain, onBoth string
 		plain.set(func(h *fakeHost) { onPlain = h.boxes[id].GetDriver() })
 		both.set(func(h *fakeHost) { onBoth = h.boxes[id].GetDriver() })
@@ -41,7 +41,7 @@ func TestASandboxGoesToAHostWithItsDriver(t *testing.T) {
 		}
 	}
 	for driver, want := range map[string]*fault.Code{"microvm": fault.DriverMissing, "kata": fault.InvalidInput} {
-		_, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box", Driver: driver})
+		_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box", Driver: driver})
 		if !errors.Is(err, want) {
 			t.Errorf("driver %s: %v, want %v", driver, err, want)
 		}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -31,8 +32,8 @@ func agent(body string) string {
 	return string(b) + body
 }
 
-func withAgent(program string) func(*cubeapi.FromImageRequest) {
-	return func(q *cubeapi.FromImageRequest) { q.Envd = program }
+func withAgent(program string) func(*client.FromImageRequest) {
+	return func(q *client.FromImageRequest) { q.Envd = program }
 }
 
 // form posts a form of parts, as name and contents, and returns the refusal.
@@ -65,7 +66,7 @@ func TestATemplateWithAnAgentOfItsOwn(t *testing.T) {
 		r.start()
 		h := r.host(0, plenty)
 		program := agent("the first")
-		j, q := r.submitIdle(alias("app"), withAgent(program), func(q *cubeapi.FromImageRequest) { q.EnvdSHA256 = "what the sender says" })
+		j, q := r.submitIdle(alias("app"), withAgent(program), func(q *client.FromImageRequest) { q.EnvdSHA256 = "what the sender says" })
 		if q.Request.EnvdSHA256 != sum([]byte(program)) || string(q.EnvdData) != program {
 			t.Fatalf("the centre has %d bytes of sha256 %s", len(q.EnvdData), q.Request.EnvdSHA256)
 		}
@@ -87,12 +88,12 @@ func TestATemplateWithAnAgentOfItsOwn(t *testing.T) {
 		eventually(t, "the agent is forgotten", func() bool { return !r.m.Lends(j.JobID) })
 		// Its bytes can be brought anew, and not be made anew.
 		r.reported(made.ArtifactID, h)
-		if again := r.redo(cubeapi.RedoRequest{TemplateID: "app"}); again.Status != "READY" {
+		if again := r.redo(client.RedoRequest{TemplateID: "app"}); again.Status != "READY" {
 			t.Errorf("redo: %+v", again)
 		}
 		r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID) })
 		before := r.everything()
-		_, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app"})
+		_, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app"})
 		refused(t, err, fault.EnvdNeeded)
 		if after := r.everything(); after != before {
 			t.Errorf("the refused redo touched something:\n%s\n%s", before, after)
@@ -124,14 +125,14 @@ func TestABadFormIsRefused(t *testing.T) {
 			}
 		})
 	}
-	_, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) { q.EnvdSHA256 = "0123" }))
+	_, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.EnvdSHA256 = "0123" }))
 	refused(t, err, fault.InvalidInput)
 	// What waits in memory is bounded.
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	big := agent(strings.Repeat("x", 1<<20-64))
 	var last error
 	for i := range 5 {
-		_, last = r.api.FromImage(t.Context(), image(withAgent(big), func(q *cubeapi.FromImageRequest) { q.WritableLayerSize = strconv.Itoa(i+1) + "Gi" }))
+		_, last = r.api.CreateTemplateFromImage(t.Context(), image(withAgent(big), func(q *client.FromImageRequest) { q.WritableLayerSize = strconv.Itoa(i+1) + "Gi" }))
 	}
 	refused(t, last, fault.TooManyWaiting)
 }

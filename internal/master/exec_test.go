@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 func TestExec(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
-	run := func(q cubeapi.ExecRequest) (cubeapi.ExecExit, string, string, error) {
+	run := func(q client.ExecRequest) (client.ExecExit, string, string, error) {
 		if q.SandboxID == "" {
 			q.SandboxID = id
 		}
@@ -24,27 +25,27 @@ func TestExec(t *testing.T) {
 		exit, err := r.api.Exec(t.Context(), q, &out, &errs)
 		return exit, out.String(), errs.String(), err
 	}
-	if exit, out, _, err := run(cubeapi.ExecRequest{Command: []string{"echo", "a", "b"}}); err != nil || exit.Code != 0 || out != "a b\n" {
+	if exit, out, _, err := run(client.ExecRequest{Command: []string{"echo", "a", "b"}}); err != nil || exit.Code != 0 || out != "a b\n" {
 		t.Errorf("echo: %+v %q %v", exit, out, err)
 	}
-	if exit, _, errs, err := run(cubeapi.ExecRequest{Command: []string{"fail"}}); err != nil || exit.Code != 3 || errs != "it failed\n" {
+	if exit, _, errs, err := run(client.ExecRequest{Command: []string{"fail"}}); err != nil || exit.Code != 3 || errs != "it failed\n" {
 		t.Errorf("fail: %+v %q %v", exit, errs, err)
 	}
 	input := strings.Repeat("0123456789", 50_000)
-	if exit, out, _, err := run(cubeapi.ExecRequest{Command: []string{"cat"}, Stdin: []byte(input)}); err != nil || exit.Code != 0 || out != input {
+	if exit, out, _, err := run(client.ExecRequest{Command: []string{"cat"}, Stdin: []byte(input)}); err != nil || exit.Code != 0 || out != input {
 		t.Errorf("cat: %+v, %d of %d bytes, %v", exit, len(out), len(input), err)
 	}
-	_, _, _, err := run(cubeapi.ExecRequest{Command: []string{"nothing"}})
+	_, _, _, err := run(client.ExecRequest{Command: []string{"nothing"}})
 	refused(t, err, fault.CommandNotFound)
-	_, _, _, err = run(cubeapi.ExecRequest{})
+	_, _, _, err = run(client.ExecRequest{})
 	refused(t, err, fault.InvalidInput)
-	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"echo"}, TimeoutMS: -1})
+	_, _, _, err = run(client.ExecRequest{Command: []string{"echo"}, TimeoutMS: -1})
 	refused(t, err, fault.InvalidInput)
-	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"echo"}, SandboxID: nobody})
+	_, _, _, err = run(client.ExecRequest{Command: []string{"echo"}, SandboxID: nobody})
 	refused(t, err, fault.SandboxNotFound)
-	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"break"}})
+	_, _, _, err = run(client.ExecRequest{Command: []string{"break"}})
 	refused(t, err, fault.GuestUnreachable)
-	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"sleep"}, TimeoutMS: 200})
+	_, _, _, err = run(client.ExecRequest{Command: []string{"sleep"}, TimeoutMS: 200})
 	refused(t, err, fault.Deadline)
 	eventually(t, "the process is ended", func() bool { return h.called("exec_ended") == 1 })
 
@@ -53,7 +54,7 @@ func TestExec(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		close(started)
-		_, err := r.api.Exec(ctx, cubeapi.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, io.Discard, io.Discard)
+		_, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, io.Discard, io.Discard)
 		ended <- err
 	}()
 	wait(t, "the command is sent", started)
@@ -63,15 +64,15 @@ func TestExec(t *testing.T) {
 	}
 
 	h.away()
-	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"echo"}})
+	_, _, _, err = run(client.ExecRequest{Command: []string{"echo"}})
 	refused(t, err, fault.HostUnreachable)
 	h.back()
 	eventually(t, "the host is back", func() bool {
-		_, _, _, err := run(cubeapi.ExecRequest{Command: []string{"echo"}})
+		_, _, _, err := run(client.ExecRequest{Command: []string{"echo"}})
 		return err == nil
 	})
 	must(t, r.api.DeleteSandbox(t.Context(), id))
-	_, _, _, err = run(cubeapi.ExecRequest{Command: []string{"echo"}})
+	_, _, _, err = run(client.ExecRequest{Command: []string{"echo"}})
 	refused(t, err, fault.SandboxGone)
 }
 
@@ -83,8 +84,8 @@ func TestExecIsAConversation(t *testing.T) {
 	hear, out := io.Pipe()
 	pid, ended := uint32(0), make(chan error, 1)
 	go func() {
-		exit, err := r.api.ExecWith(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"cat"}}, cubeapi.ExecStreams{Stdin: in, Stdout: out, Stderr: io.Discard, Started: func(n uint32) { pid = n }})
-		if err == nil && exit != (cubeapi.ExecExit{}) {
+		exit, err := r.api.ExecWithStreams(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"cat"}}, client.ExecStreams{Stdin: in, Stdout: out, Stderr: io.Discard, Started: func(n uint32) { pid = n }})
+		if err == nil && exit != (client.ExecExit{}) {
 			err = fmt.Errorf("exit %+v", exit)
 		}
 		ended <- err
@@ -107,33 +108,33 @@ func TestExecIsAConversation(t *testing.T) {
 // refusal; and input that breaks off ends the call of the host.
 func TestInputThatStaysOpen(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
-	with := func(in io.Reader, q cubeapi.ExecRequest, api *cubeapi.Client) (cubeapi.ExecExit, error) {
+	with := func(in io.Reader, q client.ExecRequest, api *client.Client) (client.ExecExit, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second) // before the server gives up on a silent body
 		defer cancel()
-		return api.ExecWith(ctx, q, cubeapi.ExecStreams{Stdin: in, Stdout: io.Discard, Stderr: io.Discard})
+		return api.ExecWithStreams(ctx, q, client.ExecStreams{Stdin: in, Stdout: io.Discard, Stderr: io.Discard})
 	}
 	open, hold := io.Pipe()
 	defer hold.Close()
-	if exit, err := with(open, cubeapi.ExecRequest{SandboxID: id, Command: []string{"fail"}}, r.api); err != nil || exit.Code != 3 {
+	if exit, err := with(open, client.ExecRequest{SandboxID: id, Command: []string{"fail"}}, r.api); err != nil || exit.Code != 3 {
 		t.Errorf("a command that ends: %+v, %v", exit, err)
 	}
-	_, err := with(open, cubeapi.ExecRequest{SandboxID: nobody, Command: []string{"cat"}}, r.api)
+	_, err := with(open, client.ExecRequest{SandboxID: nobody, Command: []string{"cat"}}, r.api)
 	refused(t, err, fault.SandboxNotFound)
-	_, err = with(open, cubeapi.ExecRequest{SandboxID: id, Command: []string{"nothing"}}, r.api)
+	_, err = with(open, client.ExecRequest{SandboxID: id, Command: []string{"nothing"}}, r.api)
 	refused(t, err, fault.CommandNotFound)
-	_, err = with(open, cubeapi.ExecRequest{SandboxID: id}, r.api)
+	_, err = with(open, client.ExecRequest{SandboxID: id}, r.api)
 	refused(t, err, fault.InvalidInput)
-	_, err = with(open, cubeapi.ExecRequest{SandboxID: id, Command: []string{"cat"}, Stdin: []byte("twice")}, r.api)
+	_, err = with(open, client.ExecRequest{SandboxID: id, Command: []string{"cat"}, Stdin: []byte("twice")}, r.api)
 	refused(t, err, fault.InvalidInput)
-	_, err = with(open, cubeapi.ExecRequest{SandboxID: id, Command: []string{"cat"}}, cubeapi.NewClient(r.front.URL, "e2b_wrong"))
+	_, err = with(open, client.ExecRequest{SandboxID: id, Command: []string{"cat"}}, client.New(r.front.URL, "e2b_wrong"))
 	refused(t, err, fault.Unauthenticated)
-	_, err = with(strings.NewReader(strings.Repeat("x", cubeapi.MaxExecLine)), cubeapi.ExecRequest{SandboxID: id, Command: []string{strings.Repeat("x", cubeapi.MaxExecLine)}}, r.api)
+	_, err = with(strings.NewReader(strings.Repeat("x", cubeapi.MaxExecLine)), client.ExecRequest{SandboxID: id, Command: []string{strings.Repeat("x", cubeapi.MaxExecLine)}}, r.api)
 	refused(t, err, fault.InvalidInput)
 
 	before := h.called("exec_ended")
 	broken, cut := io.Pipe()
 	breakOff := func(uint32) { _ = cut.CloseWithError(io.ErrUnexpectedEOF) } // never fails
-	_, err = r.api.ExecWith(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, cubeapi.ExecStreams{Stdin: broken, Stdout: io.Discard, Stderr: io.Discard, Started: breakOff})
+	_, err = r.api.ExecWithStreams(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, client.ExecStreams{Stdin: broken, Stdout: io.Discard, Stderr: io.Discard, Started: breakOff})
 	if err == nil {
 		t.Error("input that broke off came to an exit")
 	}
@@ -159,25 +160,25 @@ func TestABodyWithoutALineIsRefused(t *testing.T) {
 
 func TestSignal(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
-	ended := make(chan cubeapi.ExecExit, 1)
+	ended := make(chan client.ExecExit, 1)
 	started := make(chan uint32, 1)
 	go func() {
-		exit, err := r.api.ExecWith(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, cubeapi.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { started <- pid }})
+		exit, err := r.api.ExecWithStreams(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"sleep"}}, client.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { started <- pid }})
 		if err != nil {
 			t.Error(err)
 		}
 		ended <- exit
 	}()
 	pid := <-started
-	must(t, r.api.Signal(t.Context(), id, pid, 2))
+	must(t, r.api.SignalProcess(t.Context(), id, pid, 2))
 	if exit := <-ended; exit.Signal != "interrupt" || exit.SignalNumber != 2 {
 		t.Errorf("ended %+v", exit)
 	}
-	refused(t, r.api.Signal(t.Context(), id, pid, 2), fault.NoSuchThing)
-	refused(t, r.api.Signal(t.Context(), id, pid, 0), fault.InvalidInput)
-	refused(t, r.api.Signal(t.Context(), id, 0, 2), fault.InvalidInput)
-	refused(t, r.api.Signal(t.Context(), nobody, pid, 2), fault.SandboxNotFound)
+	refused(t, r.api.SignalProcess(t.Context(), id, pid, 2), fault.NoSuchThing)
+	refused(t, r.api.SignalProcess(t.Context(), id, pid, 0), fault.InvalidInput)
+	refused(t, r.api.SignalProcess(t.Context(), id, 0, 2), fault.InvalidInput)
+	refused(t, r.api.SignalProcess(t.Context(), nobody, pid, 2), fault.SandboxNotFound)
 	h.away()
-	refused(t, r.api.Signal(t.Context(), id, pid, 2), fault.HostUnreachable)
+	refused(t, r.api.SignalProcess(t.Context(), id, pid, 2), fault.HostUnreachable)
 	h.back()
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -202,7 +202,7 @@ func (m *Master) CollectEvery(d time.Duration) { m.gc.Timings.Interval = d }
 func (m *Master) CollectedNow() { m.gc.LastRun = time.Now() }
 
 // KeptDecision returns a decision as it is kept.
-func KeptDecision(d cubeapi.Decision) ([]byte, error) { return placement.EncodeDecision(&d) }
+func KeptDecision(d client.Decision) ([]byte, error) { return placement.EncodeDecision(&d) }
 
 // LineOf is where an instance type waits.
 func (m *Master) LineOf(kind string) string { return m.placer.QueueKey(kind) }

@@ -91,7 +91,7 @@ func (r *rig) hostWith(i int, turn func(*fakeHost)) *fakeHost {
 	go func() { defer close(ended); h.beat(ctx) }()
 	r.t.Cleanup(func() { cancel(); <-ended })
 	eventually(r.t, "host "+string(h.id)+" is healthy", func() bool {
-		shown, err := r.api.Host(r.t.Context(), string(h.id))
+		shown, err := r.api.GetHost(r.t.Context(), string(h.id))
 		return err == nil && shown.Health == string(host.Healthy)
 	})
 	h.speak() // waits for the answer to that report: the row is there before the scheduler knows

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -106,7 +107,7 @@ func TestNoFieldIsIgnored(t *testing.T) {
 		overrides(`"args": ["` + strings.Repeat(strings.Repeat("x", 100<<10)+`", "`, 11) + `"]`): bad,
 		overrides(`"resources": {"cpu": "1", "limit": {"cpu": "2"}}`):                            unsupported,
 	} {
-		var e cubeapi.Envelope
+		var e client.Envelope
 		status := r.post(cubeapi.PathFromImage, build(more), &e)
 		if e.Error == nil || e.Error.Code != code.Name || status != code.Class.HTTP {
 			t.Errorf("%s: %d %+v, want %s", more, status, e, code.Name)
@@ -115,7 +116,7 @@ func TestNoFieldIsIgnored(t *testing.T) {
 	if n := len(r.center.builds()); n != 0 {
 		t.Errorf("%d builds: a refusal leaves nothing", n)
 	}
-	var a cubeapi.JobAnswer
+	var a client.JobResponse
 	r.post(cubeapi.PathFromImage, build(`"display_name": "older", "enable_ivshmem": false, "backend": "xfs", "network_type": "tap", "wait": true, "exposed_port": [80],`+overrides(`"comand": []`)), &a)
 	if a.Job == nil || a.Job.Alias != "older" || len(a.Warnings) != 3 {
 		t.Fatalf("%+v", a)
@@ -126,7 +127,7 @@ func TestNoFieldIsIgnored(t *testing.T) {
 		}
 	}
 	r.ended(a.Job.JobID)
-	if d, err := r.api.Template(t.Context(), "older"); err != nil || d.DisplayName != "older" {
+	if d, err := r.api.GetTemplate(t.Context(), "older"); err != nil || d.DisplayName != "older" {
 		t.Errorf("%+v %v", d, err)
 	}
 }
@@ -136,23 +137,23 @@ func TestNoFieldIsIgnored(t *testing.T) {
 func TestAKindOfHostMayComeLater(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	n := 0
-	kind := func(q *cubeapi.FromImageRequest) { // of another template each time
+	kind := func(q *client.FromImageRequest) { // of another template each time
 		n++
 		q.InstanceType, q.SourceImageRef = "gpu", fmt.Sprintf("registry.local/base:%d", n)
 	}
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	r.start()
-	_, err := r.api.FromImage(t.Context(), image(kind))
+	_, err := r.api.CreateTemplateFromImage(t.Context(), image(kind))
 	must(t, err)
 	r.host(0, plenty)
-	_, err = r.api.FromImage(t.Context(), image(kind))
+	_, err = r.api.CreateTemplateFromImage(t.Context(), image(kind))
 	refused(t, err, fault.NoTemplateHosts)
 	if !strings.Contains(err.Error(), "cubebox") {
 		t.Errorf("%v does not say which there are", err)
 	}
 	r.crash()
 	r.start(func(p *running) { p.HostGrace(time.Hour) })
-	_, err = r.api.FromImage(t.Context(), image(kind))
+	_, err = r.api.CreateTemplateFromImage(t.Context(), image(kind))
 	must(t, err)
 }
 
@@ -162,17 +163,17 @@ func TestFieldsReachTheHost(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
-	var a cubeapi.JobAnswer
+	var a client.JobResponse
 	r.post(cubeapi.PathFromImage, build(`"alias": "base", "cubevs_context": {"allowInternetAccess": true, "allowOut": ["10.1.2.3", "10.9.8.7/8"], "denyOut": ["192.0.2.0/24", "::/0"]},`+
 		overrides(`"working_dir": "/srv", "security_context": {"run_as_user": {"value": 1000}, "run_as_group": {"value": 7}}, "r_limit": {"no_file": 4096},
 			"dns_config": {"servers": ["10.1.2.3"], "searches": ["corp"], "options": ["ndots:2"]}, "annotations": {"team": "a"}`)), &a)
-	if a.Job == nil || r.ended(a.Job.JobID).Status != cubeapi.StatusReady {
+	if a.Job == nil || r.ended(a.Job.JobID).Status != client.StatusReady {
 		t.Fatalf("%+v", a)
 	}
 	ask := func(more string) *hostpb.CreateSandboxRequest {
 		t.Helper()
-		var a cubeapi.SandboxAnswer
-		var p cubeapi.PreviewAnswer
+		var a client.SandboxResponse
+		var p client.PreviewResponse
 		body := `{"template_id": "base"` + more + `}`
 		before := len(h.orders())
 		r.post(cubeapi.PathSandboxPreview, body, &p)
@@ -208,13 +209,13 @@ func TestFieldsReachTheHost(t *testing.T) {
 	}
 	for _, bad := range []string{`"cube_network_config": {"allowOut": ["example.org:443"]}`, `"containers": [{"dns_config": {"servers": ["x"]}}]`, `"containers": [{"command": ["a\u0000"]}]`, `"create_time_env_vars": {"A": "` + strings.Repeat("x", 128<<10) + `"}`, `"requestID": "\u0001"`} {
 		for _, path := range []string{cubeapi.PathSandbox, cubeapi.PathSandboxPreview} {
-			var e cubeapi.Envelope
+			var e client.Envelope
 			if status := r.post(path, `{"template_id": "base", `+bad+`}`, &e); status != http.StatusBadRequest {
 				t.Errorf("%s %s: %d", path, bad, status)
 			}
 		}
 	}
-	var p cubeapi.PreviewAnswer
+	var p client.PreviewResponse
 	r.post(cubeapi.PathSandboxPreview, `{"template_id": "base", "label": {}, "labels": {"x": "y"}}`, &p)
 	if len(p.Warnings) != 1 || p.MergedRequest == nil || p.MergedRequest.Annotations["team"] != "a" || p.MergedRequest.Labels["x"] != "y" || *p.MergedRequest.Network.AllowInternetAccess != true || p.APIRequest.Network != nil {
 		t.Errorf("%+v", p)
@@ -237,26 +238,26 @@ func whole(artifact, more string) string {
 func TestATemplateOfAnArtifact(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
-		base, err := r.api.Template(t.Context(), "base")
+		base, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		builds := len(r.center.builds())
 		body := whole(base.ArtifactID, `"requestID": "whole-1", "alias": "whole", "cube_network_config": {"allowInternetAccess": true}`)
-		var first, again cubeapi.TemplateAnswer
+		var first, again client.TemplateResponse
 		r.post(cubeapi.PathTemplate, body, &first)
-		if first.Status != cubeapi.StatusReady || first.Alias != "whole" || first.TemplateID == base.TemplateID || first.ArtifactID != base.ArtifactID || len(first.Replicas) != 2 || first.RequestID != "whole-1" {
+		if first.Status != client.StatusReady || first.Alias != "whole" || first.TemplateID == base.TemplateID || first.ArtifactID != base.ArtifactID || len(first.Replicas) != 2 || first.RequestID != "whole-1" {
 			t.Fatalf("%+v", first)
 		}
 		if r.post(cubeapi.PathTemplate, body, &again); again.TemplateID != first.TemplateID {
 			t.Errorf("the same request again: %+v", again)
 		}
-		var e cubeapi.Envelope
+		var e client.Envelope
 		if r.post(cubeapi.PathTemplate, strings.Replace(body, "128Mi", "64Mi", 1), &e); e.Error == nil || e.Error.Code != fault.SubmissionReused.Name {
 			t.Errorf("another request under the same id: %+v", e)
 		}
 		if len(r.center.builds()) != builds {
 			t.Error("something was built")
 		}
-		s, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "whole", Labels: map[string]string{"tier": "iron", "x": "y"}})
+		s, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "whole", Labels: map[string]string{"tier": "iron", "x": "y"}})
 		must(t, err)
 		got := slices.Concat(hosts[0].orders(), hosts[1].orders())[0]
 		if got.GetWritableBytes() != 128<<20 || !got.GetEgress().GetInternet() || got.GetEnvs()["A"] != "1" || !slices.Equal(got.GetCommand(), []string{"run"}) || !slices.Equal(got.GetExposedPorts(), []int32{443, 8080}) || got.GetMetadata()["tier"] != "gold" || got.GetMetadata()["x"] != "y" {
@@ -264,9 +265,9 @@ func TestATemplateOfAnArtifact(t *testing.T) {
 		}
 		must(t, r.api.DeleteSandbox(t.Context(), s.SandboxID))
 		// A redo, and a delete that leaves the other template its bytes.
-		a, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{RequestID: "redo-1", TemplateID: "whole"})
+		a, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{RequestID: "redo-1", TemplateID: "whole"})
 		must(t, err)
-		if j := r.ended(a.Job.JobID); j.Status != cubeapi.StatusReady {
+		if j := r.ended(a.Job.JobID); j.Status != client.StatusReady {
 			t.Errorf("redo: %+v", j)
 		}
 		must(t, r.api.DeleteTemplate(t.Context(), "whole"))
@@ -278,7 +279,7 @@ func TestATemplateOfAnArtifact(t *testing.T) {
 
 func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
-	base, err := r.api.Template(t.Context(), "base")
+	base, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	id := base.ArtifactID
 	before := len(r.jobs(""))
@@ -312,7 +313,7 @@ func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
 		change(`"team": "b"`, `"cube.master.rootfs.writable_layer_size": "1Gi"`):                 fault.InvalidInput,
 		`{"containers": []}`:                                                                     fault.InvalidInput,
 	} {
-		var e cubeapi.Envelope
+		var e client.Envelope
 		if r.post(cubeapi.PathTemplate, body, &e); e.Error == nil || e.Error.Code != code.Name {
 			t.Errorf("%s: %+v, want %s", body, e.Error, code.Name)
 		}
@@ -325,14 +326,14 @@ func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
 		h.ensure = func(context.Context) error { return fault.New(fault.DiskFull, "its disk") }
 		h.artifacts = map[string]bool{}
 	})
-	var e cubeapi.Envelope
+	var e client.Envelope
 	if r.post(cubeapi.PathTemplate, whole(id, `"alias": "failed"`), &e); e.Error == nil {
 		t.Fatalf("%+v", e)
 	}
-	if _, err := r.api.Template(t.Context(), "failed"); fault.Of(err) != fault.TemplateNotFound {
+	if _, err := r.api.GetTemplate(t.Context(), "failed"); fault.Of(err) != fault.TemplateNotFound {
 		t.Errorf("the alias of one that failed: %v", err)
 	}
-	if a, err := r.api.Artifact(t.Context(), id); err != nil || a.Status != cubeapi.StatusReady {
+	if a, err := r.api.GetArtifact(t.Context(), id); err != nil || a.Status != client.StatusReady {
 		t.Errorf("the other template's artifact: %+v %v", a, err)
 	}
 }
@@ -340,7 +341,7 @@ func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
 // A master that ends behind the commit: the next one brings it to its end.
 func TestATemplateOfAnArtifactOutlivesItsMaster(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
-	base, err := r.api.Template(t.Context(), "base")
+	base, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	r.crash()
 	change, reached := crashAt("master.template.after_commit")
@@ -363,10 +364,10 @@ func TestATemplateOfAnArtifactOutlivesItsMaster(t *testing.T) {
 		}
 		return err
 	})
-	if got := r.ended(string(j.ID)); got.Status != cubeapi.StatusReady {
+	if got := r.ended(string(j.ID)); got.Status != client.StatusReady {
 		t.Errorf("%+v", got)
 	}
-	var a cubeapi.TemplateAnswer
+	var a client.TemplateResponse
 	if r.post(cubeapi.PathTemplate, whole(base.ArtifactID, `"requestID": "whole-1"`), &a); a.TemplateID != string(j.TemplateID) {
 		t.Errorf("the same request again: %+v", a)
 	}

@@ -9,13 +9,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 func TestConnectionsAreForwarded(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
-	f, err := r.api.Forward(t.Context(), id, 8080)
+	f, err := r.api.DialPort(t.Context(), id, 8080)
 	must(t, err)
 	line := make([]byte, 5)
 	for range 3 { // to and fro, before either side closes
@@ -30,7 +31,7 @@ func TestConnectionsAreForwarded(t *testing.T) {
 	}
 	must(t, f.Close())
 
-	f, err = r.api.Forward(t.Context(), id, 8080)
+	f, err = r.api.DialPort(t.Context(), id, 8080)
 	must(t, err)
 	_, err = io.WriteString(f, "break")
 	must(t, err)
@@ -40,7 +41,7 @@ func TestConnectionsAreForwarded(t *testing.T) {
 	must(t, f.Close())
 
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err = r.api.Forward(ctx, id, 8080)
+	_, err = r.api.DialPort(ctx, id, 8080)
 	must(t, err)
 	before := h.called("forward_ended")
 	cancel()
@@ -51,7 +52,7 @@ func TestConnectionsAreForwarded(t *testing.T) {
 		port int
 		code *fault.Code
 	}{{id, 7, fault.PortClosed}, {id, 0, fault.InvalidInput}, {id, 70000, fault.InvalidInput}, {nobody, 8080, fault.SandboxNotFound}, {"x", 8080, fault.InvalidInput}} {
-		_, err := r.api.Forward(t.Context(), c.id, c.port)
+		_, err := r.api.DialPort(t.Context(), c.id, c.port)
 		refused(t, err, c.code)
 	}
 	q, err := http.NewRequestWithContext(t.Context(), http.MethodPost, r.front.URL+cubeapi.PathSandboxForward+"?sandbox_id="+id+"&port=8080", strings.NewReader("x"))
@@ -64,7 +65,7 @@ func TestConnectionsAreForwarded(t *testing.T) {
 		t.Errorf("without its content type: HTTP %d", answer.StatusCode)
 	}
 	h.away()
-	_, err = r.api.Forward(t.Context(), id, 8080)
+	_, err = r.api.DialPort(t.Context(), id, 8080)
 	refused(t, err, fault.HostUnreachable)
 	h.back()
 }
@@ -76,15 +77,15 @@ func TestUsesMoveTheEndOn(t *testing.T) {
 	short := int64(2)
 	for name, use := range map[string]func(ctx context.Context, id string){
 		"exec": func(ctx context.Context, id string) {
-			_, _ = r.api.Exec(ctx, cubeapi.ExecRequest{SandboxID: id, Command: []string{"sleep"}, TimeoutMS: 600_000}, io.Discard, io.Discard) // ctx ends it
+			_, _ = r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"sleep"}, TimeoutMS: 600_000}, io.Discard, io.Discard) // ctx ends it
 		},
 		"forward": func(ctx context.Context, id string) {
-			if f, err := r.api.Forward(ctx, id, 8080); err == nil {
+			if f, err := r.api.DialPort(ctx, id, 8080); err == nil {
 				_, _ = io.ReadAll(f) // ctx ends it
 			}
 		},
 	} {
-		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Timeout, q.OnTimeout = &short, "pause" })
+		id := r.live(func(q *client.SandboxCreateRequest) { q.Timeout, q.OnTimeout = &short, "pause" })
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { defer close(ended); use(ctx, id) }()
@@ -111,8 +112,8 @@ func TestUsesMoveTheEndOn(t *testing.T) {
 func TestTrafficTokensAreMade(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	no := false
-	reach := &cubeapi.NetworkConfig{AllowPublicTraffic: &no, MaskRequestHost: "app.example:${PORT}"}
-	a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box", Network: reach})
+	reach := &client.NetworkConfig{AllowPublicTraffic: &no, MaskRequestHost: "app.example:${PORT}"}
+	a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box", Network: reach})
 	must(t, err)
 	if a.Sandbox.TrafficToken == "" || a.Sandbox.AccessToken == "" || a.Sandbox.TrafficToken == a.Sandbox.AccessToken {
 		t.Errorf("tokens %q and %q", a.Sandbox.TrafficToken, a.Sandbox.AccessToken)
@@ -125,19 +126,19 @@ func TestTrafficTokensAreMade(t *testing.T) {
 	if sum := sha256.Sum256([]byte(a.Sandbox.AccessToken)); route.AccessSHA256 != hex.EncodeToString(sum[:]) {
 		t.Errorf("sum of the access token: %q", route.AccessSHA256)
 	}
-	_, err = r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{SandboxID: a.SandboxID, Network: &cubeapi.NetworkConfig{}})
+	_, err = r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: a.SandboxID, Network: &client.NetworkConfig{}})
 	must(t, err)
 	if now, err := h.tell.Route(t.Context(), a.SandboxID); err != nil || now.TokenSHA256 != route.TokenSHA256 {
 		t.Errorf("after another policy: %+v, %v", now, err)
 	}
-	n, err := r.api.Snapshot(t.Context(), cubeapi.SnapshotRequest{SandboxID: a.SandboxID})
+	n, err := r.api.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: a.SandboxID})
 	must(t, err)
-	b, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: n.SnapshotID, Network: &cubeapi.NetworkConfig{}})
+	b, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: n.SnapshotID, Network: &client.NetworkConfig{}})
 	must(t, err)
 	if b.Sandbox.TrafficToken == "" || b.Sandbox.TrafficToken == a.Sandbox.TrafficToken {
 		t.Errorf("one that begins as it has token %q", b.Sandbox.TrafficToken)
 	}
-	open, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box"})
+	open, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box"})
 	must(t, err)
 	if route, err := h.tell.Route(t.Context(), open.SandboxID); err != nil || route.TokenSHA256 != "" || open.Sandbox.TrafficToken != "" {
 		t.Errorf("a public one: %+v, %v", route, err)
@@ -148,7 +149,7 @@ func TestTrafficTokensAreMade(t *testing.T) {
 func TestClosingAllPortsDoesNotOpenThem(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	id := r.live()
-	_, err := r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{SandboxID: id, Ports: &[]int32{}})
+	_, err := r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: id, Ports: &[]int32{}})
 	must(t, err)
 	if route, err := h.tell.Route(t.Context(), id); err != nil || len(route.Ports) != 1 || route.Ports[0] != 49983 {
 		t.Errorf("route: %+v, %v", route, err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -55,7 +56,7 @@ func TestWhatNobodyNeedsIsCollected(t *testing.T) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		r.crash()
 		r.start(byHand, (*running).notCollected)
-		used, err := r.api.Template(t.Context(), "base")
+		used, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		must(t, r.db.Update(t.Context(), func(tx *store.Tx) error {
 			_, err := tx.Exec(t.Context(), `UPDATE artifact SET changed_us = 1`) // old, and needed
@@ -63,15 +64,15 @@ func TestWhatNobodyNeedsIsCollected(t *testing.T) {
 		}))
 		young := r.leave("young", hosts[0], time.Hour)
 		third := r.leave("third", hosts[0], longAgo-time.Hour)
-		plan, err := r.api.GC(t.Context(), cubeapi.GCRequest{DryRun: true})
+		plan, err := r.api.GC(t.Context(), client.GCRequest{DryRun: true})
 		must(t, err)
 		if !plan.DryRun || len(plan.Artifacts) != 1 || plan.TotalBytes != third.SizeBytes || plan.Artifacts[0].ArtifactID != string(third.ID) || len(plan.Artifacts[0].Hosts) != 1 {
 			t.Errorf("plan: %+v", plan)
 		}
-		if _, err := r.api.Artifact(t.Context(), string(third.ID)); err != nil {
+		if _, err := r.api.GetArtifact(t.Context(), string(third.ID)); err != nil {
 			t.Errorf("the plan changed it: %v", err)
 		}
-		done, err := r.api.GC(t.Context(), cubeapi.GCRequest{})
+		done, err := r.api.GC(t.Context(), client.GCRequest{})
 		if must(t, err); len(done.Artifacts) != 1 || done.DryRun {
 			t.Errorf("collected: %+v", done)
 		}
@@ -80,12 +81,12 @@ func TestWhatNobodyNeedsIsCollected(t *testing.T) {
 		r.start()
 		for _, a := range []template.Artifact{swept, third} {
 			eventually(t, "artifact "+string(a.ID)+" goes from host and store", func() bool {
-				_, err := r.api.Artifact(t.Context(), string(a.ID))
+				_, err := r.api.GetArtifact(t.Context(), string(a.ID))
 				return fault.Of(err) == fault.ArtifactNotFound && !hosts[0].holds(string(a.ID))
 			})
 		}
 		for _, id := range []string{string(young.ID), used.ArtifactID} {
-			if a, err := r.api.Artifact(t.Context(), id); err != nil || a.Status != "READY" || !hosts[0].holds(id) {
+			if a, err := r.api.GetArtifact(t.Context(), id); err != nil || a.Status != "READY" || !hosts[0].holds(id) {
 				t.Errorf("artifact %s: %+v %v", id, a, err)
 			}
 		}
@@ -100,7 +101,7 @@ func TestTheOldestGoesFirst(t *testing.T) {
 		want = append(want, string(r.leave(fmt.Sprintf("a%d", i), nil, longAgo-time.Duration(i)*time.Hour).ID))
 	}
 	r.start(byHand, (*running).notCollected)
-	plan, err := r.api.GC(t.Context(), cubeapi.GCRequest{DryRun: true})
+	plan, err := r.api.GC(t.Context(), client.GCRequest{DryRun: true})
 	must(t, err)
 	var have []string
 	for _, a := range plan.Artifacts {
@@ -124,11 +125,11 @@ func TestCollectingDoesNotRaceWithABuild(t *testing.T) {
 		must(t, func() error {
 			_, err := r.db.WithLock(t.Context(), inHand.ID.BuildLock(), time.Second, func(context.Context) error {
 				p := r.start(byHand, (*running).notCollected)
-				plan, err := r.api.GC(t.Context(), cubeapi.GCRequest{DryRun: true})
+				plan, err := r.api.GC(t.Context(), client.GCRequest{DryRun: true})
 				if err == nil && len(plan.Artifacts) != 1 {
 					t.Errorf("plan: %+v", plan)
 				}
-				done, err2 := r.api.GC(t.Context(), cubeapi.GCRequest{})
+				done, err2 := r.api.GC(t.Context(), client.GCRequest{})
 				if err2 == nil && len(done.Artifacts) != 0 {
 					t.Errorf("taken from a build: %+v", done)
 				}
@@ -151,16 +152,16 @@ func TestCollectingDoesNotRaceWithABuild(t *testing.T) {
 				return nil
 			})
 		})
-		j, err := r.api.FromImage(t.Context(), image())
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 		must(t, err)
 		eventually(t, "the centre has the job", func() bool { return len(r.center.builds()) > 0 })
 		job = r.center.builds()[0]
-		done, err := r.api.GC(t.Context(), cubeapi.GCRequest{})
+		done, err := r.api.GC(t.Context(), client.GCRequest{})
 		must(t, err)
 		if !told || len(done.Artifacts) != 0 {
 			t.Errorf("told %v, taken: %+v", told, done)
 		}
-		a, err := r.api.Artifact(t.Context(), string(inHand.ID))
+		a, err := r.api.GetArtifact(t.Context(), string(inHand.ID))
 		if must(t, err); a.Status != "READY" {
 			t.Errorf("it is %s, and job %s was told that it is there", a.Status, j.JobID)
 		}
@@ -208,7 +209,7 @@ func TestOrphanRowsGo(t *testing.T) {
 			})
 			return none && !hosts[0].holds(string(stray))
 		})
-		if d, err := r.api.Template(t.Context(), "base"); err != nil || len(d.Replicas) != 1 {
+		if d, err := r.api.GetTemplate(t.Context(), "base"); err != nil || len(d.Replicas) != 1 {
 			t.Errorf("the template that is there: %+v %v", d, err)
 		}
 	})

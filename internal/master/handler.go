@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -19,7 +20,7 @@ import (
 func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
 	own := []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMasterHealth, Tag: "health", Summary: "Liveness check.", Out: openapi.JSON(cubeapi.Envelope{})},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMasterHealth, Tag: "health", Summary: "Liveness check.", Out: openapi.JSON(client.Envelope{})},
 			Handler:   m.serveHealth,
 		},
 		{
@@ -39,7 +40,7 @@ func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
 // document describes the API.
 func document(table []httpapi.Route) openapi.Document {
 	d := openapi.Document{
-		Title: "Paddock master", What: "The control plane of templates, sandboxes and hosts.", Refusal: cubeapi.Envelope{},
+		Title: "Paddock master", What: "The control plane of templates, sandboxes and hosts.", Refusal: client.Envelope{},
 		Schemes: map[string]openapi.Scheme{
 			httpapi.AuthAPIKey:        {Headers: []string{cubeapi.HeaderAPIKey, "Authorization"}, What: "The API key of users."},
 			httpapi.AuthJobToken:      {Headers: []string{cubeapi.HeaderCallbackToken}, What: "A short-lived token for one job, or the token shared by the master and the template center."},

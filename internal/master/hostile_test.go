@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master"
@@ -23,7 +24,7 @@ import (
 
 // quietMaster returns a master without background work, whose allocations can be
 // measured, and a template that exists in its database.
-func quietMaster(t *testing.T) (*master.Master, *cubeapi.Job) {
+func quietMaster(t *testing.T) (*master.Master, *client.Job) {
 	r := newRig(t, sqlite(t))
 	first := r.start()
 	h := r.host(0, host.Resources{MilliCPU: 1, MemBytes: 1, DiskBytes: 1, Slots: 1}) // no sandbox fits
@@ -82,7 +83,7 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 		path := regexp.MustCompile(`\{\w+\}`).ReplaceAllString(op.Path, string(hostID(0)))
 		for name, body := range decodetest.JSON(of, 256<<10, base) {
 			sendWithin(t, m, name, op.Method, path, "application/json", body)
-			if sent++; of == reflect.TypeFor[cubeapi.ExecRequest]() {
+			if sent++; of == reflect.TypeFor[client.ExecRequest]() {
 				sendWithin(t, m, name+" as a line", op.Method, path, cubeapi.ContentExecInput, append(body, '\n'))
 			}
 		}

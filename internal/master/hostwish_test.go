@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -20,9 +21,9 @@ import (
 
 func number(n int64) *int64 { return &n }
 
-func (r *rig) hostNow(h *fakeHost) *cubeapi.Host {
+func (r *rig) hostNow(h *fakeHost) *client.Host {
 	r.t.Helper()
-	shown, err := r.api.Host(r.t.Context(), string(h.id))
+	shown, err := r.api.GetHost(r.t.Context(), string(h.id))
 	must(r.t, err)
 	return shown
 }
@@ -37,13 +38,13 @@ func TestOperatorsLabelHosts(t *testing.T) {
 		h.hush()
 		own := cubeapi.HostRegisterRequest{NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Labels: map[string]string{"rack": "1", "gpu": "no"}, Allocatable: plenty}
 		must(t, h.tell.Register(t.Context(), own))
-		change := func(set map[string]string, remove ...string) (*cubeapi.Host, error) {
-			return r.api.LabelHost(t.Context(), string(h.id), cubeapi.HostLabelsRequest{Set: set, Remove: remove})
+		change := func(set map[string]string, remove ...string) (*client.Host, error) {
+			return r.api.LabelHost(t.Context(), string(h.id), client.HostLabelsRequest{Set: set, Remove: remove})
 		}
 		shown, err := change(map[string]string{"gpu": "a100", "example.com/tier": "x"})
 		must(t, err)
-		if !maps.Equal(shown.Labels, map[string]string{"rack": "1", "gpu": "a100", "example.com/tier": "x"}) || !maps.Equal(shown.OwnLabels, map[string]string{"gpu": "a100", "example.com/tier": "x"}) {
-			t.Errorf("labels %v, of operators %v", shown.Labels, shown.OwnLabels)
+		if !maps.Equal(shown.Labels, map[string]string{"rack": "1", "gpu": "a100", "example.com/tier": "x"}) || !maps.Equal(shown.OperatorLabels, map[string]string{"gpu": "a100", "example.com/tier": "x"}) {
+			t.Errorf("labels %v, of operators %v", shown.Labels, shown.OperatorLabels)
 		}
 		must(t, h.tell.Register(t.Context(), own))
 		must(t, h.say(t.Context()))
@@ -73,7 +74,7 @@ func TestOperatorsLabelHosts(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		_, err = r.api.LabelHost(t.Context(), "nobody", cubeapi.HostLabelsRequest{Set: map[string]string{"a": "1"}})
+		_, err = r.api.LabelHost(t.Context(), "nobody", client.HostLabelsRequest{Set: map[string]string{"a": "1"}})
 		refused(t, err, fault.HostUnknown)
 		if list := r.audited(string(h.id)); actions(list) != "host.label host.label" || list[0].Detail["set"] != "example.com/tier=x gpu=a100" || list[1].Detail["removed"] != "gpu nosuch" {
 			t.Errorf("audit: %+v", list)
@@ -89,21 +90,21 @@ func TestQuotasAreComparedAndSet(t *testing.T) {
 		r.start()
 		h := r.host(0, plenty)
 		h.hush()
-		set := func(q cubeapi.HostQuotaRequest) (*cubeapi.Host, error) {
-			return r.api.SetQuota(t.Context(), string(h.id), q)
+		set := func(q client.HostQuotaRequest) (*client.Host, error) {
+			return r.api.SetHostQuota(t.Context(), string(h.id), q)
 		}
-		shown, err := set(cubeapi.HostQuotaRequest{MilliCPU: number(4000), Slots: number(0), CreateConcurrentNum: number(3)})
+		shown, err := set(client.HostQuotaRequest{MilliCPU: number(4000), Slots: number(0), CreateConcurrentNum: number(3)})
 		must(t, err)
 		if q := shown.Quota; q == nil || q.Desired.Revision != 1 || !q.Drift || *q.Desired.MilliCPU != 4000 || *q.Desired.Slots != 0 || q.Desired.MemBytes != nil {
 			t.Fatalf("quota: %+v", q)
 		}
-		_, err = set(cubeapi.HostQuotaRequest{MilliCPU: number(5000)})
+		_, err = set(client.HostQuotaRequest{MilliCPU: number(5000)})
 		refused(t, err, fault.VersionConflict)
 		// Of many that have seen the same one, one is first.
 		won := make(chan error, 6)
 		for range cap(won) {
 			go func() {
-				_, err := set(cubeapi.HostQuotaRequest{ExpectedRevision: 1, MilliCPU: number(6000)})
+				_, err := set(client.HostQuotaRequest{ExpectedRevision: 1, MilliCPU: number(6000)})
 				won <- err
 			}()
 		}
@@ -134,7 +135,7 @@ func TestQuotasAreComparedAndSet(t *testing.T) {
 		if shown = r.hostNow(h); shown.Allocatable.MilliCPU != 6000 || shown.Quota.Drift {
 			t.Errorf("followed: %+v of %+v", shown.Quota, shown.Allocatable)
 		}
-		for name, q := range map[string]cubeapi.HostQuotaRequest{
+		for name, q := range map[string]client.HostQuotaRequest{
 			"under 0":         {ExpectedRevision: 2, MemBytes: number(-1)},
 			"too much cpu":    {ExpectedRevision: 2, MilliCPU: number(20*plenty.MilliCPU + 1)},
 			"too much memory": {ExpectedRevision: 2, MemBytes: number(3*plenty.MemBytes + 1)},
@@ -155,9 +156,9 @@ func TestQuotasAreComparedAndSet(t *testing.T) {
 func TestAHostIsDrainedByForce(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
-		d, err := r.api.DrainHost(t.Context(), string(h.id), cubeapi.HostDrainRequest{DeadlineSeconds: 3600, Force: true})
+		d, err := r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{DeadlineSeconds: 3600, Force: true})
 		must(t, err)
-		if d.State != string(host.Draining) || d.Left != 1 || len(d.Sandboxes) != 1 || d.Sandboxes[0] != id || d.DeadlineAt == "" || !d.Force {
+		if d.State != string(host.Draining) || d.Remaining != 1 || len(d.Sandboxes) != 1 || d.Sandboxes[0] != id || d.DeadlineAt == "" || !d.Force {
 			t.Errorf("drain: %+v", d)
 		}
 		shown := r.hostNow(h)
@@ -175,13 +176,13 @@ func TestAHostIsDrainedByForce(t *testing.T) {
 		if r.state(id) != sandbox.Running {
 			t.Errorf("before the deadline the sandbox is %s", r.state(id))
 		}
-		_, err = r.api.DrainHost(t.Context(), string(h.id), cubeapi.HostDrainRequest{Force: true})
+		_, err = r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{Force: true})
 		must(t, err)
 		eventually(t, "it is empty", func() bool {
-			d, err := r.api.Drain(t.Context(), string(h.id))
-			return err == nil && d.State == string(host.Drained) && d.Left == 0 && len(h.live()) == 0
+			d, err := r.api.GetHostDrain(t.Context(), string(h.id))
+			return err == nil && d.State == string(host.Drained) && d.Remaining == 0 && len(h.live()) == 0
 		})
-		if s, err := r.api.Sandbox(t.Context(), id); err != nil || s.Status != "TERMINATED" || s.Reason != "drained" {
+		if s, err := r.api.GetSandbox(t.Context(), id); err != nil || s.Status != "TERMINATED" || s.Reason != "drained" {
 			t.Errorf("sandbox: %+v %v", s, err)
 		}
 		shown, err = r.api.CordonHost(t.Context(), string(h.id), false)
@@ -200,10 +201,10 @@ func TestAHostIsDrainedByForce(t *testing.T) {
 // Without force nothing is ended, whatever the deadline.
 func TestADrainWithoutForceWaits(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
-	_, err := r.api.DrainHost(t.Context(), string(h.id), cubeapi.HostDrainRequest{DeadlineSeconds: 1})
+	_, err := r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{DeadlineSeconds: 1})
 	must(t, err)
 	eventually(t, "the deadline is over", func() bool {
-		d, err := r.api.Drain(t.Context(), string(h.id))
+		d, err := r.api.GetHostDrain(t.Context(), string(h.id))
 		return err == nil && d.State == string(host.Overdue)
 	})
 	swept := h.called("list")
@@ -212,17 +213,17 @@ func TestADrainWithoutForceWaits(t *testing.T) {
 		t.Errorf("the sandbox is %s", r.state(id))
 	}
 	must(t, r.api.DeleteSandbox(t.Context(), id))
-	d, err := r.api.Drain(t.Context(), string(h.id))
+	d, err := r.api.GetHostDrain(t.Context(), string(h.id))
 	if must(t, err); d.State != string(host.Drained) {
 		t.Errorf("drain: %+v", d)
 	}
-	for _, q := range []cubeapi.HostDrainRequest{{DeadlineSeconds: -1}, {DeadlineSeconds: 1 << 40}} {
+	for _, q := range []client.HostDrainRequest{{DeadlineSeconds: -1}, {DeadlineSeconds: 1 << 40}} {
 		_, err := r.api.DrainHost(t.Context(), string(h.id), q)
 		refused(t, err, fault.InvalidInput)
 	}
-	_, err = r.api.DrainHost(t.Context(), "nobody", cubeapi.HostDrainRequest{})
+	_, err = r.api.DrainHost(t.Context(), "nobody", client.HostDrainRequest{})
 	refused(t, err, fault.HostUnknown)
-	_, err = r.api.Drain(t.Context(), "nobody")
+	_, err = r.api.GetHostDrain(t.Context(), "nobody")
 	refused(t, err, fault.HostUnknown)
 }
 
@@ -257,12 +258,12 @@ func TestAnEmptyHostIsRemoved(t *testing.T) {
 		refused(t, r.api.RemoveHost(t.Context(), name, false), fault.StateConflict)
 		must(t, h.say(t.Context()))
 		must(t, r.api.RemoveHost(t.Context(), name, false))
-		_, err = r.api.Host(t.Context(), name)
+		_, err = r.api.GetHost(t.Context(), name)
 		refused(t, err, fault.HostUnknown)
 		refused(t, r.api.RemoveHost(t.Context(), name, false), fault.HostUnknown)
 		h.speak()
 		eventually(t, "it comes back as a new one", func() bool {
-			shown, err := r.api.Host(t.Context(), name)
+			shown, err := r.api.GetHost(t.Context(), name)
 			return err == nil && shown.Health == string(host.Healthy) && !shown.Cordoned
 		})
 	})
@@ -276,7 +277,7 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 		other := r.process()
 		front := httptest.NewServer(other.Handler())
 		t.Cleanup(front.Close)
-		api := cubeapi.NewClient(front.URL, apiKey)
+		api := client.New(front.URL, apiKey)
 		sees := func(what string, ok func(f host.Facts) bool) {
 			t.Helper()
 			for _, m := range []*running{r.m, other} {
@@ -290,17 +291,17 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 		_, err := r.api.CordonHost(t.Context(), string(h.id), true)
 		must(t, err)
 		sees("the cordon", func(f host.Facts) bool { return f.Cordoned })
-		_, err = api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base"})
+		_, err = api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base"})
 		refused(t, err, fault.NoHost)
 		_, err = api.CordonHost(t.Context(), string(h.id), false)
 		must(t, err)
 		sees("its end", func(f host.Facts) bool { return !f.Cordoned })
-		_, err = api.LabelHost(t.Context(), string(h.id), cubeapi.HostLabelsRequest{Set: map[string]string{"gpu": "a100"}})
+		_, err = api.LabelHost(t.Context(), string(h.id), client.HostLabelsRequest{Set: map[string]string{"gpu": "a100"}})
 		must(t, err)
 		sees("the label", func(f host.Facts) bool { return f.Labels["gpu"] == "a100" })
 		h.hush()
 		n := h.next()
-		must(t, h.tell.Report(t.Context(), h.id, cubeapi.HostStatusRequest{Ready: true, Allocatable: &host.Resources{MilliCPU: 7}, Revision: n, HostUsage: cubeapi.HostUsage{Creating: 3, CPULoad: 1.5}}))
+		must(t, h.tell.Report(t.Context(), h.id, cubeapi.HostStatusRequest{Ready: true, Allocatable: &host.Resources{MilliCPU: 7}, Revision: n, HostUsage: client.HostUsage{Creating: 3, CPULoad: 1.5}}))
 		sees("a report", func(f host.Facts) bool {
 			return f.Allocatable.MilliCPU == 7 && f.Usage.Creating == 3 && f.Usage.CPULoad == 1.5 && f.Usage.Revision == n && !f.Usage.LocalMetricAt.IsZero() && !f.Usage.MetricAt.IsZero() && !f.Usage.MetadataAt.IsZero()
 		})
@@ -362,9 +363,9 @@ func TestWhatHostsSayIsChecked(t *testing.T) {
 	// Other cubelets spell some of it otherwise.
 	tellRaw(t, r, cubeapi.PathHostRegister, `{"node_id": "127.0.0.9", "grpc_port": 9, "instance_type": "cubebox", "capacity": {"milli_cpu": 4000, "memory_mb": 2}, "quota_cpu": 8000, "quota_mem_mb": 3, "max_mvm_num": 5}`)
 	tellRaw(t, r, strings.Replace(cubeapi.PathHostStatus, "{node_id}", "127.0.0.9", 1), `{"ready": true, "mvm_num": 2, "quota_cpu_usage": 100, "quota_mem_mb_usage": 1, "data_disk_usage_per": 7.5, "mem_load_mb_usage": 9}`)
-	shown, err := r.api.Host(t.Context(), "127.0.0.9")
+	shown, err := r.api.GetHost(t.Context(), "127.0.0.9")
 	must(t, err)
-	if shown.HostIP != "127.0.0.9" || shown.Capacity != (host.Resources{MilliCPU: 4000, MemBytes: 2 << 20}) || shown.Allocatable != (host.Resources{MilliCPU: 8000, MemBytes: 3 << 20, Slots: 5}) ||
+	if shown.HostIP != "127.0.0.9" || shown.Capacity != (client.Resources{MilliCPU: 4000, MemBytes: 2 << 20}) || shown.Allocatable != (client.Resources{MilliCPU: 8000, MemBytes: 3 << 20, Slots: 5}) ||
 		shown.Sandboxes != 2 || shown.Allocated.MemBytes != 1<<20 || shown.Usage.DataDisk != 7.5 || shown.Usage.MemUsedMiB != 9 {
 		t.Errorf("shown: %+v", shown)
 	}

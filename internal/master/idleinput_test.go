@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -27,10 +27,10 @@ func (d deadlineSpy) SetReadDeadline(at time.Time) error {
 // A shell must outlast a minute without a key press, and a download a minute without a request.
 func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
 	r, _, id := one(t, sqlite(t))
-	spied := func(key string) (*cubeapi.Client, *atomic.Bool) {
+	spied := func(key string) (*client.Client, *atomic.Bool) {
 		front, deadline := newFace(t), new(atomic.Bool)
 		front.show(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.m.Handler().ServeHTTP(deadlineSpy{w, deadline}, q) }))
-		return cubeapi.NewClient(front.URL, key), deadline
+		return client.New(front.URL, key), deadline
 	}
 	mayIdle := func(name string, to io.Writer, from io.Reader, deadline *atomic.Bool) {
 		for range 2 { // the first byte may come with the request
@@ -45,7 +45,7 @@ func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
 	}
 
 	api, deadline := spied(apiKey)
-	f, err := api.Forward(t.Context(), id, 8080)
+	f, err := api.DialPort(t.Context(), id, 8080)
 	must(t, err)
 	mayIdle("forward", f, f, deadline)
 	must(t, f.Close())
@@ -53,9 +53,9 @@ func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
 	api, deadline = spied(apiKey)
 	in, give := io.Pipe()
 	hear, out := io.Pipe()
-	cat := cubeapi.ExecRequest{SandboxID: id, Command: []string{"cat"}}
+	cat := client.ExecRequest{SandboxID: id, Command: []string{"cat"}}
 	go func() {
-		_, err := api.ExecWith(t.Context(), cat, cubeapi.ExecStreams{Stdin: in, Stdout: out, Stderr: io.Discard})
+		_, err := api.ExecWithStreams(t.Context(), cat, client.ExecStreams{Stdin: in, Stdout: out, Stderr: io.Discard})
 		_, _ = in.CloseWithError(err), out.CloseWithError(err) // they never fail
 	}()
 	mayIdle("exec", give, hear, deadline)
@@ -65,7 +65,7 @@ func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
 
 	for key, code := range map[string]*fault.Code{"e2b_wrong": fault.Unauthenticated, apiKey: fault.PortClosed} {
 		stranger, limited := spied(key)
-		_, err = stranger.Forward(t.Context(), id, 7)
+		_, err = stranger.DialPort(t.Context(), id, 7)
 		if refused(t, err, code); !limited.Load() {
 			t.Errorf("after %s the caller can keep its connection for ever", code)
 		}

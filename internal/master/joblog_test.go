@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
@@ -202,7 +203,7 @@ func TestLogsRefuse(t *testing.T) {
 	}
 	_, err := r.api.JobLogs(t.Context(), "job-nobody", 0, 0)
 	refused(t, err, fault.JobNotFound)
-	_, err = cubeapi.NewClient(r.front.URL, "guess").JobLogs(t.Context(), j.JobID, 0, 0)
+	_, err = client.New(r.front.URL, "guess").JobLogs(t.Context(), j.JobID, 0, 0)
 	refused(t, err, fault.Unauthenticated)
 }
 
@@ -215,7 +216,7 @@ func TestARepeatedReportDoublesNoLines(t *testing.T) {
 	fences := r.claimed(j.JobID, 2, time.Hour)
 	report := func(f lease.Fence, from int64, lines ...string) {
 		t.Helper()
-		rep := cubeapi.JobReport{Status: cubeapi.StatusRunning, Holder: f.Holder, Epoch: int64(f.Epoch), LogFrom: from}
+		rep := cubeapi.JobReport{Status: client.StatusRunning, Holder: f.Holder, Epoch: int64(f.Epoch), LogFrom: from}
 		for _, l := range lines {
 			rep.Log = append(rep.Log, cubeapi.LogEntry{AtMS: time.Now().UnixMilli(), Line: l})
 		}
@@ -245,12 +246,12 @@ func TestOldLinesAreForgotten(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	j, _ := r.submitIdle()
-	must(t, cubeapi.NewReportClient(r.front.URL, callbackToken).Job(t.Context(), j.JobID, cubeapi.JobReport{Status: cubeapi.StatusRunning, Log: []cubeapi.LogEntry{{AtMS: 1, Line: "of 1970"}}}))
+	must(t, cubeapi.NewReportClient(r.front.URL, callbackToken).Job(t.Context(), j.JobID, cubeapi.JobReport{Status: client.StatusRunning, Log: []cubeapi.LogEntry{{AtMS: 1, Line: "of 1970"}}}))
 	r.update(func(ctx context.Context, tx *store.Tx) error {
 		_, err := tx.Exec(ctx, `UPDATE job_log SET at_us = ? WHERE seq = 1`, tx.Now.Add(-31*24*time.Hour).UnixMicro())
 		return err
 	})
-	var lines []cubeapi.JobLogLine
+	var lines []client.JobLogLine
 	eventually(t, "the old line goes", func() bool {
 		a, err := r.api.JobLogs(t.Context(), j.JobID, 0, 0)
 		must(t, err)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -22,9 +23,9 @@ func TestAnImageBecomesATemplate(t *testing.T) {
 		r := newRig(t, dsn)
 		r.start()
 		a, b := r.host(0, plenty), r.host(1, plenty)
-		j, err := r.api.FromImage(t.Context(), image(alias("base")))
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 		must(t, err)
-		if j.Status != cubeapi.StatusPending && j.Status != cubeapi.StatusRunning || j.Phase != "PULLING" {
+		if j.Status != client.StatusPending && j.Status != client.StatusRunning || j.Phase != "PULLING" {
 			t.Errorf("a new job is %s %s", j.Status, j.Phase)
 		}
 		grows(t, r, j.JobID)
@@ -37,22 +38,22 @@ func TestAnImageBecomesATemplate(t *testing.T) {
 				t.Errorf("phase %s has no time", phase)
 			}
 		}
-		d, err := r.api.Template(t.Context(), "base")
+		d, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		if d.TemplateID != j.TemplateID || d.Status != "READY" || d.Version != "v2" || len(d.Replicas) != 2 || d.Replicas[0].Status != "READY" || d.Replicas[0].NodeIP != "127.0.0.1" || d.ImageInfo != "registry.local/base:1@"+j.SourceImageDigest {
 			t.Errorf("template: %+v", d)
 		}
-		list, err := r.api.Templates(t.Context())
+		list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})
 		must(t, err)
 		if len(list) != 1 || list[0].Alias != "base" {
 			t.Errorf("list: %+v", list)
 		}
-		art, err := r.api.Artifact(t.Context(), j.ArtifactID)
+		art, err := r.api.GetArtifact(t.Context(), j.ArtifactID)
 		must(t, err)
 		if art.Status != "READY" || art.Ext4SizeBytes == 0 || !a.holds(j.ArtifactID) || !b.holds(j.ArtifactID) {
 			t.Errorf("artifact: %+v", art)
 		}
-		s, err := r.api.BuildStatus(t.Context(), j.JobID)
+		s, err := r.api.GetBuildStatus(t.Context(), j.JobID)
 		must(t, err)
 		if s.Status != "ready" || s.TemplateID != j.TemplateID || s.Progress != 100 {
 			t.Errorf("build status: %+v", s)
@@ -66,7 +67,7 @@ func grows(t *testing.T, r *rig, id string) {
 	t.Helper()
 	last := 0
 	eventually(t, "the job ends", func() bool {
-		j, err := r.api.Job(t.Context(), id)
+		j, err := r.api.GetJob(t.Context(), id)
 		must(t, err)
 		if j.Progress < last {
 			t.Fatalf("progress fell from %d to %d", last, j.Progress)
@@ -125,22 +126,22 @@ func TestTheReceiptIsHandedOn(t *testing.T) {
 	r.host(0, plenty)
 	j := r.template()
 	var got strings.Builder
-	must(t, r.api.Receipt(t.Context(), j.TemplateID, &got))
+	must(t, r.api.TemplateReceipt(t.Context(), j.TemplateID, &got))
 	if !strings.Contains(got.String(), `"sha256":"`+j.Artifact.Ext4SHA256+`"`) {
 		t.Errorf("receipt %s", got.String())
 	}
-	if err := r.api.Receipt(t.Context(), "nosuch", io.Discard); fault.Of(err) != fault.TemplateNotFound {
+	if err := r.api.TemplateReceipt(t.Context(), "nosuch", io.Discard); fault.Of(err) != fault.TemplateNotFound {
 		t.Errorf("no template: %v", err)
 	}
-	if err := cubeapi.NewClient(r.front.URL, "guess").Receipt(t.Context(), j.TemplateID, io.Discard); fault.Of(err) != fault.Unauthenticated {
+	if err := client.New(r.front.URL, "guess").TemplateReceipt(t.Context(), j.TemplateID, io.Discard); fault.Of(err) != fault.Unauthenticated {
 		t.Errorf("wrong key: %v", err)
 	}
 	r.center.set(func(c *fakeCenter) { clear(c.bytes) })
-	if err := r.api.Receipt(t.Context(), j.TemplateID, io.Discard); fault.Of(err) != fault.ArtifactNotFound {
+	if err := r.api.TemplateReceipt(t.Context(), j.TemplateID, io.Discard); fault.Of(err) != fault.ArtifactNotFound {
 		t.Errorf("no receipt: %v", err)
 	}
 	r.center.front.hide()
-	if err := r.api.Receipt(t.Context(), j.TemplateID, io.Discard); fault.Of(err) != fault.PeerUnavailable {
+	if err := r.api.TemplateReceipt(t.Context(), j.TemplateID, io.Discard); fault.Of(err) != fault.PeerUnavailable {
 		t.Errorf("centre away: %v", err)
 	}
 }
@@ -150,12 +151,12 @@ func TestOneRequestIsOneJob(t *testing.T) {
 		r := newRig(t, dsn)
 		r.start()
 		r.center.set(func(c *fakeCenter) { c.idle = true })
-		q := image(func(q *cubeapi.FromImageRequest) { q.RequestID = "req-one" })
-		var jobs [12]*cubeapi.Job
+		q := image(func(q *client.FromImageRequest) { q.RequestID = "req-one" })
+		var jobs [12]*client.Job
 		var twins sync.WaitGroup
 		for i := range jobs {
 			twins.Go(func() {
-				j, err := r.api.FromImage(t.Context(), q)
+				j, err := r.api.CreateTemplateFromImage(t.Context(), q)
 				if err != nil {
 					t.Error(err)
 				}
@@ -169,9 +170,9 @@ func TestOneRequestIsOneJob(t *testing.T) {
 			}
 		}
 		q.WritableLayerSize = "128Mi"
-		_, err := r.api.FromImage(t.Context(), q)
+		_, err := r.api.CreateTemplateFromImage(t.Context(), q)
 		refused(t, err, fault.SubmissionReused)
-		list, err := r.api.Templates(t.Context())
+		list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})
 		must(t, err)
 		if len(list) != 1 || list[0].Status != "CREATING" {
 			t.Errorf("%d templates: %+v", len(list), list)
@@ -183,20 +184,20 @@ func TestSubmitRefuses(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
-	ports := func(p ...int) func(*cubeapi.FromImageRequest) {
-		return func(q *cubeapi.FromImageRequest) { q.ExposedPorts = p }
+	ports := func(p ...int) func(*client.FromImageRequest) {
+		return func(q *client.FromImageRequest) { q.ExposedPorts = p }
 	}
-	override := func(o cubeapi.ContainerOverride) func(*cubeapi.FromImageRequest) {
-		return func(q *cubeapi.FromImageRequest) { q.Overrides = &o }
+	override := func(o client.ContainerOverride) func(*client.FromImageRequest) {
+		return func(q *client.FromImageRequest) { q.Overrides = &o }
 	}
-	ref := func(s string) func(*cubeapi.FromImageRequest) {
-		return func(q *cubeapi.FromImageRequest) { q.SourceImageRef = s }
+	ref := func(s string) func(*client.FromImageRequest) {
+		return func(q *client.FromImageRequest) { q.SourceImageRef = s }
 	}
-	size := func(s string) func(*cubeapi.FromImageRequest) {
-		return func(q *cubeapi.FromImageRequest) { q.WritableLayerSize = s }
+	size := func(s string) func(*client.FromImageRequest) {
+		return func(q *client.FromImageRequest) { q.WritableLayerSize = s }
 	}
 	for name, c := range map[string]struct {
-		change func(*cubeapi.FromImageRequest)
+		change func(*client.FromImageRequest)
 		code   *fault.Code
 	}{
 		"no image":            {ref(""), fault.ImageRef},
@@ -212,28 +213,28 @@ func TestSubmitRefuses(t *testing.T) {
 		"port 0":              {ports(0), fault.InvalidInput},
 		"port 65536":          {ports(65536), fault.InvalidInput},
 		"four ports":          {ports(1, 2, 3, 4), fault.InvalidInput},
-		"unknown host":        {func(q *cubeapi.FromImageRequest) { q.DistributionScope = []string{"host-a", "nobody"} }, fault.NoTemplateHosts},
-		"long request id":     {func(q *cubeapi.FromImageRequest) { q.RequestID = strings.Repeat("x", 191) }, fault.InvalidInput},
-		"long instance type":  {func(q *cubeapi.FromImageRequest) { q.InstanceType = strings.Repeat("x", 65) }, fault.InvalidInput},
-		"cpu":                 {override(cubeapi.ContainerOverride{Resources: &cubeapi.Quantity{CPU: "many"}}), fault.InvalidInput},
-		"cpu too small":       {override(cubeapi.ContainerOverride{Resources: &cubeapi.Quantity{CPU: "1m"}}), fault.InvalidInput},
-		"memory too small":    {override(cubeapi.ContainerOverride{Resources: &cubeapi.Quantity{Mem: "1Mi"}}), fault.InvalidInput},
-		"memory too large":    {override(cubeapi.ContainerOverride{Resources: &cubeapi.Quantity{Mem: "2Pi"}}), fault.InvalidInput},
-		"variable":            {override(cubeapi.ContainerOverride{Envs: []cubeapi.KeyValue{{Key: "A=B", Value: "1"}}}), fault.InvalidInput},
-		"password alone":      {func(q *cubeapi.FromImageRequest) { q.RegistryPassword = "p" }, fault.InvalidInput},
+		"unknown host":        {func(q *client.FromImageRequest) { q.DistributionScope = []string{"host-a", "nobody"} }, fault.NoTemplateHosts},
+		"long request id":     {func(q *client.FromImageRequest) { q.RequestID = strings.Repeat("x", 191) }, fault.InvalidInput},
+		"long instance type":  {func(q *client.FromImageRequest) { q.InstanceType = strings.Repeat("x", 65) }, fault.InvalidInput},
+		"cpu":                 {override(client.ContainerOverride{Resources: &client.ResourceSpec{CPU: "many"}}), fault.InvalidInput},
+		"cpu too small":       {override(client.ContainerOverride{Resources: &client.ResourceSpec{CPU: "1m"}}), fault.InvalidInput},
+		"memory too small":    {override(client.ContainerOverride{Resources: &client.ResourceSpec{Mem: "1Mi"}}), fault.InvalidInput},
+		"memory too large":    {override(client.ContainerOverride{Resources: &client.ResourceSpec{Mem: "2Pi"}}), fault.InvalidInput},
+		"variable":            {override(client.ContainerOverride{Envs: []client.KeyValue{{Key: "A=B", Value: "1"}}}), fault.InvalidInput},
+		"password alone":      {func(q *client.FromImageRequest) { q.RegistryPassword = "p" }, fault.InvalidInput},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := r.api.FromImage(t.Context(), image(c.change))
+			_, err := r.api.CreateTemplateFromImage(t.Context(), image(c.change))
 			refused(t, err, c.code)
 			if strings.Contains(err.Error(), strings.Repeat("a", 500)) {
 				t.Error("the refusal quotes all of a long input")
 			}
 		})
 	}
-	for name, change := range map[string]func(*cubeapi.FromImageRequest){
+	for name, change := range map[string]func(*client.FromImageRequest){
 		"three ports beside the guest's, one twice": ports(1, 2, 2, 3, 49983),
 		"a bare size counts in Gi":                  size("1"),
-		"the host's address as scope":               func(q *cubeapi.FromImageRequest) { q.DistributionScope = []string{"127.0.0.1"} },
+		"the host's address as scope":               func(q *client.FromImageRequest) { q.DistributionScope = []string{"127.0.0.1"} },
 		"a scheme":                                  ref("docker://registry.local/base:2"),
 	} {
 		t.Run(name, func(t *testing.T) { r.template(change) })
@@ -253,7 +254,7 @@ func TestACentreThatIsAwayIsAskedAgain(t *testing.T) {
 		r.start()
 		r.host(0, plenty)
 		r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.PeerUnavailable, "build") })
-		j, err := r.api.FromImage(t.Context(), image())
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 		must(t, err)
 		r.center.set(func(c *fakeCenter) { c.refuse = nil })
 		if j = r.ended(j.JobID); j.Status != "READY" {
@@ -266,12 +267,12 @@ func TestAJobEndsWhenTheCentreStaysAway(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.front.hide()
-	for name, change := range map[string]func(*cubeapi.FromImageRequest){
-		"public":  func(*cubeapi.FromImageRequest) {},
-		"private": func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" },
+	for name, change := range map[string]func(*client.FromImageRequest){
+		"public":  func(*client.FromImageRequest) {},
+		"private": func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			j, err := r.api.FromImage(t.Context(), image(change))
+			j, err := r.api.CreateTemplateFromImage(t.Context(), image(change))
 			must(t, err)
 			if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "peer_unavailable" {
 				t.Errorf("job: %+v", j)
@@ -285,12 +286,12 @@ func TestARefusalOfTheCentreEndsTheJob(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.InvalidInput, "build of this") })
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "invalid_input" {
 		t.Errorf("job: %+v", j)
 	}
-	s, err := r.api.BuildStatus(t.Context(), j.JobID)
+	s, err := r.api.GetBuildStatus(t.Context(), j.JobID)
 	must(t, err)
 	if s.Status != "error" || s.Message != j.ErrorMessage {
 		t.Errorf("build status: %+v", s)
@@ -330,13 +331,13 @@ func TestAJobSurvivesACrashAfterItsCommit(t *testing.T) {
 				crash, reached := crashAt(step)
 				r.start(crash)
 				r.host(0, plenty)
-				q := image(func(q *cubeapi.FromImageRequest) { q.RequestID = step })
+				q := image(func(q *client.FromImageRequest) { q.RequestID = step })
 				// Its answer is lost or not: the row decides.
-				_, _ = r.api.FromImage(t.Context(), q)
+				_, _ = r.api.CreateTemplateFromImage(t.Context(), q)
 				wait(t, step, reached)
 				r.crash()
 				r.start()
-				j, err := r.api.FromImage(t.Context(), q)
+				j, err := r.api.CreateTemplateFromImage(t.Context(), q)
 				must(t, err)
 				if j = r.ended(j.JobID); j.Status != "READY" {
 					t.Errorf("job: %s %s", j.ErrorCode, j.ErrorMessage)
@@ -352,7 +353,7 @@ func TestAForgottenJobIsHandedOverAgain(t *testing.T) {
 	r.start()
 	r.host(0, plenty)
 	r.center.set(func(c *fakeCenter) { c.idle = true })
-	j, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
 	must(t, err)
 	eventually(t, "the centre has it", func() bool { return len(r.center.builds()) > 0 })
 	r.center.set(func(c *fakeCenter) { c.idle, c.taken = false, nil })
@@ -369,7 +370,7 @@ func TestCredentialsAreNeverStored(t *testing.T) {
 		r := newRig(t, dsn)
 		r.start()
 		r.host(0, plenty)
-		j := r.template(func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "the-user", "the-password" })
+		j := r.template(func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "the-user", "the-password" })
 		if q := r.center.builds()[0].Request; q.RegistryUsername != "the-user" || q.RegistryPassword != "the-password" {
 			t.Errorf("the centre got %q and %q", q.RegistryUsername, q.RegistryPassword)
 		}
@@ -398,7 +399,7 @@ func TestAPrivateJobEndsWithItsCredentials(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.center.front.hide()
 	r.start()
-	j, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
 	must(t, err)
 	r.crash()
 	r.start()

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -56,7 +57,7 @@ func (r *rig) fill(n, jobs int) {
 	}))
 }
 
-func names(list []cubeapi.Template) []string {
+func names(list []client.Template) []string {
 	var all []string
 	for _, t := range list {
 		all = append(all, t.TemplateID)
@@ -76,7 +77,7 @@ func TestTheListComesInPages(t *testing.T) {
 		for i := 11; i >= 0; i-- {
 			want = append(want, fmt.Sprintf("tpl-j%03d", i))
 		}
-		whole, next, err := r.api.TemplatesPage(t.Context(), cubeapi.TemplateQuery{})
+		whole, next, err := r.api.ListTemplatesPage(t.Context(), client.TemplateQuery{})
 		must(t, err)
 		jobs := names(whole)
 		if slices.Sort(jobs[25:]); next != "" || len(whole) != 37 || !slices.Equal(names(whole)[:25], want[:25]) {
@@ -85,8 +86,8 @@ func TestTheListComesInPages(t *testing.T) {
 		for _, limit := range []int{1, 5, 7, 12, 25, 36, 37, 1000} {
 			var got []string
 			pages := 0
-			for q := (cubeapi.TemplateQuery{Limit: limit}); ; pages++ {
-				page, next, err := r.api.TemplatesPage(t.Context(), q)
+			for q := (client.TemplateQuery{Limit: limit}); ; pages++ {
+				page, next, err := r.api.ListTemplatesPage(t.Context(), q)
 				must(t, err)
 				if len(page) > limit {
 					t.Fatalf("%d on a page of %d", len(page), limit)
@@ -109,29 +110,29 @@ func TestTheListIsNarrowed(t *testing.T) {
 		r.fill(25, 12)
 		r.center.idle = true // what waits goes on waiting
 		r.start()
-		count := func(q cubeapi.TemplateQuery) int {
+		count := func(q client.TemplateQuery) int {
 			t.Helper()
 			q.Limit = 4
-			list, err := r.api.TemplatesBy(t.Context(), q)
+			list, err := r.api.ListTemplates(t.Context(), q)
 			must(t, err)
 			return len(list)
 		}
 		for _, c := range []struct {
-			q    cubeapi.TemplateQuery
+			q    client.TemplateQuery
 			want int
 		}{
-			{cubeapi.TemplateQuery{Status: "READY"}, 9},
-			{cubeapi.TemplateQuery{Status: "ready,FAILED"}, 15},
-			{cubeapi.TemplateQuery{Status: "CREATING"}, 22},
-			{cubeapi.TemplateQuery{Status: "DELETING"}, 0},
-			{cubeapi.TemplateQuery{InstanceType: "gpu"}, 18},
-			{cubeapi.TemplateQuery{InstanceType: "gpu", Status: "FAILED"}, 0},
-			{cubeapi.TemplateQuery{AliasPrefix: "web-00"}, 4},
-			{cubeapi.TemplateQuery{AliasPrefix: "web_"}, 0},
-			{cubeapi.TemplateQuery{Image: "app-3"}, 5},
-			{cubeapi.TemplateQuery{Image: "local/job"}, 12},
-			{cubeapi.TemplateQuery{Image: "%"}, 0},
-			{cubeapi.TemplateQuery{Image: "app-3", Status: "READY"}, 2},
+			{client.TemplateQuery{Status: "READY"}, 9},
+			{client.TemplateQuery{Status: "ready,FAILED"}, 15},
+			{client.TemplateQuery{Status: "CREATING"}, 22},
+			{client.TemplateQuery{Status: "DELETING"}, 0},
+			{client.TemplateQuery{InstanceType: "gpu"}, 18},
+			{client.TemplateQuery{InstanceType: "gpu", Status: "FAILED"}, 0},
+			{client.TemplateQuery{AliasPrefix: "web-00"}, 4},
+			{client.TemplateQuery{AliasPrefix: "web_"}, 0},
+			{client.TemplateQuery{Image: "app-3"}, 5},
+			{client.TemplateQuery{Image: "local/job"}, 12},
+			{client.TemplateQuery{Image: "%"}, 0},
+			{client.TemplateQuery{Image: "app-3", Status: "READY"}, 2},
 		} {
 			if got := count(c.q); got != c.want {
 				t.Errorf("%+v: %d, want %d", c.q, got, c.want)
@@ -162,14 +163,14 @@ func TestAnAliasHasOneHolder(t *testing.T) {
 		r, _ := ready(t, dsn, 1, plenty)
 		other := newFace(t)
 		other.show(watched(t, r.process()))
-		clients := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
+		clients := []*client.Client{r.api, client.New(other.URL, apiKey)}
 		ids := []string{r.template().TemplateID, r.template().TemplateID, r.template().TemplateID}
 		var group sync.WaitGroup
 		moved := make([]int, len(ids))
 		var mu sync.Mutex
 		for i := range 4 * len(ids) {
 			group.Go(func() {
-				d, err := clients[i%2].SetAlias(t.Context(), ids[i%len(ids)], "prod")
+				d, err := clients[i%2].SetTemplateAlias(t.Context(), ids[i%len(ids)], "prod")
 				mu.Lock()
 				defer mu.Unlock()
 				switch {
@@ -181,13 +182,13 @@ func TestAnAliasHasOneHolder(t *testing.T) {
 			})
 		}
 		group.Wait()
-		holder, err := r.api.Template(t.Context(), "prod")
+		holder, err := r.api.GetTemplate(t.Context(), "prod")
 		must(t, err)
 		if moved[slices.Index(ids, holder.TemplateID)] == 0 {
 			t.Errorf("%s has it, and no call gave it: %v", holder.TemplateID, moved)
 		}
 		for _, id := range ids {
-			d, err := r.api.Template(t.Context(), id)
+			d, err := r.api.GetTemplate(t.Context(), id)
 			must(t, err)
 			if (d.Alias == "prod") != (id == holder.TemplateID) {
 				t.Errorf("template %s: alias %q", id, d.Alias)
@@ -199,7 +200,7 @@ func TestAnAliasHasOneHolder(t *testing.T) {
 // The rules of an alias, each with its answer.
 func TestTheRulesOfAnAlias(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	state := func(s template.State) {
 		must(t, r.db.Update(t.Context(), func(tx *store.Tx) error {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -49,7 +49,7 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 	r.template(alias("box"))
 	second, other := r.process(), newFace(t)
 	other.show(second.Handler())
-	apis := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
+	apis := []*client.Client{r.api, client.New(other.URL, apiKey)}
 
 	var ids []string
 	for range boxes {
@@ -95,20 +95,20 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 				var err error
 				switch dice := rng.IntN(20); {
 				case dice < 7:
-					_, err = api.Pause(t.Context(), cubeapi.PauseRequest{SandboxID: id})
+					_, err = api.PauseSandbox(t.Context(), client.PauseRequest{SandboxID: id})
 				case dice < 14:
-					_, err = api.Resume(t.Context(), cubeapi.ResumeRequest{SandboxID: id})
+					_, err = api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})
 				case dice < 16:
-					var k *cubeapi.Snapshot
-					if k, err = api.Snapshot(t.Context(), cubeapi.SnapshotRequest{SandboxID: id}); err == nil {
+					var k *client.Snapshot
+					if k, err = api.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: id}); err == nil {
 						kept[id] = k.SnapshotID
 					}
 				case dice < 18:
 					if kept[id] != "" {
-						_, err = api.Rollback(t.Context(), cubeapi.RollbackRequest{SandboxID: id, SnapshotID: kept[id]})
+						_, err = api.RollbackSandbox(t.Context(), client.RollbackRequest{SandboxID: id, SnapshotID: kept[id]})
 					}
 				case dice < 19:
-					_, err = api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: id, Timeout: 3600, OnTimeout: cubeapi.OnTimeoutPause})
+					_, err = api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 3600, OnTimeout: client.OnTimeoutPause})
 				case id != ids[0]:
 					mu.Lock()
 					deleted[id] = true

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -25,10 +26,10 @@ func lively(t *testing.T, dsn string, change ...func(*config.Config)) (*rig, *fa
 }
 
 // live makes a sandbox, with a timeout of an hour unless change says otherwise.
-func (r *rig) live(change ...func(*cubeapi.SandboxCreateRequest)) string {
+func (r *rig) live(change ...func(*client.SandboxCreateRequest)) string {
 	r.t.Helper()
 	hour := int64(3600)
-	q := cubeapi.SandboxCreateRequest{TemplateID: "box", Timeout: &hour, Labels: map[string]string{"of": "test"}}
+	q := client.SandboxCreateRequest{TemplateID: "box", Timeout: &hour, Labels: map[string]string{"of": "test"}}
 	for _, f := range change {
 		f(&q)
 	}
@@ -38,26 +39,26 @@ func (r *rig) live(change ...func(*cubeapi.SandboxCreateRequest)) string {
 }
 
 func (r *rig) pause(id string) error {
-	_, err := r.api.Pause(r.t.Context(), cubeapi.PauseRequest{SandboxID: id})
+	_, err := r.api.PauseSandbox(r.t.Context(), client.PauseRequest{SandboxID: id})
 	return err
 }
 
 func (r *rig) resume(id string) error {
-	_, err := r.api.Resume(r.t.Context(), cubeapi.ResumeRequest{SandboxID: id})
+	_, err := r.api.ResumeSandbox(r.t.Context(), client.ResumeRequest{SandboxID: id})
 	return err
 }
 
-func (r *rig) info(id string) cubeapi.Sandbox {
+func (r *rig) info(id string) client.Sandbox {
 	r.t.Helper()
-	s, err := r.api.Sandbox(r.t.Context(), id)
+	s, err := r.api.GetSandbox(r.t.Context(), id)
 	must(r.t, err)
 	return *s
 }
 
 // stands waits until a sandbox is in a state.
-func (r *rig) stands(id, status string) cubeapi.Sandbox {
+func (r *rig) stands(id, status string) client.Sandbox {
 	r.t.Helper()
-	var s cubeapi.Sandbox
+	var s client.Sandbox
 	eventually(r.t, id+" is "+status, func() bool {
 		s = r.info(id)
 		return s.Status == status
@@ -140,7 +141,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 
 	for _, call := range []string{"pause", "resume", "rollback"} {
 		id := r.live()
-		k, err := r.api.Snapshot(t.Context(), cubeapi.SnapshotRequest{SandboxID: id})
+		k, err := r.api.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: id})
 		must(t, err)
 		if call == "resume" {
 			must(t, r.pause(id))
@@ -158,7 +159,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 			case "resume":
 				err = r.resume(id)
 			default:
-				_, err = r.api.Rollback(t.Context(), cubeapi.RollbackRequest{SandboxID: id, SnapshotID: k.SnapshotID})
+				_, err = r.api.RollbackSandbox(t.Context(), client.RollbackRequest{SandboxID: id, SnapshotID: k.SnapshotID})
 			}
 			if !errors.Is(err, fault.SandboxGone) && !errors.Is(err, fault.SandboxNotFound) {
 				t.Errorf("%s of one that is deleted meanwhile: %v", call, err)
@@ -238,17 +239,17 @@ func TestASilentHostSettlesNothing(t *testing.T) {
 // off; a sandbox that its user paused waits for ever.
 func TestTimeoutsDoWhatTheySay(t *testing.T) {
 	r, h := lively(t, sqlite(t))
-	user := r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout = "kill" })
+	user := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "kill" })
 	must(t, r.pause(user))
 	if got := r.info(user); got.EndAt != "" || got.Timeout != 3600 {
 		t.Errorf("paused by its user it ends at %q, with a timeout of %d", got.EndAt, got.Timeout)
 	}
-	_, err := r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: user, Timeout: 0})
+	_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: user, Timeout: 0})
 	must(t, err)
 
-	killed, paused := r.live(), r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout, q.AutoResume = "pause", true })
+	killed, paused := r.live(), r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout, q.AutoResume = "pause", true })
 	for _, id := range []string{killed, paused} {
-		_, err := r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: id, Timeout: 0})
+		_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
 		must(t, err)
 	}
 	if got := r.stands(killed, "TERMINATED"); got.Reason != "timeout" {
@@ -261,12 +262,12 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 		t.Errorf("the one that its user paused is %s", got)
 	}
 	// Traffic wakes the one that it may wake, and no other.
-	_, err = r.api.Resume(t.Context(), cubeapi.ResumeRequest{SandboxID: paused, Reason: cubeapi.ReasonTraffic})
+	_, err = r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: paused, Reason: cubeapi.ReasonTraffic})
 	must(t, err)
 	if got := r.info(paused); got.EndAt == "" {
 		t.Error("woken, its time does not run")
 	}
-	_, err = r.api.Resume(t.Context(), cubeapi.ResumeRequest{SandboxID: user, Reason: cubeapi.ReasonTraffic})
+	_, err = r.api.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: user, Reason: cubeapi.ReasonTraffic})
 	refused(t, err, fault.SandboxNotReady)
 
 	// Its use puts its end off; one long ago does not.
@@ -282,7 +283,7 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 	// A pause that is due and fails is tried again.
 	refusal := once(fault.New(fault.CannotKeep, "the disk is full"))
 	h.set(func(h *fakeHost) { h.life.before = on("pause", refusal) })
-	_, err = r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: paused, Timeout: 0})
+	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: paused, Timeout: 0})
 	must(t, err)
 	r.stands(paused, "PAUSED")
 	if n := h.called("pause"); n < 3 {
@@ -295,15 +296,15 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 func TestWhatASandboxIsOutlivesItsPause(t *testing.T) {
 	r, _ := lively(t, sqlite(t))
 	yes := true
-	id := r.live(func(q *cubeapi.SandboxCreateRequest) {
-		q.Secure, q.Network = new(true), &cubeapi.NetworkConfig{AllowInternetAccess: &yes}
+	id := r.live(func(q *client.SandboxCreateRequest) {
+		q.Secure, q.Network = new(true), &client.NetworkConfig{AllowInternetAccess: &yes}
 	})
-	other := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Labels = map[string]string{"of": "others"} })
+	other := r.live(func(q *client.SandboxCreateRequest) { q.Labels = map[string]string{"of": "others"} })
 	before := r.info(id)
 	must(t, r.pause(id))
-	listed := func(q cubeapi.SandboxQuery, want ...string) {
+	listed := func(q client.SandboxQuery, want ...string) {
 		t.Helper()
-		a, err := r.api.SandboxesBy(t.Context(), q)
+		a, err := r.api.ListSandboxesPage(t.Context(), q)
 		must(t, err)
 		var got []string
 		for _, s := range a.Data {
@@ -313,17 +314,17 @@ func TestWhatASandboxIsOutlivesItsPause(t *testing.T) {
 			t.Errorf("%+v lists %v, want %v", q, got, want)
 		}
 	}
-	listed(cubeapi.SandboxQuery{}, other, id)
-	listed(cubeapi.SandboxQuery{States: []string{"paused"}}, id)
-	listed(cubeapi.SandboxQuery{States: []string{"RUNNING"}}, other)
-	listed(cubeapi.SandboxQuery{Labels: map[string]string{"of": "test"}}, id)
-	page, err := r.api.SandboxesBy(t.Context(), cubeapi.SandboxQuery{Limit: 1})
+	listed(client.SandboxQuery{}, other, id)
+	listed(client.SandboxQuery{States: []string{"paused"}}, id)
+	listed(client.SandboxQuery{States: []string{"RUNNING"}}, other)
+	listed(client.SandboxQuery{Labels: map[string]string{"of": "test"}}, id)
+	page, err := r.api.ListSandboxesPage(t.Context(), client.SandboxQuery{Limit: 1})
 	must(t, err)
 	if len(page.Data) != 1 || page.Next == "" {
 		t.Fatalf("a page of one: %+v", page)
 	}
 	r.live() // the cursor stays good
-	listed(cubeapi.SandboxQuery{Limit: 1, Cursor: page.Next}, id)
+	listed(client.SandboxQuery{Limit: 1, Cursor: page.Next}, id)
 	must(t, r.resume(id))
 	after := r.info(id)
 	after.Generation, after.SandboxIP, after.EndAt = before.Generation, before.SandboxIP, before.EndAt
@@ -358,7 +359,7 @@ func TestAPauseThatCannotKeepMemory(t *testing.T) {
 	id := r.live()
 	h.set(func(h *fakeHost) { h.life.noMemory = true })
 	yes := true
-	_, err := r.api.Pause(t.Context(), cubeapi.PauseRequest{SandboxID: id, Memory: &yes})
+	_, err := r.api.PauseSandbox(t.Context(), client.PauseRequest{SandboxID: id, Memory: &yes})
 	refused(t, err, fault.Unsupported)
 	if got := r.info(id).Status; got != "RUNNING" {
 		t.Errorf("it is %s", got)
@@ -367,7 +368,7 @@ func TestAPauseThatCannotKeepMemory(t *testing.T) {
 	if got := r.info(id); got.Status != "PAUSED" || got.Memory {
 		t.Errorf("paused: %+v", got)
 	}
-	k, err := r.api.Snapshot(t.Context(), cubeapi.SnapshotRequest{SandboxID: id})
+	k, err := r.api.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: id})
 	must(t, err)
 	if k.Memory {
 		t.Errorf("its snapshot: %+v", k)
@@ -408,22 +409,22 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 		return n
 	}
 	yes := true
-	change := cubeapi.SandboxUpdateRequest{SandboxID: id, Network: &cubeapi.NetworkConfig{AllowInternetAccess: &yes}}
-	s, err := r.api.Update(t.Context(), change)
+	change := client.SandboxUpdateRequest{SandboxID: id, Network: &client.NetworkConfig{AllowInternetAccess: &yes}}
+	s, err := r.api.UpdateSandbox(t.Context(), change)
 	must(t, err)
 	if s.Network == nil || !*s.Network.AllowInternetAccess || revision() != 2 {
 		t.Errorf("changed: %+v, revision %d", s, revision())
 	}
 	lost := once(errLostAnswer)
 	h.set(func(h *fakeHost) { h.life.before = on("update", lost) })
-	_, err = r.api.Update(t.Context(), change)
+	_, err = r.api.UpdateSandbox(t.Context(), change)
 	must(t, err)
 	eventually(t, "the host follows", func() bool { return revision() == 3 })
 
 	r.m.stop()
 	crash, reached := crashAt("master.update.after_commit")
 	r.start(crash)
-	_, _ = r.api.Update(t.Context(), change) // its answer is lost
+	_, _ = r.api.UpdateSandbox(t.Context(), change) // its answer is lost
 	wait(t, "the master ends", reached)
 	r.crash()
 	r.start()
@@ -436,8 +437,8 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 		h.life.before = on("update", func() error { return fault.New(fault.InvalidInput, "no such network") })
 	})
 	no := false
-	change.Network = &cubeapi.NetworkConfig{AllowInternetAccess: &no}
-	_, err = r.api.Update(t.Context(), change)
+	change.Network = &client.NetworkConfig{AllowInternetAccess: &no}
+	_, err = r.api.UpdateSandbox(t.Context(), change)
 	refused(t, err, fault.InvalidInput)
 	if got := r.info(id).Network; got == nil || !*got.AllowInternetAccess {
 		t.Errorf("what the host refused stands: %+v", got)
@@ -448,19 +449,19 @@ func TestLogsAndUsageComeFromTheHost(t *testing.T) {
 	r, _ := lively(t, sqlite(t))
 	id := r.live()
 	var text strings.Builder
-	must(t, r.api.Logs(t.Context(), id, 2, true, &text))
+	must(t, r.api.SandboxLogs(t.Context(), id, &text, client.LogOptions{Tail: 2, Follow: true}))
 	if text.String() != "two\nthree\nlater\n" {
 		t.Errorf("logs: %q", text.String())
 	}
-	list, err := r.api.Usage(t.Context(), id)
+	list, err := r.api.GetSandboxUsage(t.Context(), id)
 	must(t, err)
-	if len(list) != 1 || list[0].SandboxID != id || list[0].CPUUS != 7 {
+	if len(list) != 1 || list[0].SandboxID != id || list[0].CPUMicros != 7 {
 		t.Errorf("usage: %+v", list)
 	}
-	if list, err = r.api.Usage(t.Context()); err != nil || len(list) != 1 {
+	if list, err = r.api.GetSandboxUsage(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("of all: %+v, %v", list, err)
 	}
-	refused(t, r.api.Logs(t.Context(), "i00000000000000000000000f", 0, false, &text), fault.SandboxNotFound)
-	_, err = r.api.Usage(t.Context(), "what")
+	refused(t, r.api.SandboxLogs(t.Context(), "i00000000000000000000000f", &text, client.LogOptions{}), fault.SandboxNotFound)
+	_, err = r.api.GetSandboxUsage(t.Context(), "what")
 	refused(t, err, fault.InvalidInput)
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -34,7 +35,7 @@ func TestAFullHostHoldsUpNoOther(t *testing.T) {
 	r.start()
 	a, b := r.host(0, plenty), r.host(1, plenty)
 	a.set(func(h *fakeHost) { h.create = full })
-	j, err := r.api.FromImage(t.Context(), image(alias("app"), probed))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed))
 	must(t, err)
 	ready := func(h *fakeHost) (yes bool) {
 		r.view(func(ctx context.Context, tx *store.Tx) error {
@@ -47,7 +48,7 @@ func TestAFullHostHoldsUpNoOther(t *testing.T) {
 	eventually(t, "the host with room is ready", func() bool { return ready(b) })
 	n := a.called("create")
 	eventually(t, "the full one is asked again", func() bool { return a.called("create") > n })
-	if now, err := r.api.Job(t.Context(), j.JobID); err != nil || now.Status != "RUNNING" || ready(a) {
+	if now, err := r.api.GetJob(t.Context(), j.JobID); err != nil || now.Status != "RUNNING" || ready(a) {
 		t.Errorf("%+v %v", now, err)
 	}
 	a.set(func(h *fakeHost) { h.create = nil })
@@ -92,7 +93,7 @@ func TestATrialOnARemovedHostLeavesNoRow(t *testing.T) {
 			return nil
 		}
 	})
-	j, err := r.api.FromImage(t.Context(), image(alias("app"), probed))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed))
 	must(t, err)
 	if j = r.ended(j.JobID); j.Status != "READY" || j.ReadyNodeCount != 1 {
 		t.Errorf("%+v", j)
@@ -130,7 +131,7 @@ func TestBytesOfACancelledTrialAreNoted(t *testing.T) {
 	b.set(func(b *fakeHost) {
 		b.ensure = func(context.Context) error { <-known; b.hush(); return nil } // no report tells of them
 	})
-	j, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "keeps", DistributionScope: []string{string(b.id)}})
+	j, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "keeps", DistributionScope: []string{string(b.id)}})
 	must(t, err)
 	redo.Store(&j.Job.JobID)
 	close(known)
@@ -153,8 +154,8 @@ func TestARepeatedAgentIsNotRefused(t *testing.T) {
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	big := agent(strings.Repeat("x", 1<<20-64))
-	ask := func(i int) (*cubeapi.Job, error) {
-		return r.api.FromImage(t.Context(), image(withAgent(big), func(q *cubeapi.FromImageRequest) {
+	ask := func(i int) (*client.Job, error) {
+		return r.api.CreateTemplateFromImage(t.Context(), image(withAgent(big), func(q *client.FromImageRequest) {
 			q.RequestID, q.WritableLayerSize = "req-"+strconv.Itoa(i), strconv.Itoa(i)+"Gi"
 		}))
 	}
@@ -217,7 +218,7 @@ func TestARepeatedCreateWaitsForTheProbe(t *testing.T) {
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.CreateTimeout = 4 * time.Second })
 	r.start(func(p *running) { p.Patient() })
 	h := r.host(0, plenty)
-	r.template(alias("app"), probed, func(q *cubeapi.FromImageRequest) { q.Overrides.Probe.TimeoutSeconds = 200 })
+	r.template(alias("app"), probed, func(q *client.FromImageRequest) { q.Overrides.Probe.TimeoutSeconds = 200 })
 	met, goOn := make(chan struct{}, 1), make(chan struct{})
 	open := sync.OnceFunc(func() { close(goOn) })
 	defer open()
@@ -229,13 +230,13 @@ func TestARepeatedCreateWaitsForTheProbe(t *testing.T) {
 		}
 	})
 	type outcome struct {
-		cubeapi.SandboxAnswer
+		client.SandboxResponse
 		err error
 	}
 	ask := func() chan outcome {
 		c := make(chan outcome, 1)
 		go func() {
-			s, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{RequestID: "once", TemplateID: "app"})
+			s, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{RequestID: "once", TemplateID: "app"})
 			c <- outcome{s, err}
 		}()
 		return c

@@ -11,18 +11,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func (r *rig) migrate(q cubeapi.MigrateRequest) *cubeapi.Job {
+func (r *rig) migrate(q client.MigrateRequest) *client.Job {
 	r.t.Helper()
-	a, err := r.api.Migrate(r.t.Context(), q)
+	a, err := r.api.MigrateTemplate(r.t.Context(), q)
 	must(r.t, err)
 	j := r.ended(a.Job.JobID)
-	shown, err := r.api.MigrateJob(r.t.Context(), j.JobID)
+	shown, err := r.api.GetMigrationJob(r.t.Context(), j.JobID)
 	must(r.t, err)
 	if shown.Status != j.Status || shown.Operation != "MIGRATE" {
 		r.t.Errorf("the move's own path shows %+v", shown)
@@ -44,13 +44,13 @@ func TestAMoveChangesTheRowOnce(t *testing.T) {
 		r.host(0, plenty)
 		made := r.template(alias("app"))
 		r.center.set(func(c *fakeCenter) { c.legacy = true })
-		plan, err := r.api.Migrate(t.Context(), cubeapi.MigrateRequest{TemplateID: "app", DryRun: true})
+		plan, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app", DryRun: true})
 		must(t, err)
 		if p := plan.Plan; plan.Job != nil || !p.Moves || p.From != "dir" || p.To != "s3" || p.BytesToMove == 0 || len(r.jobs(made.TemplateID)) != 1 {
 			t.Errorf("plan: %+v", p)
 		}
 		for n := range 3 { // it may be asked for again
-			j := r.migrate(cubeapi.MigrateRequest{TemplateID: "app"})
+			j := r.migrate(client.MigrateRequest{TemplateID: "app"})
 			if j.Status != "READY" || j.Progress != 100 || j.ErrorMessage != "" || j.AttemptNo != n+2 {
 				t.Errorf("job: %+v", j)
 			}
@@ -61,16 +61,16 @@ func TestAMoveChangesTheRowOnce(t *testing.T) {
 		if d := r.shown("app"); d.Status != "READY" || d.Alias != "app" {
 			t.Errorf("template: %+v", d)
 		}
-		plan, err = r.api.Migrate(t.Context(), cubeapi.MigrateRequest{TemplateID: "app", DryRun: true})
+		plan, err = r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app", DryRun: true})
 		if err != nil || plan.Plan.Moves || plan.Plan.BytesToMove != 0 {
 			t.Errorf("plan: %+v %v", plan.Plan, err)
 		}
-		_, err = r.api.MigrateJob(t.Context(), made.JobID)
+		_, err = r.api.GetMigrationJob(t.Context(), made.JobID)
 		refused(t, err, fault.JobNotFound)
-		_, err = r.api.Migrate(t.Context(), cubeapi.MigrateRequest{TemplateID: "nothing"})
+		_, err = r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "nothing"})
 		refused(t, err, fault.TemplateNotFound)
 		// A redo after a move is made of what the template is made of.
-		if j := r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
+		if j := r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
 			t.Errorf("job: %+v", j)
 		}
 	})
@@ -83,7 +83,7 @@ func TestTwoMastersHaveOneMove(t *testing.T) {
 		r.start()
 		second, other := r.process(), newFace(t)
 		other.show(second.Handler())
-		apis := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
+		apis := []*client.Client{r.api, client.New(other.URL, apiKey)}
 		r.host(0, plenty)
 		made := r.template(alias("app"))
 		gate := make(chan struct{})
@@ -95,7 +95,7 @@ func TestTwoMastersHaveOneMove(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range 8 {
 			all.Go(func() {
-				a, err := apis[i%2].Migrate(t.Context(), cubeapi.MigrateRequest{RequestID: fmt.Sprintf("move-%d", i), TemplateID: "app"})
+				a, err := apis[i%2].MigrateTemplate(t.Context(), client.MigrateRequest{RequestID: fmt.Sprintf("move-%d", i), TemplateID: "app"})
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
@@ -109,7 +109,7 @@ func TestTwoMastersHaveOneMove(t *testing.T) {
 		if len(jobs) != 1 || len(r.jobs(made.TemplateID)) != 2 {
 			t.Errorf("jobs: %v", jobs)
 		}
-		_, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app"})
+		_, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app"})
 		refused(t, err, fault.BuildInProgress)
 		refused(t, r.api.DeleteTemplate(t.Context(), "app"), fault.BuildInProgress)
 		release()
@@ -147,16 +147,16 @@ func moveUploads(t *testing.T, elsewhere bool) {
 		delete(c.bytes, made.ArtifactID)
 	})
 	must(t, os.WriteFile(file, data, 0o600))
-	_, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app"})
+	_, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app"})
 	refused(t, err, fault.StateConflict)
 	if !strings.Contains(err.Error(), "tpl merge") {
 		t.Errorf("%v", err)
 	}
-	plan, err := r.api.Migrate(t.Context(), cubeapi.MigrateRequest{TemplateID: "app", DryRun: true})
+	plan, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app", DryRun: true})
 	if err != nil || plan.Plan.From != "master" || !plan.Plan.Moves {
 		t.Errorf("plan: %+v %v", plan.Plan, err)
 	}
-	if j := r.migrate(cubeapi.MigrateRequest{TemplateID: "app"}); j.Status != "READY" || j.ErrorMessage != "" {
+	if j := r.migrate(client.MigrateRequest{TemplateID: "app"}); j.Status != "READY" || j.ErrorMessage != "" {
 		t.Errorf("job: %+v", j)
 	}
 	r.center.set(func(c *fakeCenter) {
@@ -167,7 +167,7 @@ func moveUploads(t *testing.T, elsewhere bool) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 		t.Errorf("left: %v %v", left, err)
 	}
-	if j := r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
+	if j := r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
 		t.Errorf("job: %+v", j)
 	}
 }
@@ -183,19 +183,19 @@ func TestAMoveOfLostBytesSaysWhatToDo(t *testing.T) {
 	r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID) })
 	must(t, os.WriteFile(filepath.Join(dir, made.ArtifactID+".ext4"), []byte("half"), 0o600))
 	before := r.artifact(made.ArtifactID)
-	_, err := r.api.Migrate(t.Context(), cubeapi.MigrateRequest{TemplateID: "app", DryRun: true})
+	_, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app", DryRun: true})
 	refused(t, err, fault.BytesLost)
-	j := r.migrate(cubeapi.MigrateRequest{TemplateID: "app"})
+	j := r.migrate(client.MigrateRequest{TemplateID: "app"})
 	if j.Status != "FAILED" || j.ErrorCode != "artifact_lost" || !strings.Contains(fault.BytesLost.Remedy, "paddock tpl redo") {
 		t.Errorf("job: %+v", j)
 	}
 	if d := r.shown("app"); d.Status != "READY" || r.artifact(made.ArtifactID).Version != before.Version {
 		t.Errorf("template: %+v", d)
 	}
-	if j = r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
+	if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
 		t.Errorf("job: %+v", j)
 	}
-	if j = r.migrate(cubeapi.MigrateRequest{TemplateID: "app"}); j.Status != "READY" {
+	if j = r.migrate(client.MigrateRequest{TemplateID: "app"}); j.Status != "READY" {
 		t.Errorf("job: %+v", j)
 	}
 }
@@ -209,9 +209,9 @@ func TestAMoveWaitsForItsTemplateCentre(t *testing.T) {
 	made := r.template(alias("app"))
 	r.center.set(func(c *fakeCenter) { c.legacy = true })
 	r.center.front.hide()
-	a, err := r.api.Migrate(t.Context(), cubeapi.MigrateRequest{RequestID: "once", TemplateID: "app"})
+	a, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{RequestID: "once", TemplateID: "app"})
 	must(t, err)
-	again, err := r.api.Migrate(t.Context(), cubeapi.MigrateRequest{RequestID: "once", TemplateID: "app"})
+	again, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{RequestID: "once", TemplateID: "app"})
 	if err != nil || again.Job.JobID != a.Job.JobID || again.Job.Status != "RUNNING" || again.Job.Phase != "MIGRATING_ARTIFACT" {
 		t.Errorf("%+v %v", again.Job, err)
 	}
@@ -224,7 +224,7 @@ func TestAMoveWaitsForItsTemplateCentre(t *testing.T) {
 	r.start(func(p *running) { p.MoveQuiet(time.Second) })
 	before := r.artifact(made.ArtifactID)
 	r.center.front.hide()
-	j := r.migrate(cubeapi.MigrateRequest{TemplateID: "app"})
+	j := r.migrate(client.MigrateRequest{TemplateID: "app"})
 	if j.Status != "FAILED" || j.ErrorCode != "build_stalled" || r.artifact(made.ArtifactID).Version != before.Version || j.TemplateStatus != "READY" {
 		t.Errorf("job: %+v", j)
 	}
@@ -243,7 +243,7 @@ func TestAMoveThatNeverSucceedsEnds(t *testing.T) {
 			return fault.New(fault.StoreUnavailable, "bucket")
 		}
 	})
-	if j := r.migrate(cubeapi.MigrateRequest{TemplateID: "app"}); j.Status != "FAILED" || j.ErrorCode != "store_unavailable" || j.TemplateStatus != "READY" {
+	if j := r.migrate(client.MigrateRequest{TemplateID: "app"}); j.Status != "FAILED" || j.ErrorCode != "store_unavailable" || j.TemplateStatus != "READY" {
 		t.Errorf("job: %+v", j)
 	}
 }
@@ -271,8 +271,8 @@ func TestAMoveSurvivesACrashAtEachStep(t *testing.T) {
 						delete(c.bytes, made.ArtifactID)
 					}
 				})
-				q := cubeapi.MigrateRequest{RequestID: "once", TemplateID: "app"}
-				_, _ = r.api.Migrate(t.Context(), q) // the answer may be lost
+				q := client.MigrateRequest{RequestID: "once", TemplateID: "app"}
+				_, _ = r.api.MigrateTemplate(t.Context(), q) // the answer may be lost
 				wait(t, step, reached)
 				r.crash()
 				r.start()
@@ -285,7 +285,7 @@ func TestAMoveSurvivesACrashAtEachStep(t *testing.T) {
 				if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 					t.Errorf("left: %v %v", left, err)
 				}
-				if j := r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
+				if j := r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
 					t.Errorf("job: %+v", j)
 				}
 			})
@@ -308,14 +308,14 @@ func TestAMoveComparesWhatItMoved(t *testing.T) {
 			return nil
 		}
 	})
-	j := r.migrate(cubeapi.MigrateRequest{TemplateID: "app"})
+	j := r.migrate(client.MigrateRequest{TemplateID: "app"})
 	if j.Status != "FAILED" || j.ErrorCode != "state_conflict" {
 		t.Errorf("job: %+v", j)
 	}
 	if a := r.artifact(made.ArtifactID); a.Backend != "dir" || a.State != template.ArtifactFailed {
 		t.Errorf("artifact: %+v", a)
 	}
-	_, err := r.api.Migrate(t.Context(), cubeapi.MigrateRequest{TemplateID: "app"})
+	_, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app"})
 	if !errors.Is(err, fault.BytesLost) {
 		t.Errorf("%v", err)
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
@@ -53,12 +53,12 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 3, roomFor(4), patient)
 	var faces [masters]*face
 	var procs [masters]*running
-	var apis [masters]*cubeapi.Client
+	var apis [masters]*client.Client
 	faces[0], procs[0], apis[0] = r.front, r.m, r.api
 	for i := 1; i < masters; i++ {
 		faces[i], procs[i] = newFace(t), r.process()
 		faces[i].show(procs[i].Handler())
-		apis[i] = cubeapi.NewClient(faces[i].URL, apiKey)
+		apis[i] = client.New(faces[i].URL, apiKey)
 	}
 	for i, h := range hosts {
 		rng, mu := rand.New(rand.NewPCG(seed, uint64(100+i))), &sync.Mutex{}
@@ -97,7 +97,7 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 					procs[at] = r.process()
 					faces[at].show(procs[at].Handler())
 				case dice < 12:
-					q := cubeapi.SandboxCreateRequest{TemplateID: "base"}
+					q := client.SandboxCreateRequest{TemplateID: "base"}
 					if dice%2 == 0 {
 						q.RequestID = fmt.Sprintf("req-%d-%d", n, step)
 					}
@@ -147,7 +147,7 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 		if s.State != sandbox.Running {
 			continue
 		}
-		var q cubeapi.SandboxCreateRequest
+		var q client.SandboxCreateRequest
 		must(t, json.Unmarshal(s.Request, &q))
 		if q.RequestID != "" && requests[q.RequestID] != "" {
 			t.Errorf("request %s made %s and %s", q.RequestID, requests[q.RequestID], s.ID)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -26,11 +27,11 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		{"nor for a failed one", fault.DiskFailed, 3, "PAUSED"},
 		{"nor for a lost answer, which may have said so", fault.HostUnreachable, 3, "PAUSED"},
 	} {
-		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout = "pause" })
+		id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 		h.set(func(h *fakeHost) {
 			h.life.before = on("pause", func() error {
 				// By generation: one attempt may reach the host twice.
-				s, err := r.api.Sandbox(t.Context(), id)
+				s, err := r.api.GetSandbox(t.Context(), id)
 				if err == nil && s.Generation > 1+c.failures {
 					return nil
 				}
@@ -42,9 +43,9 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 				return fault.New(c.code, "too large")
 			})
 		})
-		_, err := r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: id, Timeout: 0})
+		_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
 		must(t, err)
-		var got cubeapi.Sandbox
+		var got client.Sandbox
 		eventually(t, c.name, func() bool { got = r.info(id); return got.Status == "PAUSED" || got.Status == "TERMINATED" })
 		if got.Status != c.status || got.Memory {
 			t.Errorf("%s: it is %s, memory %t", c.name, got.Status, got.Memory)
@@ -74,7 +75,7 @@ func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
-			id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.OnTimeout = "pause" })
+			id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 			var calls []time.Time
 			h.set(func(h *fakeHost) {
 				h.life.before = on("pause", func() (err error) {
@@ -89,7 +90,7 @@ func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
 					return err
 				})
 			})
-			_, err := r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: id, Timeout: 0})
+			_, err := r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 0})
 			must(t, err)
 			r.stands(id, "PAUSED")
 			h.set(func(*fakeHost) {

@@ -3,7 +3,7 @@ package master_test
 import (
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -12,9 +12,9 @@ func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
 	h.set(func(h *fakeHost) { h.drivers = []string{"runsc", "microvm"} })
 	must(t, h.register(t.Context()))
 	must(t, h.say(t.Context()))
-	id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Driver = "microvm" })
-	_, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: r.info(id).TemplateID, Driver: "microvm", OnTimeout: "pause"})
+	id := r.live(func(q *client.SandboxCreateRequest) { q.Driver = "microvm" })
+	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: r.info(id).TemplateID, Driver: "microvm", OnTimeout: "pause"})
 	refused(t, err, fault.Unsupported)
-	_, err = r.api.SetTimeout(t.Context(), cubeapi.TimeoutRequest{SandboxID: id, Timeout: 60, OnTimeout: "pause"})
+	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: id, Timeout: 60, OnTimeout: "pause"})
 	refused(t, err, fault.Unsupported)
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -20,13 +21,13 @@ import (
 )
 
 // masters returns clients of n masters on one store, the rig's own among them.
-func (r *rig) masters(n int) []*cubeapi.Client {
+func (r *rig) masters(n int) []*client.Client {
 	r.t.Helper()
-	apis := []*cubeapi.Client{r.api}
+	apis := []*client.Client{r.api}
 	for len(apis) < n {
 		f := newFace(r.t)
 		f.show(r.process().Handler())
-		apis = append(apis, cubeapi.NewClient(f.URL, apiKey))
+		apis = append(apis, client.New(f.URL, apiKey))
 	}
 	return apis
 }
@@ -77,7 +78,7 @@ func TestFiveMastersNeverOversell(t *testing.T) {
 		for i, api := range r.masters(5) {
 			for range 12 {
 				callers.Go(func() {
-					_, err := api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base"})
+					_, err := api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base"})
 					switch {
 					case err == nil:
 						made.Add(1)
@@ -209,41 +210,41 @@ func TestADeleteIsNoSuccessBeforeTheHostSaysSo(t *testing.T) {
 
 func TestADirectHost(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 2, plenty)
-	debug := map[string]string{cubeapi.AnnotationDebug: "TRUE"}
-	force := map[string]string{cubeapi.AnnotationDebug: "true", cubeapi.AnnotationForce: "true"}
-	ask := func(q cubeapi.SandboxCreateRequest) (cubeapi.SandboxAnswer, error) {
+	debug := map[string]string{client.AnnotationDebug: "TRUE"}
+	force := map[string]string{client.AnnotationDebug: "true", client.AnnotationForce: "true"}
+	ask := func(q client.SandboxCreateRequest) (client.SandboxResponse, error) {
 		q.TemplateID = "base"
 		return r.api.CreateSandbox(t.Context(), q)
 	}
-	_, err := ask(cubeapi.SandboxCreateRequest{InsID: "host-b"})
+	_, err := ask(client.SandboxCreateRequest{InsID: "host-b"})
 	refused(t, err, fault.InvalidInput)
-	_, err = ask(cubeapi.SandboxCreateRequest{InsID: "host-z", Annotations: debug})
+	_, err = ask(client.SandboxCreateRequest{InsID: "host-z", Annotations: debug})
 	refused(t, err, fault.NoHost)
-	_, err = ask(cubeapi.SandboxCreateRequest{InsIP: "10.9.9.9", Annotations: debug})
+	_, err = ask(client.SandboxCreateRequest{InsIP: "10.9.9.9", Annotations: debug})
 	refused(t, err, fault.NoHost)
 	for range 3 {
-		a, err := ask(cubeapi.SandboxCreateRequest{InsID: "host-b", Annotations: debug})
+		a, err := ask(client.SandboxCreateRequest{InsID: "host-b", Annotations: debug})
 		must(t, err)
 		if a.HostID != "host-b" {
 			t.Errorf("it is on %s", a.HostID)
 		}
 	}
-	a, err := ask(cubeapi.SandboxCreateRequest{InsIP: "127.0.0.1", InsID: "host-b", Annotations: debug})
+	a, err := ask(client.SandboxCreateRequest{InsIP: "127.0.0.1", InsID: "host-b", Annotations: debug})
 	if err != nil || a.HostID != "host-b" {
 		t.Errorf("by address: %+v, %v", a, err)
 	}
 	_, err = r.api.CordonHost(t.Context(), "host-b", true)
 	must(t, err)
-	_, err = ask(cubeapi.SandboxCreateRequest{InsID: "host-b", Annotations: debug})
+	_, err = ask(client.SandboxCreateRequest{InsID: "host-b", Annotations: debug})
 	refused(t, err, fault.NoHost)
-	_, err = ask(cubeapi.SandboxCreateRequest{InsID: "host-b", Annotations: force})
+	_, err = ask(client.SandboxCreateRequest{InsID: "host-b", Annotations: force})
 	must(t, err)
 	// It never goes to another, and is not asked for ever.
 	before := hosts[1].called("create")
 	hosts[1].set(func(h *fakeHost) {
 		h.create = func(context.Context) error { return fault.New(fault.HostFull, "admission") }
 	})
-	_, err = ask(cubeapi.SandboxCreateRequest{InsID: "host-b", Annotations: force})
+	_, err = ask(client.SandboxCreateRequest{InsID: "host-b", Annotations: force})
 	refused(t, err, fault.HostFull)
 	if n := hosts[1].called("create") - before; n != 5 || hosts[0].called("create") != 0 {
 		t.Errorf("asked %d times, and the other %d times", n, hosts[0].called("create"))

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
@@ -15,16 +15,16 @@ import (
 // of both. The host decides, and its word reaches the caller.
 func TestPrivilegesReachTheHost(t *testing.T) {
 	r, h := lively(t, sqlite(t))
-	r.template(alias("strict"), func(q *cubeapi.FromImageRequest) {
-		q.Overrides = &cubeapi.ContainerOverride{
-			Security:     &cubeapi.SecurityContext{NoNewPrivs: true, Capabilities: &cubeapi.Capabilities{Add: []string{"net_admin"}, Drop: []string{"ALL"}}, RunAsUser: &cubeapi.IntValue{Value: 1000}},
-			VolumeMounts: []cubeapi.VolumeMount{{ContainerPath: "/data", HostPath: "/srv/data", ReadOnly: true}, {ContainerPath: "/more", HostPath: "/srv/more"}},
+	r.template(alias("strict"), func(q *client.FromImageRequest) {
+		q.Overrides = &client.ContainerOverride{
+			Security:     &client.SecurityContext{NoNewPrivs: true, Capabilities: &client.Capabilities{Add: []string{"net_admin"}, Drop: []string{"ALL"}}, RunAsUser: &client.IntValue{Value: 1000}},
+			VolumeMounts: []client.VolumeMount{{ContainerPath: "/data", HostPath: "/srv/data", ReadOnly: true}, {ContainerPath: "/more", HostPath: "/srv/more"}},
 		}
 	})
-	asks := func(name string) cubeapi.SandboxCreateRequest {
-		return cubeapi.SandboxCreateRequest{TemplateID: name, Containers: []cubeapi.Container{{
-			Security:     &cubeapi.SecurityContext{ReadonlyRootfs: true, RunAsUsername: "app"},
-			VolumeMounts: []cubeapi.VolumeMount{{ContainerPath: "/data/", HostPath: "/srv/mine"}},
+	asks := func(name string) client.SandboxCreateRequest {
+		return client.SandboxCreateRequest{TemplateID: name, Containers: []client.Container{{
+			Security:     &client.SecurityContext{ReadonlyRootfs: true, RunAsUsername: "app"},
+			VolumeMounts: []client.VolumeMount{{ContainerPath: "/data/", HostPath: "/srv/mine"}},
 		}}}
 	}
 	for name, want := range map[string]*hostpb.CreateSandboxRequest{

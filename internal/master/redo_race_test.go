@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
@@ -21,7 +21,7 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 		r.start()
 		second, other := r.process(), newFace(t)
 		other.show(second.Handler())
-		apis := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
+		apis := []*client.Client{r.api, client.New(other.URL, apiKey)}
 		h := r.host(0, plenty)
 		made := r.template()
 		for round := range 5 {
@@ -41,7 +41,7 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 			for i := range 8 {
 				all.Go(func() {
 					name := fmt.Sprintf("round-%d-%d", round, i/2%2) // two requests, each to both masters
-					a, err := apis[i%2].Redo(t.Context(), cubeapi.RedoRequest{RequestID: name, TemplateID: made.TemplateID})
+					a, err := apis[i%2].RedoTemplate(t.Context(), client.RedoRequest{RequestID: name, TemplateID: made.TemplateID})
 					mu.Lock()
 					defer mu.Unlock()
 					switch {
@@ -69,11 +69,11 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 				if j := r.ended(id); j.Status != "READY" {
 					t.Errorf("%+v", j)
 				}
-				a, err := apis[round%2].Redo(t.Context(), cubeapi.RedoRequest{RequestID: name, TemplateID: made.TemplateID})
+				a, err := apis[round%2].RedoTemplate(t.Context(), client.RedoRequest{RequestID: name, TemplateID: made.TemplateID})
 				if err != nil || a.Job.JobID != id {
 					t.Errorf("the same request later: %+v %v", a.Job, err)
 				}
-				_, err = r.api.Redo(t.Context(), cubeapi.RedoRequest{RequestID: name, TemplateID: made.TemplateID, FailedOnly: true})
+				_, err = r.api.RedoTemplate(t.Context(), client.RedoRequest{RequestID: name, TemplateID: made.TemplateID, FailedOnly: true})
 				refused(t, err, fault.SubmissionReused)
 			}
 		}
@@ -96,8 +96,8 @@ func TestARedoSurvivesACrashAtEachStep(t *testing.T) {
 				if lost {
 					r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID) })
 				}
-				q := cubeapi.RedoRequest{RequestID: "once", TemplateID: "app"}
-				_, _ = r.api.Redo(t.Context(), q) // the answer may be lost
+				q := client.RedoRequest{RequestID: "once", TemplateID: "app"}
+				_, _ = r.api.RedoTemplate(t.Context(), q) // the answer may be lost
 				wait(t, step, reached)
 				r.crash()
 				r.start()
@@ -119,16 +119,16 @@ func TestTwoMastersHaveOneCreate(t *testing.T) {
 		r.start()
 		second, other := r.process(), newFace(t)
 		other.show(second.Handler())
-		apis := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
+		apis := []*client.Client{r.api, client.New(other.URL, apiKey)}
 		r.host(0, plenty)
 		for round := range 4 {
-			q := image(func(q *cubeapi.FromImageRequest) { q.RequestID = fmt.Sprintf("create-%d", round) })
+			q := image(func(q *client.FromImageRequest) { q.RequestID = fmt.Sprintf("create-%d", round) })
 			var mu sync.Mutex
 			jobs := map[string]bool{}
 			var all sync.WaitGroup
 			for i := range 8 {
 				all.Go(func() {
-					j, err := apis[i%2].FromImage(t.Context(), q)
+					j, err := apis[i%2].CreateTemplateFromImage(t.Context(), q)
 					mu.Lock()
 					defer mu.Unlock()
 					if err != nil {
@@ -190,7 +190,7 @@ func TestTheMatrixOfRedos(t *testing.T) {
 					eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
 				}
 			}
-			j := r.redo(cubeapi.RedoRequest{TemplateID: "app"})
+			j := r.redo(client.RedoRequest{TemplateID: "app"})
 			if j.Status != c.job || j.TemplateStatus != c.template || j.ExpectedNodeCount != 2 || j.ReadyNodeCount != c.ready || j.FailedNodeCount != 2-c.ready {
 				t.Errorf("job: %+v", j)
 			}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -23,9 +23,9 @@ func scope(hosts ...*fakeHost) (names []string) {
 }
 
 // redo submits a redo and returns its job at its end.
-func (r *rig) redo(q cubeapi.RedoRequest) *cubeapi.Job {
+func (r *rig) redo(q client.RedoRequest) *client.Job {
 	r.t.Helper()
-	a, err := r.api.Redo(r.t.Context(), q)
+	a, err := r.api.RedoTemplate(r.t.Context(), q)
 	must(r.t, err)
 	return r.ended(a.Job.JobID)
 }
@@ -65,9 +65,9 @@ func (r *rig) moveArtifact(id string, on template.ArtifactEvent, change func(*te
 	}))
 }
 
-func (r *rig) shown(id string) cubeapi.Template {
+func (r *rig) shown(id string) client.Template {
 	r.t.Helper()
-	d, err := r.api.Template(r.t.Context(), id)
+	d, err := r.api.GetTemplate(r.t.Context(), id)
 	must(r.t, err)
 	return d
 }
@@ -87,7 +87,7 @@ func TestWhatARedoBroughtIsUsedAtOnce(t *testing.T) {
 	if _, err := r.create("base"); fault.Of(err) != fault.NoHost {
 		t.Fatalf("before the redo: %v", err)
 	}
-	if j := r.redo(cubeapi.RedoRequest{TemplateID: "base"}); j.Status != "READY" {
+	if j := r.redo(client.RedoRequest{TemplateID: "base"}); j.Status != "READY" {
 		t.Fatalf("job: %+v", j)
 	}
 	_, err := r.create("base")
@@ -104,9 +104,9 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 		made := r.template(alias("app"))
 		b.set(func(h *fakeHost) { h.ensure = nil })
 
-		plan, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app", FailedOnly: true, DryRun: true})
+		plan, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app", FailedOnly: true, DryRun: true})
 		must(t, err)
-		if p := plan.Plan; plan.Job != nil || p.Rebuild || p.RedoMode != "FAILED_ONLY" || len(p.Targets) != 1 || p.Targets[0].NodeID != string(b.id) || p.Targets[0].Replica != "FAILED" || p.Targets[0].Holds || p.BytesToMove != p.ArtifactBytes || p.ArtifactBytes == 0 {
+		if p := plan.Plan; plan.Job != nil || p.Rebuild || p.RedoMode != "FAILED_ONLY" || len(p.Targets) != 1 || p.Targets[0].NodeID != string(b.id) || p.Targets[0].Replica != "FAILED" || p.Targets[0].HasArtifact || p.BytesToMove != p.ArtifactBytes || p.ArtifactBytes == 0 {
 			t.Errorf("plan: %+v", p)
 		}
 		if n := len(r.jobs(made.TemplateID)); n != 1 {
@@ -114,7 +114,7 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 		}
 
 		asked := a.called("ensure")
-		j := r.redo(cubeapi.RedoRequest{TemplateID: "app", FailedOnly: true})
+		j := r.redo(client.RedoRequest{TemplateID: "app", FailedOnly: true})
 		if j.Status != "READY" || j.Operation != "REDO" || j.RedoMode != "FAILED_ONLY" || j.AttemptNo != 2 || j.RetryOfJobID != made.JobID || j.ResumePhase != "DISTRIBUTING" || j.ExpectedNodeCount != 1 || j.ReadyNodeCount != 1 {
 			t.Errorf("job: %+v", j)
 		}
@@ -127,18 +127,18 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 		if a.called("ensure") != asked || !b.holds(made.ArtifactID) {
 			t.Error("the wrong host was served")
 		}
-		_, err = r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app", FailedOnly: true})
+		_, err = r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app", FailedOnly: true})
 		refused(t, err, fault.StateConflict)
 		if !strings.Contains(err.Error(), "no failed replicas matched") {
 			t.Errorf("%v", err)
 		}
 		for _, c := range []struct {
-			q    cubeapi.RedoRequest
+			q    client.RedoRequest
 			mode string
 			n    int
 		}{
-			{cubeapi.RedoRequest{}, "ALL", 2},
-			{cubeapi.RedoRequest{DistributionScope: scope(b)}, "NODES", 1},
+			{client.RedoRequest{}, "ALL", 2},
+			{client.RedoRequest{DistributionScope: scope(b)}, "NODES", 1},
 		} {
 			c.q.TemplateID = made.TemplateID
 			if j := r.redo(c.q); j.Status != "READY" || j.RedoMode != c.mode || j.ReadyNodeCount != c.n {
@@ -148,14 +148,14 @@ func TestARedoReusesReadyBytes(t *testing.T) {
 		r.reported(made.ArtifactID, b)
 		b.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID); h.ensure = broken })
 		eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
-		r.redo(cubeapi.RedoRequest{TemplateID: "app"})
+		r.redo(client.RedoRequest{TemplateID: "app"})
 		b.set(func(h *fakeHost) { h.ensure = nil })
 		if d := r.shown("app"); d.Status != "PARTIALLY_READY" {
 			t.Errorf("template: %+v", d)
 		}
-		_, err = r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app", FailedOnly: true, DistributionScope: scope(a)})
+		_, err = r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app", FailedOnly: true, DistributionScope: scope(a)})
 		refused(t, err, fault.StateConflict)
-		if j := r.redo(cubeapi.RedoRequest{TemplateID: "app", FailedOnly: true, DistributionScope: scope(a, b)}); j.Status != "READY" || j.RedoMode != "FAILED_NODES" || j.ExpectedNodeCount != 1 {
+		if j := r.redo(client.RedoRequest{TemplateID: "app", FailedOnly: true, DistributionScope: scope(a, b)}); j.Status != "READY" || j.RedoMode != "FAILED_NODES" || j.ExpectedNodeCount != 1 {
 			t.Errorf("FAILED_NODES: %+v", j)
 		}
 	})
@@ -188,8 +188,8 @@ func TestARedoNeverReusesWhatIsNotReady(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
-	other := func(n int) func(*cubeapi.FromImageRequest) {
-		return func(q *cubeapi.FromImageRequest) { q.SourceImageRef = fmt.Sprintf("registry.local/n:%d", n) }
+	other := func(n int) func(*client.FromImageRequest) {
+		return func(q *client.FromImageRequest) { q.SourceImageRef = fmt.Sprintf("registry.local/n:%d", n) }
 	}
 	for i, spoil := range []func(id string){
 		func(id string) { r.moveArtifact(id, template.OnArtifactLost, nil) },
@@ -207,10 +207,10 @@ func TestARedoNeverReusesWhatIsNotReady(t *testing.T) {
 	} {
 		made := r.template(other(i))
 		// The sweep of deletes would find that the template uses the bytes, and take them back.
-		var asked cubeapi.RedoAnswer
+		var asked client.RedoResponse
 		held, err := r.db.WithLock(t.Context(), "paddock_master_deletes", time.Minute, func(ctx context.Context) (err error) {
 			spoil(made.ArtifactID)
-			asked, err = r.api.Redo(ctx, cubeapi.RedoRequest{TemplateID: made.TemplateID})
+			asked, err = r.api.RedoTemplate(ctx, client.RedoRequest{TemplateID: made.TemplateID})
 			return err
 		})
 		if must(t, err); !held {
@@ -233,12 +233,12 @@ func TestARedoLooksAtTheSizeBeforeItReuses(t *testing.T) {
 	r.host(0, plenty)
 	made := r.template()
 	r.center.set(func(c *fakeCenter) { c.bytes[made.ArtifactID] = []byte("half") })
-	plan, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: made.TemplateID, DryRun: true})
+	plan, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: made.TemplateID, DryRun: true})
 	must(t, err)
-	if !plan.Plan.Rebuild || !strings.Contains(plan.Plan.Why, "4 bytes") {
+	if !plan.Plan.Rebuild || !strings.Contains(plan.Plan.Reason, "4 bytes") {
 		t.Errorf("plan: %+v", plan.Plan)
 	}
-	if j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID}); j.Status != "READY" || r.center.jobs() != 2 {
+	if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID}); j.Status != "READY" || r.center.jobs() != 2 {
 		t.Errorf("job: %+v", j)
 	}
 }
@@ -254,13 +254,13 @@ func TestBytesThatHostsFindCorruptAreBuiltAgain(t *testing.T) {
 	r.center.set(func(c *fakeCenter) { c.bytes[made.ArtifactID][0] ^= 1 })
 	h.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID) })
 	eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
-	if j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID}); j.Status != "FAILED" || j.ErrorCode != "artifact_corrupt" {
+	if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID}); j.Status != "FAILED" || j.ErrorCode != "artifact_corrupt" {
 		t.Errorf("job: %+v", j)
 	}
 	if a := r.artifact(made.ArtifactID); a.State != template.ArtifactFailed || !strings.Contains(a.Error, "wrong checksum") {
 		t.Errorf("artifact: %s %s", a.State, a.Error)
 	}
-	if j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID}); j.Status != "READY" || r.center.jobs() != 2 {
+	if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID}); j.Status != "READY" || r.center.jobs() != 2 {
 		t.Errorf("job: %+v", j)
 	}
 }
@@ -272,15 +272,15 @@ func TestARedoRefusesBeforeItTouchesAnything(t *testing.T) {
 		r.start()
 		a, b := r.host(0, plenty), r.host(1, plenty)
 		public := r.template(alias("public"))
-		private := r.template(alias("private"), func(q *cubeapi.FromImageRequest) {
+		private := r.template(alias("private"), func(q *client.FromImageRequest) {
 			q.SourceImageRef, q.RegistryUsername, q.RegistryPassword = "registry.local/private:1", "u", "p"
 		})
 		must(t, r.cordon(b, true))
 		before := r.everything()
-		try := func(what string, code *fault.Code, q cubeapi.RedoRequest) {
+		try := func(what string, code *fault.Code, q client.RedoRequest) {
 			t.Helper()
 			for _, q.DryRun = range []bool{true, false} {
-				if _, err := r.api.Redo(t.Context(), q); err == nil || fault.Of(err) != code {
+				if _, err := r.api.RedoTemplate(t.Context(), q); err == nil || fault.Of(err) != code {
 					t.Errorf("%s: got %v, want %s", what, err, code.Name)
 				}
 			}
@@ -288,26 +288,26 @@ func TestARedoRefusesBeforeItTouchesAnything(t *testing.T) {
 				t.Errorf("%s changed\n%s\nto\n%s", what, before, now)
 			}
 		}
-		try("no template", fault.InvalidInput, cubeapi.RedoRequest{})
-		try("unknown", fault.TemplateNotFound, cubeapi.RedoRequest{TemplateID: "tpl-000000000000000000000000"})
-		try("unknown host", fault.NoTemplateHosts, cubeapi.RedoRequest{TemplateID: "public", DistributionScope: []string{"nowhere"}})
-		try("cordoned host", fault.NoTemplateHosts, cubeapi.RedoRequest{TemplateID: "public", DistributionScope: scope(a, b)})
-		try("nothing failed", fault.StateConflict, cubeapi.RedoRequest{TemplateID: "public", FailedOnly: true})
-		try("password without a name", fault.InvalidInput, cubeapi.RedoRequest{TemplateID: "public", RegistryPassword: "p"})
+		try("no template", fault.InvalidInput, client.RedoRequest{})
+		try("unknown", fault.TemplateNotFound, client.RedoRequest{TemplateID: "tpl-000000000000000000000000"})
+		try("unknown host", fault.NoTemplateHosts, client.RedoRequest{TemplateID: "public", DistributionScope: []string{"nowhere"}})
+		try("cordoned host", fault.NoTemplateHosts, client.RedoRequest{TemplateID: "public", DistributionScope: scope(a, b)})
+		try("nothing failed", fault.StateConflict, client.RedoRequest{TemplateID: "public", FailedOnly: true})
+		try("password without a name", fault.InvalidInput, client.RedoRequest{TemplateID: "public", RegistryPassword: "p"})
 		r.center.set(func(c *fakeCenter) { c.stating = fault.New(fault.StoreUnavailable, "bucket") })
-		try("store away", fault.StoreUnavailable, cubeapi.RedoRequest{TemplateID: "public"})
+		try("store away", fault.StoreUnavailable, client.RedoRequest{TemplateID: "public"})
 		r.center.set(func(c *fakeCenter) { c.stating = nil })
 		r.center.front.hide()
-		try("template centre away", fault.PeerUnavailable, cubeapi.RedoRequest{TemplateID: "public"})
+		try("template centre away", fault.PeerUnavailable, client.RedoRequest{TemplateID: "public"})
 		r.center.front.back()
 		r.center.set(func(c *fakeCenter) { delete(c.bytes, private.ArtifactID) })
-		try("a private image must be pulled again", fault.CredentialsNeeded, cubeapi.RedoRequest{TemplateID: "private"})
+		try("a private image must be pulled again", fault.CredentialsNeeded, client.RedoRequest{TemplateID: "private"})
 		must(t, r.cordon(a, true))
 		before = r.everything()
-		try("no host", fault.NoTemplateHosts, cubeapi.RedoRequest{TemplateID: public.TemplateID})
+		try("no host", fault.NoTemplateHosts, client.RedoRequest{TemplateID: public.TemplateID})
 		must(t, r.cordon(a, false))
 
-		j := r.redo(cubeapi.RedoRequest{TemplateID: "private", RegistryUsername: "u", RegistryPassword: "q"})
+		j := r.redo(client.RedoRequest{TemplateID: "private", RegistryUsername: "u", RegistryPassword: "q"})
 		builds := r.center.builds()
 		if last := builds[len(builds)-1]; j.Status != "READY" || last.Request.RegistryPassword != "q" || !strings.Contains(last.Request.SourceImageRef, "@sha256:") {
 			t.Errorf("%+v %+v", j, last.Request.SourceImageRef)
@@ -367,7 +367,7 @@ func TestARedoThatFailsEverywhereKeepsWhatWasGood(t *testing.T) {
 		for _, h := range []*fakeHost{a, b} {
 			h.set(func(h *fakeHost) { h.ensure = broken })
 		}
-		j := r.redo(cubeapi.RedoRequest{TemplateID: "app"})
+		j := r.redo(client.RedoRequest{TemplateID: "app"})
 		if j.Status != "FAILED" || j.ErrorCode != "disk_full" || j.ExpectedNodeCount != 2 || j.ReadyNodeCount != 0 || j.FailedNodeCount != 2 || j.TemplateStatus != "READY" {
 			t.Errorf("job: %+v", j)
 		}
@@ -380,19 +380,19 @@ func TestARedoThatFailsEverywhereKeepsWhatWasGood(t *testing.T) {
 		// A host that has lost the bytes is not good any more.
 		b.set(func(h *fakeHost) { delete(h.artifacts, made.ArtifactID) })
 		eventually(t, "the host reports its loss", func() bool { return r.reports(b, made.ArtifactID) == 0 })
-		if j = r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "PARTIALLY_READY" {
+		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "PARTIALLY_READY" {
 			t.Errorf("job: %+v", j)
 		}
 		// With none left the template has failed, and is still there.
 		a.set(func(h *fakeHost) { clear(h.boxes); delete(h.artifacts, made.ArtifactID) })
 		eventually(t, "the host reports its loss", func() bool { return r.reports(a, made.ArtifactID) == 0 })
-		if j = r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "FAILED" {
+		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "FAILED" || j.TemplateStatus != "FAILED" {
 			t.Errorf("job: %+v", j)
 		}
 		for _, h := range []*fakeHost{a, b} {
 			h.set(func(h *fakeHost) { h.ensure = nil })
 		}
-		if j = r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "READY" || j.TemplateStatus != "READY" || j.AttemptNo != 5 {
+		if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" || j.TemplateStatus != "READY" || j.AttemptNo != 5 {
 			t.Errorf("job: %+v", j)
 		}
 	})
@@ -406,14 +406,14 @@ func TestARedoEndsACreateThatFailed(t *testing.T) {
 		r.start()
 		h := r.host(0, plenty)
 		h.set(func(h *fakeHost) { h.ensure = broken })
-		made, err := r.api.FromImage(t.Context(), image(alias("app")))
+		made, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app")))
 		must(t, err)
 		if made = r.ended(made.JobID); made.Status != "FAILED" {
 			t.Fatalf("job: %+v", made)
 		}
 		eventually(t, "the bytes that nobody needs go", func() bool { return slices.Contains(r.center.removed(), made.ArtifactID) })
 		h.set(func(h *fakeHost) { h.ensure = nil })
-		if j := r.redo(cubeapi.RedoRequest{TemplateID: made.TemplateID, FailedOnly: true}); j.Status != "READY" || j.AttemptNo != 2 || j.TemplateStatus != "READY" {
+		if j := r.redo(client.RedoRequest{TemplateID: made.TemplateID, FailedOnly: true}); j.Status != "READY" || j.AttemptNo != 2 || j.TemplateStatus != "READY" {
 			t.Errorf("job: %+v", j)
 		}
 		if d := r.shown("app"); d.TemplateID != made.TemplateID || d.Status != "READY" {
@@ -433,20 +433,20 @@ func TestARedoResurrectsNoAlias(t *testing.T) {
 		r.start()
 		r.host(0, plenty)
 		first := r.template(alias("app"))
-		second := r.template(func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/second:1" })
+		second := r.template(func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/second:1" })
 		for _, holder := range []string{"", second.TemplateID} {
 			if holder == "" {
-				_, err := r.api.SetAlias(t.Context(), first.TemplateID, "")
+				_, err := r.api.SetTemplateAlias(t.Context(), first.TemplateID, "")
 				must(t, err)
 			} else {
-				_, err := r.api.SetAlias(t.Context(), holder, "app")
+				_, err := r.api.SetTemplateAlias(t.Context(), holder, "app")
 				must(t, err)
 			}
 			for _, lost := range []bool{false, true} {
 				if lost {
 					r.center.set(func(c *fakeCenter) { delete(c.bytes, first.ArtifactID) })
 				}
-				if j := r.redo(cubeapi.RedoRequest{TemplateID: first.TemplateID}); j.Status != "READY" || j.ErrorMessage != "" {
+				if j := r.redo(client.RedoRequest{TemplateID: first.TemplateID}); j.Status != "READY" || j.ErrorMessage != "" {
 					t.Errorf("job: %+v", j)
 				}
 				if d := r.shown(first.TemplateID); d.Alias != "" {
@@ -470,12 +470,12 @@ func TestARedoBuildsLostBytesAgain(t *testing.T) {
 		made := r.template(alias("app"))
 		r.reported(made.ArtifactID, a, b)
 		r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID) })
-		plan, err := r.api.Redo(t.Context(), cubeapi.RedoRequest{TemplateID: "app", DryRun: true})
+		plan, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app", DryRun: true})
 		must(t, err)
-		if p := plan.Plan; !p.Rebuild || p.BytesToMove != 0 || !p.Targets[0].Holds {
+		if p := plan.Plan; !p.Rebuild || p.BytesToMove != 0 || !p.Targets[0].HasArtifact {
 			t.Errorf("plan: %+v", p)
 		}
-		j := r.redo(cubeapi.RedoRequest{TemplateID: "app"})
+		j := r.redo(client.RedoRequest{TemplateID: "app"})
 		if j.Status != "READY" || j.ResumePhase != "PULLING" || j.ArtifactID != made.ArtifactID || j.TemplateStatus != "READY" {
 			t.Errorf("job: %+v", j)
 		}
@@ -484,7 +484,7 @@ func TestARedoBuildsLostBytesAgain(t *testing.T) {
 		}
 
 		r.center.set(func(c *fakeCenter) { delete(c.bytes, made.ArtifactID); c.flavour = " with a new guest" })
-		j = r.redo(cubeapi.RedoRequest{TemplateID: "app", DistributionScope: scope(a)})
+		j = r.redo(client.RedoRequest{TemplateID: "app", DistributionScope: scope(a)})
 		if j.Status != "READY" || j.ArtifactID == made.ArtifactID || j.TemplateStatus != "PARTIALLY_READY" {
 			t.Errorf("job: %+v", j)
 		}
@@ -493,7 +493,7 @@ func TestARedoBuildsLostBytesAgain(t *testing.T) {
 			t.Errorf("template: %+v", d)
 		}
 		eventually(t, "the old bytes go from the hosts", func() bool { return !a.holds(made.ArtifactID) && !b.holds(made.ArtifactID) })
-		if j = r.redo(cubeapi.RedoRequest{TemplateID: "app", FailedOnly: true}); j.Status != "READY" || j.TemplateStatus != "READY" || !b.holds(j.ArtifactID) {
+		if j = r.redo(client.RedoRequest{TemplateID: "app", FailedOnly: true}); j.Status != "READY" || j.TemplateStatus != "READY" || !b.holds(j.ArtifactID) {
 			t.Errorf("job: %+v", j)
 		}
 	})

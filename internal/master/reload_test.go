@@ -17,7 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master"
@@ -32,7 +32,7 @@ type ruled struct {
 	path string
 	said *spoken
 	reg  *prometheus.Registry
-	api  *cubeapi.Client
+	api  *client.Client
 }
 
 func startRuled(t *testing.T, path string) (*ruled, error) {
@@ -48,7 +48,7 @@ func startRuled(t *testing.T, path string) (*ruled, error) {
 	}
 	front := httptest.NewServer(r.Handler())
 	t.Cleanup(front.Close)
-	r.api = cubeapi.NewClient(front.URL, apiKey)
+	r.api = client.New(front.URL, apiKey)
 	return r, nil
 }
 
@@ -66,9 +66,9 @@ func (r *ruled) write(text string) {
 	must(r.t, os.WriteFile(r.path, []byte(text), 0o600))
 }
 
-func (r *ruled) show() *cubeapi.SchedulerConfig {
+func (r *ruled) show() *client.SchedulerConfig {
 	r.t.Helper()
-	c, err := r.api.SchedulerConfig(r.t.Context())
+	c, err := r.api.GetSchedulerConfig(r.t.Context())
 	must(r.t, err)
 	return c
 }
@@ -101,7 +101,7 @@ func TestABadFileOfRulesStopsTheStart(t *testing.T) {
 func TestTheLastGoodRulesHold(t *testing.T) {
 	r := newRuled(t, pickHighest)
 	first := r.show()
-	if !first.Good || first.Path != r.path || !strings.Contains(first.Rules, "least_select_name: highest") || first.Hash == "" {
+	if !first.Valid || first.Path != r.path || !strings.Contains(first.Rules, "least_select_name: highest") || first.Hash == "" {
 		t.Fatalf("%+v", first)
 	}
 	r.write("") // an editor empties it, and writes what it has later
@@ -124,20 +124,20 @@ func TestTheLastGoodRulesHold(t *testing.T) {
 		r.LookAtRules()
 	}
 	got := r.show()
-	if got.Good || got.Hash != second.Hash || got.Rules != second.Rules || !strings.Contains(got.Error, `strategy "best" is unknown`) || got.ErrorAt == "" {
+	if got.Valid || got.Hash != second.Hash || got.Rules != second.Rules || !strings.Contains(got.Error, `strategy "best" is unknown`) || got.ErrorAt == "" {
 		t.Errorf("with a bad file: %+v", got)
 	}
 	must(t, os.Remove(r.path))
 	for range 5 {
 		r.LookAtRules()
 	}
-	if got := r.show(); got.Good || got.Hash != second.Hash || !strings.Contains(got.Error, "no such file") {
+	if got := r.show(); got.Valid || got.Hash != second.Hash || !strings.Contains(got.Error, "no such file") {
 		t.Errorf("without a file: %+v", got)
 	}
 	r.write(pickWeighted) // as it was
 	r.LookAtRules()
 	r.LookAtRules()
-	if got := r.show(); !got.Good || got.Error != "" || got.Hash != second.Hash {
+	if got := r.show(); !got.Valid || got.Error != "" || got.Hash != second.Hash {
 		t.Errorf("with the file as it was: %+v", got)
 	}
 	r.write(pickHighest)
@@ -168,7 +168,7 @@ func TestWhatIsNoFileOfRulesChangesNothing(t *testing.T) {
 		must(t, os.Remove(r.path))
 		must(t, put())
 		r.ReloadRules()
-		if got := r.show(); got.Good || got.Hash != first.Hash || got.Rules != first.Rules || !strings.Contains(got.Error, want) {
+		if got := r.show(); got.Valid || got.Hash != first.Hash || got.Rules != first.Rules || !strings.Contains(got.Error, want) {
 			t.Errorf("%s: %+v", want, got)
 		}
 		if _, err := startRuled(t, r.path); !errors.Is(err, fault.BadConfig) || !strings.Contains(err.Error(), want) {
@@ -185,7 +185,7 @@ func TestARulesChangeForgetsNobody(t *testing.T) {
 	}
 	r.write("scheduler: {breaker: {min_calls: 3, pause: 1h, max_pause: 1h}, queue: {in_flight: 3}}\ncubelet_conf: {retry_burst: 6, retry_share: 0}\n")
 	r.ReloadRules()
-	if !r.show().Good || !r.Out("host-a") {
+	if !r.show().Valid || !r.Out("host-a") {
 		t.Error("the host that was out is back")
 	}
 	if n := r.Fail("host-b", 2); n != 2 || r.Out("host-b") {
@@ -218,7 +218,7 @@ func TestAMasterLooksByItself(t *testing.T) {
 	r.start()
 	must(t, os.WriteFile(path, []byte(pickWeighted), 0o600))
 	eventually(t, "the new rules hold", func() bool {
-		c, err := r.api.SchedulerConfig(t.Context())
+		c, err := r.api.GetSchedulerConfig(t.Context())
 		return err == nil && strings.Contains(c.Rules, "least_select_name: weighted")
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -24,7 +24,7 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 		r, h, ending := one(t, dsn)
 		running, err := r.create("base")
 		must(t, err)
-		d, err := r.api.Template(t.Context(), "base")
+		d, err := r.api.GetTemplate(t.Context(), "base")
 		must(t, err)
 		refused(t, r.api.RemoveHost(t.Context(), "nobody", true), fault.HostUnknown)
 		refused(t, r.api.RemoveHost(t.Context(), string(h.id), true), fault.StateConflict)
@@ -39,11 +39,11 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 			return err == nil
 		})
 		for id, reason := range map[string]string{ending: "request", running.SandboxID: "lost: its host was removed"} {
-			if s, err := r.api.Sandbox(t.Context(), id); err != nil || s.Status != "TERMINATED" || s.Reason != reason {
+			if s, err := r.api.GetSandbox(t.Context(), id); err != nil || s.Status != "TERMINATED" || s.Reason != reason {
 				t.Errorf("sandbox %s: %+v %v", id, s, err)
 			}
 		}
-		if list, err := r.api.Hosts(t.Context()); err != nil || len(list) != 0 {
+		if list, err := r.api.ListHosts(t.Context()); err != nil || len(list) != 0 {
 			t.Errorf("hosts: %+v %v", list, err)
 		}
 		if got := r.m.Charged(h.id); got != (host.Resources{}) {
@@ -115,9 +115,9 @@ func TestASweepCanBeAskedFor(t *testing.T) {
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.SweepInterval = time.Hour })
 	r.start()
 	r.host(0, plenty).set(func(h *fakeHost) { h.ensure = broken })
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
-	if j = r.ended(j.JobID); j.Status != cubeapi.StatusFailed {
+	if j = r.ended(j.JobID); j.Status != client.StatusFailed {
 		t.Fatalf("job: %+v", j)
 	}
 	eventually(t, "the bytes go", func() bool { return len(r.center.removed()) > 0 })
@@ -134,7 +134,7 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 	eventually(t, "the first is ended", func() bool { return r.state(id) == sandbox.Terminated })
 	other, err := r.create("base")
 	must(t, err)
-	second := r.template(alias("second"), func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
+	second := r.template(alias("second"), func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
 	go func() { _ = r.api.DeleteTemplate(t.Context(), second.TemplateID) }() // it waits for the host
 	eventually(t, "the host holds it up", func() bool { return asked.Load() > 1 })
 	h.set(func(h *fakeHost) { delete(h.boxes, other.SandboxID) })
@@ -176,7 +176,7 @@ func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
 	b.set(func(h *fakeHost) {
 		h.ensure = func(ctx context.Context) error { once.Do(func() { close(held) }); <-ctx.Done(); return ctx.Err() }
 	})
-	j, err := r.api.FromImage(t.Context(), image(alias("base")))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 	must(t, err)
 	wait(t, "both hosts are asked", held)
 	wait(t, "the crash", reached)
@@ -185,13 +185,13 @@ func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
 	r.crash()
 	r.start()
 	eventually(t, "only the first host is healthy", func() bool {
-		shown, err := r.api.Host(t.Context(), string(b.id))
+		shown, err := r.api.GetHost(t.Context(), string(b.id))
 		return err == nil && shown.Health == string(host.Unknown)
 	})
-	if j = r.ended(j.JobID); j.Status != cubeapi.StatusReady {
+	if j = r.ended(j.JobID); j.Status != client.StatusReady {
 		t.Fatalf("job: %+v", j)
 	}
-	d, err := r.api.Template(t.Context(), "base")
+	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
 	for _, p := range d.Replicas {
 		if p.Phase == "PENDING" {
@@ -215,7 +215,7 @@ func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
 	eventually(t, "a sweep knows the new address", func() bool { return h.called("list") >= lists+2 })
 	ended := make(chan error, 1)
 	go func() {
-		_, err := r.api.Exec(t.Context(), cubeapi.ExecRequest{SandboxID: id, Command: []string{"sleep"}, TimeoutMS: 120_000}, discard{}, discard{})
+		_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"sleep"}, TimeoutMS: 120_000}, discard{}, discard{})
 		ended <- err
 	}()
 	eventually(t, "the command runs", func() bool { return h.called("exec_sleep") > 0 })

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -21,12 +21,12 @@ const often = 20 * time.Millisecond
 func repairing(p *running) { p.Repair(often) }
 
 // becomes waits until a template has a status.
-func (r *rig) becomes(id, status string) cubeapi.Template {
+func (r *rig) becomes(id, status string) client.Template {
 	r.t.Helper()
-	var d cubeapi.Template
+	var d client.Template
 	eventually(r.t, "template "+id+" is "+status, func() bool {
 		var err error
-		d, err = r.api.Template(r.t.Context(), id)
+		d, err = r.api.GetTemplate(r.t.Context(), id)
 		return err == nil && d.Status == status
 	})
 	return d
@@ -71,7 +71,7 @@ func TestAFailedTemplateIsRepaired(t *testing.T) {
 	r.reported(made.ArtifactID, h)
 	h.set(func(h *fakeHost) { h.ensure = broken; clear(h.artifacts) })
 	eventually(t, "the host reports its loss", func() bool { return r.reports(h, made.ArtifactID) == 0 })
-	r.redo(cubeapi.RedoRequest{TemplateID: "app"})
+	r.redo(client.RedoRequest{TemplateID: "app"})
 	r.becomes("app", "FAILED")
 	r.crash()
 	h.set(func(h *fakeHost) { h.ensure = nil })
@@ -87,7 +87,7 @@ func TestAHostThatJoinsLaterIsServed(t *testing.T) {
 		r.start(repairing)
 		a := r.host(0, plenty)
 		all := r.template(alias("all"))
-		scoped := r.template(func(q *cubeapi.FromImageRequest) {
+		scoped := r.template(func(q *client.FromImageRequest) {
 			q.SourceImageRef, q.DistributionScope = "registry.local/scoped:1", scope(a)
 		})
 		b := r.host(1, plenty)
@@ -96,7 +96,7 @@ func TestAHostThatJoinsLaterIsServed(t *testing.T) {
 			return b.holds(all.ArtifactID) && d.Status == "READY" && len(d.Replicas) == 2 && d.Replicas[1].Status == "READY"
 		})
 		must(t, r.cordon(b, true))
-		other := r.template(alias("other"), func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
+		other := r.template(alias("other"), func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
 		c := r.host(2, plenty)
 		eventually(t, "another host has it", func() bool { return c.holds(other.ArtifactID) })
 		if b.holds(other.ArtifactID) {
@@ -196,7 +196,7 @@ func TestARemovedHostHasNoReplica(t *testing.T) {
 				_, err := r.db.WithLock(t.Context(), "paddock_master_repair", time.Minute, func(context.Context) error { return nil }) // its round is over
 				must(t, err)
 				eventually(t, "the template is ready without it", func() bool {
-					d, err := r.api.Template(t.Context(), "app")
+					d, err := r.api.GetTemplate(t.Context(), "app")
 					return err == nil && d.Status == "READY" && len(d.Replicas) == 1
 				})
 			})
@@ -231,14 +231,14 @@ func TestADeleteWinsOverARepair(t *testing.T) {
 		gone := make(chan error, 1)
 		go func() { gone <- r.api.DeleteTemplate(t.Context(), "app") }()
 		eventually(t, "the template is being deleted", func() bool {
-			d, err := r.api.Template(t.Context(), made.TemplateID)
+			d, err := r.api.GetTemplate(t.Context(), made.TemplateID)
 			return err != nil || d.Status == "DELETING"
 		})
 		on.Store(false)
 		close(gate)
 		must(t, <-gone)
 		eventually(t, "nothing is left", func() bool {
-			_, err := r.api.Template(t.Context(), made.TemplateID)
+			_, err := r.api.GetTemplate(t.Context(), made.TemplateID)
 			return fault.Of(err) == fault.TemplateNotFound && !c.holds(made.ArtifactID)
 		})
 	})
@@ -253,7 +253,7 @@ func TestARepairLeavesNoRowOfADeletedTemplate(t *testing.T) {
 		r.host(0, plenty)
 		made := r.template(alias("app"))
 		// Of the same bytes, so that the delete need not wait for a host.
-		other := r.template(func(q *cubeapi.FromImageRequest) { q.DistributionScope = []string{string(hostID(0))} })
+		other := r.template(func(q *client.FromImageRequest) { q.DistributionScope = []string{string(hostID(0))} })
 		asked, gate := make(chan struct{}, 100), make(chan struct{})
 		c := r.hostWith(1, func(h *fakeHost) {
 			h.ensure = func(ctx context.Context) error {
@@ -323,11 +323,11 @@ func TestAReadyArtifactWithoutBytesHeals(t *testing.T) {
 func TestLostBytesThatCannotBeBuiltAreTold(t *testing.T) {
 	for name, c := range map[string]struct {
 		config func(*config.Config)
-		image  func(*cubeapi.FromImageRequest)
+		image  func(*client.FromImageRequest)
 		words  string
 	}{
-		"private": {func(*config.Config) {}, func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }, "credentials_needed"},
-		"off":     {func(c *config.Config) { c.Master.HealRebuild = false }, func(*cubeapi.FromImageRequest) {}, "artifact_lost"},
+		"private": {func(*config.Config) {}, func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }, "credentials_needed"},
+		"off":     {func(c *config.Config) { c.Master.HealRebuild = false }, func(*client.FromImageRequest) {}, "artifact_lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, sqlite(t), c.config)
@@ -352,7 +352,7 @@ func TestWhatCannotBeToldHidesNothing(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start(repairing)
 	r.host(0, plenty)
-	first, next := r.template(), r.template(func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
+	first, next := r.template(), r.template(func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
 	if first.ArtifactID > next.ArtifactID {
 		first, next = next, first
 	}
@@ -403,7 +403,7 @@ func TestABuiltJobWithBytesInS3IsResumed(t *testing.T) {
 		r.start(crash)
 		r.host(0, plenty)
 		r.center.set(func(c *fakeCenter) { c.idle = true })
-		j, err := r.api.FromImage(t.Context(), image())
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 		must(t, err)
 		eventually(t, "the centre has it", func() bool { return len(r.center.builds()) > 0 })
 		rep := r.center.built(r.center.builds()[0])

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -62,7 +63,7 @@ func TestMessagesKeepTheirTrace(t *testing.T) {
 			t.Errorf("the build is in trace %q", got)
 		}
 		h.away()
-		traced(t, http.MethodDelete, r.front.URL+cubeapi.PathSandbox, cubeapi.SandboxDeleteRequest{SandboxID: id})
+		traced(t, http.MethodDelete, r.front.URL+cubeapi.PathSandbox, client.SandboxDeleteRequest{SandboxID: id})
 		var trace []byte
 		r.view(func(ctx context.Context, tx *store.Tx) error {
 			_, err := tx.Row(ctx, `SELECT trace FROM outbox WHERE topic = 'sandbox_delete'`, nil, &trace)
@@ -78,18 +79,18 @@ func TestNoPasswordIsQuoted(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	for _, ref := range []string{"user:secret@registry.local/base:1", "https://user:secret@registry.local/base:1", "https://secret@registry.local/UPPER"} {
-		_, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) { q.SourceImageRef = ref }))
+		_, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.SourceImageRef = ref }))
 		refused(t, err, fault.ImageRef)
 		if strings.Contains(fmt.Sprintf("%+v", fault.DetailOf(err)), "secret") {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}
 	long := strings.Repeat("x", 5000)
-	_, bySandbox := r.api.Sandbox(t.Context(), long)
-	_, byHost := r.api.Host(t.Context(), long)
-	_, byJob := r.api.Job(t.Context(), long)
-	_, byTemplate := r.api.Template(t.Context(), long)
-	_, byArtifact := r.api.Artifact(t.Context(), long)
+	_, bySandbox := r.api.GetSandbox(t.Context(), long)
+	_, byHost := r.api.GetHost(t.Context(), long)
+	_, byJob := r.api.GetJob(t.Context(), long)
+	_, byTemplate := r.api.GetTemplate(t.Context(), long)
+	_, byArtifact := r.api.GetArtifact(t.Context(), long)
 	for what, err := range map[string]error{"sandbox": bySandbox, "host": byHost, "job": byJob, "template": byTemplate, "artifact": byArtifact} {
 		if err == nil || len(fault.DetailOf(err).Message) > 500 {
 			t.Errorf("%s: %d characters come back", what, len(fault.DetailOf(err).Message))
@@ -100,8 +101,8 @@ func TestNoPasswordIsQuoted(t *testing.T) {
 func TestASandboxHasItsTime(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, stays := one(t, dsn)
-		ask := func(seconds int64) (cubeapi.SandboxAnswer, error) {
-			return r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Timeout: &seconds})
+		ask := func(seconds int64) (client.SandboxResponse, error) {
+			return r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Timeout: &seconds})
 		}
 		for _, bad := range []int64{0, -2, 1 << 40} {
 			_, err := ask(bad)
@@ -115,7 +116,7 @@ func TestASandboxHasItsTime(t *testing.T) {
 			t.Errorf("ends: %q and %q", short.Sandbox.EndAt, forever.Sandbox.EndAt)
 		}
 		eventually(t, "its time is up", func() bool { return r.state(short.SandboxID) == sandbox.Terminated })
-		if s, err := r.api.Sandbox(t.Context(), short.SandboxID); err != nil || s.Reason != "timeout" {
+		if s, err := r.api.GetSandbox(t.Context(), short.SandboxID); err != nil || s.Reason != "timeout" {
 			t.Errorf("sandbox: %+v %v", s, err)
 		}
 		if len(h.live()) != 2 || r.state(stays) != sandbox.Running || r.state(forever.SandboxID) != sandbox.Running {
@@ -126,9 +127,9 @@ func TestASandboxHasItsTime(t *testing.T) {
 
 func TestAnInstanceTypeIsHeard(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
-	_, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", InstanceType: "other"})
+	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", InstanceType: "other"})
 	refused(t, err, fault.NoHost)
-	_, err = r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Containers: make([]cubeapi.Container, 2)})
+	_, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Containers: make([]client.Container, 2)})
 	refused(t, err, fault.InvalidInput)
 }
 
@@ -136,8 +137,8 @@ func TestAnInstanceTypeIsHeard(t *testing.T) {
 func TestOneRequestIsOneSandbox(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty, patient)
-		q := cubeapi.SandboxCreateRequest{RequestID: "req-one", TemplateID: "base", Labels: map[string]string{"a": "1"}}
-		var answers [6]cubeapi.SandboxAnswer
+		q := client.SandboxCreateRequest{RequestID: "req-one", TemplateID: "base", Labels: map[string]string{"a": "1"}}
+		var answers [6]client.SandboxResponse
 		var twins sync.WaitGroup
 		for i := range answers {
 			twins.Go(func() {
@@ -170,7 +171,7 @@ func TestOneRequestIsOneSandbox(t *testing.T) {
 // A request that failed left nothing: sent again, it is the first.
 func TestARequestThatFailedCanBeSentAgain(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
-	q := cubeapi.SandboxCreateRequest{RequestID: "req-one", TemplateID: "base"}
+	q := client.SandboxCreateRequest{RequestID: "req-one", TemplateID: "base"}
 	hosts[0].set(func(h *fakeHost) {
 		h.create = func(context.Context) error { return fault.New(fault.CommandNotFound, "serve") }
 	})
@@ -195,17 +196,17 @@ func TestAJobShowsTheBoard(t *testing.T) {
 	r.start()
 	board := progress.NewRedis(config.Redis{Addr: addr})
 	defer board.Close()
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	must(t, r.center.tell(j.JobID, cubeapi.JobReport{Status: "RUNNING", Phase: "PULLING", Progress: 5, PullTotalBytes: 100, PullDoneBytes: 10}))
 	must(t, board.Put(t.Context(), template.JobID(j.JobID), template.Pull{TotalBytes: 100, DoneBytes: 42}))
-	shown, err := r.api.Job(t.Context(), j.JobID)
+	shown, err := r.api.GetJob(t.Context(), j.JobID)
 	must(t, err)
 	if shown.PullDoneBytes != 42 || shown.PullTotalBytes != 100 {
 		t.Errorf("job: %+v", shown)
 	}
 	must(t, board.Put(t.Context(), template.JobID(j.JobID), template.Pull{TotalBytes: 100, DoneBytes: 5}))
-	if shown, err = r.api.Job(t.Context(), j.JobID); err != nil || shown.PullDoneBytes != 10 {
+	if shown, err = r.api.GetJob(t.Context(), j.JobID); err != nil || shown.PullDoneBytes != 10 {
 		t.Errorf("an old board: %+v %v", shown, err)
 	}
 }
@@ -216,7 +217,7 @@ func TestWhatFailedIsForgotten(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.InvalidInput, "no") })
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	r.ended(j.JobID)
 	must(t, r.db.Update(t.Context(), func(tx *store.Tx) error {
@@ -238,7 +239,7 @@ func TestWhatFailedIsForgotten(t *testing.T) {
 	r.crash()
 	r.start(func(p *running) { p.KeepFailed(time.Millisecond) })
 	eventually(t, "both are gone", func() bool {
-		_, err := r.api.Job(t.Context(), j.JobID)
+		_, err := r.api.GetJob(t.Context(), j.JobID)
 		return fault.Of(err) == fault.JobNotFound && strings.Contains(count(), `paddock_outbox_messages{state="dead"} 0`)
 	})
 }
@@ -268,7 +269,7 @@ func TestFailedTriesAreForgotten(t *testing.T) {
 		list := r.jobs(made.TemplateID)
 		return len(list) == 2 && slices.ContainsFunc(list, func(j template.Job) bool { return j.AttemptNo == 4 })
 	})
-	if _, err := r.api.Job(t.Context(), made.JobID); err != nil {
+	if _, err := r.api.GetJob(t.Context(), made.JobID); err != nil {
 		t.Errorf("the job that made it: %v", err)
 	}
 }

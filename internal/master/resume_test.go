@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -22,8 +22,8 @@ func TestTheMatrixOfOutcomes(t *testing.T) {
 		r := newRig(t, dsn)
 		r.start()
 		a, b := r.host(0, plenty), r.host(1, plenty)
-		submit := func(change ...func(*cubeapi.FromImageRequest)) *cubeapi.Job {
-			j, err := r.api.FromImage(t.Context(), image(change...))
+		submit := func(change ...func(*client.FromImageRequest)) *client.Job {
+			j, err := r.api.CreateTemplateFromImage(t.Context(), image(change...))
 			must(t, err)
 			return r.ended(j.JobID)
 		}
@@ -33,14 +33,14 @@ func TestTheMatrixOfOutcomes(t *testing.T) {
 		if j.Status != "READY" || j.TemplateStatus != "PARTIALLY_READY" || j.ExpectedNodeCount != 2 || j.ReadyNodeCount != 1 || j.FailedNodeCount != 1 {
 			t.Errorf("some hosts: %+v", j)
 		}
-		d, err := r.api.Template(t.Context(), "some")
+		d, err := r.api.GetTemplate(t.Context(), "some")
 		must(t, err)
 		if d.Status != "PARTIALLY_READY" || len(d.Replicas) != 2 || d.Replicas[0].Status != "READY" || d.Replicas[1].Status != "FAILED" || !d.Replicas[1].CleanupRequired || !strings.Contains(d.Replicas[1].ErrorMessage, "disk_full") {
 			t.Errorf("template: %+v", d)
 		}
 
 		a.set(func(h *fakeHost) { h.ensure = broken })
-		other := func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }
+		other := func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }
 		j = submit(alias("none"), other)
 		if j.Status != "FAILED" || j.ErrorCode != "disk_full" || j.ExpectedNodeCount != 2 || j.ReadyNodeCount != 0 || j.FailedNodeCount != 2 {
 			t.Errorf("no host: %+v", j)
@@ -62,8 +62,8 @@ func TestTheMatrixOfOutcomes(t *testing.T) {
 		if j.Status != "READY" || j.TemplateStatus != "READY" || j.ReadyNodeCount != 2 {
 			t.Errorf("all hosts: %+v", j)
 		}
-		j = submit(func(q *cubeapi.FromImageRequest) { q.DistributionScope = []string{string(b.id)} })
-		if d, err = r.api.Template(t.Context(), j.TemplateID); err != nil || len(d.Replicas) != 1 || d.Replicas[0].NodeID != string(b.id) {
+		j = submit(func(q *client.FromImageRequest) { q.DistributionScope = []string{string(b.id)} })
+		if d, err = r.api.GetTemplate(t.Context(), j.TemplateID); err != nil || len(d.Replicas) != 1 || d.Replicas[0].NodeID != string(b.id) {
 			t.Errorf("a scope of one host: %+v %v", d, err)
 		}
 		r.silence(a)
@@ -77,9 +77,9 @@ func TestTheMatrixOfOutcomes(t *testing.T) {
 }
 
 // nothingLeft demands that a failed job left no template, replica or alias.
-func nothingLeft(t *testing.T, r *rig, j *cubeapi.Job, alias string) {
+func nothingLeft(t *testing.T, r *rig, j *client.Job, alias string) {
 	t.Helper()
-	_, err := r.api.Template(t.Context(), alias)
+	_, err := r.api.GetTemplate(t.Context(), alias)
 	refused(t, err, fault.TemplateNotFound)
 	r.view(func(ctx context.Context, tx *store.Tx) error {
 		if _, err := templatedb.GetDefinition(ctx, tx, tplID(j)); fault.Of(err) != fault.TemplateNotFound {
@@ -105,7 +105,7 @@ func TestAResumeSurvivesACrashAtEachStep(t *testing.T) {
 				crash, reached := crashAt(step)
 				r.start(crash)
 				a := r.host(0, plenty)
-				j, err := r.api.FromImage(t.Context(), image(alias("base")))
+				j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("base")))
 				must(t, err)
 				wait(t, step, reached)
 				r.crash()
@@ -113,7 +113,7 @@ func TestAResumeSurvivesACrashAtEachStep(t *testing.T) {
 				if j = r.ended(j.JobID); j.Status != "READY" || j.ReadyNodeCount != 1 {
 					t.Fatalf("job: %+v", j)
 				}
-				d, err := r.api.Template(t.Context(), "base")
+				d, err := r.api.GetTemplate(t.Context(), "base")
 				must(t, err)
 				if d.Status != "READY" || len(d.Replicas) != 1 || !a.holds(j.ArtifactID) {
 					t.Errorf("template: %+v", d)
@@ -132,7 +132,7 @@ func TestAStartWaitsForItsHosts(t *testing.T) {
 	crash, reached := crashAt("master.built.after_commit")
 	r.start(crash)
 	h := r.host(0, plenty)
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	wait(t, "built", reached)
 	r.crash()
@@ -144,7 +144,7 @@ func TestAStartWaitsForItsHosts(t *testing.T) {
 		<-time.After(5 * r.cfg.Master.SweepInterval) // only that nothing happens is waited for
 	}()
 	wait(t, "some sweeps", tried)
-	if now, err := r.api.Job(t.Context(), j.JobID); err != nil || now.Status != "BUILT" {
+	if now, err := r.api.GetJob(t.Context(), j.JobID); err != nil || now.Status != "BUILT" {
 		t.Fatalf("job: %+v %v", now, err)
 	}
 	h.speak()
@@ -163,10 +163,10 @@ func TestTwoMastersShareTheJobs(t *testing.T) {
 		second := r.process()
 		other := newFace(t)
 		other.show(second.Handler())
-		apis := []*cubeapi.Client{r.api, cubeapi.NewClient(other.URL, apiKey)}
-		var jobs []*cubeapi.Job
+		apis := []*client.Client{r.api, client.New(other.URL, apiKey)}
+		var jobs []*client.Job
 		for i := range 6 {
-			j, err := apis[i%2].FromImage(t.Context(), image(spec(i), func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/shared:" + string(rune('a'+i%3)) }))
+			j, err := apis[i%2].CreateTemplateFromImage(t.Context(), image(spec(i), func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/shared:" + string(rune('a'+i%3)) }))
 			must(t, err)
 			jobs = append(jobs, j)
 		}
@@ -192,7 +192,7 @@ func TestAStopBreaksOffADistribution(t *testing.T) {
 	h.set(func(h *fakeHost) {
 		h.ensure = func(ctx context.Context) error { close(asked); <-ctx.Done(); return ctx.Err() }
 	})
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	wait(t, "the host is asked", asked)
 	began := time.Now()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -82,7 +83,7 @@ type rig struct {
 	cfg    config.Config
 	front  *face
 	center *fakeCenter
-	api    *cubeapi.Client
+	api    *client.Client
 	m      *running
 	said   *spoken // what all masters of the rig logged
 }
@@ -144,7 +145,7 @@ func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	r.cfg = c
 	r.db = r.open()
 	r.center.db = r.db
-	r.api = cubeapi.NewClient(r.front.URL, apiKey)
+	r.api = client.New(r.front.URL, apiKey)
 	return r
 }
 
@@ -265,46 +266,46 @@ func wait(t *testing.T, what string, c <-chan struct{}) {
 }
 
 // image is a request for a template of the image that the fake centre makes.
-func image(change ...func(*cubeapi.FromImageRequest)) cubeapi.FromImageRequest {
-	q := cubeapi.FromImageRequest{SourceImageRef: "registry.local/base:1", WritableLayerSize: "64Mi"}
+func image(change ...func(*client.FromImageRequest)) client.FromImageRequest {
+	q := client.FromImageRequest{SourceImageRef: "registry.local/base:1", WritableLayerSize: "64Mi"}
 	for _, f := range change {
 		f(&q)
 	}
 	return q
 }
 
-func alias(name string) func(*cubeapi.FromImageRequest) {
-	return func(q *cubeapi.FromImageRequest) { q.Alias = name }
+func alias(name string) func(*client.FromImageRequest) {
+	return func(q *client.FromImageRequest) { q.Alias = name }
 }
 
 // spec makes an image's template another than those of other numbers.
-func spec(n int) func(*cubeapi.FromImageRequest) {
-	return func(q *cubeapi.FromImageRequest) {
-		q.Overrides = &cubeapi.ContainerOverride{Envs: []cubeapi.KeyValue{{Key: "SPEC", Value: strconv.Itoa(n)}}}
+func spec(n int) func(*client.FromImageRequest) {
+	return func(q *client.FromImageRequest) {
+		q.Overrides = &client.ContainerOverride{Envs: []client.KeyValue{{Key: "SPEC", Value: strconv.Itoa(n)}}}
 	}
 }
 
 // ended waits for a job's end.
-func (r *rig) ended(id string) *cubeapi.Job {
+func (r *rig) ended(id string) *client.Job {
 	r.t.Helper()
-	var j *cubeapi.Job
+	var j *client.Job
 	eventually(r.t, "job "+id+" ends", func() bool {
-		got, err := r.api.Job(r.t.Context(), id)
+		got, err := r.api.GetJob(r.t.Context(), id)
 		if err == nil {
 			j = got
 		}
-		return err == nil && (j.Status == cubeapi.StatusReady || j.Status == cubeapi.StatusFailed)
+		return err == nil && (j.Status == client.StatusReady || j.Status == client.StatusFailed)
 	})
 	return j
 }
 
 // template makes a template and returns its job when it is ready.
-func (r *rig) template(change ...func(*cubeapi.FromImageRequest)) *cubeapi.Job {
+func (r *rig) template(change ...func(*client.FromImageRequest)) *client.Job {
 	r.t.Helper()
-	j, err := r.api.FromImage(r.t.Context(), image(change...))
+	j, err := r.api.CreateTemplateFromImage(r.t.Context(), image(change...))
 	must(r.t, err)
 	j = r.ended(j.JobID)
-	if j.Status != cubeapi.StatusReady {
+	if j.Status != client.StatusReady {
 		r.t.Fatalf("job %s: %s %s", j.JobID, j.ErrorCode, j.ErrorMessage)
 	}
 	return j
@@ -320,8 +321,8 @@ func (r *rig) sandboxes() (list []sandbox.Sandbox) {
 	return list
 }
 
-func (r *rig) create(name string) (cubeapi.SandboxAnswer, error) {
-	return r.api.CreateSandbox(r.t.Context(), cubeapi.SandboxCreateRequest{TemplateID: name})
+func (r *rig) create(name string) (client.SandboxResponse, error) {
+	return r.api.CreateSandbox(r.t.Context(), client.SandboxCreateRequest{TemplateID: name})
 }
 
 // view runs a read in a transaction.
@@ -333,7 +334,7 @@ func (r *rig) view(do func(ctx context.Context, tx *store.Tx) error) {
 
 func hostID(i int) host.ID { return host.ID([]string{"host-a", "host-b", "host-c", "host-d"}[i]) }
 
-func tplID(j *cubeapi.Job) template.ID { return template.ID(j.TemplateID) }
+func tplID(j *client.Job) template.ID { return template.ID(j.TemplateID) }
 
 func hostRow(ctx context.Context, tx *store.Tx, id host.ID) (host.Facts, error) {
 	return sandboxdb.GetHost(ctx, tx, id)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -33,7 +33,7 @@ func TestProxiesHearOfRoutes(t *testing.T) {
 				return a.Reset || slices.Contains(a.SandboxIDs, id)
 			})
 		}
-		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.AutoResume = true })
+		id := r.live(func(q *client.SandboxCreateRequest) { q.AutoResume = true })
 		hears(begin.Feed, id)
 		route, err := h.tell.Route(t.Context(), id)
 		must(t, err)
@@ -42,7 +42,7 @@ func TestProxiesHearOfRoutes(t *testing.T) {
 		}
 		other := newFace(t)
 		other.show(watched(t, second))
-		_, err = cubeapi.NewClient(other.URL, apiKey).Pause(t.Context(), cubeapi.PauseRequest{SandboxID: id})
+		_, err = client.New(other.URL, apiKey).PauseSandbox(t.Context(), client.PauseRequest{SandboxID: id})
 		must(t, err)
 		hears(begin.Feed, id)
 		if route, err = h.tell.Route(t.Context(), id); err != nil || route.Status != "PAUSED" || route.SandboxIP != "" {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -63,15 +64,15 @@ func TestSandboxesAreListed(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
 	second, err := r.create("base")
 	must(t, err)
-	list, err := r.api.Sandboxes(t.Context(), false)
+	list, err := r.api.ListSandboxes(t.Context(), client.SandboxQuery{})
 	must(t, err)
 	if len(list) != 2 || list[0].SandboxID != second.SandboxID || list[1].Status != "RUNNING" {
 		t.Errorf("list: %+v", list)
 	}
 	must(t, r.api.DeleteSandbox(t.Context(), id))
-	live, err := r.api.Sandboxes(t.Context(), false)
+	live, err := r.api.ListSandboxes(t.Context(), client.SandboxQuery{})
 	must(t, err)
-	all, err := r.api.Sandboxes(t.Context(), true)
+	all, err := r.api.ListSandboxes(t.Context(), client.SandboxQuery{All: true})
 	must(t, err)
 	if len(live) != 1 || len(all) != 2 || all[1].Status != "TERMINATED" || all[1].Reason != "request" {
 		t.Errorf("live %+v, all %+v", live, all)
@@ -94,18 +95,18 @@ func TestWhatIsNotThereIsNotFound(t *testing.T) {
 	r, _, id := one(t, sqlite(t))
 	refused(t, r.api.DeleteSandbox(t.Context(), "i000000000000000000000000"), fault.SandboxNotFound)
 	refused(t, r.api.DeleteSandbox(t.Context(), ""), fault.InvalidInput)
-	_, err := r.api.Sandbox(t.Context(), "i000000000000000000000000")
+	_, err := r.api.GetSandbox(t.Context(), "i000000000000000000000000")
 	refused(t, err, fault.SandboxNotFound)
-	_, err = r.api.Sandbox(t.Context(), "nobody")
+	_, err = r.api.GetSandbox(t.Context(), "nobody")
 	refused(t, err, fault.InvalidInput)
 	refused(t, r.api.DeleteSandbox(t.Context(), "nobody"), fault.InvalidInput)
-	_, err = r.api.Host(t.Context(), "nobody")
+	_, err = r.api.GetHost(t.Context(), "nobody")
 	refused(t, err, fault.HostUnknown)
-	_, err = r.api.Artifact(t.Context(), "rfs-nobody")
+	_, err = r.api.GetArtifact(t.Context(), "rfs-nobody")
 	refused(t, err, fault.ArtifactNotFound)
-	_, err = r.api.BuildStatus(t.Context(), "job-nobody")
+	_, err = r.api.GetBuildStatus(t.Context(), "job-nobody")
 	refused(t, err, fault.JobNotFound)
-	_, err = r.api.Template(t.Context(), "nobody")
+	_, err = r.api.GetTemplate(t.Context(), "nobody")
 	refused(t, err, fault.TemplateNotFound)
 	must(t, r.api.DeleteSandbox(t.Context(), id))
 	refused(t, r.api.DeleteSandbox(t.Context(), id), fault.SandboxNotFound)
@@ -120,7 +121,7 @@ func TestADeleteOfAHostThatIsAwayGoesOnBehind(t *testing.T) {
 		r, h, id := one(t, dsn)
 		h.away()
 		refused(t, r.api.DeleteSandbox(t.Context(), id), fault.HostUnreachable)
-		if s, err := r.api.Sandbox(t.Context(), id); err != nil || s.Status != "TERMINATING" {
+		if s, err := r.api.GetSandbox(t.Context(), id); err != nil || s.Status != "TERMINATING" {
 			t.Fatalf("sandbox: %+v %v", s, err)
 		}
 		if len(h.live()) != 1 {
@@ -162,7 +163,7 @@ func TestRowsFollowTheHosts(t *testing.T) {
 			return r.state(lost) == sandbox.Terminated && r.state(a.SandboxID) == sandbox.Terminated
 		})
 		for id, want := range map[string]string{lost: "lost: no longer on its host; the host was stopped with cubelet.on_stop=kill, or lost its data directory", a.SandboxID: "oom: it needed more"} {
-			if s, err := r.api.Sandbox(t.Context(), id); err != nil || s.Reason != want {
+			if s, err := r.api.GetSandbox(t.Context(), id); err != nil || s.Reason != want {
 				t.Errorf("sandbox %s: %+v %v", id, s, err)
 			}
 		}
@@ -253,9 +254,9 @@ func TestHostsAreSeen(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
-	list, err := r.api.Hosts(t.Context())
+	list, err := r.api.ListHosts(t.Context())
 	must(t, err)
-	if len(list) != 1 || list[0].NodeID != "host-a" || list[0].Health != string(host.Healthy) || list[0].Allocatable != plenty || list[0].HeartbeatAt == "" {
+	if len(list) != 1 || list[0].NodeID != "host-a" || list[0].Health != string(host.Healthy) || list[0].Allocatable != client.Resources(plenty) || list[0].HeartbeatAt == "" {
 		t.Errorf("hosts: %+v", list)
 	}
 	refused(t, h.tell.Report(t.Context(), "nobody", cubeapi.HostStatusRequest{Ready: true}), fault.HostUnknown)
@@ -278,12 +279,12 @@ func TestHostsAreSeen(t *testing.T) {
 	refused(t, wrong.Register(t.Context(), good), fault.TokenRejected)
 	r.silence(h)
 	eventually(t, "a silent host is unknown", func() bool {
-		shown, err := r.api.Host(t.Context(), "host-a")
+		shown, err := r.api.GetHost(t.Context(), "host-a")
 		return err == nil && shown.Health == string(host.Unknown) && strings.Contains(shown.Reason, "not heard of")
 	})
 	h.speak()
 	eventually(t, "and healthy again", func() bool {
-		shown, err := r.api.Host(t.Context(), "host-a")
+		shown, err := r.api.GetHost(t.Context(), "host-a")
 		return err == nil && shown.Health == string(host.Healthy)
 	})
 }
@@ -295,7 +296,7 @@ func TestAHostThatRegistersAgainIsNotReadyYet(t *testing.T) {
 	h := hosts[0]
 	h.hush()
 	must(t, h.register(t.Context()))
-	shown, err := r.api.Host(t.Context(), string(h.id))
+	shown, err := r.api.GetHost(t.Context(), string(h.id))
 	must(t, err)
 	if shown.Health != string(host.NotReady) || shown.Reason == "" {
 		t.Errorf("registered anew: %s, %q", shown.Health, shown.Reason)
@@ -304,7 +305,7 @@ func TestAHostThatRegistersAgainIsNotReadyYet(t *testing.T) {
 	refused(t, err, fault.NoHost)
 	h.speak()
 	eventually(t, "it is healthy after its first report", func() bool {
-		shown, err := r.api.Host(t.Context(), string(h.id))
+		shown, err := r.api.GetHost(t.Context(), string(h.id))
 		return err == nil && shown.Health == string(host.Healthy)
 	})
 	_, err = r.create("base")
@@ -341,7 +342,7 @@ func TestHealthNeedsNoDatabase(t *testing.T) {
 	m := r.start()
 	must(t, m.db.Close())
 	must(t, r.api.Health(t.Context()))
-	_, err := r.api.Templates(t.Context())
+	_, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})
 	refused(t, err, fault.StoreUnavailable)
 	answer, err := http.Get(r.front.URL + cubeapi.PathMetrics) //nolint:noctx // a test
 	must(t, err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -18,28 +19,28 @@ import (
 	"github.com/paddock-dev/paddock/internal/scheduler/sim"
 )
 
-var base = cubeapi.SandboxCreateRequest{TemplateID: "base"}
+var base = client.SandboxCreateRequest{TemplateID: "base"}
 
 // quiet waits until nothing is charged, and the hosts' reports show nothing.
 func (r *rig) quiet() {
 	r.t.Helper()
 	eventually(r.t, "the fleet is quiet", func() bool {
-		list, err := r.api.Hosts(r.t.Context())
+		list, err := r.api.ListHosts(r.t.Context())
 		if err != nil {
 			return false
 		}
 		for _, h := range list {
-			if h.Allocated != (host.Resources{}) || r.m.Charged(host.ID(h.NodeID)) != (host.Resources{}) {
+			if h.Allocated != (client.Resources{}) || r.m.Charged(host.ID(h.NodeID)) != (host.Resources{}) {
 				return false
 			}
 		}
-		a, err := r.api.Schedule(r.t.Context(), base, cubeapi.ScheduleQuery{})
-		return err == nil && a.Fits && len(a.Out) == 0 && a.Decision.Score > 99 // the view is as new
+		a, err := r.api.ScheduleDryRun(r.t.Context(), base, client.ScheduleQuery{})
+		return err == nil && a.Fits && len(a.Rejected) == 0 && a.Decision.Score > 99 // the view is as new
 	})
 }
 
 // reasons is what must be equal of two decisions that are one.
-func reasons(d cubeapi.Decision) cubeapi.Decision {
+func reasons(d client.Decision) client.Decision {
 	d.SandboxID, d.Attempt, d.At = "", 0, ""
 	return d
 }
@@ -52,26 +53,26 @@ func TestADryRunIsTheDecisionOfACreate(t *testing.T) {
 			r.quiet()
 			made, err := r.create("base")
 			must(t, err)
-			kept, err := r.api.Decisions(t.Context(), made.SandboxID)
+			kept, err := r.api.ListDecisions(t.Context(), made.SandboxID)
 			must(t, err)
-			if len(kept) != 1 || kept[0].HostID != made.HostID || kept[0].Attempt != 1 || kept[0].Kind != cubeapi.DecisionPlaced || kept[0].SandboxID != made.SandboxID || kept[0].At == "" {
+			if len(kept) != 1 || kept[0].HostID != made.HostID || kept[0].Attempt != 1 || kept[0].Kind != client.DecisionPlaced || kept[0].SandboxID != made.SandboxID || kept[0].At == "" {
 				t.Fatalf("kept %+v of %+v", kept, made)
 			}
 			chosen[made.HostID] = true
 			must(t, r.api.DeleteSandbox(t.Context(), made.SandboxID))
 			r.quiet()
-			dry, err := r.api.Schedule(t.Context(), base, cubeapi.ScheduleQuery{Seed: kept[0].Request.Seed})
+			dry, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{Seed: kept[0].Request.Seed})
 			must(t, err)
 			if got, want := reasons(dry.Decision), reasons(kept[0]); !reflect.DeepEqual(got, want) {
 				t.Errorf("a dry run decides\n%+v\nthe create did\n%+v", got, want)
 			}
-			if !dry.Fits || len(dry.Hosts) != 3 || len(dry.Out) != 0 || dry.HostIP != "127.0.0.1" || len(dry.Parts) == 0 || len(dry.RunnerUpParts) == 0 || dry.All < dry.Select {
+			if !dry.Fits || len(dry.Hosts) != 3 || len(dry.Rejected) != 0 || dry.HostIP != "127.0.0.1" || len(dry.Parts) == 0 || len(dry.RunnerUpParts) == 0 || dry.All < dry.Select {
 				t.Errorf("answer: %+v", dry)
 			}
 		}
 		seeds := map[string]bool{}
 		for seed := range 20 {
-			dry, err := r.api.Schedule(t.Context(), base, cubeapi.ScheduleQuery{Seed: strconv.Itoa(seed)})
+			dry, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{Seed: strconv.Itoa(seed)})
 			must(t, err)
 			seeds[dry.Decision.HostID] = true
 		}
@@ -88,13 +89,13 @@ func TestTheNextCreateDoesWhatTheDryRunSaid(t *testing.T) {
 	bigger.MilliCPU, bigger.MemBytes = 2*plenty.MilliCPU, 2*plenty.MemBytes
 	big := r.host(2, bigger)
 	j := r.template(alias("wide"), spec(1))
-	ask := cubeapi.SandboxCreateRequest{TemplateID: j.TemplateID, Containers: []cubeapi.Container{{Resources: &cubeapi.Quantity{CPU: "8", Mem: "4Gi"}}}}
+	ask := client.SandboxCreateRequest{TemplateID: j.TemplateID, Containers: []client.Container{{Resources: &client.ResourceSpec{CPU: "8", Mem: "4Gi"}}}}
 	r.quiet()
-	dry, err := r.api.Schedule(t.Context(), ask, cubeapi.ScheduleQuery{})
+	dry, err := r.api.ScheduleDryRun(t.Context(), ask, client.ScheduleQuery{})
 	must(t, err)
 	made, err := r.api.CreateSandbox(t.Context(), ask)
 	must(t, err)
-	kept, err := r.api.Decisions(t.Context(), made.SandboxID)
+	kept, err := r.api.ListDecisions(t.Context(), made.SandboxID)
 	must(t, err)
 	if dry.Decision.HostID != string(big.id) || made.HostID != string(big.id) {
 		t.Errorf("said %s, did %s, want %s", dry.Decision.HostID, made.HostID, big.id)
@@ -109,7 +110,7 @@ func TestTheNextCreateDoesWhatTheDryRunSaid(t *testing.T) {
 func TestADryRunLeavesNothing(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 2, roomFor(1))
 	for range 10 {
-		_, err := r.api.Schedule(t.Context(), base, cubeapi.ScheduleQuery{})
+		_, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{})
 		must(t, err)
 	}
 	if n := len(r.sandboxes()); n != 0 {
@@ -130,66 +131,66 @@ func TestADryRunLeavesNothing(t *testing.T) {
 func TestADryRunSaysWhyNoHostFits(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 2, roomFor(2))
 	big := base
-	big.Containers = []cubeapi.Container{{Resources: &cubeapi.Quantity{CPU: "1", Mem: "1536Mi"}}}
+	big.Containers = []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "1536Mi"}}}
 	eventually(t, "reports show the template", func() bool {
-		dry, err := r.api.Schedule(t.Context(), base, cubeapi.ScheduleQuery{})
+		dry, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{})
 		return err == nil && dry.Fits && len(dry.Hosts) == 2
 	})
-	dry, err := r.api.Schedule(t.Context(), big, cubeapi.ScheduleQuery{})
+	dry, err := r.api.ScheduleDryRun(t.Context(), big, client.ScheduleQuery{})
 	must(t, err)
 	d := dry.Decision
-	if dry.Ret.Code != 200 || dry.Fits || d.Kind != cubeapi.DecisionRefused || d.Code != fault.NoCapacity.Name || d.HostID != "" || !strings.Contains(d.Reason, "(dry run)") {
+	if dry.Ret.Code != 200 || dry.Fits || d.Kind != client.DecisionRejected || d.Code != fault.NoCapacity.Name || d.HostID != "" || !strings.Contains(d.Reason, "(dry run)") {
 		t.Errorf("answer: %+v", dry)
 	}
-	if d.Nearest == nil || d.Nearest.Short.MemBytes != 512<<20 || d.Nearest.Text != "would fit if "+d.Nearest.HostID+" had 512 MiB more memory" {
+	if d.Nearest == nil || d.Nearest.Shortfall.MemBytes != 512<<20 || d.Nearest.Text != "would fit if "+d.Nearest.HostID+" had 512 MiB more memory" {
 		t.Errorf("nearest: %+v", d.Nearest)
 	}
-	if d.Considered != 2 || d.Fit != 0 || !reflect.DeepEqual(d.Dropped, []cubeapi.DropCount{{Plugin: "mem", Hosts: 2}}) {
+	if d.Considered != 2 || d.Feasible != 0 || !reflect.DeepEqual(d.Dropped, []client.DropCount{{Plugin: "mem", Hosts: 2}}) {
 		t.Errorf("decision: %+v", d)
 	}
-	if len(dry.Out) != 2 || dry.Out[0].HostID != "host-a" || dry.Out[1].HostID != "host-b" || dry.Out[0].Plugin != "mem" || dry.Out[0].Reason == "" {
-		t.Errorf("out: %+v", dry.Out)
+	if len(dry.Rejected) != 2 || dry.Rejected[0].HostID != "host-a" || dry.Rejected[1].HostID != "host-b" || dry.Rejected[0].Plugin != "mem" || dry.Rejected[0].Reason == "" {
+		t.Errorf("out: %+v", dry.Rejected)
 	}
-	for name, q := range map[string]cubeapi.ScheduleQuery{"limit": {Limit: 1}, "host": {Hosts: []string{"host-a"}}} {
-		if some, err := r.api.Schedule(t.Context(), big, q); err != nil || len(some.Out) != 1 || some.Out[0].HostID != "host-a" {
-			t.Errorf("%s: %+v, %v", name, some.Out, err)
+	for name, q := range map[string]client.ScheduleQuery{"limit": {Limit: 1}, "host": {Hosts: []string{"host-a"}}} {
+		if some, err := r.api.ScheduleDryRun(t.Context(), big, q); err != nil || len(some.Rejected) != 1 || some.Rejected[0].HostID != "host-a" {
+			t.Errorf("%s: %+v, %v", name, some.Rejected, err)
 		}
 	}
-	if some, err := r.api.Schedule(t.Context(), big, cubeapi.ScheduleQuery{Hosts: []string{"nobody", "host-b"}}); err != nil || len(some.Out) != 2 || some.Out[1].HostID != "nobody" || !strings.Contains(some.Out[1].Reason, "no such host") {
-		t.Errorf("%+v, %v", some.Out, err)
+	if some, err := r.api.ScheduleDryRun(t.Context(), big, client.ScheduleQuery{Hosts: []string{"nobody", "host-b"}}); err != nil || len(some.Rejected) != 2 || some.Rejected[1].HostID != "nobody" || !strings.Contains(some.Rejected[1].Reason, "no such host") {
+		t.Errorf("%+v, %v", some.Rejected, err)
 	}
 	elsewhere := base
 	elsewhere.Scope = []string{"nobody"}
-	if dry, err := r.api.Schedule(t.Context(), elsewhere, cubeapi.ScheduleQuery{}); err != nil || dry.Fits || dry.Decision.Code != fault.NoHost.Name || dry.Decision.Nearest != nil || dry.Decision.Request.Scope[0] != "nobody" {
+	if dry, err := r.api.ScheduleDryRun(t.Context(), elsewhere, client.ScheduleQuery{}); err != nil || dry.Fits || dry.Decision.Code != fault.NoHost.Name || dry.Decision.Nearest != nil || dry.Decision.Request.Scope[0] != "nobody" {
 		t.Errorf("%+v, %v", dry, err)
 	}
 	selected := base
 	selected.Annotations = map[string]string{"com.nodeaffinity.cluster.label": "far:away"}
-	dry, err = r.api.Schedule(t.Context(), selected, cubeapi.ScheduleQuery{})
+	dry, err = r.api.ScheduleDryRun(t.Context(), selected, client.ScheduleQuery{})
 	must(t, err)
-	want := &cubeapi.AffinityTerms{Terms: [][]cubeapi.Requirement{{{Key: "topology.kubernetes.io/cluster-id", Operator: "In", Values: []string{"far", "away"}}}}}
+	want := &client.AffinityTerms{Terms: [][]client.LabelRequirement{{{Key: "topology.kubernetes.io/cluster-id", Operator: "In", Values: []string{"far", "away"}}}}}
 	if dry.Fits || !reflect.DeepEqual(dry.Decision.Request.Affinity, want) || dry.Decision.Dropped[0].Plugin != "affinity" {
 		t.Errorf("%+v", dry)
 	}
 	for what, do := range map[string]func() error{
 		"seed": func() error {
-			_, err := r.api.Schedule(t.Context(), base, cubeapi.ScheduleQuery{Seed: "-1"})
+			_, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{Seed: "-1"})
 			return err
 		},
 		"limit": func() error {
-			_, err := r.api.Schedule(t.Context(), base, cubeapi.ScheduleQuery{Limit: 5000})
+			_, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{Limit: 5000})
 			return err
 		},
 		"mem": func() error {
 			q := base
-			q.Containers = []cubeapi.Container{{Resources: &cubeapi.Quantity{Mem: "much"}}}
-			_, err := r.api.Schedule(t.Context(), q, cubeapi.ScheduleQuery{})
+			q.Containers = []client.Container{{Resources: &client.ResourceSpec{Mem: "much"}}}
+			_, err := r.api.ScheduleDryRun(t.Context(), q, client.ScheduleQuery{})
 			return err
 		},
 		"selector": func() error {
 			q := base
 			q.Annotations = map[string]string{"com.nodeaffinity.selector": "{"}
-			_, err := r.api.Schedule(t.Context(), q, cubeapi.ScheduleQuery{})
+			_, err := r.api.ScheduleDryRun(t.Context(), q, client.ScheduleQuery{})
 			return err
 		},
 		"since": func() error { return r.api.ScheduleTrace(t.Context(), "yesterday", 0, &bytes.Buffer{}) },
@@ -198,7 +199,7 @@ func TestADryRunSaysWhyNoHostFits(t *testing.T) {
 			t.Errorf("%s: got %v", what, err)
 		}
 	}
-	_, err = r.api.Schedule(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "nobody"}, cubeapi.ScheduleQuery{})
+	_, err = r.api.ScheduleDryRun(t.Context(), client.SandboxCreateRequest{TemplateID: "nobody"}, client.ScheduleQuery{})
 	refused(t, err, fault.TemplateNotFound)
 }
 
@@ -229,17 +230,17 @@ func TestEachAttemptIsRemembered(t *testing.T) {
 				h.create = func(context.Context) error { return fault.New(fault.HostFull, "no room at all") }
 			})
 		}
-		var second []cubeapi.Decision
+		var second []client.Decision
 		for second == nil { // a tie sends the first attempt to either
 			made, err := r.create("base")
 			must(t, err)
-			kept, err := r.api.Decisions(t.Context(), made.SandboxID)
+			kept, err := r.api.ListDecisions(t.Context(), made.SandboxID)
 			must(t, err)
 			if len(kept) > 1 {
 				second = kept
 			}
 		}
-		if a, b := second[0], second[1]; len(second) != 2 || a.HostID != "host-a" || a.After != "" || b.HostID != "host-b" || b.Attempt != 2 || !strings.Contains(b.After, "no room at all") || !reflect.DeepEqual(b.Request.Excluded, []string{"host-a"}) {
+		if a, b := second[0], second[1]; len(second) != 2 || a.HostID != "host-a" || a.PreviousFailure != "" || b.HostID != "host-b" || b.Attempt != 2 || !strings.Contains(b.PreviousFailure, "no room at all") || !reflect.DeepEqual(b.Request.Excluded, []string{"host-a"}) {
 			t.Errorf("kept %+v", second)
 		}
 		hosts[1].set(func(h *fakeHost) {
@@ -249,39 +250,39 @@ func TestEachAttemptIsRemembered(t *testing.T) {
 			t.Fatal("a create without a host worked")
 		}
 		failed := r.sandboxes()[0]
-		kept, err := r.api.Decisions(t.Context(), string(failed.ID))
+		kept, err := r.api.ListDecisions(t.Context(), string(failed.ID))
 		must(t, err)
 		last := kept[len(kept)-1]
-		if len(kept) != 3 || last.Kind != cubeapi.DecisionRefused || last.HostID != "" || last.Code != fault.NoHost.Name || last.After == "" || last.Attempt != 3 || last.Considered != 2 || !reflect.DeepEqual(last.Dropped, []cubeapi.DropCount{{Plugin: "excluded", Hosts: 2}}) {
+		if len(kept) != 3 || last.Kind != client.DecisionRejected || last.HostID != "" || last.Code != fault.NoHost.Name || last.PreviousFailure == "" || last.Attempt != 3 || last.Considered != 2 || !reflect.DeepEqual(last.Dropped, []client.DropCount{{Plugin: "excluded", Hosts: 2}}) {
 			t.Errorf("kept %+v", kept)
 		}
-		_, err = r.api.Decisions(t.Context(), nobody)
+		_, err = r.api.ListDecisions(t.Context(), nobody)
 		refused(t, err, fault.SandboxNotFound)
-		_, err = r.api.Decisions(t.Context(), "")
+		_, err = r.api.ListDecisions(t.Context(), "")
 		refused(t, err, fault.InvalidInput)
 	})
 }
 
 func TestWhatIsKeptOfADecisionIsBounded(t *testing.T) {
 	long := strings.Repeat("x", 300)
-	var d cubeapi.Decision
-	var term []cubeapi.Requirement
+	var d client.Decision
+	var term []client.LabelRequirement
 	for range 20 {
-		term = append(term, cubeapi.Requirement{Key: long, Operator: "In", Values: []string{long, long}})
+		term = append(term, client.LabelRequirement{Key: long, Operator: "In", Values: []string{long, long}})
 		d.Request.Excluded = append(d.Request.Excluded, long)
 		d.Request.Scope = append(d.Request.Scope, long)
 	}
-	d.Request.Affinity = &cubeapi.AffinityTerms{Terms: [][]cubeapi.Requirement{term}}
+	d.Request.Affinity = &client.AffinityTerms{Terms: [][]client.LabelRequirement{term}}
 	d.Request.Labels = map[string]string{"a": strings.Repeat(long, 30)}
 	d.Request.Seed, d.Reason = "7", long
 	body, err := master.KeptDecision(d)
 	must(t, err)
-	var kept cubeapi.Decision
+	var kept client.Decision
 	must(t, json.Unmarshal(body, &kept))
-	if len(body) > 8<<10 || kept.Reason != long || kept.Request.Seed != "7" || len(kept.Request.Excluded) != 20 || !reflect.DeepEqual(kept.Clipped, []string{"affinity", "labels", "distribution_scope"}) {
-		t.Errorf("%d bytes, clipped %v: %s", len(body), kept.Clipped, body[:200])
+	if len(body) > 8<<10 || kept.Reason != long || kept.Request.Seed != "7" || len(kept.Request.Excluded) != 20 || !reflect.DeepEqual(kept.Truncated, []string{"affinity", "labels", "distribution_scope"}) {
+		t.Errorf("%d bytes, clipped %v: %s", len(body), kept.Truncated, body[:200])
 	}
-	body, err = master.KeptDecision(cubeapi.Decision{Reason: long, Request: cubeapi.Placement{Tenant: strings.Repeat(long, 100)}})
+	body, err = master.KeptDecision(client.Decision{Reason: long, Request: client.Placement{Tenant: strings.Repeat(long, 100)}})
 	if err != nil || len(body) > 8<<10 {
 		t.Errorf("%d bytes, %v", len(body), err)
 	}
@@ -293,7 +294,7 @@ func TestWhatWasDoneCanBeSimulated(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 2, roomFor(2), patient)
 	var made []string
 	for range 4 {
-		a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Labels: map[string]string{"team": "a"}, Annotations: map[string]string{"com.nodeaffinity.instancetype": "cubebox"}})
+		a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Labels: map[string]string{"team": "a"}, Annotations: map[string]string{"com.nodeaffinity.instancetype": "cubebox"}})
 		must(t, err)
 		made = append(made, a.SandboxID)
 	}
@@ -329,7 +330,7 @@ func TestWhatWasDoneCanBeSimulated(t *testing.T) {
 		t.Errorf("simulated: %+v", got)
 	}
 	var rest bytes.Buffer
-	second, err := r.api.Decisions(t.Context(), made[1])
+	second, err := r.api.ListDecisions(t.Context(), made[1])
 	must(t, err)
 	must(t, r.api.ScheduleTrace(t.Context(), second[0].At, 2, &rest))
 	if some, err := sim.Read(&rest); err != nil || len(some) != 2 || string(some[0].Sandbox) != made[1] || some[0].At != 0 || string(some[1].Sandbox) != made[2] {

@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
 
-func (r *rig) snapshot(id string) *cubeapi.Snapshot {
+func (r *rig) snapshot(id string) *client.Snapshot {
 	r.t.Helper()
-	k, err := r.api.Snapshot(r.t.Context(), cubeapi.SnapshotRequest{SandboxID: id})
+	k, err := r.api.CreateSnapshot(r.t.Context(), client.SnapshotRequest{SandboxID: id})
 	must(r.t, err)
 	return k
 }
@@ -28,24 +28,24 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 		r.start()
 		h := r.host(0, plenty)
 		job := r.template(alias("box"))
-		id := r.live(func(q *cubeapi.SandboxCreateRequest) { q.Envs, q.Secure = map[string]string{"A": "first"}, new(true) })
+		id := r.live(func(q *client.SandboxCreateRequest) { q.Envs, q.Secure = map[string]string{"A": "first"}, new(true) })
 		h.note(id, "then")
 		k := r.snapshot(id)
 		if k.Status != "READY" || k.SizeBytes == 0 || !k.Memory || k.HostID != string(h.id) || k.SandboxID != id {
 			t.Errorf("it is %+v", k)
 		}
 		h.note(id, "later")
-		s, err := r.api.Rollback(t.Context(), cubeapi.RollbackRequest{SandboxID: id, SnapshotID: k.SnapshotID})
+		s, err := r.api.RollbackSandbox(t.Context(), client.RollbackRequest{SandboxID: id, SnapshotID: k.SnapshotID})
 		must(t, err)
 		if h.remembers(id) != "then" || s.Status != "RUNNING" || s.SandboxIP != "10.0.0.4" {
 			t.Errorf("rolled back it remembers %q: %+v", h.remembers(id), s)
 		}
 		other := r.live()
-		_, err = r.api.Rollback(t.Context(), cubeapi.RollbackRequest{SandboxID: other, SnapshotID: k.SnapshotID})
+		_, err = r.api.RollbackSandbox(t.Context(), client.RollbackRequest{SandboxID: other, SnapshotID: k.SnapshotID})
 		refused(t, err, fault.InvalidInput)
 
 		must(t, r.api.DeleteSandbox(t.Context(), id))
-		a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: k.SnapshotID, Envs: map[string]string{"B": "second"}, Labels: map[string]string{"of": "snapshot"}})
+		a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: k.SnapshotID, Envs: map[string]string{"B": "second"}, Labels: map[string]string{"of": "snapshot"}})
 		must(t, err)
 		made := h.created[len(h.created)-1]
 		if made.GetSnapshotId() != k.SnapshotID || made.GetEnvs()["A"] != "first" || made.GetEnvs()["B"] != "second" || made.GetAccessToken() == "" || made.GetAccessToken() != a.Sandbox.AccessToken {
@@ -54,10 +54,10 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 		if got := r.info(a.SandboxID); h.remembers(a.SandboxID) != "then" || got.SnapshotID != k.SnapshotID || got.Labels["of"] != "snapshot" || got.AccessToken != "" {
 			t.Errorf("it remembers %q: %+v", h.remembers(a.SandboxID), got)
 		}
-		_, err = r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: k.SnapshotID, TemplateID: "box"})
+		_, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: k.SnapshotID, TemplateID: "box"})
 		refused(t, err, fault.InvalidInput)
 
-		list, err := r.api.Snapshots(t.Context(), id)
+		list, err := r.api.ListSnapshots(t.Context(), id)
 		must(t, err)
 		if len(list) != 1 || list[0].SnapshotID != k.SnapshotID {
 			t.Errorf("list: %+v", list)
@@ -73,7 +73,7 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 		refused(t, r.api.DeleteSnapshot(t.Context(), k.SnapshotID), fault.SnapshotNotFound)
 		_, err = r.api.GetSnapshot(t.Context(), k.SnapshotID)
 		refused(t, err, fault.SnapshotNotFound)
-		_, err = r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: k.SnapshotID})
+		_, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: k.SnapshotID})
 		refused(t, err, fault.SnapshotNotFound)
 		if got := h.snapshots(); len(got) != 0 {
 			t.Errorf("left on the host: %v", got)
@@ -89,31 +89,31 @@ func TestASnapshotIsMadeOnce(t *testing.T) {
 	id := r.live()
 	lost := once(errLostAnswer)
 	h.set(func(h *fakeHost) { h.life.after = on("snapshot", lost) })
-	q := cubeapi.SnapshotRequest{RequestID: "one", SandboxID: id}
-	first, err := r.api.Snapshot(t.Context(), q)
+	q := client.SnapshotRequest{RequestID: "one", SandboxID: id}
+	first, err := r.api.CreateSnapshot(t.Context(), q)
 	if err != nil { // told that the answer was lost, it is asked again
-		first, err = r.api.Snapshot(t.Context(), q)
+		first, err = r.api.CreateSnapshot(t.Context(), q)
 	}
 	must(t, err)
-	again, err := r.api.Snapshot(t.Context(), q)
+	again, err := r.api.CreateSnapshot(t.Context(), q)
 	must(t, err)
 	if first.SnapshotID != again.SnapshotID || len(h.snapshots()) != 1 {
 		t.Errorf("%s and %s; the host has %v", first.SnapshotID, again.SnapshotID, h.snapshots())
 	}
 	q.Name = "another"
-	_, err = r.api.Snapshot(t.Context(), q)
+	_, err = r.api.CreateSnapshot(t.Context(), q)
 	refused(t, err, fault.SubmissionReused)
 
 	for _, step := range []string{"master.snapshot.after_commit", "master.snapshot.after_host"} {
 		r.m.stop()
 		crash, reached := crashAt(step)
 		r.start(crash)
-		q := cubeapi.SnapshotRequest{RequestID: step, SandboxID: id}
-		_, _ = r.api.Snapshot(t.Context(), q) // its answer is lost
+		q := client.SnapshotRequest{RequestID: step, SandboxID: id}
+		_, _ = r.api.CreateSnapshot(t.Context(), q) // its answer is lost
 		wait(t, "the master ends at "+step, reached)
 		r.crash()
 		r.start()
-		k, err := r.api.Snapshot(t.Context(), q)
+		k, err := r.api.CreateSnapshot(t.Context(), q)
 		must(t, err)
 		if !slices.Contains(h.snapshots(), k.SnapshotID) {
 			t.Errorf("%s: the host has %v, and not %s", step, h.snapshots(), k.SnapshotID)
@@ -132,10 +132,10 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 	h.set(func(h *fakeHost) {
 		h.life.before = on("snapshot", func() error { return fault.New(fault.SnapshotFailed, "no room") })
 	})
-	_, err := r.api.Snapshot(t.Context(), cubeapi.SnapshotRequest{SandboxID: id})
+	_, err := r.api.CreateSnapshot(t.Context(), client.SnapshotRequest{SandboxID: id})
 	refused(t, err, fault.SnapshotFailed)
 	h.set(func(h *fakeHost) { h.life.before = nil })
-	list, err := r.api.Snapshots(t.Context(), id)
+	list, err := r.api.ListSnapshots(t.Context(), id)
 	must(t, err)
 	if len(list) != 1 || list[0].Status != "FAILED" || !strings.Contains(list[0].Error, "no room") {
 		t.Errorf("list: %+v", list)
@@ -151,7 +151,7 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 		k, err := r.api.GetSnapshot(t.Context(), lost.SnapshotID)
 		return err == nil && k.Status == "FAILED" && slices.Equal(h.snapshots(), []string{kept.SnapshotID})
 	})
-	_, err = r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: lost.SnapshotID})
+	_, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: lost.SnapshotID})
 	refused(t, err, fault.SnapshotNotReady)
 
 	h.away()
@@ -165,7 +165,7 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.note(id, "now")
-	a, err := r.api.Clone(t.Context(), cubeapi.CloneRequest{SandboxID: id, Count: 5})
+	a, err := r.api.CloneSandbox(t.Context(), client.CloneRequest{SandboxID: id, Count: 5})
 	must(t, err)
 	seen := map[string]bool{}
 	for _, c := range a.Data {
@@ -178,10 +178,10 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 		t.Errorf("%d clones, and left %v", len(seen), h.snapshots())
 	}
 	// The same request again answers the same clones.
-	q := cubeapi.CloneRequest{RequestID: "twins", SandboxID: id, Count: 2}
-	first, err := r.api.Clone(t.Context(), q)
+	q := client.CloneRequest{RequestID: "twins", SandboxID: id, Count: 2}
+	first, err := r.api.CloneSandbox(t.Context(), q)
 	must(t, err)
-	again, err := r.api.Clone(t.Context(), q)
+	again, err := r.api.CloneSandbox(t.Context(), q)
 	must(t, err)
 	if first.Data[0].SandboxID != again.Data[0].SandboxID || len(h.live()) != 8 {
 		t.Errorf("first %+v, again %+v, %d sandboxes", first.Data, again.Data, len(h.live()))
@@ -189,15 +189,15 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 	h.set(func(h *fakeHost) {
 		h.refuse = func(string, int64) error { return fault.New(fault.RuntimeFailed, "it cannot begin with that") }
 	})
-	if _, err := r.api.Clone(t.Context(), cubeapi.CloneRequest{SandboxID: id, Count: 3}); err == nil {
+	if _, err := r.api.CloneSandbox(t.Context(), client.CloneRequest{SandboxID: id, Count: 3}); err == nil {
 		t.Error("clones that their host refuses are made")
 	}
 	eventually(t, "nothing of them is left", func() bool { return len(h.live()) == 8 })
-	for _, bad := range []cubeapi.CloneRequest{{SandboxID: "what"}, {SandboxID: id, Count: -1}, {SandboxID: id, Count: cubeapi.MaxBatch + 1}} {
-		_, err := r.api.Clone(t.Context(), bad)
+	for _, bad := range []client.CloneRequest{{SandboxID: "what"}, {SandboxID: id, Count: -1}, {SandboxID: id, Count: client.MaxBatch + 1}} {
+		_, err := r.api.CloneSandbox(t.Context(), bad)
 		refused(t, err, fault.InvalidInput)
 	}
-	_, err = r.api.Clone(t.Context(), cubeapi.CloneRequest{SandboxID: "i00000000000000000000000f"})
+	_, err = r.api.CloneSandbox(t.Context(), client.CloneRequest{SandboxID: "i00000000000000000000000f"})
 	refused(t, err, fault.SandboxNotFound)
 }
 
@@ -210,7 +210,7 @@ func TestSnapshotsEnd(t *testing.T) {
 	h.set(func(h *fakeHost) {
 		h.life.before = on("delete_snapshot", once(fault.New(fault.HostUnreachable, "away")))
 	})
-	_, err := r.api.Clone(t.Context(), cubeapi.CloneRequest{RequestID: "kept", SandboxID: id})
+	_, err := r.api.CloneSandbox(t.Context(), client.CloneRequest{RequestID: "kept", SandboxID: id})
 	if err != nil && !errors.Is(err, fault.SnapshotNotFound) && !errors.Is(err, fault.SnapshotNotReady) {
 		t.Fatal(err)
 	}
@@ -247,17 +247,17 @@ func TestManyCallersOfOneLife(t *testing.T) {
 		h.note(id, "kept")
 		other := newFace(t)
 		other.show(watched(t, second))
-		api := cubeapi.NewClient(other.URL, apiKey)
+		api := client.New(other.URL, apiKey)
 		var group sync.WaitGroup
 		for n := range 16 {
-			c := []*cubeapi.Client{r.api, api}[n%2]
+			c := []*client.Client{r.api, api}[n%2]
 			group.Go(func() {
 				for range 3 {
 					var err error
 					if n%4 < 2 {
-						_, err = c.Pause(t.Context(), cubeapi.PauseRequest{SandboxID: id})
+						_, err = c.PauseSandbox(t.Context(), client.PauseRequest{SandboxID: id})
 					} else {
-						_, err = c.Resume(t.Context(), cubeapi.ResumeRequest{SandboxID: id})
+						_, err = c.ResumeSandbox(t.Context(), client.ResumeRequest{SandboxID: id})
 					}
 					if err != nil && !errors.Is(err, fault.SandboxNotReady) && !errors.Is(err, fault.StaleGeneration) {
 						t.Error(err)
@@ -277,12 +277,12 @@ func TestManyCallersOfOneLife(t *testing.T) {
 func TestClonesHaveTheUpdatedNetwork(t *testing.T) {
 	r, h := lively(t, sqlite(t))
 	yes, no := true, false
-	open := &cubeapi.NetworkConfig{AllowInternetAccess: &yes}
-	a, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box", Network: open})
+	open := &client.NetworkConfig{AllowInternetAccess: &yes}
+	a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box", Network: open})
 	must(t, err)
 	id := a.SandboxID
-	_, err = r.api.Update(t.Context(), cubeapi.SandboxUpdateRequest{
-		SandboxID: id, Network: &cubeapi.NetworkConfig{AllowInternetAccess: &no}, Ports: &[]int32{81},
+	_, err = r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{
+		SandboxID: id, Network: &client.NetworkConfig{AllowInternetAccess: &no}, Ports: &[]int32{81},
 	})
 	must(t, err)
 	has := func(id string, internet bool) {
@@ -295,14 +295,14 @@ func TestClonesHaveTheUpdatedNetwork(t *testing.T) {
 		}
 	}
 	for range 2 {
-		clones, err := r.api.Clone(t.Context(), cubeapi.CloneRequest{SandboxID: id, Count: 2})
+		clones, err := r.api.CloneSandbox(t.Context(), client.CloneRequest{SandboxID: id, Count: 2})
 		must(t, err)
 		for _, c := range clones.Data {
 			id = c.SandboxID
 			has(id, false)
 		}
 	}
-	a, err = r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{SnapshotID: r.snapshot(id).SnapshotID, Network: open})
+	a, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{SnapshotID: r.snapshot(id).SnapshotID, Network: open})
 	must(t, err)
 	has(a.SandboxID, true)
 }

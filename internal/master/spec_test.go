@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -18,17 +19,17 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 		r.start()
 		second, front := r.process(), newFace(t)
 		front.show(second.Handler())
-		other := cubeapi.NewClient(front.URL, apiKey)
+		other := client.New(front.URL, apiKey)
 		r.center.set(func(c *fakeCenter) { c.idle = true })
-		apis := []*cubeapi.Client{r.api, other}
-		request := func(id string, change ...func(*cubeapi.FromImageRequest)) cubeapi.FromImageRequest {
-			return image(append(change, alias("base"), func(q *cubeapi.FromImageRequest) { q.RequestID = id })...)
+		apis := []*client.Client{r.api, other}
+		request := func(id string, change ...func(*client.FromImageRequest)) client.FromImageRequest {
+			return image(append(change, alias("base"), func(q *client.FromImageRequest) { q.RequestID = id })...)
 		}
-		var jobs [8]*cubeapi.Job
+		var jobs [8]*client.Job
 		var twins sync.WaitGroup
 		for i := range jobs {
 			twins.Go(func() {
-				j, err := apis[i%2].FromImage(t.Context(), request("req-"+string(rune('a'+i))))
+				j, err := apis[i%2].CreateTemplateFromImage(t.Context(), request("req-"+string(rune('a'+i))))
 				if err != nil {
 					t.Error(err)
 				}
@@ -41,16 +42,16 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 				t.Fatalf("one spec got %+v and %+v", jobs[0], j)
 			}
 		}
-		otherwise := map[string]func(*cubeapi.FromImageRequest){
+		otherwise := map[string]func(*client.FromImageRequest){
 			"alias":    alias("another"),
-			"priority": func(q *cubeapi.FromImageRequest) { q.Priority = 3 },
+			"priority": func(q *client.FromImageRequest) { q.Priority = 3 },
 		}
 		conflicts := func(state string) {
 			t.Helper()
 			for what, change := range otherwise {
 				q := request("req-other-" + what)
 				change(&q)
-				_, err := other.FromImage(t.Context(), q)
+				_, err := other.CreateTemplateFromImage(t.Context(), q)
 				refused(t, err, fault.BuildInProgress)
 				if !strings.Contains(err.Error(), jobs[0].JobID) {
 					t.Errorf("%s, another %s: %v does not name the job", state, what, err)
@@ -58,7 +59,7 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 			}
 		}
 		conflicts("queued")
-		apart, err := r.api.FromImage(t.Context(), request("req-spec", spec(1)))
+		apart, err := r.api.CreateTemplateFromImage(t.Context(), request("req-spec", spec(1)))
 		must(t, err)
 		if apart.JobID == jobs[0].JobID {
 			t.Error("another spec is the same job")
@@ -80,21 +81,21 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 		wait(t, "the host is asked", asked)
 		conflicts("built")
 		close(gate)
-		if j := r.ended(jobs[0].JobID); j.Status != cubeapi.StatusReady {
+		if j := r.ended(jobs[0].JobID); j.Status != client.StatusReady {
 			t.Fatalf("job: %+v", j)
 		}
 		// What was said stays said, and the spec is free.
 		for i := range jobs {
-			j, err := apis[(i+1)%2].FromImage(t.Context(), request("req-"+string(rune('a'+i))))
+			j, err := apis[(i+1)%2].CreateTemplateFromImage(t.Context(), request("req-"+string(rune('a'+i))))
 			must(t, err)
 			if j.JobID != jobs[0].JobID {
 				t.Errorf("request %d is answered with job %s, was %s", i, j.JobID, jobs[0].JobID)
 			}
 		}
 		changed := request("req-b", spec(2))
-		_, err = r.api.FromImage(t.Context(), changed)
+		_, err = r.api.CreateTemplateFromImage(t.Context(), changed)
 		refused(t, err, fault.SubmissionReused)
-		again, err := r.api.FromImage(t.Context(), request("req-new"))
+		again, err := r.api.CreateTemplateFromImage(t.Context(), request("req-new"))
 		must(t, err)
 		if again.JobID == jobs[0].JobID {
 			t.Error("an ended job was joined")
@@ -108,8 +109,8 @@ func TestARequestOutlivesTheJobItJoined(t *testing.T) {
 	r.start()
 	r.host(0, plenty)
 	first, q := r.submitIdle()
-	join := image(func(q *cubeapi.FromImageRequest) { q.RequestID = "req-join" })
-	j, err := r.api.FromImage(t.Context(), join)
+	join := image(func(q *client.FromImageRequest) { q.RequestID = "req-join" })
+	j, err := r.api.CreateTemplateFromImage(t.Context(), join)
 	must(t, err)
 	if j.JobID != first.JobID {
 		t.Fatalf("job %s, want %s", j.JobID, first.JobID)
@@ -119,9 +120,9 @@ func TestARequestOutlivesTheJobItJoined(t *testing.T) {
 	must(t, r.api.DeleteTemplate(t.Context(), first.TemplateID))
 	r.center.set(func(c *fakeCenter) { c.idle = false })
 	r.gone(first.TemplateID, made.ArtifactID) // else its bytes, which the next has too, are still on their way out
-	j, err = r.api.FromImage(t.Context(), join)
+	j, err = r.api.CreateTemplateFromImage(t.Context(), join)
 	must(t, err)
-	if j = r.ended(j.JobID); j.JobID == first.JobID || j.Status != cubeapi.StatusReady {
+	if j = r.ended(j.JobID); j.JobID == first.JobID || j.Status != client.StatusReady {
 		t.Errorf("job: %+v", j)
 	}
 }
@@ -136,7 +137,7 @@ func TestTheLastToAskHasTheAlias(t *testing.T) {
 		one := r.template(alias("app"))
 		holds := func(want string) {
 			t.Helper()
-			d, err := r.api.Template(t.Context(), "app")
+			d, err := r.api.GetTemplate(t.Context(), "app")
 			must(t, err)
 			if d.TemplateID != want {
 				t.Errorf("alias app is %s, want %s", d.TemplateID, want)
@@ -147,32 +148,32 @@ func TestTheLastToAskHasTheAlias(t *testing.T) {
 		four, q4 := r.submitIdle(alias("app"), spec(4))
 		holds(one.TemplateID)
 		must(t, r.center.report.Job(t.Context(), three.JobID, r.center.built(q3)))
-		if j := r.ended(three.JobID); j.Status != cubeapi.StatusReady || j.ErrorMessage != "" {
+		if j := r.ended(three.JobID); j.Status != client.StatusReady || j.ErrorMessage != "" {
 			t.Fatalf("job: %+v", j)
 		}
 		holds(three.TemplateID)
-		if d, err := r.api.Template(t.Context(), one.TemplateID); err != nil || d.Alias != "" || d.Status != "READY" {
+		if d, err := r.api.GetTemplate(t.Context(), one.TemplateID); err != nil || d.Alias != "" || d.Status != "READY" {
 			t.Errorf("the first: %+v, %v", d, err)
 		}
 		must(t, r.center.report.Job(t.Context(), two.JobID, r.center.built(q2)))
-		if j := r.ended(two.JobID); j.Status != cubeapi.StatusReady || !strings.Contains(j.ErrorMessage, three.TemplateID) {
+		if j := r.ended(two.JobID); j.Status != client.StatusReady || !strings.Contains(j.ErrorMessage, three.TemplateID) {
 			t.Errorf("one that was asked for earlier: %+v", j)
 		}
 		holds(three.TemplateID)
 		// What an operator said after the fourth was asked for counts more.
-		_, err := r.api.SetAlias(t.Context(), one.TemplateID, "app")
+		_, err := r.api.SetTemplateAlias(t.Context(), one.TemplateID, "app")
 		must(t, err)
 		must(t, r.center.report.Job(t.Context(), four.JobID, r.center.built(q4)))
-		if j := r.ended(four.JobID); j.Status != cubeapi.StatusReady || j.ErrorMessage == "" {
+		if j := r.ended(four.JobID); j.Status != client.StatusReady || j.ErrorMessage == "" {
 			t.Errorf("the fourth: %+v", j)
 		}
 		holds(one.TemplateID)
 		// Also when it has the alias already.
 		five, q5 := r.submitIdle(alias("app"), spec(5))
-		_, err = r.api.SetAlias(t.Context(), one.TemplateID, "app")
+		_, err = r.api.SetTemplateAlias(t.Context(), one.TemplateID, "app")
 		must(t, err)
 		must(t, r.center.report.Job(t.Context(), five.JobID, r.center.built(q5)))
-		if j := r.ended(five.JobID); j.Status != cubeapi.StatusReady || j.ErrorMessage == "" {
+		if j := r.ended(five.JobID); j.Status != client.StatusReady || j.ErrorMessage == "" {
 			t.Errorf("the fifth: %+v", j)
 		}
 		holds(one.TemplateID)
@@ -186,7 +187,7 @@ func TestTheLastToAskHasTheAlias(t *testing.T) {
 		holds(seven.TemplateID)
 		r.center.set(func(c *fakeCenter) { c.idle = false })
 		for range 2 { // and so does one that does a redo again
-			if j := r.redo(cubeapi.RedoRequest{TemplateID: six.TemplateID}); j.Status != cubeapi.StatusReady {
+			if j := r.redo(client.RedoRequest{TemplateID: six.TemplateID}); j.Status != client.StatusReady {
 				t.Errorf("the sixth: %+v", j)
 			}
 			holds(seven.TemplateID)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -78,7 +79,7 @@ func TestHostsTakeArtifactsFromEachOther(t *testing.T) {
 func TestLateHostsAreToldOfHolders(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	late := r.host(2, plenty)
-	r.template(alias("again"), func(q *cubeapi.FromImageRequest) { q.DistributionScope = []string{string(late.id)} })
+	r.template(alias("again"), func(q *client.FromImageRequest) { q.DistributionScope = []string{string(late.id)} })
 	got := late.asked(t).GetPeers()
 	slices.Sort(got)
 	want := []string{hosts[0].address(), hosts[1].address()}
@@ -110,7 +111,7 @@ func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
 			}
 		})
 	}
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	eventually(t, "the others have it", func() bool {
 		n := 0
@@ -122,7 +123,7 @@ func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
 		return n == 2
 	})
 	close(free)
-	if j = r.ended(j.JobID); j.Status != cubeapi.StatusReady || j.ReadyNodeCount != 2 {
+	if j = r.ended(j.JobID); j.Status != client.StatusReady || j.ReadyNodeCount != 2 {
 		t.Errorf("%+v", j)
 	}
 }

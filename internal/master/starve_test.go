@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -47,7 +47,7 @@ func TestJobsThatWaitHoldUpNone(t *testing.T) {
 		return nil
 	}))
 	r.start(func(p *running) { p.HostGrace(time.Hour) })
-	if j := r.ended("job-" + id(many)); j.Status != cubeapi.StatusReady {
+	if j := r.ended("job-" + id(many)); j.Status != client.StatusReady {
 		t.Errorf("the last: %+v", j)
 	}
 	r.view(func(ctx context.Context, tx *store.Tx) error {
@@ -57,7 +57,7 @@ func TestJobsThatWaitHoldUpNone(t *testing.T) {
 		}
 		return err
 	})
-	_, err := r.api.Template(t.Context(), "tpl-"+id(many))
+	_, err := r.api.GetTemplate(t.Context(), "tpl-"+id(many))
 	if fault.Of(err) == fault.TemplateNotFound {
 		t.Error("it has no template")
 	}
@@ -88,7 +88,7 @@ func TestPublicJobsThatWaitHideNoPrivateOne(t *testing.T) {
 		return nil
 	})
 	r.start()
-	j, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
 	must(t, err)
 	r.taken(j.JobID)
 	before := len(r.center.builds()) // a template centre that is begun anew knows nothing of it

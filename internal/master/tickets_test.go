@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -65,10 +66,10 @@ func TestAHostWhoseTokenIsOverGetsAnother(t *testing.T) {
 			}
 		})
 	}
-	j, err := r.api.FromImage(t.Context(), image())
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image())
 	must(t, err)
 	j = r.ended(j.JobID)
-	if j.Status != cubeapi.StatusReady || j.ReadyNodeCount != 1 || j.FailedNodeCount != 1 {
+	if j.Status != client.StatusReady || j.ReadyNodeCount != 1 || j.FailedNodeCount != 1 {
 		t.Fatalf("%+v", j)
 	}
 	if n := hosts[0].called("ensure"); n != 3 {
@@ -86,7 +87,7 @@ func TestAUserGetsALink(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	id := hosts[0].asked(t).GetArtifactId()
 	a := r.artifact(id)
-	d, err := r.api.ArtifactDownload(t.Context(), id)
+	d, err := r.api.GetArtifactLink(t.Context(), id)
 	must(t, err)
 	must(t, r.keyOf(a, auth.ForDownload).Check(d.Token, time.Now(), "it"))
 	until, err := time.Parse(time.RFC3339, d.ExpiresAt)

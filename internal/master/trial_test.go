@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -20,10 +21,10 @@ import (
 )
 
 // probed asks for a template whose program is asked over HTTP.
-func probed(q *cubeapi.FromImageRequest) {
-	q.Overrides = &cubeapi.ContainerOverride{
-		Command: []string{"serve"}, Envs: []cubeapi.KeyValue{{Key: "A", Value: "template"}},
-		Probe: &cubeapi.Probe{Handler: cubeapi.ProbeHandler{HTTPGet: &cubeapi.HTTPGetProbe{Port: 8080, Path: "/health", Headers: []cubeapi.NameValue{{Name: "X-Key", Value: "v"}}}}, TimeoutSeconds: 3},
+func probed(q *client.FromImageRequest) {
+	q.Overrides = &client.ContainerOverride{
+		Command: []string{"serve"}, Envs: []client.KeyValue{{Key: "A", Value: "template"}},
+		Probe: &client.Probe{Handler: client.ProbeHandler{HTTPGet: &client.HTTPGetProbe{Port: 8080, Path: "/health", Headers: []client.NameValue{{Name: "X-Key", Value: "v"}}}}, TimeoutSeconds: 3},
 	}
 }
 
@@ -59,7 +60,7 @@ func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
 				return nil
 			}
 		})
-		j, err := r.api.FromImage(t.Context(), image(alias("app"), probed))
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed))
 		must(t, err)
 		wait(t, "the trial on the first host", met)
 		eventually(t, "the second host is ready, the first is tried", func() bool {
@@ -75,7 +76,7 @@ func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
 			})
 			return ready == 2
 		})
-		now, err := r.api.Job(t.Context(), j.JobID)
+		now, err := r.api.GetJob(t.Context(), j.JobID)
 		must(t, err)
 		if now.Phase != "SNAPSHOTTING" || now.Status != "RUNNING" || now.Progress < 80 {
 			t.Errorf("job in its trials: %+v", now)
@@ -83,7 +84,7 @@ func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
 		if c := r.m.Charged(a.id); c.MilliCPU != 1000 || c.MemBytes != 512<<20 {
 			t.Errorf("the trial is charged as %+v", c)
 		}
-		if list, err := r.api.Sandboxes(t.Context(), true); err != nil || len(list) != 0 || len(r.sandboxes()) != 0 {
+		if list, err := r.api.ListSandboxes(t.Context(), client.SandboxQuery{All: true}); err != nil || len(list) != 0 || len(r.sandboxes()) != 0 {
 			t.Errorf("the trial is listed as a user's: %v %v", list, err)
 		}
 		close(goOn)
@@ -128,7 +129,7 @@ func TestTheMatrixOfTrials(t *testing.T) {
 		r.start()
 		a, b := r.host(0, plenty), r.host(1, plenty)
 		b.set(func(h *fakeHost) { h.create = unready })
-		j, err := r.api.FromImage(t.Context(), image(alias("some"), probed))
+		j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("some"), probed))
 		must(t, err)
 		if j = r.ended(j.JobID); j.Status != "READY" || j.TemplateStatus != "PARTIALLY_READY" || j.ReadyNodeCount != 1 || j.FailedNodeCount != 1 {
 			t.Errorf("some hosts: %+v", j)
@@ -138,7 +139,7 @@ func TestTheMatrixOfTrials(t *testing.T) {
 			t.Errorf("template: %+v", d)
 		}
 		a.set(func(h *fakeHost) { h.create = unready })
-		j, err = r.api.FromImage(t.Context(), image(alias("none"), probed, func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
+		j, err = r.api.CreateTemplateFromImage(t.Context(), image(alias("none"), probed, func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
 		must(t, err)
 		if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "probe_failed" || j.FailedNodeCount != 2 || !strings.Contains(j.ErrorMessage, ":8080/health") || !strings.Contains(j.ErrorMessage, "connection refused") {
 			t.Errorf("no host: %+v", j)
@@ -169,10 +170,10 @@ func TestATrialWaitsForRoom(t *testing.T) {
 	h := hosts[0]
 	s, err := r.create("base")
 	must(t, err)
-	j, err := r.api.FromImage(t.Context(), image(alias("app"), probed, func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed, func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
 	must(t, err)
 	eventually(t, "the trial is refused, again and again", func() bool { return h.called("create") >= 4 })
-	if now, err := r.api.Job(t.Context(), j.JobID); err != nil || now.Status != "RUNNING" {
+	if now, err := r.api.GetJob(t.Context(), j.JobID); err != nil || now.Status != "RUNNING" {
 		t.Errorf("%+v %v", now, err)
 	}
 	must(t, r.api.DeleteSandbox(t.Context(), s.SandboxID))
@@ -185,7 +186,7 @@ func TestATrialThatFindsNoRoomFailsItsReplica(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, roomFor(1), patient, func(c *config.Config) { c.Master.DistributeTimeout = time.Second })
 	_, err := r.create("base")
 	must(t, err)
-	j, err := r.api.FromImage(t.Context(), image(alias("app"), probed, func(q *cubeapi.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed, func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
 	must(t, err)
 	if j = r.ended(j.JobID); j.Status != "FAILED" || j.ErrorCode != "insufficient_capacity" || !strings.Contains(j.ErrorMessage, "no capacity for a trial") {
 		t.Errorf("%+v", j)
@@ -207,7 +208,7 @@ func TestCrashInATrial(t *testing.T) {
 				r.start(crash)
 				h := r.host(0, plenty)
 				name := strings.ReplaceAll(strings.TrimPrefix(step, "master.trial."), ".", "-")
-				j, err := r.api.FromImage(t.Context(), image(alias(name), probed))
+				j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias(name), probed))
 				must(t, err)
 				wait(t, "the crash", reached)
 				r.crash()
@@ -261,7 +262,7 @@ func TestACancelledTrialLeavesNothing(t *testing.T) {
 			return nil
 		}
 	})
-	j, err := r.api.FromImage(t.Context(), image(alias("app"), probed))
+	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed))
 	must(t, err)
 	wait(t, "the trial", met)
 	_, err = r.api.CancelJob(t.Context(), j.JobID)
@@ -284,7 +285,7 @@ func TestRedoRepeatsTheTrial(t *testing.T) {
 	made := r.template(alias("app"), probed)
 	r.reported(made.ArtifactID, h)
 	h.set(func(h *fakeHost) { h.create = unready })
-	j := r.redo(cubeapi.RedoRequest{TemplateID: "app"})
+	j := r.redo(client.RedoRequest{TemplateID: "app"})
 	if j.Status != "FAILED" || j.ErrorCode != "probe_failed" || j.ResumePhase != "SNAPSHOTTING" {
 		t.Errorf("redo: %+v", j)
 	}
@@ -296,7 +297,7 @@ func TestRedoRepeatsTheTrial(t *testing.T) {
 	if d := r.shown("app"); d.Replicas[0].LastErrorPhase != "" || len(h.live()) != 0 {
 		t.Errorf("template: %+v, left %v", d, h.live())
 	}
-	if j = r.redo(cubeapi.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
+	if j = r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
 		t.Errorf("redo: %+v", j)
 	}
 }
@@ -304,19 +305,19 @@ func TestRedoRepeatsTheTrial(t *testing.T) {
 func TestABadProbeIsRefused(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.start()
-	for name, p := range map[string]cubeapi.Probe{
+	for name, p := range map[string]client.Probe{
 		"nothing asked": {},
-		"two":           {Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 80}, Exec: &cubeapi.ExecProbe{Command: []string{"a"}}}},
-		"empty port":    {Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{}, Exec: &cubeapi.ExecProbe{Command: []string{"a"}}}},
-		"empty command": {Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 80}, Exec: &cubeapi.ExecProbe{}}},
-		"port":          {Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 65536}}},
-		"path":          {Handler: cubeapi.ProbeHandler{HTTPGet: &cubeapi.HTTPGetProbe{Port: 80, Path: "health"}}},
-		"header":        {Handler: cubeapi.ProbeHandler{HTTPGet: &cubeapi.HTTPGetProbe{Port: 80, Headers: []cubeapi.NameValue{{Name: "Host", Value: "a"}}}}},
-		"time":          {Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 80}}, TimeoutSeconds: 1 << 62},
-		"threshold":     {Handler: cubeapi.ProbeHandler{TCPSocket: &cubeapi.TCPSocketProbe{Port: 80}}, FailureThreshold: -1},
+		"two":           {Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 80}, Exec: &client.ExecProbe{Command: []string{"a"}}}},
+		"empty port":    {Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{}, Exec: &client.ExecProbe{Command: []string{"a"}}}},
+		"empty command": {Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 80}, Exec: &client.ExecProbe{}}},
+		"port":          {Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 65536}}},
+		"path":          {Handler: client.ProbeHandler{HTTPGet: &client.HTTPGetProbe{Port: 80, Path: "health"}}},
+		"header":        {Handler: client.ProbeHandler{HTTPGet: &client.HTTPGetProbe{Port: 80, Headers: []client.NameValue{{Name: "Host", Value: "a"}}}}},
+		"time":          {Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 80}}, TimeoutSeconds: 1 << 62},
+		"threshold":     {Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 80}}, FailureThreshold: -1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := r.api.FromImage(t.Context(), image(func(q *cubeapi.FromImageRequest) { q.Overrides = &cubeapi.ContainerOverride{Probe: &p} }))
+			_, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.Overrides = &client.ContainerOverride{Probe: &p} }))
 			refused(t, err, fault.InvalidInput)
 			if !strings.Contains(err.Error(), "container_overrides.probe") {
 				t.Errorf("it says %q", err)

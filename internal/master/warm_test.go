@@ -3,16 +3,17 @@ package master_test
 import (
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 )
 
 // A pool is of use only if it was started with what a create will ask for.
 func TestAHostIsToldWhatToKeepWarm(t *testing.T) {
 	r, h := lively(t, sqlite(t))
-	r.template(alias("strict"), func(q *cubeapi.FromImageRequest) {
-		q.Overrides = &cubeapi.ContainerOverride{Security: &cubeapi.SecurityContext{NoNewPrivs: true}}
+	r.template(alias("strict"), func(q *client.FromImageRequest) {
+		q.Overrides = &client.ContainerOverride{Security: &client.SecurityContext{NoNewPrivs: true}}
 	})
-	_, err := r.api.CreateSandbox(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "box"})
+	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "box"})
 	must(t, err)
 	var want cubeapi.WarmTemplate
 	h.set(func(h *fakeHost) {

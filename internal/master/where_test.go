@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
@@ -14,14 +14,14 @@ func zoned(h *fakeHost) string {
 	return map[byte]string{'a': "one", 'c': "one", 'b': "two", 'd': "two"}[h.id[len(h.id)-1]]
 }
 
-func in(key string, values ...string) []cubeapi.Requirement {
-	return []cubeapi.Requirement{{Key: key, Operator: "In", Values: values}}
+func in(key string, values ...string) []client.LabelRequirement {
+	return []client.LabelRequirement{{Key: key, Operator: "In", Values: values}}
 }
 
 func TestWhereARequestWantsToBe(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 4, plenty)
 	r.inZones(hosts, zoned)
-	on := func(q cubeapi.SandboxCreateRequest) map[string]int {
+	on := func(q client.SandboxCreateRequest) map[string]int {
 		t.Helper()
 		q.TemplateID = "base"
 		n := map[string]int{}
@@ -36,49 +36,49 @@ func TestWhereARequestWantsToBe(t *testing.T) {
 		}
 		return n
 	}
-	ofZone := func(a cubeapi.Affinity) cubeapi.SandboxCreateRequest {
-		return cubeapi.SandboxCreateRequest{Affinity: &a}
+	ofZone := func(a client.Affinity) client.SandboxCreateRequest {
+		return client.SandboxCreateRequest{Affinity: &a}
 	}
-	if n := on(ofZone(cubeapi.Affinity{Required: [][]cubeapi.Requirement{in(scheduler.LabelZone, "two")}})); n["two"] != 4 {
+	if n := on(ofZone(client.Affinity{Required: [][]client.LabelRequirement{in(scheduler.LabelZone, "two")}})); n["two"] != 4 {
 		t.Errorf("required: %v", n)
 	}
-	if n := on(ofZone(cubeapi.Affinity{Required: [][]cubeapi.Requirement{in(scheduler.LabelZone, "none"), in(scheduler.LabelZone, "one")}})); n["one"] != 4 {
+	if n := on(ofZone(client.Affinity{Required: [][]client.LabelRequirement{in(scheduler.LabelZone, "none"), in(scheduler.LabelZone, "one")}})); n["one"] != 4 {
 		t.Errorf("one of two: %v", n)
 	}
-	if n := on(ofZone(cubeapi.Affinity{Preferred: []cubeapi.Preferred{{Weight: 100, Term: in(scheduler.LabelZone, "two")}}})); n["two"] != 4 {
+	if n := on(ofZone(client.Affinity{Preferred: []client.PreferredTerm{{Weight: 100, Term: in(scheduler.LabelZone, "two")}}})); n["two"] != 4 {
 		t.Errorf("preferred: %v", n)
 	}
-	apart := cubeapi.SandboxCreateRequest{Labels: map[string]string{"app": "web"}, Affinity: &cubeapi.Affinity{Spread: []cubeapi.Spread{{Key: scheduler.LabelZone, MaxSkew: 1, Hard: true, Labels: map[string]string{"app": "web"}}}}}
+	apart := client.SandboxCreateRequest{Labels: map[string]string{"app": "web"}, Affinity: &client.Affinity{Spread: []client.SpreadConstraint{{Key: scheduler.LabelZone, MaxSkew: 1, Hard: true, Labels: map[string]string{"app": "web"}}}}}
 	if n := on(apart); n["one"] != 2 || n["two"] != 2 {
 		t.Errorf("spread: %v", n)
 	}
-	if n := on(cubeapi.SandboxCreateRequest{Annotations: map[string]string{scheduler.AnnotationSelector: `[{"key":"topology.kubernetes.io/zone","operator":"NotIn","values":["one"]}]`}}); n["two"] != 4 {
+	if n := on(client.SandboxCreateRequest{Annotations: map[string]string{scheduler.AnnotationSelector: `[{"key":"topology.kubernetes.io/zone","operator":"NotIn","values":["one"]}]`}}); n["two"] != 4 {
 		t.Errorf("selector: %v", n)
 	}
-	if n := on(cubeapi.SandboxCreateRequest{Scope: []string{"one"}}); n["one"] != 4 {
+	if n := on(client.SandboxCreateRequest{Scope: []string{"one"}}); n["one"] != 4 {
 		t.Errorf("scope: %v", n)
 	}
 }
 
 func TestWhatIsScarceCanBeAskedFor(t *testing.T) {
 	r, _ := ready(t, sqlite(t), 1, plenty)
-	ask := func(a cubeapi.Affinity) (cubeapi.ScheduleAnswer, error) {
-		return r.api.Schedule(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Affinity: &a}, cubeapi.ScheduleQuery{})
+	ask := func(a client.Affinity) (client.ScheduleResponse, error) {
+		return r.api.ScheduleDryRun(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Affinity: &a}, client.ScheduleQuery{})
 	}
-	spread := cubeapi.Spread{Key: scheduler.LabelZone, MaxSkew: 1, Hard: true, Labels: map[string]string{"app": "x"}}
-	a, err := ask(cubeapi.Affinity{Spread: []cubeapi.Spread{spread}})
+	spread := client.SpreadConstraint{Key: scheduler.LabelZone, MaxSkew: 1, Hard: true, Labels: map[string]string{"app": "x"}}
+	a, err := ask(client.Affinity{Spread: []client.SpreadConstraint{spread}})
 	must(t, err)
-	if len(a.Out) != 1 || !strings.Contains(a.Out[0].Reason, "has no label "+scheduler.LabelZone) || a.Decision.Request.Affinity.Spread[0].Labels["app"] != "x" {
+	if len(a.Rejected) != 1 || !strings.Contains(a.Rejected[0].Reason, "has no label "+scheduler.LabelZone) || a.Decision.Request.Affinity.Spread[0].Labels["app"] != "x" {
 		t.Errorf("a host without the key of a spread: %+v", a)
 	}
-	_, err = r.api.LabelHost(t.Context(), "host-a", cubeapi.HostLabelsRequest{Set: map[string]string{"gpu": "a100"}})
+	_, err = r.api.LabelHost(t.Context(), "host-a", client.HostLabelsRequest{Set: map[string]string{"gpu": "a100"}})
 	must(t, err)
-	gpu := cubeapi.Affinity{Required: [][]cubeapi.Requirement{{{Key: "gpu", Operator: "Exists"}}}}
+	gpu := client.Affinity{Required: [][]client.LabelRequirement{{{Key: "gpu", Operator: "Exists"}}}}
 	eventually(t, "the label counts", func() bool { a, err = ask(gpu); return err == nil && a.Fits })
-	if a, err = ask(cubeapi.Affinity{}); err != nil || a.Fits || len(a.Out) != 1 || !strings.Contains(a.Out[0].Reason, "label gpu") {
+	if a, err = ask(client.Affinity{}); err != nil || a.Fits || len(a.Rejected) != 1 || !strings.Contains(a.Rejected[0].Reason, "label gpu") {
 		t.Errorf("nothing asked for: %+v, %v", a, err)
 	}
-	_, err = ask(cubeapi.Affinity{Required: [][]cubeapi.Requirement{in("rack", "r1")}})
+	_, err = ask(client.Affinity{Required: [][]client.LabelRequirement{in("rack", "r1")}})
 	if !strings.Contains(fault.Describe(err).Remedy, "node_affinity_selector_allowed_keys") {
 		t.Errorf("a label that is not allowed: %v", err)
 	}
@@ -86,25 +86,25 @@ func TestWhatIsScarceCanBeAskedFor(t *testing.T) {
 
 func TestBadWishesAreRefused(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
-	bad := func(a cubeapi.Affinity) cubeapi.SandboxCreateRequest {
-		return cubeapi.SandboxCreateRequest{TemplateID: "base", Affinity: &a}
+	bad := func(a client.Affinity) client.SandboxCreateRequest {
+		return client.SandboxCreateRequest{TemplateID: "base", Affinity: &a}
 	}
 	rows := len(r.sandboxes())
-	for name, q := range map[string]cubeapi.SandboxCreateRequest{
-		"a label that may not be selected by": bad(cubeapi.Affinity{Required: [][]cubeapi.Requirement{in("secret", "x")}}),
-		"no values":                           bad(cubeapi.Affinity{Required: [][]cubeapi.Requirement{in(scheduler.LabelZone)}}),
-		"an unknown operator":                 bad(cubeapi.Affinity{Required: [][]cubeapi.Requirement{{{Key: scheduler.LabelZone, Operator: "Like", Values: []string{"x"}}}}}),
-		"a weight":                            bad(cubeapi.Affinity{Preferred: []cubeapi.Preferred{{Weight: 101, Term: in(scheduler.LabelZone, "x")}}}),
-		"a skew":                              bad(cubeapi.Affinity{Spread: []cubeapi.Spread{{Key: scheduler.LabelZone, Labels: map[string]string{"a": "b"}}}}),
-		"a group of nobody":                   bad(cubeapi.Affinity{Spread: []cubeapi.Spread{{Key: scheduler.LabelZone, MaxSkew: 1}}}),
+	for name, q := range map[string]client.SandboxCreateRequest{
+		"a label that may not be selected by": bad(client.Affinity{Required: [][]client.LabelRequirement{in("secret", "x")}}),
+		"no values":                           bad(client.Affinity{Required: [][]client.LabelRequirement{in(scheduler.LabelZone)}}),
+		"an unknown operator":                 bad(client.Affinity{Required: [][]client.LabelRequirement{{{Key: scheduler.LabelZone, Operator: "Like", Values: []string{"x"}}}}}),
+		"a weight":                            bad(client.Affinity{Preferred: []client.PreferredTerm{{Weight: 101, Term: in(scheduler.LabelZone, "x")}}}),
+		"a skew":                              bad(client.Affinity{Spread: []client.SpreadConstraint{{Key: scheduler.LabelZone, Labels: map[string]string{"a": "b"}}}}),
+		"a group of nobody":                   bad(client.Affinity{Spread: []client.SpreadConstraint{{Key: scheduler.LabelZone, MaxSkew: 1}}}),
 		"a selector":                          {TemplateID: "base", Annotations: map[string]string{scheduler.AnnotationSelector: "zone=a"}},
-		"ports":                               {TemplateID: "base", Annotations: map[string]string{cubeapi.AnnotationPorts: "80:http"}},
-		"a port":                              {TemplateID: "base", Annotations: map[string]string{cubeapi.AnnotationPorts: "70000"}},
+		"ports":                               {TemplateID: "base", Annotations: map[string]string{client.AnnotationPorts: "80:http"}},
+		"a port":                              {TemplateID: "base", Annotations: map[string]string{client.AnnotationPorts: "70000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := r.api.CreateSandbox(t.Context(), q)
 			refused(t, err, fault.InvalidInput)
-			_, err = r.api.Preview(t.Context(), q)
+			_, err = r.api.PreviewSandbox(t.Context(), q)
 			refused(t, err, fault.InvalidInput)
 		})
 	}
@@ -119,24 +119,24 @@ func TestHowATemplateIsMerged(t *testing.T) {
 	r.start()
 	r.host(0, plenty)
 	yes, no := true, false
-	r.template(alias("base"), func(q *cubeapi.FromImageRequest) {
+	r.template(alias("base"), func(q *client.FromImageRequest) {
 		q.ExposedPorts = []int{80}
-		q.Network = &cubeapi.NetworkConfig{AllowInternetAccess: &yes, AllowOut: []string{"1.1.1.1/32"}, DenyOut: []string{"9.9.9.9/32"}}
-		q.Overrides = &cubeapi.ContainerOverride{
+		q.Network = &client.NetworkConfig{AllowInternetAccess: &yes, AllowOut: []string{"1.1.1.1/32"}, DenyOut: []string{"9.9.9.9/32"}}
+		q.Overrides = &client.ContainerOverride{
 			Annotations: map[string]string{"team": "template", "com.netid": "template", "own": "t"}, WorkingDir: "/template",
-			Envs: []cubeapi.KeyValue{{Key: "A", Value: "template"}, {Key: "T", Value: "template"}}, Resources: &cubeapi.Quantity{CPU: "2"},
-			DNS: &cubeapi.DNSConfig{Searches: []string{"template"}}, RLimit: &cubeapi.RLimit{NoFile: 100},
+			Envs: []client.KeyValue{{Key: "A", Value: "template"}, {Key: "T", Value: "template"}}, Resources: &client.ResourceSpec{CPU: "2"},
+			DNS: &client.DNSConfig{Searches: []string{"template"}}, RLimit: &client.RLimit{NoFile: 100},
 		}
 	})
-	ask := cubeapi.SandboxCreateRequest{
-		TemplateID: "base", Annotations: map[string]string{"team": "request", "com.netid": "request", "mine": "r", cubeapi.AnnotationPorts: "80:443"},
-		Network: &cubeapi.NetworkConfig{AllowInternetAccess: &no, AllowOut: []string{"2.2.2.2/32"}, DenyOut: []string{"8.8.8.8/32"}},
-		Containers: []cubeapi.Container{{
-			Resources: &cubeapi.Quantity{CPU: "1", Mem: "256Mi"}, Envs: []cubeapi.KeyValue{{Key: "A", Value: "request"}}, WorkingDir: "/request",
-			DNS: &cubeapi.DNSConfig{Searches: []string{"request"}}, RLimit: &cubeapi.RLimit{NoFile: 200},
+	ask := client.SandboxCreateRequest{
+		TemplateID: "base", Annotations: map[string]string{"team": "request", "com.netid": "request", "mine": "r", client.AnnotationPorts: "80:443"},
+		Network: &client.NetworkConfig{AllowInternetAccess: &no, AllowOut: []string{"2.2.2.2/32"}, DenyOut: []string{"8.8.8.8/32"}},
+		Containers: []client.Container{{
+			Resources: &client.ResourceSpec{CPU: "1", Mem: "256Mi"}, Envs: []client.KeyValue{{Key: "A", Value: "request"}}, WorkingDir: "/request",
+			DNS: &client.DNSConfig{Searches: []string{"request"}}, RLimit: &client.RLimit{NoFile: 200},
 		}},
 	}
-	a, err := r.api.Preview(t.Context(), ask)
+	a, err := r.api.PreviewSandbox(t.Context(), ask)
 	must(t, err)
 	m := a.MergedRequest
 	for key, want := range map[string]string{"team": "template", "com.netid": "request", "own": "t", "mine": "r"} {
@@ -161,13 +161,13 @@ func TestHowATemplateIsMerged(t *testing.T) {
 		t.Errorf("limit %d, network %+v", c.RLimit.NoFile, m.Network)
 	}
 	// What the request leaves out is the template's.
-	a, err = r.api.Preview(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Containers: []cubeapi.Container{{Name: "own"}}})
+	a, err = r.api.PreviewSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Containers: []client.Container{{Name: "own"}}})
 	must(t, err)
 	c = a.MergedRequest.Containers[0]
 	if c.WorkingDir != "/template" || c.DNS.Searches[0] != "template" || c.RLimit.NoFile != 100 || c.Name != "own" || !*a.MergedRequest.Network.AllowInternetAccess {
 		t.Errorf("%+v", c)
 	}
-	_, err = r.api.Preview(t.Context(), cubeapi.SandboxCreateRequest{TemplateID: "base", Containers: []cubeapi.Container{{Resources: &cubeapi.Quantity{Mem: "much"}}}})
+	_, err = r.api.PreviewSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Containers: []client.Container{{Resources: &client.ResourceSpec{Mem: "much"}}}})
 	refused(t, err, fault.InvalidInput)
 	if got := err.Error(); len(got) < 30 || got[:30] != "containers[0].resources.mem: s" {
 		t.Errorf("the field is not named: %s", got)

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -103,7 +104,7 @@ func (c *Center) accept(ctx context.Context, req cubeapi.TCBuildRequest) error {
 // stored is a request as the master stores it: without credentials, but with the
 // mark that it had some.
 type stored struct {
-	cubeapi.FromImageRequest
+	client.FromImageRequest
 	Private bool `json:"private"`
 }
 
@@ -123,13 +124,13 @@ func isPrivate(j template.Job) bool {
 
 // sameRequest refuses a request that is not the one that the job stored:
 // whoever calls must not choose what a known job builds.
-func sameRequest(j template.Job, given cubeapi.FromImageRequest) error {
+func sameRequest(j template.Job, given client.FromImageRequest) error {
 	kept, err := storedRequest(j)
 	if err != nil {
 		return err
 	}
 	var texts [2][]byte
-	for i, r := range []cubeapi.FromImageRequest{kept.FromImageRequest, given} {
+	for i, r := range []client.FromImageRequest{kept.FromImageRequest, given} {
 		r.RegistryUsername, r.RegistryPassword = "", ""
 		b, err := json.Marshal(r)
 		if err != nil {
@@ -196,12 +197,12 @@ func (c *Center) failure(ctx context.Context, j template.Job, err error) cubeapi
 	}
 	d := fault.Describe(err)
 	c.log.WarnContext(ctx, "build failed", slog.String("code", d.Code), slog.String("error", err.Error()))
-	return cubeapi.JobReport{Status: cubeapi.StatusFailed, ErrorCode: d.Code, ErrorMessage: d.Message}
+	return cubeapi.JobReport{Status: client.StatusFailed, ErrorCode: d.Code, ErrorMessage: d.Message}
 }
 
 // run resolves the image, and finds or makes its artifact while no other build
 // of equal bytes does, in the whole system. It returns when the master knows.
-func (c *Center) run(ctx context.Context, j claim, req cubeapi.FromImageRequest, t *teller) (err error) {
+func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, t *teller) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err // it never had its turn
 	}
@@ -353,7 +354,7 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, t *teller)
 	key := im.ContentKey()
 	id := template.ArtifactIDOf(key)
 	done = cubeapi.JobReport{
-		Status: cubeapi.StatusBuilt, ArtifactID: string(id), ContentKey: key, SourceImageDigest: im.Digest,
+		Status: client.StatusBuilt, ArtifactID: string(id), ContentKey: key, SourceImageDigest: im.Digest,
 		StorageBackend: c.keep.Backend(), ObjectKey: objectKey(id), Ext4Path: c.keep.Location(objectKey(id)),
 		ImageConfig: &cubeapi.ImageConfig{Entrypoint: im.Config.Entrypoint, Cmd: im.Config.Cmd, Env: im.Config.Env, WorkingDir: im.Config.WorkingDir, User: im.Config.User},
 	}
@@ -467,7 +468,7 @@ func (c *Center) reusable(ctx context.Context, id template.ArtifactID) (*templat
 
 // egressCA is the file of certificates that a request wants in its image. Who
 // says nothing gets what there is; who asks for them is not left without.
-func (c *Center) egressCA(r cubeapi.FromImageRequest) (string, error) {
+func (c *Center) egressCA(r client.FromImageRequest) (string, error) {
 	file := c.cfg.TemplateCenter.EgressCA
 	switch {
 	case r.WithCubeCA != nil && !*r.WithCubeCA:
@@ -479,7 +480,7 @@ func (c *Center) egressCA(r cubeapi.FromImageRequest) (string, error) {
 }
 
 // specOf names what the request promises to its sandboxes.
-func specOf(r cubeapi.FromImageRequest, im *rootfs.Image) (string, error) {
+func specOf(r client.FromImageRequest, im *rootfs.Image) (string, error) {
 	ports := slices.Clone(r.ExposedPorts)
 	slices.Sort(ports)
 	words := make([]string, len(ports))

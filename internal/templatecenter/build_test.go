@@ -22,6 +22,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -41,7 +42,7 @@ func TestAJobBecomesAnArtifact(t *testing.T) {
 		b := r.job(r.image("app", "1"))
 		r.submit(b)
 		out := r.master.outcome(b.JobID)
-		if out.Status != cubeapi.StatusBuilt || out.Reused || out.TemplateID != b.TemplateID {
+		if out.Status != client.StatusBuilt || out.Reused || out.TemplateID != b.TemplateID {
 			t.Fatalf("outcome %+v", out)
 		}
 		if out.ArtifactID != string(template.ArtifactIDOf(out.ContentKey)) || len(out.Ext4SHA256) != 64 || out.StorageBackend != "dir" || out.ObjectKey != out.ArtifactID+".ext4" || len(out.SpecFingerprint) != 64 || out.ImageConfig == nil {
@@ -68,7 +69,7 @@ func checkReports(t *testing.T, list []cubeapi.JobReport) {
 	var phases []string
 	last := 0
 	for i, r := range list {
-		if r.Status == cubeapi.StatusBuilt {
+		if r.Status == client.StatusBuilt {
 			if i != len(list)-1 {
 				t.Errorf("%+v after BUILT", list[i+1:])
 			}
@@ -103,7 +104,7 @@ func TestEqualBytesAreBuiltOnce(t *testing.T) {
 		eventually(t, "both builds ask for the image", func() bool { return r.gate.waiting() == 2 })
 		r.gate.open()
 		a, b := r.master.outcome(one.JobID), r.master.outcome(two.JobID)
-		if a.Status != cubeapi.StatusBuilt || b.Status != cubeapi.StatusBuilt || a.Ext4SHA256 != b.Ext4SHA256 || a.Reused == b.Reused {
+		if a.Status != client.StatusBuilt || b.Status != client.StatusBuilt || a.Ext4SHA256 != b.Ext4SHA256 || a.Reused == b.Reused {
 			t.Errorf("outcomes\n%+v\n%+v", a, b)
 		}
 		if c := r.built(ref); !c.Reused || c.Ext4SHA256 != a.Ext4SHA256 || c.ContentKey != a.ContentKey {
@@ -159,7 +160,7 @@ func TestJobsWaitInOrder(t *testing.T) {
 	var order atomic.Pointer[[]string]
 	order.Store(&[]string{})
 	r.master.set(func(jobID string, rep cubeapi.JobReport) int {
-		if rep.Status == cubeapi.StatusBuilt {
+		if rep.Status == client.StatusBuilt {
 			list := append(slices.Clone(*order.Load()), jobID)
 			order.Store(&list)
 		}
@@ -169,7 +170,7 @@ func TestJobsWaitInOrder(t *testing.T) {
 	var want []string
 	for _, b := range jobs {
 		want = append(want, b.JobID)
-		if out := r.master.outcome(b.JobID); out.Status != cubeapi.StatusBuilt {
+		if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt {
 			t.Errorf("outcome %+v", out)
 		}
 	}
@@ -219,7 +220,7 @@ func TestFaultsOfAnImageEndItsJob(t *testing.T) {
 			b := r.job(c.ref)
 			r.submit(b)
 			out := r.master.outcome(b.JobID)
-			if out.Status != cubeapi.StatusFailed || out.ErrorCode != c.want.Name || out.ErrorMessage == "" {
+			if out.Status != client.StatusFailed || out.ErrorCode != c.want.Name || out.ErrorMessage == "" {
 				t.Errorf("outcome %+v, want %s", out, c.want.Name)
 			}
 			if work, kept := r.left(); len(work)+len(kept) > 0 {
@@ -326,7 +327,7 @@ func TestAStopGivesBackWhatRuns(t *testing.T) {
 		eventually(t, "the first build asks", func() bool { return r.gate.waiting() == 1 })
 		r.stop()
 		for _, rep := range r.master.of(running.JobID) {
-			if rep.Status != cubeapi.StatusRunning {
+			if rep.Status != client.StatusRunning {
 				t.Errorf("it was told of %+v", rep)
 			}
 		}
@@ -355,7 +356,7 @@ func TestAStopGivesBackWhatRuns(t *testing.T) {
 		r.gate.open()
 		r.start()
 		for _, b := range []cubeapi.TCBuildRequest{running, waiting} {
-			if out := r.master.outcome(b.JobID); out.Status != cubeapi.StatusBuilt {
+			if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt {
 				t.Errorf("outcome %+v", out)
 			}
 		}
@@ -372,7 +373,7 @@ func TestAStopEndsAPrivateBuild(t *testing.T) {
 	eventually(t, "the build asks", func() bool { return r.gate.waiting() == 1 })
 	r.stop()
 	out := r.master.outcome(b.JobID)
-	if out.Status != cubeapi.StatusFailed || out.ErrorCode != fault.BuildCancelled.Name || !strings.Contains(out.ErrorMessage, "credentials") {
+	if out.Status != client.StatusFailed || out.ErrorCode != fault.BuildCancelled.Name || !strings.Contains(out.ErrorMessage, "credentials") {
 		t.Errorf("outcome %+v", out)
 	}
 	if j := r.jobRow(b.JobID); j.State != template.JobFailed {
@@ -391,7 +392,7 @@ func TestAnotherCentreGoesOnWhenOneStops(t *testing.T) {
 	r.gate.open()
 	r.stop()
 	out := r.master.outcome(b.JobID)
-	if out.Status != cubeapi.StatusBuilt {
+	if out.Status != client.StatusBuilt {
 		t.Errorf("outcome %+v", out)
 	}
 	other.stop()
@@ -403,7 +404,7 @@ func TestTheMasterMayBeAwayForAWhile(t *testing.T) {
 		r := newRig(t, open(t, sqlite(t)), nil)
 		var refused atomic.Int64
 		r.master.set(func(_ string, rep cubeapi.JobReport) int {
-			if rep.Status == cubeapi.StatusBuilt && refused.Add(1) <= 3 {
+			if rep.Status == client.StatusBuilt && refused.Add(1) <= 3 {
 				return status
 			}
 			return 0
@@ -418,7 +419,7 @@ func TestTheMasterMayBeAwayForAWhile(t *testing.T) {
 func TestARefusedArtifactLeavesNoBytes(t *testing.T) {
 	r := newRig(t, open(t, sqlite(t)), nil)
 	r.master.set(func(_ string, rep cubeapi.JobReport) int {
-		if rep.Status == cubeapi.StatusBuilt {
+		if rep.Status == client.StatusBuilt {
 			return http.StatusConflict
 		}
 		return 0
@@ -468,17 +469,17 @@ func TestABuildHasATimeLimit(t *testing.T) {
 func TestCertificatesAreAMatterOfTheRequest(t *testing.T) {
 	yes, no := true, false
 	build := func(r *rig, ref string, with *bool) cubeapi.JobReport {
-		b := r.job(ref, func(q *cubeapi.FromImageRequest) { q.WithCubeCA = with })
+		b := r.job(ref, func(q *client.FromImageRequest) { q.WithCubeCA = with })
 		r.submit(b)
 		return r.master.outcome(b.JobID)
 	}
 	r := newRig(t, open(t, sqlite(t)), func(d *templatecenter.Deps) { d.Config.TemplateCenter.EgressCA = certificate(t) })
 	ref := r.image("app", "1")
 	silent, asked, without := build(r, ref, nil), build(r, ref, &yes), build(r, ref, &no)
-	if silent.Status != cubeapi.StatusBuilt || asked.ArtifactID != silent.ArtifactID || asked.SpecFingerprint != silent.SpecFingerprint {
+	if silent.Status != client.StatusBuilt || asked.ArtifactID != silent.ArtifactID || asked.SpecFingerprint != silent.SpecFingerprint {
 		t.Errorf("silent %+v, asked %+v", silent, asked)
 	}
-	if without.Status != cubeapi.StatusBuilt || without.ArtifactID == silent.ArtifactID || without.SpecFingerprint == silent.SpecFingerprint {
+	if without.Status != client.StatusBuilt || without.ArtifactID == silent.ArtifactID || without.SpecFingerprint == silent.SpecFingerprint {
 		t.Errorf("without %+v, with %+v", without, silent)
 	}
 	r = newRig(t, open(t, sqlite(t)), nil)
@@ -486,7 +487,7 @@ func TestCertificatesAreAMatterOfTheRequest(t *testing.T) {
 	if out := build(r, ref, &yes); out.ErrorCode != fault.InvalidInput.Name {
 		t.Errorf("with none to put in: %+v", out)
 	}
-	if out := build(r, ref, nil); out.Status != cubeapi.StatusBuilt {
+	if out := build(r, ref, nil); out.Status != client.StatusBuilt {
 		t.Errorf("with none to put in, and none wanted: %+v", out)
 	}
 }

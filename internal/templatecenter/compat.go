@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -48,7 +49,7 @@ func (c *Center) guestOfToday() (string, error) {
 }
 
 func (c *Center) serveCompat(w http.ResponseWriter, r *http.Request) {
-	answer := cubeapi.CompatAnswer{Envelope: cubeapi.OK(logs.RequestID(r.Context()))}
+	answer := client.CompatResponse{Envelope: cubeapi.OK(logs.RequestID(r.Context()))}
 	guest, err := c.guestOfToday()
 	if err == nil {
 		err = c.db.View(r.Context(), func(tx *store.Tx) (err error) {
@@ -67,8 +68,8 @@ var usable = []template.State{template.Ready, template.PartiallyReady}
 
 // compat holds every replica of the templates that can be used against the guest
 // of today.
-func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (cubeapi.CompatReport, error) {
-	report := cubeapi.CompatReport{Templates: []cubeapi.CompatTemplate{}}
+func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (client.CompatReport, error) {
+	report := client.CompatReport{Templates: []client.CompatTemplate{}}
 	hosts, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return report, err
@@ -108,24 +109,24 @@ func (c *Center) compat(ctx context.Context, tx *store.Tx, guest string) (cubeap
 	}
 }
 
-func compared(d template.Definition, replicas []template.Replica, hosts []host.Facts, healthy func(host.Facts) bool, bound, guest string) cubeapi.CompatTemplate {
-	one := cubeapi.CompatTemplate{TemplateID: string(d.ID), InstanceType: d.InstanceType, Overall: cubeapi.CompatOK, Nodes: []cubeapi.CompatNode{}}
+func compared(d template.Definition, replicas []template.Replica, hosts []host.Facts, healthy func(host.Facts) bool, bound, guest string) client.CompatTemplate {
+	one := client.CompatTemplate{TemplateID: string(d.ID), InstanceType: d.InstanceType, Overall: client.CompatOK, Nodes: []client.CompatNode{}}
 	for _, h := range hosts {
-		n := cubeapi.CompatNode{NodeID: string(h.ID), NodeIP: h.IP, CurrentGuestVersion: guest, CurrentAgentVersion: h.Version}
+		n := client.CompatNode{NodeID: string(h.ID), NodeIP: h.IP, CurrentGuestVersion: guest, CurrentAgentVersion: h.Version}
 		ready := slices.ContainsFunc(replicas, func(p template.Replica) bool { return p.HostID == h.ID && p.State == template.ReplicaReady })
 		switch {
 		case !ready && h.InstanceType == d.InstanceType && healthy(h):
-			n.CompatStatus = cubeapi.CompatMissing
+			n.CompatStatus = client.CompatMissing
 		case !ready:
 			continue // it could not serve it
 		case bound == "":
-			n.CompatStatus = cubeapi.CompatUnknown
+			n.CompatStatus = client.CompatUnknown
 		case bound == guest:
-			n.CompatStatus, n.BoundGuestVersion = cubeapi.CompatOK, bound
+			n.CompatStatus, n.BoundGuestVersion = client.CompatOK, bound
 		default:
-			n.CompatStatus, n.BoundGuestVersion = cubeapi.CompatStale, bound
+			n.CompatStatus, n.BoundGuestVersion = client.CompatStale, bound
 		}
-		if n.CompatStatus == cubeapi.CompatStale || one.Overall == cubeapi.CompatOK {
+		if n.CompatStatus == client.CompatStale || one.Overall == client.CompatOK {
 			one.Overall = n.CompatStatus
 		}
 		one.Nodes = append(one.Nodes, n)
@@ -133,26 +134,26 @@ func compared(d template.Definition, replicas []template.Replica, hosts []host.F
 	return one
 }
 
-func count(s *cubeapi.CompatSummary, one cubeapi.CompatTemplate, affected map[host.ID]bool) {
-	if one.Overall == cubeapi.CompatStale {
+func count(s *client.CompatSummary, one client.CompatTemplate, affected map[host.ID]bool) {
+	if one.Overall == client.CompatStale {
 		s.StaleTemplates++
 	}
 	for _, n := range one.Nodes {
 		switch n.CompatStatus {
-		case cubeapi.CompatStale:
+		case client.CompatStale:
 			s.StaleReplicas++
 			affected[host.ID(n.NodeID)] = true
-		case cubeapi.CompatMissing:
+		case client.CompatMissing:
 			s.MissingReplicas++
-		case cubeapi.CompatUnknown:
+		case client.CompatUnknown:
 			s.UnknownReplicas++
 		}
 	}
 }
 
 func (c *Center) serveCompatDo(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.CompatRequest
-	answer := cubeapi.CompatActionAnswer{Envelope: cubeapi.OK(logs.RequestID(r.Context()))}
+	var req client.CompatRequest
+	answer := client.CompatActionResponse{Envelope: cubeapi.OK(logs.RequestID(r.Context()))}
 	err := serve.ReadJSON(r, maxBody, &req)
 	if err == nil {
 		answer.Updated, err = c.compatDo(r.Context(), req)
@@ -167,9 +168,9 @@ func (c *Center) serveCompatDo(w http.ResponseWriter, r *http.Request) {
 	serve.WriteJSON(w, http.StatusOK, answer)
 }
 
-func (c *Center) compatDo(ctx context.Context, req cubeapi.CompatRequest) (updated int, err error) {
+func (c *Center) compatDo(ctx context.Context, req client.CompatRequest) (updated int, err error) {
 	switch req.Action {
-	case cubeapi.CompatRescan:
+	case client.CompatRescan:
 		if len(req.NodeIDs) == 0 && !req.AllNodes {
 			return 0, fault.New(fault.InvalidInput, "a rescan needs node_ids or all_nodes")
 		}
@@ -181,7 +182,7 @@ func (c *Center) compatDo(ctx context.Context, req cubeapi.CompatRequest) (updat
 			}
 			return nil
 		})
-	case cubeapi.CompatAdopt:
+	case client.CompatAdopt:
 		if req.TemplateID == "" {
 			return 0, fault.New(fault.InvalidInput, "template_id is missing")
 		}
@@ -195,7 +196,7 @@ func (c *Center) compatDo(ctx context.Context, req cubeapi.CompatRequest) (updat
 		})
 		return updated, err
 	}
-	return 0, fault.New(fault.InvalidInput, "action %.40q: must be %s or %s", req.Action, cubeapi.CompatRescan, cubeapi.CompatAdopt)
+	return 0, fault.New(fault.InvalidInput, "action %.40q: must be %s or %s", req.Action, client.CompatRescan, client.CompatAdopt)
 }
 
 // adopt takes the guest of today for the one inside a template whose own nobody

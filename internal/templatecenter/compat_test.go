@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -18,7 +19,7 @@ import (
 )
 
 // compat asks how far templates are behind.
-func (r *rig) compat() cubeapi.CompatReport {
+func (r *rig) compat() client.CompatReport {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, r.url+cubeapi.PathTemplateCompat, nil)
 	if err != nil {
@@ -26,7 +27,7 @@ func (r *rig) compat() cubeapi.CompatReport {
 	}
 	req.Header.Set(cubeapi.HeaderCallbackToken, token)
 	status, body := r.do(req)
-	var a cubeapi.CompatAnswer
+	var a client.CompatResponse
 	if err := json.Unmarshal([]byte(body), &a); err != nil || status != http.StatusOK {
 		r.t.Fatalf("%d %s", status, body)
 	}
@@ -61,22 +62,22 @@ func TestCompat(t *testing.T) {
 			}
 			return err
 		})
-		want := func(status string, s cubeapi.CompatSummary) {
+		want := func(status string, s client.CompatSummary) {
 			t.Helper()
 			c := r.compat()
-			if c.Summary != s || len(c.Templates) != 1 || len(c.Templates[0].Nodes) != 2 || c.Templates[0].Nodes[0].CompatStatus != status || c.Templates[0].Nodes[1].CompatStatus != cubeapi.CompatMissing || c.Templates[0].Nodes[0].CurrentAgentVersion != "v7" {
+			if c.Summary != s || len(c.Templates) != 1 || len(c.Templates[0].Nodes) != 2 || c.Templates[0].Nodes[0].CompatStatus != status || c.Templates[0].Nodes[1].CompatStatus != client.CompatMissing || c.Templates[0].Nodes[0].CurrentAgentVersion != "v7" {
 				t.Errorf("%+v", c)
 			}
 		}
-		eventually(t, "the guest is noted", func() bool { return r.compat().Templates[0].Nodes[0].CompatStatus == cubeapi.CompatOK })
-		want(cubeapi.CompatOK, cubeapi.CompatSummary{MissingReplicas: 1})
-		if o := r.compat().Templates[0]; o.Overall != cubeapi.CompatMissing || o.Nodes[0].BoundGuestVersion != o.Nodes[0].CurrentGuestVersion {
+		eventually(t, "the guest is noted", func() bool { return r.compat().Templates[0].Nodes[0].CompatStatus == client.CompatOK })
+		want(client.CompatOK, client.CompatSummary{MissingReplicas: 1})
+		if o := r.compat().Templates[0]; o.Overall != client.CompatMissing || o.Nodes[0].BoundGuestVersion != o.Nodes[0].CurrentGuestVersion {
 			t.Errorf("%+v", o)
 		}
 		if err := os.WriteFile(r.deps.Config.TemplateCenter.GuestBinary, []byte("a newer guest"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		want(cubeapi.CompatStale, cubeapi.CompatSummary{MissingReplicas: 1, StaleReplicas: 1, StaleTemplates: 1, AffectedNodes: 1})
+		want(client.CompatStale, client.CompatSummary{MissingReplicas: 1, StaleReplicas: 1, StaleTemplates: 1, AffectedNodes: 1})
 		adopt := func(name string) string {
 			_, body := r.post(cubeapi.PathTemplateCompat, token, `{"action":"adopt_baseline","template_id":"`+name+`"}`)
 			return body
@@ -88,11 +89,11 @@ func TestCompat(t *testing.T) {
 			_, err := tx.Exec(ctx, `DELETE FROM artifact_version`)
 			return err
 		})
-		want(cubeapi.CompatUnknown, cubeapi.CompatSummary{MissingReplicas: 1, UnknownReplicas: 1})
+		want(client.CompatUnknown, client.CompatSummary{MissingReplicas: 1, UnknownReplicas: 1})
 		if body := adopt("tpl-1"); !strings.Contains(body, `"updated":1`) {
 			t.Errorf("adopt: %s", body)
 		}
-		want(cubeapi.CompatOK, cubeapi.CompatSummary{MissingReplicas: 1})
+		want(client.CompatOK, client.CompatSummary{MissingReplicas: 1})
 		for body, code := range map[string]*fault.Code{
 			`{"action":"rescan"}`: fault.InvalidInput, `{"action":"drop"}`: fault.InvalidInput, `{"action":"adopt_baseline"}`: fault.InvalidInput,
 			`{"action":"adopt_baseline","template_id":"nosuch"}`: fault.TemplateNotFound, `{"action":"rescan","node_ids":["nosuch"]}`: fault.HostUnknown,

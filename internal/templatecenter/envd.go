@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -36,7 +37,7 @@ func (q *queue) roomFor(n int) bool {
 
 // guest is the agent that a job puts into its image: the usual one, or the job's
 // own as a file without a name, which goes when it is closed.
-func (c *Center) guest(req cubeapi.FromImageRequest, given []byte) (path string, done func() error, err error) {
+func (c *Center) guest(req client.FromImageRequest, given []byte) (path string, done func() error, err error) {
 	if req.EnvdSHA256 == "" {
 		return c.cfg.TemplateCenter.GuestBinary, func() error { return nil }, nil
 	}

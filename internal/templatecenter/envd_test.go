@@ -11,7 +11,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -27,8 +27,8 @@ func agent(body string) string {
 	return string(b) + body
 }
 
-func withAgent(sha string) func(*cubeapi.FromImageRequest) {
-	return func(q *cubeapi.FromImageRequest) { q.EnvdSHA256 = sha }
+func withAgent(sha string) func(*client.FromImageRequest) {
+	return func(q *client.FromImageRequest) { q.EnvdSHA256 = sha }
 }
 
 // A job's own agent is put in, in place of the usual one, and is part of what the
@@ -52,7 +52,7 @@ func TestAnAgentOfTheJobsOwn(t *testing.T) {
 		b.EnvdData = []byte(program)
 		r.submit(b)
 		out := r.master.outcome(b.JobID)
-		if out.Status != cubeapi.StatusBuilt || out.ContentKey == usual.ContentKey || out.SpecFingerprint == usual.SpecFingerprint || out.ArtifactID == usual.ArtifactID {
+		if out.Status != client.StatusBuilt || out.ContentKey == usual.ContentKey || out.SpecFingerprint == usual.SpecFingerprint || out.ArtifactID == usual.ArtifactID {
 			t.Fatalf("outcome %+v, beside %+v", out, usual)
 		}
 		image, err := os.ReadFile(out.Ext4Path)

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -496,7 +496,7 @@ func (q *queue) stop() {
 
 // request is what a claimed job asks for, with the credentials that are to be
 // used.
-func (c claim) request() (cubeapi.FromImageRequest, error) {
+func (c claim) request() (client.FromImageRequest, error) {
 	r, err := storedRequest(c.job)
 	r.RegistryUsername, r.RegistryPassword = c.hand.username, c.hand.password
 	return r.FromImageRequest, err

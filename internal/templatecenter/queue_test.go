@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
@@ -39,7 +40,7 @@ func (r *rig) quicken() {
 }
 
 // privately makes a request one with credentials.
-func privately(q *cubeapi.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "ann", "pw" }
+func privately(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "ann", "pw" }
 
 // dead makes a job look as if builders had died of it: so many had it, and the
 // lease of the last is over. It stands in the given state.
@@ -81,7 +82,7 @@ func (r *rig) order(jobs ...cubeapi.TCBuildRequest) (ids []string) {
 	r.t.Helper()
 	var began []time.Time
 	for _, b := range jobs {
-		if out := r.master.outcome(b.JobID); out.Status != cubeapi.StatusBuilt {
+		if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt {
 			r.t.Errorf("outcome %+v", out)
 		}
 		first := r.master.of(b.JobID)[0]
@@ -154,7 +155,7 @@ func TestTwoCentresBuildEachJobOnce(t *testing.T) {
 				running[centre]++
 				most = max(most, running[centre])
 			}
-			if rep.Status == cubeapi.StatusBuilt {
+			if rep.Status == client.StatusBuilt {
 				running[centre]--
 			}
 			return 0
@@ -173,7 +174,7 @@ func TestTwoCentresBuildEachJobOnce(t *testing.T) {
 		eventually(t, "all builders have work", func() bool { return r.gate.waiting() == 2*limit })
 		r.gate.open()
 		for _, b := range list {
-			if out := r.master.outcome(b.JobID); out.Status != cubeapi.StatusBuilt {
+			if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt {
 				t.Errorf("outcome %+v", out)
 			}
 		}
@@ -225,7 +226,7 @@ func TestABuilderThatLostItsLeaseStops(t *testing.T) {
 				}
 				expectMetric(t, r, `paddock_build_seconds_count{outcome="stale_controller"} 1`)
 				for _, rep := range r.master.of(b.JobID)[told:] {
-					if rep.Status != cubeapi.StatusRunning {
+					if rep.Status != client.StatusRunning {
 						t.Errorf("told after the loss: %+v", rep)
 					}
 				}
@@ -302,7 +303,7 @@ func TestJobsOfDeadBuilders(t *testing.T) {
 			{template.JobBuilding, 1, true, 0},
 		} {
 			t.Run(fmt.Sprintf("%s after %d, private %t", c.state, c.builders, c.private), func(t *testing.T) {
-				b := r.job(r.image("app", "1"), func(q *cubeapi.FromImageRequest) {
+				b := r.job(r.image("app", "1"), func(q *client.FromImageRequest) {
 					if c.private {
 						privately(q)
 					}
@@ -317,7 +318,7 @@ func TestJobsOfDeadBuilders(t *testing.T) {
 					}
 					return
 				}
-				if out := r.master.outcome(b.JobID); out.Status != cubeapi.StatusBuilt || out.Epoch != c.epoch {
+				if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt || out.Epoch != c.epoch {
 					t.Errorf("outcome %+v, want epoch %d", out, c.epoch)
 				}
 			})
@@ -377,7 +378,7 @@ func TestStalledJobsEnd(t *testing.T) {
 		}
 		r.gate.open()
 		for _, b := range []cubeapi.TCBuildRequest{running, waiting, lost} {
-			if out := r.master.outcome(b.JobID); out.Status != cubeapi.StatusBuilt {
+			if out := r.master.outcome(b.JobID); out.Status != client.StatusBuilt {
 				t.Errorf("outcome %+v", out)
 			}
 		}
@@ -409,7 +410,7 @@ func TestCredentialsAreKeptWhileTheirJobWaits(t *testing.T) {
 	eventually(t, "those of a job that is over are forgotten", func() bool { return r.center.Keeps() == 1 })
 	r.gate.open()
 	one, two := r.master.outcome(private.JobID), r.master.outcome(after.JobID)
-	if centre := func(h string) string { c, _, _ := strings.Cut(h, "."); return c }; one.Status != cubeapi.StatusBuilt || two.Status != cubeapi.StatusBuilt || centre(one.Holder) != centre(two.Holder) {
+	if centre := func(h string) string { c, _, _ := strings.Cut(h, "."); return c }; one.Status != client.StatusBuilt || two.Status != client.StatusBuilt || centre(one.Holder) != centre(two.Holder) {
 		t.Errorf("outcomes\n%+v\n%+v", one, two)
 	}
 	if n := r.center.Keeps(); n != 0 || len(r.master.of(cancelled.JobID)) > 0 {

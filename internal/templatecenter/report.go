@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
@@ -114,7 +115,7 @@ func (t *teller) enter(p template.Phase) {
 	t.leave()
 	t.current, t.began = p, time.Now()
 	_, t.span = tracer().Start(t.ctx, "template.image."+string(p))
-	t.now.Status, t.now.Phase, t.now.Progress = cubeapi.StatusRunning, cubeapi.Word(p), percent[p]
+	t.now.Status, t.now.Phase, t.now.Progress = client.StatusRunning, cubeapi.Word(p), percent[p]
 	t.news++
 	t.phases, t.entered = append(t.phases, t.now), t.news
 	t.rouse()

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
@@ -177,12 +178,12 @@ func (m *master) write(ctx context.Context, jobID template.JobID, r cubeapi.JobR
 		}
 		event := template.OnJobStarted
 		switch r.Status {
-		case cubeapi.StatusBuilt:
+		case client.StatusBuilt:
 			event, j.ArtifactID = template.OnJobBuilt, template.ArtifactID(r.ArtifactID)
 			if err := register(ctx, tx, r); err != nil {
 				return err
 			}
-		case cubeapi.StatusFailed:
+		case client.StatusFailed:
 			event, j.Error, j.ErrorCode = template.OnJobFailed, r.ErrorMessage, r.ErrorCode
 		}
 		_, err = templatedb.MoveJob(ctx, tx, j, event)
@@ -224,7 +225,7 @@ func (m *master) outcome(jobID string) cubeapi.JobReport {
 	var last cubeapi.JobReport
 	eventually(m.t, "outcome of "+jobID, func() bool {
 		for _, r := range m.of(jobID) {
-			if r.Status == cubeapi.StatusBuilt || r.Status == cubeapi.StatusFailed {
+			if r.Status == client.StatusBuilt || r.Status == client.StatusFailed {
 				last = r
 				return true
 			}
@@ -390,9 +391,9 @@ func (r *rig) image(name, content string) string {
 }
 
 // job stores a job for ref, as the master would.
-func (r *rig) job(ref string, change ...func(*cubeapi.FromImageRequest)) cubeapi.TCBuildRequest {
+func (r *rig) job(ref string, change ...func(*client.FromImageRequest)) cubeapi.TCBuildRequest {
 	r.t.Helper()
-	req := cubeapi.FromImageRequest{RequestID: id.New("req-"), SourceImageRef: ref, InstanceType: "cubebox", NetworkType: "tap", WritableLayerSize: "1Gi"}
+	req := client.FromImageRequest{RequestID: id.New("req-"), SourceImageRef: ref, InstanceType: "cubebox", NetworkType: "tap", WritableLayerSize: "1Gi"}
 	for _, c := range change {
 		c(&req)
 	}
@@ -400,7 +401,7 @@ func (r *rig) job(ref string, change ...func(*cubeapi.FromImageRequest)) cubeapi
 	kept := req
 	kept.RegistryUsername, kept.RegistryPassword = "", ""
 	stored, err := json.Marshal(struct {
-		cubeapi.FromImageRequest
+		client.FromImageRequest
 		Private bool `json:"private,omitempty"`
 	}{kept, private})
 	if err != nil {
@@ -437,7 +438,7 @@ func (r *rig) built(ref string) cubeapi.JobReport {
 	b := r.job(ref)
 	r.submit(b)
 	out := r.master.outcome(b.JobID)
-	if out.Status != cubeapi.StatusBuilt {
+	if out.Status != client.StatusBuilt {
 		r.t.Fatalf("outcome %+v", out)
 	}
 	return out

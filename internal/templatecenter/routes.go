@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
@@ -43,8 +44,8 @@ func (c *Center) table(metrics http.Handler) []route {
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCReceipt, Tag: artifacts, Summary: "Get the receipt that lists an artifact's inputs.", Params: []openapi.Param{id}, Out: openapi.Bytes("application/json"), Security: byRole}, h(c.serveReceipt)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactDownload, Tag: artifacts, Summary: "Download an artifact or a byte range of it. Also supports HEAD.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, if not sent in a header"}, {Name: "Range", Header: true}}, Out: openapi.Bytes("application/octet-stream"), Status: []int{http.StatusOK, http.StatusPartialContent, http.StatusFound}, Security: byBytes}, h(c.serveDownload)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactManifest, Tag: artifacts, Summary: "Get an artifact's chunk manifest.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, if not sent in a header"}}, Out: openapi.Bytes("application/json"), Security: byBytes}, h(c.serveManifest)},
-		{openapi.Operation{Method: "GET", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Report which templates are out of date.", Out: js(cubeapi.CompatAnswer{}), Security: byRole}, h(c.serveCompat)},
-		{openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Rescan hosts, or adopt the current guest version for a template that has none recorded.", In: js(cubeapi.CompatRequest{}), Out: js(cubeapi.CompatActionAnswer{}), Security: byRole}, h(c.serveCompatDo)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Report which templates are out of date.", Out: js(client.CompatResponse{}), Security: byRole}, h(c.serveCompat)},
+		{openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: artifacts, Summary: "Rescan hosts, or adopt the current guest version for a template that has none recorded.", In: js(client.CompatRequest{}), Out: js(client.CompatActionResponse{}), Security: byRole}, h(c.serveCompatDo)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCHealth, Tag: health, Summary: "Health check: 200 if builds can run, otherwise 503 with the cause.", Out: js(cubeapi.TCAnswer{}), Status: []int{http.StatusOK, http.StatusServiceUnavailable}}, h(c.serveHealth)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: health, Summary: "Metrics in the Prometheus text format.", Out: openapi.Bytes("text/plain")}, metrics},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathOpenAPI, Tag: health, Summary: "This document.", Out: openapi.Bytes("application/yaml")}, nil},
@@ -54,7 +55,7 @@ func (c *Center) table(metrics http.Handler) []route {
 // document describes the face.
 func document(table []route) openapi.Document {
 	d := openapi.Document{
-		Title: "Paddock template center", What: "Builds artifacts from images, stores them and serves them to hosts. This API is for the other roles, not for users.", Refusal: cubeapi.Envelope{},
+		Title: "Paddock template center", What: "Builds artifacts from images, stores them and serves them to hosts. This API is for the other roles, not for users.", Refusal: client.Envelope{},
 		Schemes: map[string]openapi.Scheme{
 			byRole:  {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token shared by the master and the template center."},
 			byBytes: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for downloading one artifact."},

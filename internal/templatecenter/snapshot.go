@@ -16,7 +16,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -32,7 +32,7 @@ import (
 // references it says nothing.
 func (c *Center) fromSnapshot(ctx context.Context, ref string) (local string, done func() error, err error) {
 	done = func() error { return nil }
-	rest, ok := strings.CutPrefix(ref, cubeapi.SnapshotRef)
+	rest, ok := strings.CutPrefix(ref, client.SnapshotRefPrefix)
 	if !ok {
 		return "", done, nil
 	}
@@ -108,7 +108,7 @@ func (c *Center) workRoom(ctx context.Context, id sandbox.SnapshotID) error {
 	if free == nil {
 		free = rootfs.FreeBytes
 	}
-	return rootfs.Room(ctx, c.cache, cubeapi.SnapshotRef+string(id), dir, workReserve+checkEvery, func() (int64, error) {
+	return rootfs.Room(ctx, c.cache, client.SnapshotRefPrefix+string(id), dir, workReserve+checkEvery, func() (int64, error) {
 		n, err := free(dir)
 		if err != nil {
 			return 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")

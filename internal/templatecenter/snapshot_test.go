@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -68,26 +69,26 @@ func TestASnapshotBecomesAnArtifact(t *testing.T) {
 			}
 			_ = out.Close()
 		})
-		b := r.job(cubeapi.SnapshotRef + string(id))
+		b := r.job(client.SnapshotRefPrefix + string(id))
 		r.submit(b)
 		got := r.master.outcome(b.JobID)
-		if got.Status != cubeapi.StatusBuilt || got.ArtifactID == first.ArtifactID || got.ImageConfig == nil || !slices.Equal(got.ImageConfig.Entrypoint, first.ImageConfig.Entrypoint) || !slices.Equal(got.ImageConfig.Env, first.ImageConfig.Env) {
+		if got.Status != client.StatusBuilt || got.ArtifactID == first.ArtifactID || got.ImageConfig == nil || !slices.Equal(got.ImageConfig.Entrypoint, first.ImageConfig.Entrypoint) || !slices.Equal(got.ImageConfig.Env, first.ImageConfig.Env) {
 			t.Fatalf("it came to %+v, with %+v", got, got.ImageConfig)
 		}
 		whole = false
-		bad := r.job(cubeapi.SnapshotRef + string(id))
+		bad := r.job(client.SnapshotRefPrefix + string(id))
 		r.submit(bad)
-		if out := r.master.outcome(bad.JobID); out.Status != cubeapi.StatusFailed {
+		if out := r.master.outcome(bad.JobID); out.Status != client.StatusFailed {
 			t.Errorf("of half a root came %+v", out)
 		}
 		filling.Store(true)
 		r.master.setRoot(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 9<<20)) })
-		large := r.job(cubeapi.SnapshotRef + string(id))
+		large := r.job(client.SnapshotRefPrefix + string(id))
 		r.submit(large)
 		if out := r.master.outcome(large.JobID); out.ErrorCode != "disk_full" || !strings.Contains(out.ErrorMessage, "4096 are free") {
 			t.Errorf("without room came %s: %s", out.Status, out.ErrorMessage)
 		}
-		none := r.job(cubeapi.SnapshotRef + "snap-000000000000000000000000")
+		none := r.job(client.SnapshotRefPrefix + "snap-000000000000000000000000")
 		r.submit(none)
 		if out := r.master.outcome(none.JobID); out.ErrorCode != "snapshot_not_found" {
 			t.Errorf("of none came %+v", out)

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 )
 
@@ -43,7 +43,7 @@ type cloud struct {
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
-		t.Fatal(controlclient.Fault(err))
+		t.Fatal(controlclient.DecodeError(err))
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/test/service"
 )
 

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/test/service"
@@ -242,7 +242,7 @@ var transient = []*fault.Code{fault.StoreUnavailable, fault.PeerUnavailable, fau
 func resend[R, A proto.Message](ctx context.Context, l *load, rpc method[R, A], req R, refusals ...*fault.Code) (_ A, doubt bool, _ error) {
 	for ; ; doubt = true {
 		answer, err := rpc(l.clients[rand.IntN(len(l.clients))].Load(), ctx, req)
-		err = controlclient.Fault(err)
+		err = controlclient.DecodeError(err)
 		switch code := fault.Of(err); {
 		case err == nil, ctx.Err() != nil, code == fault.StaleController, slices.Contains(refusals, code):
 			return answer, doubt, err

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/paddock-dev/paddock/internal/controlclient"
-	pb "github.com/paddock-dev/paddock/internal/controlpb"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -86,7 +86,7 @@ func passSignals(t *testing.T, written, watched *cloud) {
 	for err == nil {
 		_, err = stream.Recv()
 	}
-	if !errors.Is(controlclient.Fault(err), fault.StaleController) {
+	if !errors.Is(controlclient.DecodeError(err), fault.StaleController) {
 		t.Errorf("after a release on the other process the stream ended with %v", err)
 	}
 }

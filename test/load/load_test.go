@@ -20,7 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master"
@@ -57,7 +57,7 @@ type rig struct {
 // process is one master, with connections of its own.
 type process struct {
 	url  string
-	api  *cubeapi.Client
+	api  *client.Client
 	kill func() // its connections break: it writes nothing more
 }
 
@@ -96,7 +96,7 @@ func (r *rig) start(addr string) *process {
 	l, err := (&net.ListenConfig{}).Listen(r.t.Context(), "tcp", addr)
 	must(r.t, err)
 	p := &process{url: "http://" + l.Addr().String()}
-	p.api = cubeapi.NewClient(p.url, apiKey)
+	p.api = client.New(p.url, apiKey)
 	c := config.Default()
 	c.Auth = config.Auth{APIKey: config.Secret(apiKey), CallbackToken: "callback", HostToken: "host"}
 	c.Master.Addr, c.Master.DownloadBaseURL = p.url, p.url
@@ -222,7 +222,7 @@ type held struct {
 // create asks masters, one after the other, until one makes a sandbox or says
 // that there is no room.
 func (r *rig) create(ctx context.Context, h *held) (bool, error) {
-	q := cubeapi.SandboxCreateRequest{TemplateID: r.template, RequestID: fmt.Sprint("load-", h.names.Add(1))}
+	q := client.SandboxCreateRequest{TemplateID: r.template, RequestID: fmt.Sprint("load-", h.names.Add(1))}
 	for {
 		box, err := r.masters[h.rng.IntN(masters)].api.CreateSandbox(ctx, q)
 		switch {

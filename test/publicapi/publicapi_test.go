@@ -45,7 +45,6 @@ func TestDependencies(t *testing.T) {
 	for pkg, allowed := range map[string][]string{
 		"client": {
 			module + "/client", module + "/internal/apicall", module + "/internal/fault",
-			module + "/internal/host", // temporary
 		},
 		"control/controlclient": {
 			module + "/control/", module + "/internal/fault",
@@ -73,9 +72,6 @@ func TestNoInternalTypeIsExported(t *testing.T) {
 		check(t, err)
 		for _, name := range pkg.Scope().Names() {
 			o := pkg.Scope().Lookup(name)
-			if slices.Contains([]string{"ErrorDetail", "Resources", "HostQuota"}, name) && pkg.Name() == "client" { // temporary
-				continue // temporary
-			} // temporary
 			for _, typ := range exportedTypes(o) {
 				if s := types.TypeString(typ, nil); strings.Contains(s, module+"/internal/") {
 					t.Errorf("%s.%s exposes %s", pkg.Name(), name, s)

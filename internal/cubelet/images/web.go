@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/address"
@@ -167,9 +168,9 @@ func isWords(answer *http.Response) bool {
 
 // refused keeps the code of a coded refusal.
 func refused(answer *http.Response, id string) error {
-	var e cubeapi.Envelope
+	var e client.Envelope
 	if json.NewDecoder(io.LimitReader(answer.Body, 1<<20)).Decode(&e) == nil && e.Error != nil {
-		return fmt.Errorf("download of artifact %s: %w", id, fault.Parse(*e.Error, answer.StatusCode))
+		return fmt.Errorf("download of artifact %s: %w", id, fault.Parse(fault.Detail(*e.Error), answer.StatusCode))
 	}
 	return fault.New(fault.PeerUnavailable, "download of artifact %s: unexpected HTTP status %d", id, answer.StatusCode)
 }

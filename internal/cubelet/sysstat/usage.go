@@ -7,12 +7,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 )
 
 // Usage measures the machine's load, memory and disks. Values that cannot be read are 0.
-func Usage(dataDir, storageDir string) cubeapi.HostUsage {
-	return cubeapi.HostUsage{
+func Usage(dataDir, storageDir string) client.HostUsage {
+	return client.HostUsage{
 		CPUType: cpuModel(), CPULoad: loadAverage(), MemUsedMiB: usedMemory() >> 20,
 		DataDisk: diskUsed(dataDir), StorageDisk: diskUsed(storageDir), SysDisk: diskUsed("/"),
 	}

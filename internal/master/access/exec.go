@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -54,7 +55,7 @@ func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) {
 
 // command is an exec request with its input.
 type command struct {
-	cubeapi.ExecRequest
+	client.ExecRequest
 	input io.Reader // nil for no input
 	live  bool      // the input is streamed while the command runs
 }
@@ -126,7 +127,7 @@ func readLine(r *bufio.Reader, limit int) ([]byte, error) {
 	}
 }
 
-func checkExec(r cubeapi.ExecRequest) error {
+func checkExec(r client.ExecRequest) error {
 	switch {
 	case len(r.Command) == 0 || r.Command[0] == "":
 		return fault.New(fault.InvalidInput, "command is missing")
@@ -145,7 +146,7 @@ func checkExec(r cubeapi.ExecRequest) error {
 const maxProgram = 3 << 20
 
 // programSize counts as the kernel does: each string with its terminator and its pointer.
-func programSize(r cubeapi.ExecRequest) int {
+func programSize(r client.ExecRequest) int {
 	const overhead = 1 + 8
 	n := len(r.Cwd) + len(r.User)
 	for _, arg := range r.Command {
@@ -159,14 +160,14 @@ func programSize(r cubeapi.ExecRequest) int {
 
 const terminalMax = 10_000
 
-func checkTerminal(t *cubeapi.TerminalSize) error {
+func checkTerminal(t *client.TerminalSize) error {
 	if t != nil && (t.Columns == 0 || t.Rows == 0 || t.Columns > terminalMax || t.Rows > terminalMax) {
 		return fault.New(fault.InvalidInput, "terminal of %d columns and %d rows: each must be 1 to %d", t.Columns, t.Rows, terminalMax)
 	}
 	return nil
 }
 
-func terminalToProto(t *cubeapi.TerminalSize) *hostpb.TerminalSize {
+func terminalToProto(t *client.TerminalSize) *hostpb.TerminalSize {
 	if t == nil {
 		return nil
 	}
@@ -175,7 +176,7 @@ func terminalToProto(t *cubeapi.TerminalSize) *hostpb.TerminalSize {
 
 // exec runs a command. An error means that nothing was sent to w yet.
 func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Request, c command) error {
-	client, id, done, err := svc.use(ctx, c.SandboxID)
+	hostClient, id, done, err := svc.use(ctx, c.SandboxID)
 	if err != nil {
 		return err
 	}
@@ -183,7 +184,7 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 	// Arguments and variables often hold secrets, so only the program is recorded.
 	svc.Audit.RecordAccess(ctx, audit.ActionSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := client.Exec(ctx)
+	stream, err := hostClient.Exec(ctx)
 	if err != nil {
 		cancel()
 		return hostconn.Error(ctx, err, id)
@@ -219,7 +220,7 @@ func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Req
 				return nil // a detached command sends no more events
 			}
 			d := fault.DetailOf(cmp.Or(c.timedOut(ctx), execFault(ctx, err, id)))
-			_ = lines.Encode(cubeapi.ExecEvent{Error: &d}) // the client may have disconnected
+			_ = lines.Encode(client.ExecEvent{Error: (*client.ErrorDetail)(&d)}) // the client may have disconnected
 			_ = flush.Flush()
 			return nil
 		}
@@ -280,19 +281,19 @@ func sendInput(stream hostpb.HostService_ExecClient, c command) (complete bool) 
 	return true
 }
 
-func execEvent(m *hostpb.ExecResponse) cubeapi.ExecEvent {
+func execEvent(m *hostpb.ExecResponse) client.ExecEvent {
 	switch m := m.GetMessage().(type) {
 	case *hostpb.ExecResponse_Started:
-		return cubeapi.ExecEvent{PID: m.Started.GetPid()}
+		return client.ExecEvent{PID: m.Started.GetPid()}
 	case *hostpb.ExecResponse_Stdout:
-		return cubeapi.ExecEvent{Stdout: m.Stdout}
+		return client.ExecEvent{Stdout: m.Stdout}
 	case *hostpb.ExecResponse_Stderr:
-		return cubeapi.ExecEvent{Stderr: m.Stderr}
+		return client.ExecEvent{Stderr: m.Stderr}
 	case *hostpb.ExecResponse_Exited:
-		return cubeapi.ExecEvent{Exit: &cubeapi.ExecExit{
+		return client.ExecEvent{Exit: &client.ExecExit{
 			Code: int(m.Exited.GetExitCode()), Signal: m.Exited.GetSignal(), SignalNumber: int(m.Exited.GetSignalNumber()),
 			Reason: m.Exited.GetError(),
 		}}
 	}
-	return cubeapi.ExecEvent{}
+	return client.ExecEvent{}
 }

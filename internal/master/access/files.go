@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -107,7 +108,7 @@ func (svc *Service) serveWrite(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.FileAnswer{
+	serve.WriteJSON(w, http.StatusOK, client.FileResponse{
 		Envelope: cubeapi.OK(httpapi.RequestID(r)), Path: cmp.Or(resp.GetPath(), target.GetPath()),
 		WrittenBytes: resp.GetWrittenBytes(), ModeSupported: resp.GetModeSupported(),
 	})

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -77,7 +78,7 @@ func tokenHash(token string) string {
 
 // optedOutOfToken reports whether the sandbox was created with secure: false.
 func optedOutOfToken(s sandbox.Sandbox) bool {
-	var r cubeapi.SandboxCreateRequest
+	var r client.SandboxCreateRequest
 	return json.Unmarshal(s.Request, &r) == nil && r.Secure != nil && !*r.Secure
 }
 
@@ -89,7 +90,7 @@ func (svc *Service) serveWake(w http.ResponseWriter, r *http.Request) {
 		err = spec.CheckSandboxID(req.SandboxID)
 	}
 	if err == nil {
-		_, _, err = svc.Lifecycle.Resume(r.Context(), cubeapi.ResumeRequest{SandboxID: req.SandboxID, Reason: cubeapi.ReasonTraffic})
+		_, _, err = svc.Lifecycle.Resume(r.Context(), client.ResumeRequest{SandboxID: req.SandboxID, Reason: cubeapi.ReasonTraffic})
 	}
 	var route cubeapi.Route
 	if err == nil {

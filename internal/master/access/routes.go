@@ -1,6 +1,7 @@
 package access
 
 import (
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
@@ -11,16 +12,16 @@ func (svc *Service) Routes() []httpapi.Route {
 	upload := append(file[:len(file):len(file)], httpapi.Query("mode", "permission bits of a new file in octal, 644 when absent"), httpapi.Query("name", "when the path is an existing directory, the name of the file in it"))
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxExec, Tag: "sandboxes", Summary: "Run a command and stream its events, one JSON object per line.", In: openapi.JSON(cubeapi.ExecRequest{}), Out: openapi.Body{Value: cubeapi.ExecEvent{}, Media: "application/x-ndjson"}, Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxExec, Tag: "sandboxes", Summary: "Run a command and stream its events, one JSON object per line.", In: openapi.JSON(client.ExecRequest{}), Out: openapi.Body{Value: client.ExecEvent{}, Media: "application/x-ndjson"}, Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveExec,
 			Mode:      httpapi.FullDuplex,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxSignal, Tag: "sandboxes", Summary: "Send a signal to a running command.", In: openapi.JSON(cubeapi.ExecSignalRequest{}), Out: openapi.JSON(cubeapi.Envelope{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxSignal, Tag: "sandboxes", Summary: "Send a signal to a running command.", In: openapi.JSON(client.ExecSignalRequest{}), Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveSignal,
 		},
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxResize, Tag: "sandboxes", Summary: "Resize a command's terminal.", In: openapi.JSON(cubeapi.ExecResizeRequest{}), Out: openapi.JSON(cubeapi.Envelope{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxResize, Tag: "sandboxes", Summary: "Resize a command's terminal.", In: openapi.JSON(client.ExecResizeRequest{}), Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveResize,
 		},
 		{
@@ -28,7 +29,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveRead,
 		},
 		{
-			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathSandboxFiles, Tag: "sandboxes", Summary: "Upload the request body as a file.", Params: upload, In: openapi.Bytes("application/octet-stream"), Out: openapi.JSON(cubeapi.FileAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathSandboxFiles, Tag: "sandboxes", Summary: "Upload the request body as a file.", Params: upload, In: openapi.Bytes("application/octet-stream"), Out: openapi.JSON(client.FileResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveWrite,
 		},
 		{
@@ -41,7 +42,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveSandboxLogs,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxMetrics, Tag: "lifecycle", Summary: "Get the resource usage of sandboxes; without sandbox_id, of all running ones.", Params: []openapi.Param{httpapi.Query("sandbox_id", "filter by sandbox; may be repeated")}, Out: openapi.JSON(cubeapi.UsageAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxMetrics, Tag: "lifecycle", Summary: "Get the resource usage of sandboxes; without sandbox_id, of all running ones.", Params: []openapi.Param{httpapi.Query("sandbox_id", "filter by sandbox; may be repeated")}, Out: openapi.JSON(client.UsageResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.serveUsage,
 		},
 		{

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -13,7 +13,7 @@ import (
 )
 
 func (svc *Service) serveSignal(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.ExecSignalRequest
+	var req client.ExecSignalRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil && (req.Signal < 1 || req.Signal > lastSignal) {
 		err = fault.New(fault.InvalidInput, "signal %d: must be 1 to %d", req.Signal, lastSignal)
@@ -24,7 +24,7 @@ func (svc *Service) serveSignal(w http.ResponseWriter, r *http.Request) {
 	httpapi.Respond(w, r, req.RequestID, err)
 }
 
-func (svc *Service) signal(ctx context.Context, req cubeapi.ExecSignalRequest) error {
+func (svc *Service) signal(ctx context.Context, req client.ExecSignalRequest) error {
 	client, s, err := svc.runningHost(ctx, req.SandboxID)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (svc *Service) signal(ctx context.Context, req cubeapi.ExecSignalRequest) e
 }
 
 func (svc *Service) serveResize(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.ExecResizeRequest
+	var req client.ExecResizeRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = checkTerminal(&req.Terminal)
@@ -47,7 +47,7 @@ func (svc *Service) serveResize(w http.ResponseWriter, r *http.Request) {
 	httpapi.Respond(w, r, req.RequestID, err)
 }
 
-func (svc *Service) resize(ctx context.Context, req cubeapi.ExecResizeRequest) error {
+func (svc *Service) resize(ctx context.Context, req client.ExecResizeRequest) error {
 	client, s, err := svc.runningHost(ctx, req.SandboxID)
 	if err != nil {
 		return err

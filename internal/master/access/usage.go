@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -24,7 +25,7 @@ import (
 const maxUsageIDs = 1000
 
 func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
-	resp := cubeapi.UsageAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.UsageResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	ids := r.URL.Query()["sandbox_id"]
 	var err error
 	for _, id := range ids {
@@ -41,7 +42,7 @@ func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
 
 // usage queries the hosts of the given sandboxes, or of all running ones. partial lists the hosts
 // that failed; if all failed, that is an error.
-func (svc *Service) usage(ctx context.Context, ids []string) (all []cubeapi.Usage, partial []string, err error) {
+func (svc *Service) usage(ctx context.Context, ids []string) (all []client.SandboxUsage, partial []string, err error) {
 	byHost := map[host.ID][]string{}
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		clear(byHost)
@@ -67,7 +68,7 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []cubeapi.Usag
 	if err != nil {
 		return nil, nil, err
 	}
-	all = []cubeapi.Usage{}
+	all = []client.SandboxUsage{}
 	var mu sync.Mutex
 	var last error
 	var group errgroup.Group
@@ -90,17 +91,17 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []cubeapi.Usag
 	return all, partial, nil
 }
 
-func (svc *Service) usageOn(ctx context.Context, at host.ID, ids []string) (list []cubeapi.Usage, err error) {
-	client, err := svc.Hosts.ClientByID(ctx, at)
+func (svc *Service) usageOn(ctx context.Context, at host.ID, ids []string) (list []client.SandboxUsage, err error) {
+	hostClient, err := svc.Hosts.ClientByID(ctx, at)
 	if err != nil {
 		return nil, err
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	resp, err := client.StatSandboxes(bounded, &hostpb.StatSandboxesRequest{SandboxIds: ids})
+	resp, err := hostClient.StatSandboxes(bounded, &hostpb.StatSandboxesRequest{SandboxIds: ids})
 	for _, u := range resp.GetSandboxes() {
-		list = append(list, cubeapi.Usage{
-			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUUS: u.GetCpuUs(), MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
+		list = append(list, client.SandboxUsage{
+			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUMicros: u.GetCpuUs(), MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
 			DiskBytes: u.GetDiskBytes(), DiskLimitBytes: u.GetDiskLimitBytes(), RxBytes: u.GetRxBytes(), TxBytes: u.GetTxBytes(), Processes: u.GetProcesses(), OOMKills: u.GetOomKills(),
 		})
 	}

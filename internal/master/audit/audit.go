@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
@@ -120,7 +121,7 @@ func RecordCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 }
 
 func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
-	resp := cubeapi.AuditAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.AuditEntry{}}
+	resp := client.AuditResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.AuditEntry{}}
 	l.flush(r.Context())
 	limit, after, err := httpapi.ParsePage(r)
 	if err == nil {
@@ -133,7 +134,7 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 					resp.NextCursor = httpapi.Cursor{Place: templatedb.Place{At: last.At, ID: last.ID}}.String()
 					break
 				}
-				resp.Data = append(resp.Data, cubeapi.AuditEntry{ID: e.ID, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
+				resp.Data = append(resp.Data, client.AuditEntry{ID: e.ID, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
 			}
 			return err
 		})
@@ -144,7 +145,7 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 func (l *Log) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(cubeapi.AuditAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(client.AuditResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   l.serveAudit,
 		},
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -63,7 +64,7 @@ type member struct {
 
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	var req cubeapi.SandboxBatchRequest
+	var req client.SandboxBatchRequest
 	unknown, err := serve.ReadJSONWarn(r, maxBatchBody, &req)
 	var tenant string
 	if err == nil {
@@ -77,7 +78,7 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), unknown, err)
 }
 
-func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp cubeapi.SandboxBatchAnswer, unknown []string, err error) {
+func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, unknown []string, err error) {
 	switch {
 	case err != nil && len(resp.Data) > 0:
 		serve.WriteErrorWith(w, r, err, resp)
@@ -90,13 +91,13 @@ func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp
 	}
 }
 
-func batchResponse(mode string, members []*member) cubeapi.SandboxBatchAnswer {
-	a := cubeapi.SandboxBatchAnswer{Mode: mode, Data: []cubeapi.BatchResult{}}
+func batchResponse(mode string, members []*member) client.SandboxBatchResponse {
+	a := client.SandboxBatchResponse{Mode: mode, Data: []client.BatchResult{}}
 	for i, p := range members {
-		one := cubeapi.BatchResult{Index: i}
+		one := client.BatchResult{Index: i}
 		if p.err != nil {
 			d := fault.DetailOf(p.err)
-			one.Error = &d
+			one.Error = (*client.ErrorDetail)(&d)
 			a.Failed++
 		} else {
 			one.SandboxID, one.SandboxIP, one.HostID, one.HostIP = string(p.row.ID), p.row.IP, string(p.host.ID), p.host.IP
@@ -109,19 +110,19 @@ func batchResponse(mode string, members []*member) cubeapi.SandboxBatchAnswer {
 }
 
 // newBatch validates a request and splits it into members.
-func (svc *Service) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
+func (svc *Service) newBatch(req *client.SandboxBatchRequest) (*batch, error) {
 	if req.Mode == "" {
-		req.Mode = cubeapi.BatchAll
+		req.Mode = client.BatchAll
 	}
-	b := &batch{allOrNothing: req.Mode == cubeapi.BatchAll, rules: svc.Placer.Rules.Load()}
+	b := &batch{allOrNothing: req.Mode == client.BatchAll, rules: svc.Placer.Rules.Load()}
 	n := max(req.Count, len(req.Requests))
 	switch {
-	case req.Mode != cubeapi.BatchAll && req.Mode != cubeapi.BatchBestEffort:
-		return nil, fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, cubeapi.BatchAll, cubeapi.BatchBestEffort)
+	case req.Mode != client.BatchAll && req.Mode != client.BatchBestEffort:
+		return nil, fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, client.BatchAll, client.BatchBestEffort)
 	case req.Count != 0 && len(req.Requests) > 0:
 		return nil, fault.New(fault.InvalidInput, "count and requests cannot both be set")
-	case n < 1 || n > cubeapi.MaxBatch || req.Count < 0:
-		return nil, fault.New(fault.InvalidInput, "batch of %d sandboxes: the size must be 1 to %d", n, cubeapi.MaxBatch)
+	case n < 1 || n > client.MaxBatch || req.Count < 0:
+		return nil, fault.New(fault.InvalidInput, "batch of %d sandboxes: the size must be 1 to %d", n, client.MaxBatch)
 	}
 	if err := spec.CheckRequestID(req.RequestID); err != nil {
 		return nil, err
@@ -162,7 +163,7 @@ func (svc *Service) newBatch(req *cubeapi.SandboxBatchRequest) (*batch, error) {
 
 // createBatch creates sandboxes in a number of commits that does not depend on their count: one for
 // all rows and placements, one for each round of rescheduling, and one for the results.
-func (svc *Service) createBatch(parent context.Context, tenant string, req *cubeapi.SandboxBatchRequest) ([]*member, error) {
+func (svc *Service) createBatch(parent context.Context, tenant string, req *client.SandboxBatchRequest) ([]*member, error) {
 	b, err := svc.newBatch(req)
 	if err != nil {
 		return nil, err
@@ -397,7 +398,7 @@ func (b *batch) recheckHosts(ctx context.Context, tx *store.Tx, members []*membe
 
 // checkStored adds copies of a request to the batch's size, and rejects a batch that is too large
 // for one transaction.
-func (b *batch) checkStored(r cubeapi.SandboxCreateRequest, copies, of int) error {
+func (b *batch) checkStored(r client.SandboxCreateRequest, copies, of int) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -23,7 +23,7 @@ import (
 // serveClone creates copies of a sandbox from a temporary snapshot.
 func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	var req cubeapi.CloneRequest
+	var req client.CloneRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = spec.CheckSandboxID(req.SandboxID)
@@ -31,30 +31,30 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = spec.CheckRequestID(req.RequestID)
 	}
-	if err == nil && (req.Count < 0 || req.Count > cubeapi.MaxBatch) {
-		err = fault.New(fault.InvalidInput, "count %d: must be 1 to %d", req.Count, cubeapi.MaxBatch)
+	if err == nil && (req.Count < 0 || req.Count > client.MaxBatch) {
+		err = fault.New(fault.InvalidInput, "count %d: must be 1 to %d", req.Count, client.MaxBatch)
 	}
 	var members []*member
 	if err == nil {
 		members, err = svc.clone(r, req)
 	}
 	svc.observeCreate(start, err)
-	respondBatch(w, r, req.RequestID, batchResponse(cubeapi.BatchAll, members), unknown, err)
+	respondBatch(w, r, req.RequestID, batchResponse(client.BatchAll, members), unknown, err)
 }
 
-func (svc *Service) clone(r *http.Request, req cubeapi.CloneRequest) ([]*member, error) {
+func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, error) {
 	ctx := r.Context()
 	s, err := svc.DB.Sandbox(ctx, sandbox.ID(req.SandboxID))
 	if err != nil {
 		return nil, err
 	}
-	batch := cubeapi.SandboxBatchRequest{Count: max(1, req.Count), Mode: cubeapi.BatchAll}
+	batch := client.SandboxBatchRequest{Count: max(1, req.Count), Mode: client.BatchAll}
 	batch.Labels = maps.Clone(s.Metadata)
 	tenant, err := tenantOf(r, &batch.SandboxCreateRequest)
 	if err != nil {
 		return nil, err
 	}
-	taken := cubeapi.SnapshotRequest{SandboxID: req.SandboxID, Memory: req.Memory, Name: "clone"}
+	taken := client.SnapshotRequest{SandboxID: req.SandboxID, Memory: req.Memory, Name: "clone"}
 	if req.RequestID != "" {
 		taken.RequestID, batch.RequestID = "clone:"+req.RequestID, req.RequestID
 		if err := spec.CheckRequestID(taken.RequestID); err != nil {

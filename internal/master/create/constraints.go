@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -25,7 +26,7 @@ const (
 
 // tenantOf returns the tenant for admission: the caller header, else the request's namespace. The
 // header is also stored as a label.
-func tenantOf(r *http.Request, req *cubeapi.SandboxCreateRequest) (string, error) {
+func tenantOf(r *http.Request, req *client.SandboxCreateRequest) (string, error) {
 	caller := r.Header.Get(cubeapi.HeaderCaller)
 	for what, name := range map[string]string{"header " + cubeapi.HeaderCaller: caller, "namespace": req.Namespace} {
 		if len(name) > maxCaller || !spec.IsName(name) {
@@ -39,7 +40,7 @@ func tenantOf(r *http.Request, req *cubeapi.SandboxCreateRequest) (string, error
 }
 
 // queueType returns the instance type for admission, which happens before the template is read.
-func queueType(r cubeapi.SandboxCreateRequest) string { return cmp.Or(r.InstanceType, "cubebox") }
+func queueType(r client.SandboxCreateRequest) string { return cmp.Or(r.InstanceType, "cubebox") }
 
 // schedulerRequest builds the scheduler's request from a merged plan.
 func (p *plan) schedulerRequest() (scheduler.Request, error) {
@@ -50,15 +51,15 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	for _, s := range p.req.Scope {
 		r.Scope = append(r.Scope, host.ID(s))
 	}
-	debug := strings.EqualFold(p.annotations[cubeapi.AnnotationDebug], "true")
+	debug := strings.EqualFold(p.annotations[client.AnnotationDebug], "true")
 	if (p.req.InsID != "" || p.req.InsIP != "") && !debug {
-		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true", cubeapi.AnnotationDebug)
+		return r, fault.New(fault.InvalidInput, "ins_id and ins_ip select a host for debugging, and require the annotation %s: true", client.AnnotationDebug)
 	}
 	r.Direct = host.ID(p.req.InsID)
 	if p.from.ID != "" { // only this host has the snapshot
 		r.Direct = p.from.HostID
 	}
-	r.Force = debug && strings.EqualFold(p.annotations[cubeapi.AnnotationForce], "true")
+	r.Force = debug && strings.EqualFold(p.annotations[client.AnnotationForce], "true")
 	var err error
 	r.Affinity, err = p.affinity()
 	return r, err
@@ -110,7 +111,7 @@ func (p *plan) affinity() (*scheduler.Affinity, error) {
 	return all.Checked()
 }
 
-func (p *plan) term(list []cubeapi.Requirement) (scheduler.Term, error) {
+func (p *plan) term(list []client.LabelRequirement) (scheduler.Term, error) {
 	var t scheduler.Term
 	for _, r := range list {
 		if !p.rules.Affinity.Knows(r.Key) {
@@ -156,7 +157,7 @@ func (svc *Service) resolveConstraints(ctx context.Context, p *plan, r *schedule
 }
 
 // hostByIP finds the host that a request names by its address.
-func hostByIP(ctx context.Context, tx *store.Tx, req cubeapi.SandboxCreateRequest, r *scheduler.Request) error {
+func hostByIP(ctx context.Context, tx *store.Tx, req client.SandboxCreateRequest, r *scheduler.Request) error {
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -26,7 +27,7 @@ import (
 
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	var req cubeapi.SandboxCreateRequest
+	var req client.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
@@ -48,7 +49,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
 	view := lifecycle.ViewWithTokens(s)
-	resp := cubeapi.SandboxAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
+	resp := client.SandboxResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
 	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
@@ -75,7 +76,7 @@ func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
 // create admits a request, stores its row, chooses a host, calls it and marks the row as running.
 // An outbox message undoes any failure after the host was called, even if the caller has
 // disconnected.
-func (svc *Service) create(parent context.Context, tenant string, req cubeapi.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
+func (svc *Service) create(parent context.Context, tenant string, req client.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(parent, svc.CreateTimeout)
 	defer cancel()
 	if err := checkCreate(&req); err != nil {

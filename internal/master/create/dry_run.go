@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -24,7 +25,7 @@ import (
 const dryRunID = "(dry run)"
 
 // dryPlan merges a request with its template without storing anything.
-func (svc *Service) dryPlan(ctx context.Context, req cubeapi.SandboxCreateRequest) (*plan, error) {
+func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest) (*plan, error) {
 	p := &plan{req: req, rules: svc.Placer.Rules.Load()}
 	if err := checkCreate(&p.req); err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ type dryRun struct {
 }
 
 // dryRun decides as a create would now, without reserving, storing or calling anything.
-func (svc *Service) dryRun(r *http.Request, req cubeapi.SandboxCreateRequest, seed uint64) (d dryRun, err error) {
+func (svc *Service) dryRun(r *http.Request, req client.SandboxCreateRequest, seed uint64) (d dryRun, err error) {
 	if d.tenant, err = tenantOf(r, &req); err != nil {
 		return d, err
 	}
@@ -99,7 +100,7 @@ func (svc *Service) dryRun(r *http.Request, req cubeapi.SandboxCreateRequest, se
 // serveSchedule reports where a create would be placed, and why other hosts were dropped.
 func (svc *Service) serveSchedule(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	var req cubeapi.SandboxCreateRequest
+	var req client.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var limit int
 	var seed uint64
@@ -120,7 +121,7 @@ func (svc *Service) serveSchedule(w http.ResponseWriter, r *http.Request) {
 	resp := d.response(limit, r.URL.Query()["host"])
 	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
 	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	resp.Cost = cubeapi.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
+	resp.Cost = client.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
@@ -137,10 +138,10 @@ func seedOf(r *http.Request) (uint64, error) {
 }
 
 // response lists the named hosts, or else up to limit fitting and up to limit dropped ones.
-func (d *dryRun) response(limit int, only []string) cubeapi.ScheduleAnswer {
-	a := cubeapi.ScheduleAnswer{
+func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
+	a := client.ScheduleResponse{
 		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: scoreParts(d.decision.Parts), RunnerUpParts: scoreParts(d.decision.RunnerUpParts),
-		Hosts: []cubeapi.ScoredHost{}, Out: []cubeapi.DroppedHost{},
+		Hosts: []client.ScoredHost{}, Rejected: []client.DroppedHost{},
 	}
 	a.Decision.At, a.Decision.Request = httpapi.Timestamp(d.at), placement.RequestView(&d.request, d.tenant)
 	listed := func(n int, id host.ID) bool {
@@ -153,17 +154,17 @@ func (d *dryRun) response(limit int, only []string) cubeapi.ScheduleAnswer {
 	slices.SortStableFunc(d.decision.Dropped, func(x, y scheduler.Drop) int { return cmp.Compare(x.Host, y.Host) })
 	for _, s := range d.decision.Scores {
 		if listed(len(a.Hosts), s.Host) {
-			a.Hosts = append(a.Hosts, cubeapi.ScoredHost{HostID: string(s.Host), Score: s.Score})
+			a.Hosts = append(a.Hosts, client.ScoredHost{HostID: string(s.Host), Score: s.Score})
 		}
 	}
 	for _, o := range d.decision.Dropped {
-		if listed(len(a.Out), o.Host) {
-			a.Out = append(a.Out, cubeapi.DroppedHost{HostID: string(o.Host), Plugin: o.Plugin, Reason: o.Reason})
+		if listed(len(a.Rejected), o.Host) {
+			a.Rejected = append(a.Rejected, client.DroppedHost{HostID: string(o.Host), Plugin: o.Plugin, Reason: o.Reason})
 		}
 	}
 	for _, id := range slices.Sorted(slices.Values(only)) {
-		if _, ok := d.view.Host(host.ID(id)); !ok && !slices.ContainsFunc(a.Out, func(o cubeapi.DroppedHost) bool { return o.HostID == id }) {
-			a.Out = append(a.Out, cubeapi.DroppedHost{HostID: id, Plugin: "-", Reason: "no such host is registered"})
+		if _, ok := d.view.Host(host.ID(id)); !ok && !slices.ContainsFunc(a.Rejected, func(o client.DroppedHost) bool { return o.HostID == id }) {
+			a.Rejected = append(a.Rejected, client.DroppedHost{HostID: id, Plugin: "-", Reason: "no such host is registered"})
 		}
 	}
 	for _, id := range d.breakersOpen {
@@ -172,10 +173,10 @@ func (d *dryRun) response(limit int, only []string) cubeapi.ScheduleAnswer {
 	return a
 }
 
-func scoreParts(list []scheduler.Part) []cubeapi.ScorePart {
-	var out []cubeapi.ScorePart
+func scoreParts(list []scheduler.Part) []client.ScorePart {
+	var out []client.ScorePart
 	for _, p := range list {
-		out = append(out, cubeapi.ScorePart{Plugin: p.Plugin, Score: p.Score, Weight: p.Weight})
+		out = append(out, client.ScorePart{Plugin: p.Plugin, Score: p.Score, Weight: p.Weight})
 	}
 	return out
 }
@@ -183,7 +184,7 @@ func scoreParts(list []scheduler.Part) []cubeapi.ScorePart {
 // serveFakeCreate is the dry run in CubeSandbox's format.
 func (svc *Service) serveFakeCreate(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	var req cubeapi.SandboxCreateRequest
+	var req client.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var d dryRun
 	if err == nil {
@@ -198,6 +199,6 @@ func (svc *Service) serveFakeCreate(w http.ResponseWriter, r *http.Request) {
 	}
 	resp := cubeapi.FakeCreateAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), HostID: string(d.host.ID), HostIP: d.host.IP}
 	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	resp.Cost = cubeapi.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
+	resp.Cost = client.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
 	serve.WriteJSON(w, http.StatusOK, resp)
 }

@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -38,7 +38,7 @@ func (p *plan) inherit() error {
 	if len(r.Containers) == 0 {
 		r.Containers = was.Containers
 	}
-	if _, own := r.Annotations[cubeapi.AnnotationPorts]; !own && len(r.Ports) == 0 {
+	if _, own := r.Annotations[client.AnnotationPorts]; !own && len(r.Ports) == 0 {
 		r.Ports, p.portsFrom = was.Ports, was.Current
 	}
 	if r.Network == nil {
@@ -53,7 +53,7 @@ func (p *plan) inherit() error {
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
 	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)
-	delete(r.Annotations, cubeapi.AnnotationTemplate)
+	delete(r.Annotations, client.AnnotationTemplate)
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -27,7 +27,7 @@ import (
 
 // plan is a create request merged with its template.
 type plan struct {
-	req      cubeapi.SandboxCreateRequest
+	req      client.SandboxCreateRequest
 	template template.Definition
 	artifact template.Artifact
 	writable int64
@@ -93,17 +93,17 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 }
 
 func (p *plan) templateName() string {
-	return cmp.Or(p.req.TemplateID, p.req.Annotations[cubeapi.AnnotationTemplate])
+	return cmp.Or(p.req.TemplateID, p.req.Annotations[client.AnnotationTemplate])
 }
 
 func (p *plan) instanceType() string { return cmp.Or(p.req.InstanceType, p.template.InstanceType) }
 
 // checkCreate validates the parts of a request that do not depend on its template.
-func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
+func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	if err := spec.CheckRequestID(r.RequestID); err != nil {
 		return err
 	}
-	if r.Network, r.OldNetwork, err = spec.NormalizeNetwork(r.Network, r.OldNetwork); err != nil {
+	if r.Network, r.LegacyNetwork, err = spec.NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {
 		return err
 	}
 	if err := spec.CheckMetadata(r); err != nil {
@@ -119,7 +119,7 @@ func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 		return fault.New(fault.InvalidInput, "instance_type must have at most %d characters", spec.MaxTypeLength)
 	case len(r.Containers) > 1:
 		return fault.New(fault.InvalidInput, "%d containers: a sandbox has exactly one", len(r.Containers))
-	case r.SnapshotID != "" && (r.TemplateID != "" || r.Annotations[cubeapi.AnnotationTemplate] != ""):
+	case r.SnapshotID != "" && (r.TemplateID != "" || r.Annotations[client.AnnotationTemplate] != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id and template_id cannot both be set")
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
@@ -132,9 +132,9 @@ func checkCreate(r *cubeapi.SandboxCreateRequest) (err error) {
 			return err
 		}
 	}
-	all := make([]cubeapi.KeyValue, 0, len(r.Envs))
+	all := make([]client.KeyValue, 0, len(r.Envs))
 	for k, v := range r.Envs {
-		all = append(all, cubeapi.KeyValue{Key: k, Value: v})
+		all = append(all, client.KeyValue{Key: k, Value: v})
 	}
 	var command, args []string
 	for _, c := range r.Containers {
@@ -177,7 +177,7 @@ func (p *plan) merge() error {
 			p.envs[k] = v
 		}
 	}
-	add := func(list []cubeapi.KeyValue) {
+	add := func(list []client.KeyValue) {
 		for _, e := range list {
 			p.envs[e.Key] = e.Value
 		}
@@ -188,7 +188,7 @@ func (p *plan) merge() error {
 		add(o.Envs)
 		p.probe = spec.Probe(o.Probe)
 	}
-	var requested *cubeapi.Quantity
+	var requested *client.ResourceSpec
 	security := spec.Security(t.Overrides, p.req.Containers)
 	user, err := spec.User(security)
 	if err != nil {
@@ -236,7 +236,7 @@ func (p *plan) setLifecycle(t spec.StoredTemplate) (err error) {
 		return err
 	}
 	l := &p.row.Life
-	l.Generation, l.OnTimeout, l.AutoResume, l.Snapshot, l.Revision = 1, sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, cubeapi.OnTimeoutKill)), p.req.AutoResume, p.from.ID, 1
+	l.Generation, l.OnTimeout, l.AutoResume, l.Snapshot, l.Revision = 1, sandbox.OnTimeout(cmp.Or(p.req.OnTimeout, client.OnTimeoutKill)), p.req.AutoResume, p.from.ID, 1
 	if p.req.Timeout != nil {
 		l.Timeout = spec.Timeout(*p.req.Timeout)
 	}
@@ -273,7 +273,7 @@ func newToken() string {
 }
 
 // mergeNetwork overlays a request's policy on its template's. It returns nil if neither has one.
-func mergeNetwork(t, r *cubeapi.NetworkConfig) *cubeapi.NetworkConfig {
+func mergeNetwork(t, r *client.NetworkConfig) *client.NetworkConfig {
 	if t == nil || r == nil {
 		return cmp.Or(r, t)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -22,8 +22,8 @@ func TestThePrograms(t *testing.T) {
 		{"run", "a", "other", "", "other"},
 		{"", "", "", "b", "entry b"},
 	} {
-		over := cubeapi.FromImageRequest{WritableLayerSize: "1Gi", ExposedPorts: []int{80, 443}, Overrides: &cubeapi.ContainerOverride{Command: words(c.overCommand), Args: words(c.overArgs)}}
-		req := cubeapi.SandboxCreateRequest{Containers: []cubeapi.Container{{Command: words(c.command), Args: words(c.args)}}}
+		over := client.FromImageRequest{WritableLayerSize: "1Gi", ExposedPorts: []int{80, 443}, Overrides: &client.ContainerOverride{Command: words(c.overCommand), Args: words(c.overArgs)}}
+		req := client.SandboxCreateRequest{Containers: []client.Container{{Command: words(c.command), Args: words(c.args)}}}
 		got, ports, err := mergeTwice(over, image, req)
 		if err != nil || strings.Join(got, " ") != c.want || len(ports) != 2 {
 			t.Errorf("%+v: %v, ports %v, %v", c, got, ports, err)
@@ -33,7 +33,7 @@ func TestThePrograms(t *testing.T) {
 
 // mergeTwice lays a request over its template as a transaction that runs again
 // does.
-func mergeTwice(over cubeapi.FromImageRequest, image template.ImageConfig, req cubeapi.SandboxCreateRequest) (command []string, ports []int32, err error) {
+func mergeTwice(over client.FromImageRequest, image template.ImageConfig, req client.SandboxCreateRequest) (command []string, ports []int32, err error) {
 	stored, err := json.Marshal(over)
 	p := plan{req: req, template: template.Definition{Request: stored}, artifact: template.Artifact{ImageConfig: image}}
 	for range 2 {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -17,9 +18,9 @@ import (
 
 // servePreview reports what a create would do, without creating anything or calling a host.
 func (svc *Service) servePreview(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.SandboxCreateRequest
+	var req client.SandboxCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var resp cubeapi.PreviewAnswer
+	var resp client.PreviewResponse
 	if err == nil {
 		resp, err = svc.preview(r.Context(), req)
 	}
@@ -28,7 +29,7 @@ func (svc *Service) servePreview(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, r, resp, err)
 }
 
-func (svc *Service) preview(ctx context.Context, req cubeapi.SandboxCreateRequest) (a cubeapi.PreviewAnswer, err error) {
+func (svc *Service) preview(ctx context.Context, req client.SandboxCreateRequest) (a client.PreviewResponse, err error) {
 	p, err := svc.dryPlan(ctx, req)
 	if err != nil {
 		return a, err
@@ -39,17 +40,17 @@ func (svc *Service) preview(ctx context.Context, req cubeapi.SandboxCreateReques
 	if err != nil {
 		return a, fault.Wrap(fault.Bug, err, "preview")
 	}
-	return cubeapi.PreviewAnswer{APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
+	return client.PreviewResponse{APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
 }
 
 // merged returns the request with its template's values filled in.
-func (p *plan) merged() *cubeapi.SandboxCreateRequest {
+func (p *plan) merged() *client.SandboxCreateRequest {
 	r := p.req
 	r.TemplateID, r.InstanceType, r.Labels, r.Envs = string(p.template.ID), p.instanceType(), p.row.Metadata, nil
 	r.Annotations, r.Driver = p.annotations, p.driver
-	c := cubeapi.Container{
+	c := client.Container{
 		Command: p.command, WorkingDir: p.workingDir,
-		Resources: &cubeapi.Quantity{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},
+		Resources: &client.ResourceSpec{CPU: fmt.Sprintf("%dm", p.row.Resources.MilliCPU), Mem: fmt.Sprintf("%dB", p.row.Resources.MemBytes)},
 	}
 	if p.shmBytes > 0 {
 		c.Resources.Shm = fmt.Sprintf("%dB", p.shmBytes)
@@ -57,23 +58,23 @@ func (p *plan) merged() *cubeapi.SandboxCreateRequest {
 	r.Ports = p.hostRequest().GetExposedPorts()
 	c.Envs = slices.Grow(c.Envs, len(p.envs))
 	for k, v := range p.envs {
-		c.Envs = append(c.Envs, cubeapi.KeyValue{Key: k, Value: v})
+		c.Envs = append(c.Envs, client.KeyValue{Key: k, Value: v})
 	}
-	slices.SortFunc(c.Envs, func(a, b cubeapi.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(c.Envs, func(a, b client.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
 	if d := p.resolver; d != nil {
-		c.DNS = &cubeapi.DNSConfig{Servers: d.GetServers(), Searches: d.GetSearches(), Options: d.GetOptions()}
+		c.DNS = &client.DNSConfig{Servers: d.GetServers(), Searches: d.GetSearches(), Options: d.GetOptions()}
 	}
 	if p.openFiles != 0 {
-		c.RLimit = &cubeapi.RLimit{NoFile: p.openFiles}
+		c.RLimit = &client.RLimit{NoFile: p.openFiles}
 	}
 	c.Name = "cubebox_0"
 	for _, given := range p.req.Containers {
 		c.Name = cmp.Or(given.Name, c.Name)
 	}
-	r.Containers = []cubeapi.Container{c}
+	r.Containers = []client.Container{c}
 	r.Network = nil
 	if e := p.egress; e != nil {
-		r.Network = &cubeapi.NetworkConfig{
+		r.Network = &client.NetworkConfig{
 			AllowInternetAccess: &e.Internet,
 			AllowOut:            slices.Concat(e.GetAllow(), e.GetAllowNames()),
 			DenyOut:             slices.Concat(e.GetDeny(), e.GetDenyNames()),

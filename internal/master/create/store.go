@@ -7,7 +7,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -26,7 +26,7 @@ const creator = "sandbox_create"
 
 // begin stores the sandbox's row. A create is idempotent by request ID: a repeated request finds
 // the earlier row, and the same ID with other content is a conflict.
-func (svc *Service) begin(ctx context.Context, req cubeapi.SandboxCreateRequest) (*plan, error) {
+func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest) (*plan, error) {
 	if err := checkCreate(&req); err != nil {
 		return &plan{rules: svc.Placer.Rules.Load()}, err
 	}

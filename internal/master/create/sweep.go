@@ -5,7 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
@@ -59,7 +59,7 @@ func (svc *Service) expireReservations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	longest := svc.Lifecycle.MaxCreateDuration() + sandbox.MaxProbeTime + svc.CreateTimeout*(cubeapi.MaxBatch/placement.MaxBatchCalls)
+	longest := svc.Lifecycle.MaxCreateDuration() + sandbox.MaxProbeTime + svc.CreateTimeout*(client.MaxBatch/placement.MaxBatchCalls)
 	for _, id := range svc.Fleet.Ledger.Expire(now.Add(-longest)) {
 		svc.Log.WarnContext(ctx, "a capacity reservation expired", slog.String("sandbox_id", string(id)))
 	}

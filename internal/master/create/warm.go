@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -20,7 +21,7 @@ func (svc *Service) ResolveWarmTemplates(ctx context.Context, names []string) (l
 	}
 	for _, name := range names {
 		t := cubeapi.WarmTemplate{Name: name}
-		switch p, err := svc.dryPlan(ctx, cubeapi.SandboxCreateRequest{TemplateID: name}); {
+		switch p, err := svc.dryPlan(ctx, client.SandboxCreateRequest{TemplateID: name}); {
 		case err != nil && (ctx.Err() != nil || errors.Is(err, fault.StoreUnavailable)):
 			return nil, err
 		case err != nil:

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -87,7 +88,7 @@ func (svc *Service) serveCordon(cordoned bool) http.HandlerFunc {
 // serveHostLabels changes a host's operator labels. They override the labels in the host's own
 // configuration.
 func (svc *Service) serveHostLabels(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.HostLabelsRequest
+	var req client.HostLabelsRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = checkLabelChange(req)
@@ -112,7 +113,7 @@ func (svc *Service) serveHostLabels(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-func checkLabelChange(req cubeapi.HostLabelsRequest) error {
+func checkLabelChange(req client.HostLabelsRequest) error {
 	if len(req.Set)+len(req.Remove) == 0 {
 		return fault.New(fault.InvalidInput, "set and remove are both empty: specify a label")
 	}
@@ -146,7 +147,7 @@ func pairs(m map[string]string) string {
 // serveHostQuota replaces a host's quota if it has the expected revision. The host receives it with
 // its next heartbeat.
 func (svc *Service) serveHostQuota(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.HostQuotaRequest
+	var req client.HostQuotaRequest
 	if err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req); err != nil {
 		serve.WriteError(w, r, err)
 		return
@@ -184,13 +185,13 @@ type quotaField struct {
 	value *int64
 }
 
-func quotaFields(q cubeapi.HostQuotaRequest) []quotaField {
+func quotaFields(q client.HostQuotaRequest) []quotaField {
 	return []quotaField{{"milli_cpu", q.MilliCPU}, {"mem_bytes", q.MemBytes}, {"disk_bytes", q.DiskBytes}, {"slots", q.Slots}, {"create_concurrent_num", q.CreateConcurrentNum}}
 }
 
 // checkQuota rejects a quota that is implausible for the capacity. An unreported capacity sets no
 // limit.
-func checkQuota(q cubeapi.HostQuotaRequest, capacity host.Resources) error {
+func checkQuota(q client.HostQuotaRequest, capacity host.Resources) error {
 	times := func(n, factor int64) int64 {
 		if n <= 0 {
 			return maxAmount
@@ -212,7 +213,7 @@ func checkQuota(q cubeapi.HostQuotaRequest, capacity host.Resources) error {
 // serveHostDrain cordons a host and, with force, schedules the termination of what remains at the
 // deadline. The drain is stored, so any master can finish it.
 func (svc *Service) serveHostDrain(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.HostDrainRequest
+	var req client.HostDrainRequest
 	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
 	if limit := int64(maxDrain / time.Second); err == nil && (req.DeadlineSeconds < 0 || req.DeadlineSeconds > limit) {
 		err = fault.New(fault.InvalidInput, "deadline_seconds %d: must be 0 to %d", req.DeadlineSeconds, limit)
@@ -237,7 +238,7 @@ func (svc *Service) serveHostDrain(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
-	var view *cubeapi.HostDrain
+	var view *client.HostDrain
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
 		if err != nil {
@@ -254,5 +255,5 @@ func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
 		}
 		return err
 	})
-	httpapi.Reply(w, r, cubeapi.HostDrainAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: view}, err)
+	httpapi.Reply(w, r, client.HostDrainResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: view}, err)
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -14,14 +15,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-func (svc *Service) hostView(f host.Facts, now time.Time) cubeapi.Host {
+func (svc *Service) hostView(f host.Facts, now time.Time) client.Host {
 	health := host.HealthOf(f, now, svc.HostStaleAfter)
-	h := cubeapi.Host{
-		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OwnLabels: f.Wish.Labels, Version: f.Registration.Version,
-		Health: string(health), Reason: unschedulableReason(f, health, now), Cordoned: f.Cordoned, Capacity: f.Capacity, Allocatable: f.Allocatable, Allocated: f.Allocated, Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
+	h := client.Host{
+		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OperatorLabels: f.Wish.Labels, Version: f.Registration.Version,
+		Health: string(health), Reason: unschedulableReason(f, health, now), Cordoned: f.Cordoned, Capacity: client.Resources(f.Capacity), Allocatable: client.Resources(f.Allocatable), Allocated: client.Resources(f.Allocated), Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
 		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeardAt),
 		Drivers: f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc),
-		Usage: cubeapi.HostUsage{
+		Usage: client.HostUsage{
 			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20, DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,
 			Creating: f.Usage.Creating, CreateLimit: f.Usage.CreateLimit, MaxSandboxes: f.Usage.MaxSandboxes,
 		},
@@ -33,7 +34,7 @@ func (svc *Service) hostView(f host.Facts, now time.Time) cubeapi.Host {
 		h.Drain = drainView(f, now, f.Sandboxes)
 	}
 	if q := f.Wish.Quota; q.Revision > 0 || f.QuotaRevision > 0 {
-		h.Quota = &cubeapi.HostQuotaState{Desired: q, AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision}
+		h.Quota = &client.HostQuotaState{Desired: client.HostQuota(q), AppliedRevision: f.QuotaRevision, Drift: f.QuotaRevision != q.Revision}
 	}
 	return h
 }
@@ -50,11 +51,11 @@ func unschedulableReason(f host.Facts, health host.Health, now time.Time) string
 }
 
 // drainView returns the progress of a drain with left sandboxes remaining.
-func drainView(f host.Facts, now time.Time, left int) *cubeapi.HostDrain {
+func drainView(f host.Facts, now time.Time, left int) *client.HostDrain {
 	d := f.Wish.Drain
-	view := &cubeapi.HostDrain{NodeID: string(f.ID), State: string(d.State(now, left)), Force: d.Force, Left: left}
+	view := &client.HostDrain{NodeID: string(f.ID), State: string(d.State(now, left)), Force: d.Force, Remaining: left}
 	if d.Asked() {
-		view.AskedAt = httpapi.Timestamp(d.AskedAt)
+		view.RequestedAt = httpapi.Timestamp(d.AskedAt)
 	}
 	if !d.Deadline.IsZero() {
 		view.DeadlineAt = httpapi.Timestamp(d.Deadline)
@@ -63,7 +64,7 @@ func drainView(f host.Facts, now time.Time, left int) *cubeapi.HostDrain {
 }
 
 func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
-	resp := cubeapi.HostListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.Host{}}
+	resp := client.HostListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Host{}}
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		list, err := sandboxdb.ListHosts(r.Context(), tx)
 		for _, f := range list {
@@ -75,13 +76,13 @@ func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) serveHost(w http.ResponseWriter, r *http.Request) {
-	h, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (cubeapi.Host, error) {
+	h, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (client.Host, error) {
 		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
 		return svc.hostView(f, tx.Now), err
 	})
 	respondHost(w, r, h, err)
 }
 
-func respondHost(w http.ResponseWriter, r *http.Request, h cubeapi.Host, err error) {
-	httpapi.Reply(w, r, cubeapi.HostAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h}, err)
+func respondHost(w http.ResponseWriter, r *http.Request, h client.Host, err error) {
+	httpapi.Reply(w, r, client.HostResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h}, err)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -33,7 +34,7 @@ func (svc *Service) serveInfo(w http.ResponseWriter, r *http.Request) {
 }
 
 // info describes a sandbox from its row and, with inspect, from what its host reports now.
-func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (resp cubeapi.SandboxAnswer, err error) {
+func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (resp client.SandboxResponse, err error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return resp, err
 	}
@@ -65,12 +66,12 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 	}
 	view.ShmBytes = shm
 	if exit != nil {
-		view.StartExit = &cubeapi.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
+		view.StartExit = &client.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
 		if at := exit.GetEndedAt(); at != nil {
 			view.StartExit.EndedAt = httpapi.Timestamp(at.AsTime())
 		}
 	}
-	return cubeapi.SandboxAnswer{SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view}, nil
+	return client.SandboxResponse{SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view}, nil
 }
 
 // inspect asks the host about s and returns the current row. If the host reports that
@@ -102,7 +103,7 @@ func shmOf(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) int64 {
 	if err != nil {
 		return 0
 	}
-	var request cubeapi.SandboxCreateRequest
+	var request client.SandboxCreateRequest
 	t, err := spec.DecodeTemplate(d.Request)
 	if err != nil || json.Unmarshal(s.Request, &request) != nil {
 		return 0

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -87,7 +88,7 @@ func cursorAfter(s sandbox.Sandbox) string {
 // serveList returns a page of sandboxes, ordered by creation so that a cursor stays valid while
 // others are created and deleted.
 func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
-	resp := cubeapi.SandboxListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.SandboxListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	f, name, err := parseFilter(r)
 	if err == nil {
 		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
@@ -98,8 +99,8 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, r, resp, err)
 }
 
-func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []cubeapi.Sandbox, next string, partial []string, err error) {
-	page = []cubeapi.Sandbox{}
+func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []client.Sandbox, next string, partial []string, err error) {
+	page = []client.Sandbox{}
 	if name != "" { // An ID also matches a deleted template; an alias does not.
 		d, err := templatedb.Resolve(ctx, tx, name)
 		if err != nil && !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.TemplateNotReady) {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -18,15 +18,15 @@ import (
 const alreadyDone = "already done: "
 
 func (svc *Service) servePause(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.PauseRequest
+	var req client.PauseRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
-		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.SandboxID2)
+		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.LegacySandboxID)
 	}
 	svc.respondPause(w, r, req, unknown, err)
 }
 
-func (svc *Service) respondPause(w http.ResponseWriter, r *http.Request, req cubeapi.PauseRequest, unknown []string, err error) {
+func (svc *Service) respondPause(w http.ResponseWriter, r *http.Request, req client.PauseRequest, unknown []string, err error) {
 	var s sandbox.Sandbox
 	var already bool
 	if err == nil {

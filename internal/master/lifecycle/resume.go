@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -17,15 +18,15 @@ import (
 )
 
 func (svc *Service) serveResume(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.ResumeRequest
+	var req client.ResumeRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
-		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.SandboxID2)
+		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.LegacySandboxID)
 	}
 	svc.respondResume(w, r, req, unknown, err)
 }
 
-func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req cubeapi.ResumeRequest, unknown []string, err error) {
+func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req client.ResumeRequest, unknown []string, err error) {
 	if err == nil {
 		err = spec.CheckSandboxID(req.SandboxID)
 	}
@@ -49,7 +50,7 @@ func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req cu
 
 // Resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
 // first waits for a pause in progress. Traffic resumes only sandboxes with auto_resume.
-func (svc *Service) Resume(parent context.Context, req cubeapi.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
+func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s sandbox.Sandbox, already bool, err error) {
 	id, timeout, traffic := sandbox.ID(req.SandboxID), req.Timeout, req.Reason == cubeapi.ReasonTraffic
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -16,7 +16,7 @@ import (
 )
 
 func (svc *Service) serveRollback(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.RollbackRequest
+	var req client.RollbackRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = spec.CheckSandboxID(req.SandboxID)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -33,8 +34,8 @@ const (
 	maxSnapshotName = 128
 )
 
-func snapshotView(n sandbox.Snapshot) cubeapi.Snapshot {
-	return cubeapi.Snapshot{
+func snapshotView(n sandbox.Snapshot) client.Snapshot {
+	return client.Snapshot{
 		SnapshotID: string(n.ID), Name: n.Name, Status: cubeapi.SnapshotStatus.Word(n.State), SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
 		Memory: n.WithMemory, SizeBytes: n.Bytes, Error: n.Error, CreatedAt: httpapi.Timestamp(n.CreatedAt),
 	}
@@ -46,13 +47,13 @@ func respondSnapshot(w http.ResponseWriter, r *http.Request, id string, n sandbo
 		return
 	}
 	view := snapshotView(n)
-	resp := cubeapi.SnapshotAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Snapshot: &view}
+	resp := client.SnapshotResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Snapshot: &view}
 	resp.Warnings = warnings
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
 func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.SnapshotRequest
+	var req client.SnapshotRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = spec.CheckSandboxID(req.SandboxID)
@@ -72,7 +73,7 @@ func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 
 // CreateSnapshot snapshots a sandbox and returns when the snapshot is ready. A positive ttl makes
 // it expire. A repeated request ID returns the same snapshot.
-func (svc *Service) CreateSnapshot(parent context.Context, req cubeapi.SnapshotRequest, ttl time.Duration) (n sandbox.Snapshot, err error) {
+func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRequest, ttl time.Duration) (n sandbox.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	sub := store.Submission{Holder: snapshotCreator, ID: req.RequestID}
@@ -178,7 +179,7 @@ func (svc *Service) earlierSnapshot(ctx context.Context, sub store.Submission) (
 
 func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	resp := cubeapi.SnapshotListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []cubeapi.Snapshot{}}
+	resp := client.SnapshotListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Snapshot{}}
 	f := sandboxdb.SnapshotFilter{SandboxID: sandbox.ID(q.Get("sandbox_id")), After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates}
 	limit, err := httpapi.ParseLimit(r)
 	if err == nil && f.After != "" {
@@ -218,7 +219,7 @@ func (svc *Service) serveSnapshotInfo(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) serveSnapshotDelete(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.SnapshotDeleteRequest
+	var req client.SnapshotDeleteRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = spec.CheckSnapshotID(req.SnapshotID)

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -148,7 +148,7 @@ func (svc *Service) markTerminated(ctx context.Context, id sandbox.ID) error {
 // serveDelete responds when the sandbox is gone. If the host does not respond, it returns that
 // error and the outbox continues the delete.
 func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.SandboxDeleteRequest
+	var req client.SandboxDeleteRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		err = spec.CheckSandboxID(req.SandboxID)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -29,11 +30,11 @@ const (
 )
 
 func (svc *Service) serveTimeout(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.TimeoutRequest
+	var req client.TimeoutRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var id sandbox.ID
 	if err == nil {
-		id, err = parseSandboxID(req.SandboxID, req.SandboxID2)
+		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
 	}
 	switch {
 	case err != nil:
@@ -81,7 +82,7 @@ func idleTimerRuns(s sandbox.Sandbox) bool {
 	return s.State == sandbox.Running || s.State == sandbox.Starting || s.State == sandbox.Allocating
 }
 
-func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req cubeapi.TimeoutRequest) (sandbox.Sandbox, error) {
+func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.TimeoutRequest) (sandbox.Sandbox, error) {
 	s, err := svc.updateTimeout(ctx, id, func(tx *store.Tx, s *sandbox.Sandbox) error {
 		if err := spec.CheckPausable(req.OnTimeout, s.Life.Driver); err != nil {
 			return err
@@ -123,11 +124,11 @@ func (svc *Service) extendTimeout(ctx context.Context, id sandbox.ID, seconds in
 }
 
 func (svc *Service) serveRefresh(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.RefreshRequest
+	var req client.RefreshRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var id sandbox.ID
 	if err == nil {
-		id, err = parseSandboxID(req.SandboxID, req.SandboxID2)
+		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
 	}
 	if err == nil && (req.Duration < spec.NoTimeout || req.Duration > maxRefresh) {
 		err = fault.New(fault.InvalidInput, "duration %d: must be 0 to %d seconds, or %d for no expiry", req.Duration, maxRefresh, spec.NoTimeout)

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -30,11 +30,11 @@ const (
 )
 
 func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.SandboxUpdateRequest
+	var req client.SandboxUpdateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	var id sandbox.ID
 	if err == nil {
-		id, err = parseSandboxID(req.SandboxID, req.SandboxID2)
+		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
 	}
 	if err == nil && req.Action != "" {
 		svc.serveAction(w, r, id, req, unknown)
@@ -56,22 +56,22 @@ func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
 
 // serveAction handles pause and resume sent as the action of an update, as CubeSandbox's clients
 // do.
-func (svc *Service) serveAction(w http.ResponseWriter, r *http.Request, id sandbox.ID, req cubeapi.SandboxUpdateRequest, unknown []string) {
+func (svc *Service) serveAction(w http.ResponseWriter, r *http.Request, id sandbox.ID, req client.SandboxUpdateRequest, unknown []string) {
 	if req.Network != nil || req.Ports != nil || req.Labels != nil {
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.Action))
 		return
 	}
 	switch req.Action {
 	case actionPause:
-		svc.respondPause(w, r, cubeapi.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
+		svc.respondPause(w, r, client.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
 	case actionResume:
-		svc.respondResume(w, r, cubeapi.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
+		svc.respondResume(w, r, client.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
 	default:
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: must be %s or %s", req.Action, actionPause, actionResume))
 	}
 }
 
-func checkUpdate(r *cubeapi.SandboxUpdateRequest) (err error) {
+func checkUpdate(r *client.SandboxUpdateRequest) (err error) {
 	if r.Network != nil {
 		if r.Network, _, err = spec.NormalizeNetwork(r.Network, nil); err != nil {
 			return err
@@ -90,7 +90,7 @@ func checkUpdate(r *cubeapi.SandboxUpdateRequest) (err error) {
 		*r.Ports = slices.Compact(*r.Ports)
 	}
 	if r.Labels != nil {
-		return spec.CheckMetadata(&cubeapi.SandboxCreateRequest{Labels: *r.Labels})
+		return spec.CheckMetadata(&client.SandboxCreateRequest{Labels: *r.Labels})
 	}
 	if r.Network == nil && r.Ports == nil {
 		return fault.New(fault.InvalidInput, "nothing to update: set cube_network_config, exposed_ports, labels or action")
@@ -100,7 +100,7 @@ func checkUpdate(r *cubeapi.SandboxUpdateRequest) (err error) {
 
 // updateSandbox updates the row and then the host. If the host cannot apply the change now, hostErr
 // is the cause and the outbox retries. A change that the host rejects as invalid is reverted.
-func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req cubeapi.SandboxUpdateRequest) (s sandbox.Sandbox, hostErr, err error) {
+func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client.SandboxUpdateRequest) (s sandbox.Sandbox, hostErr, err error) {
 	networkChanged := req.Network != nil || req.Ports != nil
 	var before []byte
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
@@ -162,7 +162,7 @@ func (svc *Service) saveUpdate(ctx context.Context, tx *store.Tx, s *sandbox.San
 // stable are the states in which a sandbox is on a host and not in transition.
 var stable = []sandbox.State{sandbox.Running, sandbox.Paused}
 
-func changeNetwork(s *sandbox.Sandbox, req cubeapi.SandboxUpdateRequest) error {
+func changeNetwork(s *sandbox.Sandbox, req client.SandboxUpdateRequest) error {
 	n, err := spec.DecodeNetwork(*s)
 	if err != nil {
 		return err

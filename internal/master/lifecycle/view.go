@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -18,19 +19,19 @@ func respondSandbox(w http.ResponseWriter, r *http.Request, id string, s sandbox
 		return
 	}
 	view := sandboxView(s)
-	resp := cubeapi.SandboxAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}
+	resp := client.SandboxResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}
 	resp.Warnings = warnings
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
-func sandboxView(s sandbox.Sandbox) cubeapi.Sandbox {
+func sandboxView(s sandbox.Sandbox) client.Sandbox {
 	end := ""
 	if !s.ExpiresAt.IsZero() {
 		end = httpapi.Timestamp(s.ExpiresAt)
 	}
 	l := s.Life
-	view := cubeapi.Sandbox{
-		Generation: int64(l.Generation), Timeout: spec.NoTimeout, OnTimeout: string(l.OnTimeout), AutoResume: l.AutoResume, Driver: l.Driver, SnapshotID: string(l.Snapshot), Memory: l.WithMemory, KeptBytes: l.KeptBytes,
+	view := client.Sandbox{
+		Generation: int64(l.Generation), Timeout: spec.NoTimeout, OnTimeout: string(l.OnTimeout), AutoResume: l.AutoResume, Driver: l.Driver, SnapshotID: string(l.Snapshot), Memory: l.WithMemory, SavedBytes: l.KeptBytes,
 		EndAt: end, SandboxID: string(s.ID), Status: cubeapi.SandboxStatus.Word(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
@@ -44,7 +45,7 @@ func sandboxView(s sandbox.Sandbox) cubeapi.Sandbox {
 }
 
 // ViewWithTokens returns the API view of a sandbox, including its tokens.
-func ViewWithTokens(s sandbox.Sandbox) cubeapi.Sandbox {
+func ViewWithTokens(s sandbox.Sandbox) client.Sandbox {
 	view := sandboxView(s)
 	view.AccessToken, view.TrafficToken = s.Life.AccessToken, s.Life.TrafficToken
 	return view

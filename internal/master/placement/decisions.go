@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -52,7 +53,7 @@ func RecordChoice(ctx context.Context, tx *store.Tx, c Choice) error {
 }
 
 // EncodeDecision encodes d for storage, dropping parts until it fits in maxDecision.
-func EncodeDecision(d *cubeapi.Decision) ([]byte, error) {
+func EncodeDecision(d *client.Decision) ([]byte, error) {
 	body, err := json.Marshal(d)
 	for _, part := range []struct {
 		name string
@@ -62,52 +63,52 @@ func EncodeDecision(d *cubeapi.Decision) ([]byte, error) {
 		{"labels", func() { d.Request.Labels = nil }},
 		{"distribution_scope", func() { d.Request.Scope = nil }},
 		{"excluded", func() { d.Request.Excluded = nil }},
-		{"dropped", func() { d.Dropped = []cubeapi.DropCount{} }},
-		{"request", func() { d.Request = cubeapi.Placement{Resources: d.Request.Resources, Seed: d.Request.Seed} }},
+		{"dropped", func() { d.Dropped = []client.DropCount{} }},
+		{"request", func() { d.Request = client.Placement{Resources: d.Request.Resources, Seed: d.Request.Seed} }},
 	} {
 		if err != nil || len(body) <= maxDecision {
 			break
 		}
 		part.drop()
-		d.Clipped = append(d.Clipped, part.name)
+		d.Truncated = append(d.Truncated, part.name)
 		body, err = json.Marshal(d)
 	}
 	return body, err
 }
 
-func choiceView(c Choice) cubeapi.Decision {
+func choiceView(c Choice) client.Decision {
 	d := DecisionView(&c.Decision, c.Rejection)
 	d.SandboxID, d.Attempt, d.At, d.Request = string(c.Request.Sandbox), c.Attempt, httpapi.Timestamp(c.At), RequestView(&c.Request, c.Tenant)
 	if c.PreviousErr != nil {
-		d.After = fault.Clip(c.PreviousErr.Error(), maxReason)
+		d.PreviousFailure = fault.Clip(c.PreviousErr.Error(), maxReason)
 	}
 	return d
 }
 
 // DecisionView converts a decision and its rejection, if any, to the API form.
-func DecisionView(d *scheduler.Decision, rejection error) cubeapi.Decision {
-	out := cubeapi.Decision{
-		Kind: cubeapi.DecisionPlaced, HostID: string(d.Host), Score: d.Score, RunnerUp: string(d.RunnerUp), RunnerUpScore: d.NextScore, Considered: d.Considered, Fit: d.Fit,
-		Dropped: []cubeapi.DropCount{}, Profile: d.Profile, Relaxed: d.Relaxed, Blind: d.Blind,
+func DecisionView(d *scheduler.Decision, rejection error) client.Decision {
+	out := client.Decision{
+		Kind: client.DecisionPlaced, HostID: string(d.Host), Score: d.Score, RunnerUp: string(d.RunnerUp), RunnerUpScore: d.NextScore, Considered: d.Considered, Feasible: d.Fit,
+		Dropped: []client.DropCount{}, Profile: d.Profile, Relaxed: d.Relaxed, Degraded: d.Blind,
 	}
 	for _, o := range d.Out {
-		out.Dropped = append(out.Dropped, cubeapi.DropCount{Plugin: o.Plugin, Hosts: o.Hosts})
+		out.Dropped = append(out.Dropped, client.DropCount{Plugin: o.Plugin, Hosts: o.Hosts})
 	}
 	if n := d.Nearest; n != nil {
-		out.Nearest = &cubeapi.NearestFit{HostID: string(n.Host), Short: n.Short, Text: n.String()}
+		out.Nearest = &client.NearestFit{HostID: string(n.Host), Shortfall: client.Resources(n.Short), Text: n.String()}
 	}
 	if rejection != nil {
-		out.Kind, out.HostID, out.Code, out.Reason = cubeapi.DecisionRefused, "", fault.Of(rejection).Name, fault.Clip(rejection.Error(), maxReason)
+		out.Kind, out.HostID, out.Code, out.Reason = client.DecisionRejected, "", fault.Of(rejection).Name, fault.Clip(rejection.Error(), maxReason)
 	}
 	return out
 }
 
 // RequestView converts a scheduler request to its API form.
-func RequestView(r *scheduler.Request, tenant string) cubeapi.Placement {
-	p := cubeapi.Placement{
-		TemplateID: string(r.Template), ArtifactID: string(r.Artifact), InstanceType: r.InstanceType, Resources: r.Resources, Labels: r.Labels,
+func RequestView(r *scheduler.Request, tenant string) client.Placement {
+	p := client.Placement{
+		TemplateID: string(r.Template), ArtifactID: string(r.Artifact), InstanceType: r.InstanceType, Resources: client.Resources(r.Resources), Labels: r.Labels,
 		Driver:   r.Driver,
-		Affinity: affinityView(r.Affinity), Direct: string(r.Direct), Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
+		Affinity: affinityView(r.Affinity), DirectHost: string(r.Direct), Force: r.Force, Tenant: tenant, Seed: strconv.FormatUint(r.Seed, 10),
 	}
 	for _, id := range r.Scope {
 		p.Scope = append(p.Scope, string(id))
@@ -118,40 +119,40 @@ func RequestView(r *scheduler.Request, tenant string) cubeapi.Placement {
 	return p
 }
 
-func affinityView(a *scheduler.Affinity) *cubeapi.AffinityTerms {
+func affinityView(a *scheduler.Affinity) *client.AffinityTerms {
 	if a == nil {
 		return nil
 	}
-	term := func(t scheduler.Term) []cubeapi.Requirement {
-		list := make([]cubeapi.Requirement, len(t))
+	term := func(t scheduler.Term) []client.LabelRequirement {
+		list := make([]client.LabelRequirement, len(t))
 		for i, r := range t {
-			list[i] = cubeapi.Requirement{Key: r.Key, Operator: string(r.Operator), Values: r.Values}
+			list[i] = client.LabelRequirement{Key: r.Key, Operator: string(r.Operator), Values: r.Values}
 		}
 		return list
 	}
-	var out cubeapi.AffinityTerms
+	var out client.AffinityTerms
 	for _, t := range a.Terms {
 		out.Terms = append(out.Terms, term(t))
 	}
 	for _, p := range a.Preferred {
-		out.Preferred = append(out.Preferred, cubeapi.Preferred{Weight: p.Weight, Term: term(p.Term)})
+		out.Preferred = append(out.Preferred, client.PreferredTerm{Weight: p.Weight, Term: term(p.Term)})
 	}
 	for _, s := range a.Spread {
-		out.Spread = append(out.Spread, cubeapi.SpreadTerm{Key: s.Key, MaxSkew: s.MaxSkew, Hard: s.Hard, Labels: s.Labels})
+		out.Spread = append(out.Spread, client.SpreadTerm{Key: s.Key, MaxSkew: s.MaxSkew, Hard: s.Hard, Labels: s.Labels})
 	}
 	return &out
 }
 
 func (pl *Placer) serveDecisions(w http.ResponseWriter, r *http.Request) {
 	list, err := pl.decisionsOf(r.Context(), r.URL.Query().Get("sandbox_id"))
-	httpapi.Reply(w, r, cubeapi.DecisionsAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list}, err)
+	httpapi.Reply(w, r, client.DecisionsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list}, err)
 }
 
-func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]cubeapi.Decision, error) {
+func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]client.Decision, error) {
 	if err := spec.CheckSandboxID(id); err != nil {
 		return nil, err
 	}
-	list := []cubeapi.Decision{}
+	list := []client.Decision{}
 	err := pl.DB.View(ctx, func(tx *store.Tx) error {
 		if _, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id)); err != nil {
 			return err
@@ -159,7 +160,7 @@ func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]cubeapi.Decisio
 		stored, err := sandboxdb.ListDecisions(ctx, tx, sandbox.ID(id))
 		list = list[:0]
 		for _, k := range stored {
-			var d cubeapi.Decision
+			var d client.Decision
 			err = errors.Join(err, json.Unmarshal(k.Body, &d))
 			list = append(list, d)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/background"
@@ -173,11 +174,11 @@ func (pl *Placer) serveSchedulerConfig(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
-	c := cubeapi.SchedulerConfig{Path: f.path, Hash: now.hash, Since: now.since.UTC().Format(time.RFC3339), Good: true, Warnings: now.warnings, Rules: string(text)}
+	c := client.SchedulerConfig{Path: f.path, Hash: now.hash, Since: now.since.UTC().Format(time.RFC3339), Valid: true, Warnings: now.warnings, Rules: string(text)}
 	f.mu.Lock()
 	if f.failed != nil {
-		c.Good, c.Error, c.ErrorAt = false, f.failed.Error(), f.failedAt.UTC().Format(time.RFC3339)
+		c.Valid, c.Error, c.ErrorAt = false, f.failed.Error(), f.failedAt.UTC().Format(time.RFC3339)
 	}
 	f.mu.Unlock()
-	serve.WriteJSON(w, http.StatusOK, cubeapi.SchedulerConfigAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Config: c})
+	serve.WriteJSON(w, http.StatusOK, client.SchedulerConfigResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Config: c})
 }

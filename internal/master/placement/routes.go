@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
@@ -9,7 +10,7 @@ import (
 func (pl *Placer) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxDecisions, Tag: "scheduling", Summary: "List a sandbox's scheduling decisions, one for each attempt.", Params: []openapi.Param{httpapi.Required("sandbox_id")}, Out: openapi.JSON(cubeapi.DecisionsAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxDecisions, Tag: "scheduling", Summary: "List a sandbox's scheduling decisions, one for each attempt.", Params: []openapi.Param{httpapi.Required("sandbox_id")}, Out: openapi.JSON(client.DecisionsResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   pl.serveDecisions,
 		},
 		{
@@ -21,7 +22,7 @@ func (pl *Placer) Routes() []httpapi.Route {
 			Handler:   pl.serveFleet,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSchedulerConfig, Tag: "scheduler", Summary: "Get the scheduler rules in effect, and the error of a newer file that was rejected.", Out: openapi.JSON(cubeapi.SchedulerConfigAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSchedulerConfig, Tag: "scheduler", Summary: "Get the scheduler rules in effect, and the error of a newer file that was rejected.", Out: openapi.JSON(client.SchedulerConfigResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   pl.serveSchedulerConfig,
 		},
 	}

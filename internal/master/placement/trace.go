@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -95,14 +95,14 @@ func parseWindow(r *http.Request) (since time.Time, limit int, err error) {
 // eventOf converts a create to a simulator event. One that never ran has no lifetime, and the
 // simulator gives it the average.
 func eventOf(a sandboxdb.Asked, start time.Time) (sim.Event, error) {
-	var d cubeapi.Decision
+	var d client.Decision
 	if err := json.Unmarshal(a.Body, &d); err != nil {
 		return sim.Event{}, err
 	}
 	p := d.Request
 	e := sim.Event{
 		At: a.At.Sub(start), Sandbox: a.SandboxID, Tenant: p.Tenant, TemplateID: template.ID(p.TemplateID), Artifact: template.ArtifactID(p.ArtifactID),
-		Kind: p.InstanceType, Driver: p.Driver, Size: p.Resources, Labels: p.Labels, Refused: !a.Ran && (a.Kind == sandboxdb.DecisionRefused || !a.Ended.IsZero()),
+		Kind: p.InstanceType, Driver: p.Driver, Size: host.Resources(p.Resources), Labels: p.Labels, Refused: !a.Ran && (a.Kind == sandboxdb.DecisionRefused || !a.Ended.IsZero()),
 	}
 	if a.Ran && !a.Ended.IsZero() {
 		e.Life = max(1, a.Ended.Sub(a.At))

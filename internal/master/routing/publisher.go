@@ -15,7 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -188,7 +188,7 @@ func exposedPorts(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) ([]int32
 	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
 		return nil, err
 	}
-	var req cubeapi.SandboxCreateRequest
+	var req client.SandboxCreateRequest
 	if err := json.Unmarshal(s.Request, &req); err != nil {
 		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
 	}

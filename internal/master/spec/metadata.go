@@ -3,6 +3,7 @@ package spec
 import (
 	"maps"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -19,7 +20,7 @@ const (
 )
 
 // CheckMetadata validates a request's labels, annotations and scope.
-func CheckMetadata(r *cubeapi.SandboxCreateRequest) error {
+func CheckMetadata(r *client.SandboxCreateRequest) error {
 	if len(r.Labels) > MaxAnnotations {
 		return fault.New(fault.InvalidInput, "%d labels; the limit is %d", len(r.Labels), MaxAnnotations)
 	}

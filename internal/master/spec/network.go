@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -28,7 +28,7 @@ const GuestPort = 49983 // always exposed, and exempt from MaxPorts
 
 // NormalizeNetwork validates a network policy given under its current name or as CubeSandbox's
 // cubevs_context, and returns its canonical form.
-func NormalizeNetwork(current, old *cubeapi.NetworkConfig) (one, none *cubeapi.NetworkConfig, err error) {
+func NormalizeNetwork(current, old *client.NetworkConfig) (one, none *client.NetworkConfig, err error) {
 	if current != nil && old != nil {
 		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config and cubevs_context name the same field: set only one")
 	}
@@ -98,9 +98,9 @@ func network(s string) (netip.Prefix, bool) {
 
 // Egress merges a request's policy with its template's. The request decides internet access if it
 // sets it, and the lists are joined.
-func Egress(t, r *cubeapi.NetworkConfig) *hostpb.Egress {
+func Egress(t, r *client.NetworkConfig) *hostpb.Egress {
 	e := &hostpb.Egress{}
-	for _, c := range []*cubeapi.NetworkConfig{t, r} {
+	for _, c := range []*client.NetworkConfig{t, r} {
 		if c == nil {
 			continue
 		}
@@ -130,13 +130,13 @@ func splitEntries(nets, names, entries []string) (allNets, allNames []string) {
 
 // MergePorts joins the ports of a template, an annotation and a request.
 func MergePorts(stored StoredTemplate, all map[string]string, requested []int32) (ports []int32, err error) {
-	more, err := ParsePorts(all[cubeapi.AnnotationPorts])
+	more, err := ParsePorts(all[client.AnnotationPorts])
 	if err != nil {
 		return nil, err
 	}
 	for _, port := range slices.Concat(stored.ExposedPorts, more) {
 		if port < 1 || port > 65535 || len(ports) == MaxPorts {
-			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports, each 1 to 65535", cubeapi.AnnotationPorts, all[cubeapi.AnnotationPorts], MaxPorts)
+			return nil, fault.New(fault.InvalidInput, "%s %.128q: at most %d ports, each 1 to 65535", client.AnnotationPorts, all[client.AnnotationPorts], MaxPorts)
 		}
 		if n := int32(port); !slices.Contains(ports, n) { //nolint:gosec // checked: 1 to 65535
 			ports = append(ports, n)
@@ -159,7 +159,7 @@ func ParsePorts(list string) (ports []int, err error) {
 	for _, s := range strings.FieldsFunc(list, func(r rune) bool { return r == ':' }) {
 		p, err := strconv.Atoi(s)
 		if err != nil {
-			return nil, fault.New(fault.InvalidInput, "%s %.128q: separate ports with colons, as in 80:443", cubeapi.AnnotationPorts, list)
+			return nil, fault.New(fault.InvalidInput, "%s %.128q: separate ports with colons, as in 80:443", client.AnnotationPorts, list)
 		}
 		ports = append(ports, p)
 	}

@@ -3,7 +3,7 @@ package spec
 import (
 	"context"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -11,7 +11,7 @@ import (
 )
 
 // CheckProbe validates a probe and normalizes it, so that equivalent probes compare equal.
-func CheckProbe(o *cubeapi.ContainerOverride) error {
+func CheckProbe(o *client.ContainerOverride) error {
 	if o == nil || o.Probe == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func CheckProbe(o *cubeapi.ContainerOverride) error {
 }
 
 // Probe converts a request's probe, which may be nil.
-func Probe(q *cubeapi.Probe) *sandbox.Probe {
+func Probe(q *client.Probe) *sandbox.Probe {
 	if q == nil {
 		return nil
 	}

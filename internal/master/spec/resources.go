@@ -3,7 +3,7 @@ package spec
 import (
 	"fmt"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -28,7 +28,7 @@ const (
 
 // ShmSize returns the size of /dev/shm: the request's, else the template's, else 0.
 // The request wins because /dev/shm only divides memory that the sandbox already has.
-func ShmSize(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (int64, error) {
+func ShmSize(t *client.ContainerOverride, requested []client.Container) (int64, error) {
 	var text string
 	if t != nil && t.Resources != nil {
 		text = t.Resources.Shm
@@ -52,9 +52,9 @@ func ShmSize(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (int64
 }
 
 // Resources returns a sandbox's size: the template's, else the request's, else the default.
-func Resources(o *cubeapi.ContainerOverride, requested *cubeapi.Quantity, disk int64) (host.Resources, error) {
+func Resources(o *client.ContainerOverride, requested *client.ResourceSpec, disk int64) (host.Resources, error) {
 	res := host.Resources{MilliCPU: defaultMilliCPU, MemBytes: defaultMem, DiskBytes: disk, Slots: 1}
-	list := []*cubeapi.Quantity{requested}
+	list := []*client.ResourceSpec{requested}
 	if o != nil {
 		list = append(list, o.Resources)
 	}

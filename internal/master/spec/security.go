@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -19,7 +19,7 @@ const maxUser = 1<<31 - 1
 const maxVolumes = 16
 
 // CheckSecurity rejects what no host supports. Each host also applies its operator's allow-lists.
-func CheckSecurity(c *cubeapi.SecurityContext) error {
+func CheckSecurity(c *client.SecurityContext) error {
 	if _, err := User(c); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func CheckSecurity(c *cubeapi.SecurityContext) error {
 }
 
 // Privileges converts a security context. It returns nil for the defaults.
-func Privileges(c *cubeapi.SecurityContext) (*hostpb.Privileges, error) {
+func Privileges(c *client.SecurityContext) (*hostpb.Privileges, error) {
 	if c == nil {
 		return nil, nil
 	}
@@ -53,7 +53,7 @@ func Privileges(c *cubeapi.SecurityContext) (*hostpb.Privileges, error) {
 }
 
 // Security returns the template's security context, else the request's.
-func Security(t *cubeapi.ContainerOverride, requested []cubeapi.Container) *cubeapi.SecurityContext {
+func Security(t *client.ContainerOverride, requested []client.Container) *client.SecurityContext {
 	if t != nil && t.Security != nil {
 		return t.Security
 	}
@@ -66,7 +66,7 @@ func Security(t *cubeapi.ContainerOverride, requested []cubeapi.Container) *cube
 }
 
 // CheckVolumeMounts validates mounts of host directories.
-func CheckVolumeMounts(list []cubeapi.VolumeMount) error {
+func CheckVolumeMounts(list []client.VolumeMount) error {
 	if len(list) > maxVolumes {
 		return fault.New(fault.InvalidInput, "%d volume_mounts; the limit is %d", len(list), maxVolumes)
 	}
@@ -84,8 +84,8 @@ func CheckVolumeMounts(list []cubeapi.VolumeMount) error {
 }
 
 // Mounts returns the request's host mounts, and the template's at other targets.
-func Mounts(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (all []*hostpb.HostMount) {
-	add := func(list []cubeapi.VolumeMount) {
+func Mounts(t *client.ContainerOverride, requested []client.Container) (all []*hostpb.HostMount) {
+	add := func(list []client.VolumeMount) {
 		for _, v := range list {
 			target := path.Clean(v.ContainerPath)
 			if !slices.ContainsFunc(all, func(m *hostpb.HostMount) bool { return m.GetTarget() == target }) {
@@ -103,7 +103,7 @@ func Mounts(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (all []
 }
 
 // User returns the user of a sandbox's programs in the guest's format, or "" for the image's user.
-func User(c *cubeapi.SecurityContext) (string, error) {
+func User(c *client.SecurityContext) (string, error) {
 	if c == nil {
 		return "", nil
 	}
@@ -114,7 +114,7 @@ func User(c *cubeapi.SecurityContext) (string, error) {
 		return "", fault.New(fault.InvalidInput, "security_context.run_as_username %.64q is not a valid user name", c.RunAsUsername)
 	}
 	user := c.RunAsUsername
-	for _, id := range []*cubeapi.IntValue{c.RunAsUser, c.RunAsGroup} {
+	for _, id := range []*client.IntValue{c.RunAsUser, c.RunAsGroup} {
 		if id != nil && (id.Value < 0 || id.Value > maxUser) {
 			return "", fault.New(fault.InvalidInput, "security_context: user or group id %d is out of range", id.Value)
 		}

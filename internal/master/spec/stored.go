@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -14,9 +14,9 @@ import (
 
 // StoredNetwork is a sandbox's network policy as stored in its row.
 type StoredNetwork struct {
-	Config *cubeapi.NetworkConfig `json:"config,omitempty"` // merged with the template's
-	Ports  []int32                `json:"ports,omitempty"`
-	Egress json.RawMessage        `json:"egress,omitempty"` // as sent to the host
+	Config *client.NetworkConfig `json:"config,omitempty"` // merged with the template's
+	Ports  []int32               `json:"ports,omitempty"`
+	Egress json.RawMessage       `json:"egress,omitempty"` // as sent to the host
 }
 
 // DecodeNetwork returns the stored network of a sandbox, or the zero value if it has
@@ -32,7 +32,7 @@ func DecodeNetwork(s sandbox.Sandbox) (n StoredNetwork, err error) {
 }
 
 // EncodeNetwork returns the stored form of a sandbox's network.
-func EncodeNetwork(c *cubeapi.NetworkConfig, e *hostpb.Egress, ports []int32) ([]byte, error) {
+func EncodeNetwork(c *client.NetworkConfig, e *hostpb.Egress, ports []int32) ([]byte, error) {
 	n := StoredNetwork{Config: c, Ports: ports}
 	if e != nil {
 		var err error
@@ -58,7 +58,7 @@ func (n StoredNetwork) DecodeEgress() (*hostpb.Egress, error) {
 // StoredSnapshot is what a snapshot stores of its sandbox: the create request, and
 // the network as updates have left it. Older snapshots lack the latter.
 type StoredSnapshot struct {
-	cubeapi.SandboxCreateRequest
+	client.SandboxCreateRequest
 	Current *StoredNetwork `json:"current_network,omitempty"`
 }
 
@@ -77,7 +77,7 @@ func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
 // StoredTemplate is a build request as stored. It has no credentials; Private records that it had
 // some.
 type StoredTemplate struct {
-	cubeapi.FromImageRequest
+	client.FromImageRequest
 	Private bool `json:"private,omitempty"`
 
 	// Set for a template created from an artifact.

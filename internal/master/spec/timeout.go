@@ -3,7 +3,7 @@ package spec
 import (
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 )
@@ -36,15 +36,15 @@ func Timeout(seconds int64) time.Duration {
 
 // CheckOnTimeout validates the action that follows a timeout.
 func CheckOnTimeout(value string) error {
-	if value != "" && value != cubeapi.OnTimeoutKill && value != cubeapi.OnTimeoutPause {
-		return fault.New(fault.InvalidInput, "on_timeout %.64q: must be %s or %s", value, cubeapi.OnTimeoutKill, cubeapi.OnTimeoutPause)
+	if value != "" && value != client.OnTimeoutKill && value != client.OnTimeoutPause {
+		return fault.New(fault.InvalidInput, "on_timeout %.64q: must be %s or %s", value, client.OnTimeoutKill, client.OnTimeoutPause)
 	}
 	return nil
 }
 
 // CheckPausable rejects on_timeout: pause for a driver that cannot pause.
 func CheckPausable(onTimeout, driver string) error {
-	if onTimeout == cubeapi.OnTimeoutPause && driver == host.DriverMicroVM {
+	if onTimeout == client.OnTimeoutPause && driver == host.DriverMicroVM {
 		return fault.New(fault.Unsupported, "on_timeout pause: driver %s cannot pause; use kill, or another driver", driver)
 	}
 	return nil

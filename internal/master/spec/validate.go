@@ -12,7 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -61,7 +61,7 @@ func IsName(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc
 
 // CheckBuildFields rejects unsupported fields of a build request, and replaces CubeSandbox's
 // alternative field names, so that equal requests are stored equally.
-func CheckBuildFields(r *cubeapi.FromImageRequest) error {
+func CheckBuildFields(r *client.FromImageRequest) error {
 	name, err := MergeAlias("alias", r.Alias, "display_name", r.DisplayName)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func CheckBuildFields(r *cubeapi.FromImageRequest) error {
 		return fault.New(fault.Unsupported, "enable_ivshmem: shared memory with the host is not supported")
 	}
 	r.Backend, r.EnableIvshmem = "", nil
-	if r.Network, r.OldNetwork, err = NormalizeNetwork(r.Network, r.OldNetwork); err != nil {
+	if r.Network, r.LegacyNetwork, err = NormalizeNetwork(r.Network, r.LegacyNetwork); err != nil {
 		return err
 	}
 	return checkOverrides(r.Overrides)
@@ -92,7 +92,7 @@ func MergeAlias(name, value, older, old string) (string, error) {
 	return cmp.Or(value, old), nil
 }
 
-func checkOverrides(o *cubeapi.ContainerOverride) error {
+func checkOverrides(o *client.ContainerOverride) error {
 	if o == nil {
 		return nil
 	}
@@ -113,7 +113,7 @@ func checkOverrides(o *cubeapi.ContainerOverride) error {
 
 // CheckLimits validates a container's DNS settings, open file limit and resource
 // limits.
-func CheckLimits(d *cubeapi.DNSConfig, l *cubeapi.RLimit, q *cubeapi.Quantity) error {
+func CheckLimits(d *client.DNSConfig, l *client.RLimit, q *client.ResourceSpec) error {
 	if l != nil && l.NoFile != 0 && (l.NoFile < minOpenFiles || l.NoFile > maxOpenFiles) {
 		return fault.New(fault.InvalidInput, "r_limit.no_file %d: must be %d to %d", l.NoFile, minOpenFiles, maxOpenFiles)
 	}
@@ -125,7 +125,7 @@ func CheckLimits(d *cubeapi.DNSConfig, l *cubeapi.RLimit, q *cubeapi.Quantity) e
 	return checkDNS(d)
 }
 
-func checkDNS(d *cubeapi.DNSConfig) error {
+func checkDNS(d *client.DNSConfig) error {
 	if d == nil {
 		return nil
 	}
@@ -146,8 +146,8 @@ func checkDNS(d *cubeapi.DNSConfig) error {
 }
 
 // Resolver returns the request's DNS configuration, else the template's.
-func Resolver(t *cubeapi.ContainerOverride, requested []cubeapi.Container) *hostpb.Resolver {
-	var d *cubeapi.DNSConfig
+func Resolver(t *client.ContainerOverride, requested []client.Container) *hostpb.Resolver {
+	var d *client.DNSConfig
 	if t != nil {
 		d = t.DNS
 	}
@@ -163,7 +163,7 @@ func Resolver(t *cubeapi.ContainerOverride, requested []cubeapi.Container) *host
 }
 
 // OpenFiles returns the request's limit on open files, else the template's.
-func OpenFiles(t *cubeapi.ContainerOverride, requested []cubeapi.Container) (n uint64) {
+func OpenFiles(t *client.ContainerOverride, requested []client.Container) (n uint64) {
 	if t != nil && t.RLimit != nil {
 		n = t.RLimit.NoFile
 	}
@@ -197,7 +197,7 @@ func CheckSnapshotID(id string) error {
 }
 
 // CheckProgram rejects a command or environment that the kernel could not execute.
-func CheckProgram(command, args []string, envs []cubeapi.KeyValue) error {
+func CheckProgram(command, args []string, envs []client.KeyValue) error {
 	total := 0
 	if len(command) > 0 && command[0] == "" {
 		return fault.New(fault.InvalidInput, "command: the program name is empty")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -15,12 +16,12 @@ import (
 )
 
 func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.AliasRequest
+	var req client.AliasRequest
 	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req) // an empty body clears the alias, like null
 	if err == nil && req.Alias != "" {
 		err = template.CheckAlias(req.Alias)
 	}
-	resp := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.TemplateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
 			d, err := setAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -94,7 +95,7 @@ func releaseIfUnused(ctx context.Context, tx *store.Tx, id template.ArtifactID) 
 // owns the store, to delete it. It skips an artifact that is in use. pending lists the hosts that
 // still need cleanup. done is false, and the outcome unknown, if the artifact's lock was not
 // acquired within wait.
-func (cl *Cleaner) cleanArtifact(ctx context.Context, id template.ArtifactID, wait time.Duration) (pending []cubeapi.PendingHost, done bool, err error) {
+func (cl *Cleaner) cleanArtifact(ctx context.Context, id template.ArtifactID, wait time.Duration) (pending []client.PendingHost, done bool, err error) {
 	done, err = cl.DB.WithLock(ctx, artifactLock(id), wait, func(ctx context.Context) (err error) {
 		pending, err = cl.cleanLocked(ctx, id)
 		return err
@@ -110,7 +111,7 @@ type holder struct {
 	skipReason string // set if the host must not be called
 }
 
-func (cl *Cleaner) cleanLocked(ctx context.Context, id template.ArtifactID) ([]cubeapi.PendingHost, error) {
+func (cl *Cleaner) cleanLocked(ctx context.Context, id template.ArtifactID) ([]client.PendingHost, error) {
 	a, holders, err := cl.loadHolders(ctx, id)
 	if err != nil || a.State != template.ArtifactCleanup {
 		return nil, err
@@ -188,13 +189,13 @@ func (cl *Cleaner) holdersOf(ctx context.Context, tx *store.Tx, placements []tem
 
 // cleanHosts removes an artifact from the available holders and returns the rest, each with a
 // reason. A failure on a host is not an error.
-func (cl *Cleaner) cleanHosts(ctx context.Context, holders []holder) ([]cubeapi.PendingHost, error) {
+func (cl *Cleaner) cleanHosts(ctx context.Context, holders []holder) ([]client.PendingHost, error) {
 	var mu sync.Mutex
-	var pending []cubeapi.PendingHost
+	var pending []client.PendingHost
 	postpone := func(h holder, reason string) {
 		mu.Lock()
 		defer mu.Unlock()
-		pending = append(pending, cubeapi.PendingHost{NodeID: string(h.HostID), Reason: reason})
+		pending = append(pending, client.PendingHost{NodeID: string(h.HostID), Reason: reason})
 	}
 	var group errgroup.Group
 	group.SetLimit(cl.DistributeWorkers)
@@ -218,7 +219,7 @@ func (cl *Cleaner) cleanHosts(ctx context.Context, holders []holder) ([]cubeapi.
 		})
 	}
 	err := group.Wait()
-	slices.SortFunc(pending, func(a, b cubeapi.PendingHost) int { return strings.Compare(a.NodeID, b.NodeID) })
+	slices.SortFunc(pending, func(a, b client.PendingHost) int { return strings.Compare(a.NodeID, b.NodeID) })
 	return pending, err
 }
 

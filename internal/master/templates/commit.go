@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -30,7 +30,7 @@ const commitRequestPrefix = "commit:"
 // serveCommit creates a template from the disk of a sandbox or snapshot. It submits a build with
 // the snapshot as its image, and responds with the job.
 func (svc *Service) serveCommit(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.CommitRequest
+	var req client.CommitRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
@@ -43,7 +43,7 @@ func (svc *Service) serveCommit(w http.ResponseWriter, r *http.Request) {
 	svc.respondJob(w, r, req.RequestID, j, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
-func checkCommit(r cubeapi.CommitRequest) error {
+func checkCommit(r client.CommitRequest) error {
 	if err := spec.CheckRequestID(r.RequestID); err != nil {
 		return err
 	}
@@ -64,14 +64,14 @@ func checkCommit(r cubeapi.CommitRequest) error {
 // commit submits the job. For a sandbox it first takes a disk-only snapshot, because the job may be
 // queued or restarted and must see the same data each time. That snapshot is deleted when the build
 // ends or its TTL expires.
-func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (template.Job, error) {
+func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (template.Job, error) {
 	if j, found, err := svc.findCommitJob(ctx, req); err != nil || found {
 		return j, err
 	}
 	id := sandbox.SnapshotID(req.SnapshotID)
 	if req.SandboxID != "" {
 		memory := false
-		snapshotReq := cubeapi.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &memory}
+		snapshotReq := client.SnapshotRequest{RequestID: commitRequestPrefix + req.RequestID, SandboxID: req.SandboxID, Name: "commit", Memory: &memory}
 		if err := spec.CheckRequestID(snapshotReq.RequestID); err != nil {
 			return template.Job{}, err
 		}
@@ -81,7 +81,7 @@ func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (temp
 		}
 		id = n.ID
 	}
-	var build cubeapi.FromImageRequest
+	var build client.FromImageRequest
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		n, err := masterdb.ReadySnapshot(ctx, tx, id)
 		if err != nil {
@@ -98,7 +98,7 @@ func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (temp
 		// Inherit the other settings from the snapshot's template. A custom guest agent is not
 		// stored, so the default one replaces it.
 		build = k.FromImageRequest
-		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, cubeapi.SnapshotRef+string(n.ID), "", 0, nil
+		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, client.SnapshotRefPrefix+string(n.ID), "", 0, nil
 		return audit.Record(ctx, tx, audit.ActionSandboxCommit, string(n.SandboxID), "snapshot", string(n.ID), "alias", req.Alias)
 	})
 	if err == nil {
@@ -111,7 +111,7 @@ func (svc *Service) commit(ctx context.Context, req cubeapi.CommitRequest) (temp
 }
 
 // findCommitJob returns the job of an earlier submission of the same request.
-func (svc *Service) findCommitJob(ctx context.Context, req cubeapi.CommitRequest) (j template.Job, found bool, err error) {
+func (svc *Service) findCommitJob(ctx context.Context, req client.CommitRequest) (j template.Job, found bool, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		if j, found, err = templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpCreate); err != nil || !found {
 			return err
@@ -133,7 +133,7 @@ func (svc *Service) findCommitJob(ctx context.Context, req cubeapi.CommitRequest
 
 // snapshotOf returns a job's source snapshot, if it has one.
 func snapshotOf(j template.Job) (sandbox.SnapshotID, bool) {
-	ref, ok := strings.CutPrefix(j.ImageRef, cubeapi.SnapshotRef)
+	ref, ok := strings.CutPrefix(j.ImageRef, client.SnapshotRefPrefix)
 	ref, _, _ = strings.Cut(ref, "@")
 	return sandbox.SnapshotID(ref), ok
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -31,12 +32,12 @@ const (
 )
 
 func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.TemplateDeleteRequest
+	var req client.TemplateDeleteRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil && req.TemplateID == "" {
 		err = fault.New(fault.InvalidInput, "template_id is required")
 	}
-	var resp cubeapi.TemplateDeleteAnswer
+	var resp client.TemplateDeleteResponse
 	if err == nil {
 		resp, err = svc.deleteTemplate(r.Context(), req)
 	}
@@ -45,7 +46,7 @@ func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) 
 		return
 	}
 	status := http.StatusOK
-	if resp.Outcome == cubeapi.DeletePending {
+	if resp.Outcome == client.DeletePending {
 		status = http.StatusAccepted
 	}
 	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
@@ -67,7 +68,7 @@ type deletion struct {
 // deleteTemplate takes a template out of use immediately, cleans its hosts and releases its
 // artifact unless that is shared. An unresponsive host does not block the call: the template stays
 // DELETING, and a sweep finishes when the host returns or is deregistered.
-func (svc *Service) deleteTemplate(ctx context.Context, req cubeapi.TemplateDeleteRequest) (resp cubeapi.TemplateDeleteAnswer, err error) {
+func (svc *Service) deleteTemplate(ctx context.Context, req client.TemplateDeleteRequest) (resp client.TemplateDeleteResponse, err error) {
 	var d deletion
 	apply := func(tx *store.Tx) error {
 		d = deletion{}
@@ -88,14 +89,14 @@ func (svc *Service) deleteTemplate(ctx context.Context, req cubeapi.TemplateDele
 	svc.Sweeper.Trigger() // the sweep finishes the delete if this call does not
 	resp.PendingHosts, err = svc.awaitDelete(ctx, d, req.Sync)
 	if len(resp.PendingHosts) > 0 {
-		resp.Outcome = cubeapi.DeletePending
+		resp.Outcome = client.DeletePending
 	}
 	return resp, err
 }
 
 // apply loads the deletion and, except in a dry run, makes its database changes. Nothing, not even
 // force, bypasses the in-use check.
-func (d *deletion) apply(ctx context.Context, tx *store.Tx, req cubeapi.TemplateDeleteRequest) error {
+func (d *deletion) apply(ctx context.Context, tx *store.Tx, req client.TemplateDeleteRequest) error {
 	if err := d.find(ctx, tx, req.TemplateID); err != nil {
 		return err
 	}
@@ -244,15 +245,15 @@ func (d *deletion) jobIDs() (ids []string) {
 	return ids
 }
 
-func (d *deletion) response(req cubeapi.TemplateDeleteRequest) cubeapi.TemplateDeleteAnswer {
-	a := cubeapi.TemplateDeleteAnswer{TemplateID: string(d.id()), ArtifactID: string(d.artifact.ID), Users: d.userIDs(), Jobs: d.jobIDs(), Outcome: cubeapi.DeleteDone}
+func (d *deletion) response(req client.TemplateDeleteRequest) client.TemplateDeleteResponse {
+	a := client.TemplateDeleteResponse{TemplateID: string(d.id()), ArtifactID: string(d.artifact.ID), Users: d.userIDs(), Jobs: d.jobIDs(), Outcome: client.DeleteDone}
 	if !d.shared {
 		a.FreedBytes = d.artifact.SizeBytes
 	}
 	if !req.DryRun {
 		return a
 	}
-	a.Outcome = cubeapi.DeletePlanned
+	a.Outcome = client.DeletePlanned
 	a.Hosts = sortedHostIDs(d.placements)
 	if err := d.checkBlockers(req.Force); err != nil {
 		a.BlockedBy = fault.Of(err).Name
@@ -262,9 +263,9 @@ func (d *deletion) response(req cubeapi.TemplateDeleteRequest) cubeapi.TemplateD
 
 // awaitDelete runs finishDelete in the background and waits for it up to a timeout. After that,
 // this process or any master's sweep completes the delete.
-func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]cubeapi.PendingHost, error) {
+func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]client.PendingHost, error) {
 	type outcome struct {
-		pending []cubeapi.PendingHost
+		pending []client.PendingHost
 		err     error
 	}
 	ended := make(chan outcome, 1)
@@ -283,17 +284,17 @@ func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]c
 		return nil, ctx.Err()
 	case <-time.After(wait):
 	}
-	pending, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]cubeapi.PendingHost, error) {
+	pending, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]client.PendingHost, error) {
 		return pendingHosts(ctx, tx, d.artifact.ID)
 	})
 	if err == nil && len(pending) == 0 {
-		pending = []cubeapi.PendingHost{{Reason: "the delete is still being finalized"}}
+		pending = []client.PendingHost{{Reason: "the delete is still being finalized"}}
 	}
 	return pending, err
 }
 
 // pendingHosts returns the hosts that still have a released artifact.
-func pendingHosts(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]cubeapi.PendingHost, error) {
+func pendingHosts(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]client.PendingHost, error) {
 	a, err := templatedb.GetArtifact(ctx, tx, id)
 	if errors.Is(err, fault.ArtifactNotFound) || err == nil && a.State != template.ArtifactCleanup {
 		return nil, nil
@@ -302,22 +303,22 @@ func pendingHosts(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]
 		return nil, err
 	}
 	placements, err := templatedb.ListPlacements(ctx, tx, id)
-	var list []cubeapi.PendingHost
+	var list []client.PendingHost
 	for _, p := range placements {
-		list = append(list, cubeapi.PendingHost{NodeID: string(p.HostID)})
+		list = append(list, client.PendingHost{NodeID: string(p.HostID)})
 	}
 	return list, err
 }
 
 // finishDelete cleans the hosts and purges the template. It is idempotent.
-func (svc *Service) finishDelete(ctx context.Context, d deletion) ([]cubeapi.PendingHost, error) {
+func (svc *Service) finishDelete(ctx context.Context, d deletion) ([]client.PendingHost, error) {
 	if d.artifact.ID != "" && !d.shared {
 		pending, done, err := svc.Cleaner.cleanArtifact(ctx, d.artifact.ID, cleanupLockWait)
 		if err != nil || len(pending) > 0 {
 			return pending, err
 		}
 		if !done {
-			return []cubeapi.PendingHost{{Reason: "the artifact is locked by another operation"}}, nil
+			return []client.PendingHost{{Reason: "the artifact is locked by another operation"}}, nil
 		}
 	}
 	if !d.published {
@@ -325,7 +326,7 @@ func (svc *Service) finishDelete(ctx context.Context, d deletion) ([]cubeapi.Pen
 	}
 	purged, err := svc.Cleaner.purgeTemplate(ctx, d.definition)
 	if err == nil && !purged {
-		return []cubeapi.PendingHost{{Reason: "the artifact was distributed again during its cleanup"}}, nil
+		return []client.PendingHost{{Reason: "the artifact was distributed again during its cleanup"}}, nil
 	}
 	return nil, err
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
@@ -68,7 +68,7 @@ func NewDistributor(c DistributorConfig) *Distributor {
 
 // selects reports whether a host matches a request's scope or, if it has none, its
 // instance type.
-func selects(req cubeapi.FromImageRequest, f host.Facts) bool {
+func selects(req client.FromImageRequest, f host.Facts) bool {
 	if scope := req.DistributionScope; len(scope) > 0 {
 		return slices.Contains(scope, string(f.ID)) || slices.Contains(scope, f.IP)
 	}
@@ -77,7 +77,7 @@ func selects(req cubeapi.FromImageRequest, f host.Facts) bool {
 
 // eligibleHosts returns the healthy hosts that should have a template: those that match its scope
 // or instance type and offer its driver, and those that already have a replica.
-func (dist *Distributor) eligibleHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time, hasReplica func(host.ID) bool) (list []host.Facts) {
+func (dist *Distributor) eligibleHosts(all []host.Facts, req client.FromImageRequest, now time.Time, hasReplica func(host.ID) bool) (list []host.Facts) {
 	for _, f := range all {
 		if (selects(req, f) && f.Offers(req.Driver) || hasReplica(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
@@ -139,7 +139,7 @@ func (dist *Distributor) selectRedoTargets(r *distribution, all []host.Facts, ta
 
 // targetHosts returns the healthy hosts that the request selects. It fails if a host named in the
 // scope cannot take the template.
-func (dist *Distributor) targetHosts(all []host.Facts, req cubeapi.FromImageRequest, now time.Time) ([]host.Facts, error) {
+func (dist *Distributor) targetHosts(all []host.Facts, req client.FromImageRequest, now time.Time) ([]host.Facts, error) {
 	var list []host.Facts
 	for _, f := range all {
 		wanted := selects(req, f)

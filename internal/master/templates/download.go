@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -59,13 +60,13 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is required"))
 		return
 	}
-	resp := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		a, err := templatedb.GetArtifact(r.Context(), tx, template.ArtifactID(id))
 		if err == nil && q.Get("link") == "true" {
 			resp.Download, err = svc.Distributor.downloadLink(a, tx.Now)
 		}
-		resp.Job = &cubeapi.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
+		resp.Job = &client.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
 		return err
 	})
 	httpapi.Reply(w, r, resp, err)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -42,12 +43,12 @@ const (
 // serveTemplateCreate creates a template from an existing artifact and responds when its hosts have
 // it.
 func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.TemplateCreateRequest
+	var req client.TemplateCreateRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil && len(unknown) > 0 {
 		err = fault.New(fault.Unsupported, "%s: unknown template field", strings.Join(unknown, ", "))
 	}
-	var resp cubeapi.TemplateAnswer
+	var resp client.TemplateResponse
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		resp.Envelope = cubeapi.OK(req.RequestID)
@@ -71,7 +72,7 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 
 // createTemplate submits a job that starts at distribution, and waits for it. Crash recovery,
 // delete and redo therefore work as they do for a built template.
-func (svc *Service) createTemplate(ctx context.Context, req cubeapi.TemplateCreateRequest) (template.Job, error) {
+func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreateRequest) (template.Job, error) {
 	k, err := toBuildRequest(req)
 	if err == nil {
 		err = normalizeSpec(&k.FromImageRequest)
@@ -190,19 +191,19 @@ func (svc *Service) awaitJob(ctx context.Context, id template.JobID) (template.J
 
 // toBuildRequest converts a create request to a build request for an existing artifact, and rejects
 // unsupported fields.
-func toBuildRequest(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err error) {
+func toBuildRequest(r client.TemplateCreateRequest) (k spec.StoredTemplate, err error) {
 	if err := checkCreateRequest(r); err != nil {
 		return k, err
 	}
 	c := r.Containers[0]
 	o := c.ContainerOverride
 	k.Labels, k.ArtifactID, k.Claims = r.Labels, c.Image.Image, c.Image.Annotations
-	k.FromImageRequest = cubeapi.FromImageRequest{
+	k.FromImageRequest = client.FromImageRequest{
 		RequestID: r.RequestID, Alias: r.Alias, DisplayName: r.DisplayName, InstanceType: r.InstanceType, NetworkType: r.NetworkType, DistributionScope: r.Scope,
-		Network: r.Network, OldNetwork: r.OldNetwork, WritableLayerSize: c.Image.WritableLayerSize, Driver: r.Driver,
+		Network: r.Network, LegacyNetwork: r.LegacyNetwork, WritableLayerSize: c.Image.WritableLayerSize, Driver: r.Driver,
 	}
 	// The writable layer's size can be set in four places, which must agree.
-	for place, size := range map[string]string{"annotations": r.Annotations[cubeapi.AnnotationWritable], "image.annotations": c.Image.Annotations[cubeapi.AnnotationWritable], "volumes": ""} {
+	for place, size := range map[string]string{"annotations": r.Annotations[client.AnnotationWritable], "image.annotations": c.Image.Annotations[client.AnnotationWritable], "volumes": ""} {
 		if place == "volumes" {
 			if size, err = rootfsVolume(r.Volumes); err != nil {
 				return k, err
@@ -212,13 +213,13 @@ func toBuildRequest(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err
 			return k, err
 		}
 	}
-	o.VolumeMounts = slices.DeleteFunc(slices.Clone(o.VolumeMounts), func(v cubeapi.VolumeMount) bool {
-		return v.Name == cubeapi.VolumeRootfs && path.Clean(v.ContainerPath) == "/"
+	o.VolumeMounts = slices.DeleteFunc(slices.Clone(o.VolumeMounts), func(v client.VolumeMount) bool {
+		return v.Name == client.VolumeRootfs && path.Clean(v.ContainerPath) == "/"
 	})
 	if len(o.VolumeMounts) == 0 {
 		o.VolumeMounts = nil
 	}
-	if k.ExposedPorts, err = spec.ParsePorts(r.Annotations[cubeapi.AnnotationPorts]); err != nil {
+	if k.ExposedPorts, err = spec.ParsePorts(r.Annotations[client.AnnotationPorts]); err != nil {
 		return k, err
 	}
 	if o.Annotations, err = mergeAnnotations(r.Annotations, o.Annotations); err != nil {
@@ -228,7 +229,7 @@ func toBuildRequest(r cubeapi.TemplateCreateRequest) (k spec.StoredTemplate, err
 	return k, nil
 }
 
-func checkCreateRequest(r cubeapi.TemplateCreateRequest) error {
+func checkCreateRequest(r client.TemplateCreateRequest) error {
 	switch {
 	case r.SnapshotDir != "":
 		return fault.New(fault.Unsupported, "snapshot_dir: a template is created from an artifact, not from a snapshot")
@@ -252,7 +253,7 @@ func checkCreateRequest(r cubeapi.TemplateCreateRequest) error {
 	}
 	for key := range image.Annotations {
 		switch key {
-		case cubeapi.AnnotationArtifact, cubeapi.AnnotationSHA256, cubeapi.AnnotationSize, cubeapi.AnnotationWritable:
+		case cubeapi.AnnotationArtifact, cubeapi.AnnotationSHA256, cubeapi.AnnotationSize, client.AnnotationWritable:
 		default:
 			return fault.New(fault.Unsupported, "image.annotations %.128q", key)
 		}
@@ -283,13 +284,13 @@ func checkClaims(k spec.StoredTemplate, a template.Artifact) error {
 }
 
 // rootfsVolume returns the size of the writable layer and rejects any other volume.
-func rootfsVolume(volumes []cubeapi.Volume) (size string, err error) {
+func rootfsVolume(volumes []client.Volume) (size string, err error) {
 	for _, v := range volumes {
 		dir, ok := v.Source["empty_dir"]
-		if v.Name != cubeapi.VolumeRootfs || !ok || len(v.Source) > 1 {
-			return "", fault.New(fault.Unsupported, "volumes %.64q: the only supported volume is %s, an empty_dir", v.Name, cubeapi.VolumeRootfs)
+		if v.Name != client.VolumeRootfs || !ok || len(v.Source) > 1 {
+			return "", fault.New(fault.Unsupported, "volumes %.64q: the only supported volume is %s, an empty_dir", v.Name, client.VolumeRootfs)
 		}
-		var e cubeapi.EmptyDir
+		var e client.EmptyDir
 		unknown, err := decode.JSON(dir, &e)
 		if err != nil {
 			return "", fmt.Errorf("volumes %s: empty_dir: %w", v.Name, err)
@@ -311,7 +312,7 @@ func mergeAnnotations(list, more map[string]string) (map[string]string, error) {
 	maps.Copy(all, more)
 	for name, v := range list {
 		switch {
-		case name == cubeapi.AnnotationPorts || name == cubeapi.AnnotationWritable:
+		case name == client.AnnotationPorts || name == client.AnnotationWritable:
 		case (name == cubeapi.AnnotationVersion || name == cubeapi.AnnotationVersion2) && v == versionTwo:
 		case strings.HasPrefix(name, "cube.") || strings.HasPrefix(name, "com.cube.") || strings.HasPrefix(name, "com.node") || strings.HasPrefix(name, "com.netid") || name == "host-mount":
 			return nil, fault.New(fault.Unsupported, "annotations %.128q", name)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -72,9 +73,9 @@ func (gc *Collector) SweepSteps() []sweep.Step {
 }
 
 func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.GCRequest
+	var req client.GCRequest
 	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
-	var resp cubeapi.GCAnswer
+	var resp client.GCResponse
 	if err == nil {
 		var locked bool
 		locked, err = gc.DB.WithLock(r.Context(), gcLock, gcLockWait, func(ctx context.Context) (err error) {
@@ -104,12 +105,12 @@ func (gc *Collector) sweepGC(ctx context.Context) error {
 
 // collect releases unused artifacts, oldest first. The Cleaner's sweep then removes them from the
 // hosts and the store.
-func (gc *Collector) collect(ctx context.Context, dryRun bool) (cubeapi.GCAnswer, error) {
-	resp := cubeapi.GCAnswer{DryRun: dryRun, Artifacts: []cubeapi.GCArtifact{}}
+func (gc *Collector) collect(ctx context.Context, dryRun bool) (client.GCResponse, error) {
+	resp := client.GCResponse{DryRun: dryRun, Artifacts: []client.GCArtifact{}}
 	var list []template.Artifact
 	var replicas []template.Replica
 	var orphans []holder
-	var views []cubeapi.GCArtifact
+	var views []client.GCArtifact
 	err := gc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		views = nil
 		if list, err = templatedb.UnusedArtifacts(ctx, tx, tx.Now.Add(-gc.ArtifactGCAfter), sweep.BatchSize+1); err != nil {
@@ -123,7 +124,7 @@ func (gc *Collector) collect(ctx context.Context, dryRun bool) (cubeapi.GCAnswer
 			if err != nil {
 				return err
 			}
-			views = append(views, cubeapi.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: sortedHostIDs(placed)})
+			views = append(views, client.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: sortedHostIDs(placed)})
 		}
 		old := tx.Now.Add(-gc.Timings.OrphanRowGrace)
 		if replicas, err = templatedb.OrphanReplicas(ctx, tx, old, sweep.BatchSize); err != nil {
@@ -284,7 +285,7 @@ func (gc *Collector) ifOrphaned(ctx context.Context, id template.ArtifactID, fn 
 func (gc *Collector) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Garbage collects unused artifacts, or lists them in a dry run.", In: openapi.Body{Value: cubeapi.GCRequest{}, Optional: true}, Out: openapi.JSON(cubeapi.GCAnswer{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Garbage collects unused artifacts, or lists them in a dry run.", In: openapi.Body{Value: client.GCRequest{}, Optional: true}, Out: openapi.JSON(client.GCResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   gc.serveGC,
 		},
 	}

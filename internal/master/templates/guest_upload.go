@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -21,7 +21,7 @@ import (
 
 // readFromImage reads a build request: either JSON, or a multipart form with the JSON and a custom
 // guest agent. It also returns the unknown JSON fields.
-func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req cubeapi.FromImageRequest, unknown []string, err error) {
+func (svc *Service) readFromImage(w http.ResponseWriter, r *http.Request) (req client.FromImageRequest, unknown []string, err error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // an invalid type is treated as JSON
 	if kind != "multipart/form-data" {
 		unknown, err = serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -162,19 +163,19 @@ func parseBounded(s string, fallback, lo, hi int64) (int64, error) {
 	return n, err
 }
 
-func (svc *Service) readLog(ctx context.Context, id template.JobID, after int64, limit int) (a cubeapi.JobLogAnswer, err error) {
+func (svc *Service) readLog(ctx context.Context, id template.JobID, after int64, limit int) (a client.JobLogResponse, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
 		j, err := templatedb.GetJob(ctx, tx, id)
 		if err != nil {
 			return err
 		}
 		lines, err := templatedb.JobLog(ctx, tx, id, after, limit)
-		a = cubeapi.JobLogAnswer{JobID: string(id), Status: cubeapi.JobStatus[j.State], Lines: []cubeapi.JobLogLine{}, Next: after, Ended: !j.State.Active() && len(lines) < limit}
+		a = client.JobLogResponse{JobID: string(id), Status: cubeapi.JobStatus[j.State], Lines: []client.JobLogLine{}, Next: after, Ended: !j.State.Active() && len(lines) < limit}
 		if len(lines) > 0 && lines[0].Seq > after+1 { // the oldest lines were dropped
-			a.Lines = append(a.Lines, cubeapi.JobLogLine{Seq: lines[0].Seq - 1, At: httpapi.Timestamp(lines[0].At), Source: sourceMaster, Line: fmt.Sprintf("lines %d to %d are no longer retained", after+1, lines[0].Seq-1)})
+			a.Lines = append(a.Lines, client.JobLogLine{Seq: lines[0].Seq - 1, At: httpapi.Timestamp(lines[0].At), Source: sourceMaster, Line: fmt.Sprintf("lines %d to %d are no longer retained", after+1, lines[0].Seq-1)})
 		}
 		for _, l := range lines {
-			a.Lines, a.Next = append(a.Lines, cubeapi.JobLogLine{Seq: l.Seq, At: httpapi.Timestamp(l.At), Source: l.Source, Line: l.Line}), l.Seq
+			a.Lines, a.Next = append(a.Lines, client.JobLogLine{Seq: l.Seq, At: httpapi.Timestamp(l.At), Source: l.Source, Line: l.Line}), l.Seq
 		}
 		return err
 	})

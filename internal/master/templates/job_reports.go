@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
@@ -45,9 +46,9 @@ func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.J
 		return err
 	}
 	switch rep.Status {
-	case "", cubeapi.StatusRunning:
+	case "", client.StatusRunning:
 		return svc.reportProgress(ctx, id, rep)
-	case cubeapi.StatusBuilt:
+	case client.StatusBuilt:
 		if err := svc.reportBuilt(ctx, id, rep); err != nil {
 			return err
 		}
@@ -56,7 +57,7 @@ func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.J
 		}
 		svc.startDistribution(ctx, id)
 		return nil
-	case cubeapi.StatusFailed:
+	case client.StatusFailed:
 		return svc.reportFailed(ctx, id, rep)
 	}
 	return fault.New(fault.InvalidInput, "status %q of job %s: must be RUNNING, BUILT or FAILED", rep.Status, id)
@@ -131,7 +132,7 @@ func (svc *Service) reportProgress(ctx context.Context, id template.JobID, rep c
 			return err
 		}
 		if !isBuilding(j.State) {
-			return checkLateReport(j, cubeapi.StatusRunning)
+			return checkLateReport(j, client.StatusRunning)
 		}
 		before := j
 		// Reports can arrive out of order; an older one must not change the phase.
@@ -228,7 +229,7 @@ func (svc *Service) reportBuilt(ctx context.Context, jobID template.JobID, rep c
 		case string(j.TemplateID) != rep.TemplateID:
 			return fault.New(fault.InvalidInput, "job %s belongs to template %s, but the report names %q", j.ID, j.TemplateID, rep.TemplateID)
 		case j.State == template.JobFailed:
-			return checkLateReport(j, cubeapi.StatusBuilt)
+			return checkLateReport(j, client.StatusBuilt)
 		case !isBuilding(j.State) && string(j.ArtifactID) != rep.ArtifactID:
 			return fault.New(fault.StateConflict, "job %s built artifact %s, but the report names %s", j.ID, j.ArtifactID, rep.ArtifactID)
 		case !isBuilding(j.State):

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -61,7 +62,7 @@ func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 
 // normalizeSpec fills in defaults and runs every validation that does not need the database, except
 // that of the image.
-func normalizeSpec(r *cubeapi.FromImageRequest) error {
+func normalizeSpec(r *client.FromImageRequest) error {
 	set := func(s *string, v string) {
 		if *s == "" {
 			*s = v
@@ -111,7 +112,7 @@ func normalizeSpec(r *cubeapi.FromImageRequest) error {
 	return checkPorts(r)
 }
 
-func checkImage(r *cubeapi.FromImageRequest) error {
+func checkImage(r *client.FromImageRequest) error {
 	r.SourceImageRef = strings.TrimSpace(r.SourceImageRef)
 	ref := r.SourceImageRef
 	for _, scheme := range []string{"docker://", "https://", "http://"} {
@@ -121,7 +122,7 @@ func checkImage(r *cubeapi.FromImageRequest) error {
 		// Do not echo the reference: the part before the @ may be a password.
 		return fault.New(fault.ImageRef, "source_image_ref contains a user name: use registry_username and registry_password")
 	}
-	if strings.HasPrefix(ref, cubeapi.SnapshotRef) {
+	if strings.HasPrefix(ref, client.SnapshotRefPrefix) {
 		return fault.New(fault.ImageRef, "source_image_ref %.100q: to create a template from a snapshot, use %s", ref, cubeapi.PathSandboxCommit)
 	}
 	if len(ref) > maxImageRefLength || strings.HasPrefix(ref, "-") {
@@ -136,7 +137,7 @@ func checkImage(r *cubeapi.FromImageRequest) error {
 	return nil
 }
 
-func checkPorts(r *cubeapi.FromImageRequest) error {
+func checkPorts(r *client.FromImageRequest) error {
 	slices.Sort(r.ExposedPorts)
 	r.ExposedPorts = slices.Compact(r.ExposedPorts)
 	extra := 0
@@ -156,7 +157,7 @@ func checkPorts(r *cubeapi.FromImageRequest) error {
 
 // submit stores a job and its dispatch message in one transaction. A repeated request returns the
 // original job; credentials are not compared.
-func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (template.Job, error) {
+func (svc *Service) submit(ctx context.Context, req client.FromImageRequest) (template.Job, error) {
 	creds := credentials{req.RegistryUsername, req.RegistryPassword, req.Envd}
 	private := creds != credentials{}
 	req.RegistryUsername, req.RegistryPassword, req.Envd = "", "", "" // never stored
@@ -217,7 +218,7 @@ func (svc *Service) submit(ctx context.Context, req cubeapi.FromImageRequest) (t
 }
 
 // specKey hashes the fields that determine a template's content.
-func specKey(req cubeapi.FromImageRequest) ([]byte, error) {
+func specKey(req client.FromImageRequest) ([]byte, error) {
 	req.RequestID, req.Alias, req.Priority, req.DistributionScope = "", "", 0, nil
 	b, err := json.Marshal(req)
 	sum := sha256.Sum256(b)
@@ -227,7 +228,7 @@ func specKey(req cubeapi.FromImageRequest) ([]byte, error) {
 // joinActiveJob returns the active job with the same spec; there is at most one. It binds the
 // request ID to that job, so that a repeat gets the same response after the job ends. It rejects a
 // request with a different alias, scope or priority.
-func joinActiveJob(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest, stored, key []byte) (j template.Job, found bool, err error) {
+func joinActiveJob(ctx context.Context, tx *store.Tx, req client.FromImageRequest, stored, key []byte) (j template.Job, found bool, err error) {
 	errNone := errors.New("no job to join")
 	sum := sha256.Sum256(stored)
 	id, err := tx.Once(ctx, store.Submission{ID: req.RequestID, Holder: joinedHolder, Fingerprint: sum[:]}, func() ([]byte, error) {
@@ -280,7 +281,7 @@ func checkSameRequest(old template.Job, stored []byte) error {
 
 // checkHosts rejects a request early if no host serves its instance type, or its scope names an
 // unknown or unhealthy host. Distribution checks again after the build.
-func (svc *Service) checkHosts(ctx context.Context, tx *store.Tx, req cubeapi.FromImageRequest) error {
+func (svc *Service) checkHosts(ctx context.Context, tx *store.Tx, req client.FromImageRequest) error {
 	if err := svc.checkInstanceType(ctx, tx, req.InstanceType, req.Driver); err != nil || len(req.DistributionScope) == 0 {
 		return err
 	}

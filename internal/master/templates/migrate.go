@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -30,7 +31,7 @@ const (
 )
 
 func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.MigrateRequest
+	var req client.MigrateRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
@@ -41,7 +42,7 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 			err = fault.New(fault.InvalidInput, "requestID has %d characters; the limit is %d", len(req.RequestID), spec.MaxRequestIDLength)
 		}
 	}
-	resp := cubeapi.MigrateAnswer{Envelope: cubeapi.OK(req.RequestID)}
+	resp := client.MigrateResponse{Envelope: cubeapi.OK(req.RequestID)}
 	switch {
 	case err != nil:
 	case req.DryRun:
@@ -95,7 +96,7 @@ func loadMigratable(ctx context.Context, tx *store.Tx, name string) (d template.
 
 // submitMigrate stores a migration job. While it is active, further requests for the template
 // return the same job, on any master.
-func (svc *Service) submitMigrate(ctx context.Context, req cubeapi.MigrateRequest) (template.Job, error) {
+func (svc *Service) submitMigrate(ctx context.Context, req client.MigrateRequest) (template.Job, error) {
 	fresh := template.JobID(id.New(template.JobPrefix))
 	var j template.Job
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -367,7 +368,7 @@ func (svc *Service) finishMigration(ctx context.Context, id template.JobID, warn
 }
 
 // planMigrate is the dry run of a migration.
-func (svc *Service) planMigrate(ctx context.Context, req cubeapi.MigrateRequest) (*cubeapi.MigratePlan, error) {
+func (svc *Service) planMigrate(ctx context.Context, req client.MigrateRequest) (*client.MigratePlan, error) {
 	var d template.Definition
 	var a template.Artifact
 	var shared []string
@@ -381,7 +382,7 @@ func (svc *Service) planMigrate(ctx context.Context, req cubeapi.MigrateRequest)
 	if err != nil {
 		return nil, err
 	}
-	p := &cubeapi.MigratePlan{TemplateID: string(d.ID), ArtifactID: string(a.ID), Templates: shared, From: "master", To: "templatecenter", Moves: true, BytesToMove: a.SizeBytes}
+	p := &client.MigratePlan{TemplateID: string(d.ID), ArtifactID: string(a.ID), Templates: shared, From: "master", To: "templatecenter", Moves: true, BytesToMove: a.SizeBytes}
 	ctx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
 	s, err := svc.Center.StatArtifact(ctx, string(a.ID), false)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -44,7 +45,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 		svc.serveTemplate(w, r, name)
 		return
 	}
-	resp := cubeapi.TemplateListAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.TemplateListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	limit, after, err := httpapi.ParsePage(r)
 	var f templatedb.Filter
 	if err == nil {
@@ -60,7 +61,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {
-	resp := cubeapi.TemplateAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.TemplateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	var request []byte
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		d, err := templatedb.Resolve(r.Context(), tx, name)
@@ -93,8 +94,8 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 
 // templatePage returns the templates after a cursor, newest first, followed by the unpublished
 // ones, which exist only as jobs.
-func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit int, after httpapi.Cursor) (page []cubeapi.Template, next string, err error) {
-	page = []cubeapi.Template{}
+func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit int, after httpapi.Cursor) (page []client.Template, next string, err error) {
+	page = []client.Template{}
 	f.Limit = limit + 1
 	if !after.Pending {
 		f.After = after.Place
@@ -139,7 +140,7 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
 		return
 	}
-	resp := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	pull, cached := svc.cachedPull(r.Context(), template.JobID(id))
 	var ready []byte // the job's request, once it has succeeded
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
@@ -179,7 +180,7 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 }
 
 // setQueuePosition fills in the position of a job that waits for a builder.
-func setQueuePosition(ctx context.Context, tx *store.Tx, j template.Job, view *cubeapi.Job) (err error) {
+func setQueuePosition(ctx context.Context, tx *store.Tx, j template.Job, view *client.Job) (err error) {
 	if j.State != template.JobQueued || !j.NeedsBuilder() {
 		return nil
 	}
@@ -209,7 +210,7 @@ func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
-	resp := cubeapi.BuildStatusAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), BuildID: string(j.ID), TemplateID: string(j.TemplateID), AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Status: "building", Progress: j.Progress, Message: j.Error}
+	resp := client.BuildStatusResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), BuildID: string(j.ID), TemplateID: string(j.TemplateID), AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Status: "building", Progress: j.Progress, Message: j.Error}
 	switch j.State {
 	case template.JobReady:
 		resp.Status = "ready"

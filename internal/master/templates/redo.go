@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -36,13 +37,13 @@ const (
 var errStaleRead = errors.New("the template changed concurrently")
 
 func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.RedoRequest
+	var req client.RedoRequest
 	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		err = checkRedo(&req)
 	}
-	resp := cubeapi.RedoAnswer{Envelope: cubeapi.OK(req.RequestID)}
+	resp := client.RedoResponse{Envelope: cubeapi.OK(req.RequestID)}
 	switch {
 	case err != nil:
 	case req.DryRun:
@@ -56,7 +57,7 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, r, resp, err)
 }
 
-func checkRedo(r *cubeapi.RedoRequest) error {
+func checkRedo(r *client.RedoRequest) error {
 	if err := spec.CheckRequestID(r.RequestID); err != nil {
 		return err
 	}
@@ -73,7 +74,7 @@ func checkRedo(r *cubeapi.RedoRequest) error {
 	return nil
 }
 
-func redoMode(r cubeapi.RedoRequest) template.RedoMode {
+func redoMode(r client.RedoRequest) template.RedoMode {
 	switch scoped := len(r.DistributionScope) > 0; {
 	case scoped && r.FailedOnly:
 		return template.RedoFailedNodes
@@ -106,7 +107,7 @@ type redoState struct {
 func (r *redoState) id() template.ID { return r.latest.TemplateID }
 
 // loadRedo loads a redo's state and validates it against the database.
-func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (r redoState, err error) {
+func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req client.RedoRequest) (r redoState, err error) {
 	r.definition, err = templatedb.Resolve(ctx, tx, req.TemplateID)
 	r.published = err == nil
 	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
@@ -175,7 +176,7 @@ func (r *redoState) readArtifact(ctx context.Context, tx *store.Tx) (err error) 
 	return nil
 }
 
-func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest, r *redoState) error {
+func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req client.RedoRequest, r *redoState) error {
 	all, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return err
@@ -219,7 +220,7 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req cubeapi.R
 
 // decideRebuild checks the store to decide whether the artifact must be rebuilt. It fails, having
 // changed nothing, if a required rebuild is impossible or the store cannot be checked.
-func (svc *Service) decideRebuild(ctx context.Context, req cubeapi.RedoRequest, r *redoState) error {
+func (svc *Service) decideRebuild(ctx context.Context, req client.RedoRequest, r *redoState) error {
 	if r.rebuildReason == "" {
 		state, reason, err := svc.Verifier.locate(ctx, r.artifact, false)
 		switch {
@@ -245,7 +246,7 @@ func (svc *Service) decideRebuild(ctx context.Context, req cubeapi.RedoRequest, 
 
 // Redo submits a job that redistributes a template, and rebuilds it if necessary. It validates
 // everything before it changes anything. A repeated request returns the original job.
-func (svc *Service) Redo(ctx context.Context, req cubeapi.RedoRequest) (template.Job, error) {
+func (svc *Service) Redo(ctx context.Context, req client.RedoRequest) (template.Job, error) {
 	for try := 1; ; try++ {
 		j, err := svc.tryRedo(ctx, req)
 		if !errors.Is(err, errStaleRead) {
@@ -257,7 +258,7 @@ func (svc *Service) Redo(ctx context.Context, req cubeapi.RedoRequest) (template
 	}
 }
 
-func (svc *Service) tryRedo(ctx context.Context, req cubeapi.RedoRequest) (template.Job, error) {
+func (svc *Service) tryRedo(ctx context.Context, req client.RedoRequest) (template.Job, error) {
 	var old template.Job
 	var repeated bool
 	var r redoState
@@ -278,7 +279,7 @@ func (svc *Service) tryRedo(ctx context.Context, req cubeapi.RedoRequest) (templ
 }
 
 // findRedoJob returns the job of an earlier submission of the same request.
-func findRedoJob(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (template.Job, bool, error) {
+func findRedoJob(ctx context.Context, tx *store.Tx, req client.RedoRequest) (template.Job, bool, error) {
 	j, found, err := templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpRedo)
 	if err != nil || !found {
 		return j, false, err
@@ -291,7 +292,7 @@ func findRedoJob(ctx context.Context, tx *store.Tx, req cubeapi.RedoRequest) (te
 
 // storeRedo stores a redo job and its dispatch message in one transaction, which validates
 // everything again.
-func (svc *Service) storeRedo(ctx context.Context, req cubeapi.RedoRequest, seen redoState) (template.Job, error) {
+func (svc *Service) storeRedo(ctx context.Context, req client.RedoRequest, seen redoState) (template.Job, error) {
 	creds := credentials{username: req.RegistryUsername, password: req.RegistryPassword}
 	private := seen.rebuildReason != "" && creds != credentials{}
 	fresh := template.JobID(id.New(template.JobPrefix))
@@ -340,7 +341,7 @@ func (svc *Service) storeRedo(ctx context.Context, req cubeapi.RedoRequest, seen
 	return j, nil
 }
 
-func (r *redoState) newJob(req cubeapi.RedoRequest, fresh template.JobID, private bool) (template.Job, error) {
+func (r *redoState) newJob(req client.RedoRequest, fresh template.JobID, private bool) (template.Job, error) {
 	source := r.request
 	source.RequestID, source.Private = req.RequestID, private || source.Private
 	resume := template.PhaseDistributing
@@ -415,7 +416,7 @@ func pinDigest(ref, digest string) string {
 }
 
 // planRedo is the dry run of a redo.
-func (svc *Service) planRedo(ctx context.Context, req cubeapi.RedoRequest) (*cubeapi.RedoPlan, error) {
+func (svc *Service) planRedo(ctx context.Context, req client.RedoRequest) (*client.RedoPlan, error) {
 	var r redoState
 	var shared []string
 	var sandboxes int
@@ -436,19 +437,19 @@ func (svc *Service) planRedo(ctx context.Context, req cubeapi.RedoRequest) (*cub
 	if err != nil {
 		return nil, err
 	}
-	p := &cubeapi.RedoPlan{
-		TemplateID: string(r.id()), RedoMode: cubeapi.RedoModes.Word(redoMode(req)), Rebuild: r.rebuildReason != "", Why: r.rebuildReason, ArtifactID: string(r.artifact.ID), ArtifactBytes: r.artifact.SizeBytes,
+	p := &client.RedoPlan{
+		TemplateID: string(r.id()), RedoMode: cubeapi.RedoModes.Word(redoMode(req)), Rebuild: r.rebuildReason != "", Reason: r.rebuildReason, ArtifactID: string(r.artifact.ID), ArtifactBytes: r.artifact.SizeBytes,
 		Sandboxes: sandboxes, Templates: shared,
 	}
 	if r.published {
 		p.TemplateState = cubeapi.TemplateStatus.Word(r.definition.State)
 	}
 	if !p.Rebuild {
-		p.Why = fmt.Sprintf("the store has all %d bytes", r.artifact.SizeBytes)
+		p.Reason = fmt.Sprintf("the store has all %d bytes", r.artifact.SizeBytes)
 	}
 	for _, f := range r.targets {
-		t := cubeapi.RedoTarget{NodeID: string(f.ID), NodeIP: f.IP, Replica: cubeapi.ReplicaPhase.Word(r.replicas[f.ID].State), Holds: r.hasArtifact && slices.Contains(f.Artifacts, string(r.artifact.ID))}
-		if !t.Holds {
+		t := client.RedoTarget{NodeID: string(f.ID), NodeIP: f.IP, Replica: cubeapi.ReplicaPhase.Word(r.replicas[f.ID].State), HasArtifact: r.hasArtifact && slices.Contains(f.Artifacts, string(r.artifact.ID))}
+		if !t.HasArtifact {
 			p.BytesToMove += r.artifact.SizeBytes
 		}
 		p.Targets = append(p.Targets, t)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/fsm"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -37,7 +37,7 @@ type RepairerConfig struct {
 	Fleet       *fleet.Cache
 	Verifier    *Verifier
 	Distributor *Distributor
-	Redo        func(context.Context, cubeapi.RedoRequest) (template.Job, error)
+	Redo        func(context.Context, client.RedoRequest) (template.Job, error)
 
 	HealRebuild bool
 }
@@ -390,7 +390,7 @@ func (rp *Repairer) rebuild(ctx context.Context, a template.Artifact) error {
 		cause := fault.New(fault.BytesLost, "template %s: master.heal_rebuild is off", d.ID)
 		if rp.HealRebuild {
 			var j template.Job
-			if j, cause = rp.Redo(ctx, cubeapi.RedoRequest{RequestID: id.New("heal-"), TemplateID: string(d.ID)}); cause == nil {
+			if j, cause = rp.Redo(ctx, client.RedoRequest{RequestID: id.New("heal-"), TemplateID: string(d.ID)}); cause == nil {
 				rp.Log.InfoContext(ctx, "rebuilding a lost artifact", slog.String("template_id", string(d.ID)), slog.String("artifact_id", string(a.ID)), slog.String("job_id", string(j.ID)))
 			}
 		}

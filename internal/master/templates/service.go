@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/background"
@@ -125,7 +126,7 @@ func (svc *Service) SweepSteps() []sweep.Step {
 // Sandboxes is what templates need from the sandbox lifecycle: snapshots for
 // commits, and the removal of trial sandboxes.
 type Sandboxes interface {
-	CreateSnapshot(ctx context.Context, req cubeapi.SnapshotRequest, ttl time.Duration) (sandbox.Snapshot, error)
+	CreateSnapshot(ctx context.Context, req client.SnapshotRequest, ttl time.Duration) (sandbox.Snapshot, error)
 	DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, after time.Duration) (sandbox.Snapshot, error)
 	RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -63,7 +64,7 @@ func (dist *Distributor) downloadURL(path string, a template.Artifact) string {
 }
 
 // downloadLink returns a temporary link to an artifact for a user.
-func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*cubeapi.Download, error) {
+func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*client.DownloadLink, error) {
 	if err := checkServable(a); err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*cube
 	if err != nil {
 		return nil, err
 	}
-	return &cubeapi.Download{URL: dist.downloadURL(cubeapi.PathArtifactDownload, a), Token: t.download, ExpiresAt: httpapi.Timestamp(until)}, nil
+	return &client.DownloadLink{URL: dist.downloadURL(cubeapi.PathArtifactDownload, a), Token: t.download, ExpiresAt: httpapi.Timestamp(until)}, nil
 }
 
 // RequireJobToken authenticates a report about the job in the path, by that job's token or the

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -25,13 +26,13 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func jobView(j template.Job) *cubeapi.Job {
+func jobView(j template.Job) *client.Job {
 	started := map[string]int64{}
 	for p, t := range j.PhaseTimes {
 		started[cubeapi.Phases.Word(p)] = t.UnixMilli()
 	}
 	k, _ := spec.DecodeTemplate(j.Request) // an undecodable request must not hide its job
-	return &cubeapi.Job{
+	return &client.Job{
 		Resources: templateSizes(k.FromImageRequest), Warnings: jobWarnings(j),
 		JobID: string(j.ID), TemplateID: string(j.TemplateID), RequestID: j.RequestID, AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Operation: cubeapi.Operations.Word(j.Operation),
 		RedoMode: cubeapi.RedoModes.Word(j.Plan.RedoMode), RedoScope: j.Plan.Scope, ResumePhase: cubeapi.Phases.Word(j.Plan.ResumePhase),
@@ -42,29 +43,29 @@ func jobView(j template.Job) *cubeapi.Job {
 	}
 }
 
-func artifactView(a template.Artifact) *cubeapi.Artifact {
-	return &cubeapi.Artifact{ArtifactID: string(a.ID), ContentKey: a.ContentKey, SourceImageRef: a.ImageRef, SourceImageDigest: a.Digest, Ext4SHA256: a.SHA256, Ext4SizeBytes: a.SizeBytes, Status: cubeapi.ArtifactStatus.Word(a.State), LastError: a.Error}
+func artifactView(a template.Artifact) *client.Artifact {
+	return &client.Artifact{ArtifactID: string(a.ID), ContentKey: a.ContentKey, SourceImageRef: a.ImageRef, SourceImageDigest: a.Digest, Ext4SHA256: a.SHA256, Ext4SizeBytes: a.SizeBytes, Status: cubeapi.ArtifactStatus.Word(a.State), LastError: a.Error}
 }
 
-func templateView(d template.Definition) cubeapi.Template {
+func templateView(d template.Definition) client.Template {
 	info := d.ImageRef
 	if d.Digest != "" {
 		info += "@" + d.Digest
 	}
 	k, _ := spec.DecodeTemplate(d.Request) // an undecodable request must not hide its template
-	return cubeapi.Template{
+	return client.Template{
 		TemplateID: string(d.ID), Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: cubeapi.TemplateStatus.Word(d.State), LastError: d.Error,
 		ArtifactID: string(d.ArtifactID), CreatedAt: httpapi.Timestamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Resources: templateSizes(k.FromImageRequest),
 	}
 }
 
-func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition) ([]cubeapi.Template, error) {
+func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition) ([]client.Template, error) {
 	ids := make([]template.ArtifactID, 0, len(list))
 	for _, d := range list {
 		ids = append(ids, d.ArtifactID)
 	}
 	backends, err := templatedb.Backends(ctx, tx, ids)
-	page := make([]cubeapi.Template, 0, len(list))
+	page := make([]client.Template, 0, len(list))
 	for _, d := range list {
 		t := templateView(d)
 		t.Backend = backends[d.ArtifactID]
@@ -74,7 +75,7 @@ func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition
 }
 
 // unpublishedView describes a template that exists only as a running or failed job.
-func unpublishedView(j template.Job) cubeapi.Template {
+func unpublishedView(j template.Job) client.Template {
 	d := template.Definition{ID: j.TemplateID, State: template.Creating, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, CreatedAt: j.CreatedAt}
 	if !j.State.Active() {
 		d.State, d.Error = template.Failed, j.Error
@@ -90,16 +91,16 @@ func (svc *Service) respondJob(w http.ResponseWriter, r *http.Request, id string
 		serve.WriteError(w, r, err)
 		return
 	}
-	resp := cubeapi.JobAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: jobView(j)}
+	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: jobView(j)}
 	resp.Warnings = append(warnings, svc.sizeWarnings(r.Context(), j.Request)...)
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
 // templateDetail describes a template with its replicas.
-func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, request bool) (cubeapi.Template, error) {
+func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, request bool) (client.Template, error) {
 	page, err := templateViews(ctx, tx, []template.Definition{d})
 	if err != nil {
-		return cubeapi.Template{}, err
+		return client.Template{}, err
 	}
 	t := page[0]
 	if request {
@@ -112,7 +113,7 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 	}
 	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
 	for _, p := range list {
-		view := cubeapi.Replica{NodeID: string(p.HostID), Status: cubeapi.ReplicaStatus(p.State), Phase: cubeapi.ReplicaPhaseOf(p), ArtifactID: string(p.ArtifactID), LastJobID: string(p.JobID), LastErrorPhase: cubeapi.ReplicaErrorPhase(p), CleanupRequired: p.State != template.ReplicaReady, ErrorMessage: p.Error}
+		view := client.Replica{NodeID: string(p.HostID), Status: cubeapi.ReplicaStatus(p.State), Phase: cubeapi.ReplicaPhaseOf(p), ArtifactID: string(p.ArtifactID), LastJobID: string(p.JobID), LastErrorPhase: cubeapi.ReplicaErrorPhase(p), CleanupRequired: p.State != template.ReplicaReady, ErrorMessage: p.Error}
 		f, hostErr := sandboxdb.GetHost(ctx, tx, p.HostID)
 		if hostErr != nil && !errors.Is(hostErr, fault.HostUnknown) {
 			return t, hostErr
@@ -125,14 +126,14 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 
 // templateSizes resolves the sizes of a template's request. It returns nil for a
 // request without valid sizes.
-func templateSizes(r cubeapi.FromImageRequest) *cubeapi.TemplateResources {
+func templateSizes(r client.FromImageRequest) *client.TemplateResources {
 	disk, err := sandbox.Bytes(r.WritableLayerSize, "Gi")
 	res, resErr := spec.Resources(r.Overrides, nil, disk)
 	shm, shmErr := spec.ShmSize(r.Overrides, nil)
 	if cmp.Or(err, resErr, shmErr) != nil {
 		return nil
 	}
-	return &cubeapi.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes)}
+	return &client.TemplateResources{MilliCPU: res.MilliCPU, MemBytes: res.MemBytes, DiskBytes: disk, ShmBytes: cmp.Or(shm, spec.DefaultShmBytes)}
 }
 
 // sizeWarnings describes what is probably unintended in the sizes of a stored
@@ -163,7 +164,7 @@ func (svc *Service) sizeWarnings(ctx context.Context, stored []byte) (list []str
 
 // oversizeWarning explains why not even an empty host could run a sandbox of this
 // size. It returns "" if one could, or if there are no hosts to compare with.
-func oversizeWarning(size cubeapi.TemplateResources, hosts []host.Facts) string {
+func oversizeWarning(size client.TemplateResources, hosts []host.Facts) string {
 	var nearest []string
 	var name host.ID
 	for _, f := range hosts {

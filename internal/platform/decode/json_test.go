@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/decode"
@@ -36,7 +37,7 @@ type sample struct {
 	Ports  *[]int32            `json:"ports"`
 	Env    map[string]string   `json:"env"`
 	Groups map[string][]string `json:"groups"`
-	Pairs  []cubeapi.KeyValue  `json:"pairs"`
+	Pairs  []client.KeyValue   `json:"pairs"`
 	Grid   [][]int             `json:"grid" max:"2,3"`
 	Any    any                 `json:"any"`
 	Raw    []json.RawMessage   `json:"raw"`
@@ -95,27 +96,27 @@ func denseEnv(n int) map[string]string {
 }
 
 func TestDenseValidRequestsAreDecodedWithinTheBound(t *testing.T) {
-	one := cubeapi.SandboxCreateRequest{Labels: map[string]string{"a": ""}, Containers: []cubeapi.Container{{Args: make([]string, 17)}}}
-	full := make([]cubeapi.SandboxCreateRequest, cubeapi.MaxBatch)
+	one := client.SandboxCreateRequest{Labels: map[string]string{"a": ""}, Containers: []client.Container{{Args: make([]string, 17)}}}
+	full := make([]client.SandboxCreateRequest, client.MaxBatch)
 	for i := range full {
 		full[i] = one
 	}
-	for name, want := range map[string]cubeapi.SandboxBatchRequest{
-		"arguments": {Requests: slices.Repeat([]cubeapi.SandboxCreateRequest{{Containers: []cubeapi.Container{{Args: make([]string, 32_768)}}}}, 10)},
-		"variables": {Requests: slices.Repeat([]cubeapi.SandboxCreateRequest{{Envs: denseEnv(10_000)}}, 11)},
+	for name, want := range map[string]client.SandboxBatchRequest{
+		"arguments": {Requests: slices.Repeat([]client.SandboxCreateRequest{{Containers: []client.Container{{Args: make([]string, 32_768)}}}}, 10)},
+		"variables": {Requests: slices.Repeat([]client.SandboxCreateRequest{{Envs: denseEnv(10_000)}}, 11)},
 		"requests":  {Requests: full},
 	} {
 		body, err := json.Marshal(want)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got cubeapi.SandboxBatchRequest
+		var got client.SandboxBatchRequest
 		over := decodetest.Within(len(body), func() { _, err = decode.JSON(body, &got) })
 		if over != nil || err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %v, %v", name, over, err)
 		}
 	}
-	var got cubeapi.SandboxBatchRequest
+	var got client.SandboxBatchRequest
 	if _, err := decode.JSON([]byte(`{"requests":[`+strings.Repeat("{},", 999)+`{}]}`), &got); err != nil || len(got.Requests) != 1000 {
 		t.Errorf("%d empty requests: %v", len(got.Requests), err)
 	}
@@ -154,11 +155,11 @@ func TestStrictObject(t *testing.T) {
 func FuzzJSON(f *testing.F) {
 	types := []any{
 		sample{},
-		cubeapi.SandboxBatchRequest{},
-		cubeapi.TemplateCreateRequest{},
-		cubeapi.FromImageRequest{},
-		cubeapi.ExecRequest{},
-		cubeapi.SandboxUpdateRequest{},
+		client.SandboxBatchRequest{},
+		client.TemplateCreateRequest{},
+		client.FromImageRequest{},
+		client.ExecRequest{},
+		client.SandboxUpdateRequest{},
 		cubeapi.HostRegisterRequest{},
 		cubeapi.HostStatusRequest{},
 		cubeapi.JobReport{},
@@ -199,12 +200,12 @@ func BenchmarkSmallRequest(b *testing.B) {
 	body := []byte(`{"requestID":"req-0123456789ab","sandbox_id":"sbx-0123456789ab","command":["sh","-c","echo hello"],"envs":{"A":"b"},"timeout_ms":60000}`)
 	b.Run("bounded", func(b *testing.B) {
 		for b.Loop() {
-			_, _ = decode.JSON(body, new(cubeapi.ExecRequest))
+			_, _ = decode.JSON(body, new(client.ExecRequest))
 		}
 	})
 	b.Run("standard", func(b *testing.B) {
 		for b.Loop() {
-			_ = json.Unmarshal(body, new(cubeapi.ExecRequest))
+			_ = json.Unmarshal(body, new(client.ExecRequest))
 		}
 	})
 }

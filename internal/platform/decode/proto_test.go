@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	_ "github.com/paddock-dev/paddock/internal/controlpb" // registers the control contract
+	_ "github.com/paddock-dev/paddock/control/controlpb" // registers the control contract
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"

@@ -61,7 +61,7 @@ func waitForDrain(ctx context.Context, a *cli.App, api *client.Client, id string
 			cli.Printf(a.Stderr, "host drained: %s\n", id)
 			return nil
 		case d.State == string(host.Overdue):
-			return fault.New(fault.StateConflict, "host %s still has %d sandboxes after the drain timeout: allow more time, or use --force", id, d.Left)
+			return fault.New(fault.StateConflict, "host %s still has %d sandboxes after the drain timeout: allow more time, or use --force", id, d.Remaining)
 		case d.State == string(host.NoDrain):
 			return fault.New(fault.StateConflict, "the drain of host %s was canceled", id)
 		}

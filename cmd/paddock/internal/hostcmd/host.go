@@ -127,7 +127,7 @@ func printHost(w io.Writer, h *client.Host) {
 }
 
 func formatDrain(d *client.HostDrain) string {
-	parts := fmt.Sprintf("%s, %d sandboxes left", d.State, d.Left)
+	parts := fmt.Sprintf("%s, %d sandboxes left", d.State, d.Remaining)
 	if d.DeadlineAt != "" {
 		parts += ", until " + d.DeadlineAt
 	}

@@ -23,8 +23,8 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	if s.Timeout > 0 {
 		cli.Printf(w, "timeout:\t%s, then %s\n", time.Duration(s.Timeout)*time.Second, s.OnTimeout)
 	}
-	if s.KeptBytes > 0 {
-		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.KeptBytes>>20, s.Memory)
+	if s.SavedBytes > 0 {
+		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.SavedBytes>>20, s.Memory)
 	}
 	if len(s.Labels) > 0 {
 		cli.Printf(w, "labels:\t%s\n", cli.FormatLabels(s.Labels))
@@ -107,7 +107,7 @@ func metricsCommand(a *cli.App) *cobra.Command {
 				return a.Show(list, func(w io.Writer) {
 					fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
 					for _, u := range list {
-						cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUUS)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
+						cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUMicros)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
 					}
 				})
 			})

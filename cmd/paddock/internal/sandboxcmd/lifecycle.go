@@ -35,7 +35,7 @@ func pauseCommand(a *cli.App) *cobra.Command {
 					if err != nil {
 						return err
 					}
-					cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved\n", id, s.KeptBytes>>20)
+					cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved\n", id, s.SavedBytes>>20)
 					if !s.Memory && memory() == nil {
 						a.Warnf("only the files of %s were saved; its processes were terminated", id)
 					}

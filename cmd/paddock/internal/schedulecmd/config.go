@@ -50,7 +50,7 @@ func showRules(a *cli.App, s *client.SchedulerConfig) error {
 		from = fmt.Sprintf("%s, hash %s", s.Path, s.Hash)
 	}
 	cli.Printf(a.Stderr, "Rules: %s, since %s\n", from, s.Since)
-	if !s.Good {
+	if !s.Valid {
 		cli.Printf(a.Stderr, "The current file has been rejected since %s: %s\n", s.ErrorAt, cli.OneLine(s.Error))
 	}
 	a.Warn(s.Warnings)

@@ -139,7 +139,7 @@ func printSchedule(w io.Writer, a client.ScheduleResponse) {
 			note := map[string]string{d.HostID: "chosen", d.RunnerUp: "runner-up"}[h.HostID]
 			cli.Printf(w, "%.2f\t%s\t%s\t%s\n", h.Score, scoreBar(h.Score), h.HostID, note)
 		}
-		printMore(w, d.Fit-len(a.Hosts))
+		printMore(w, d.Feasible-len(a.Hosts))
 	}
 	if len(a.Parts) > 0 {
 		cli.Printf(w, "\nSCORE OF\tWEIGHT\t%s\t%s\n", d.HostID, d.RunnerUp)
@@ -151,12 +151,12 @@ func printSchedule(w io.Writer, a client.ScheduleResponse) {
 			cli.Printf(w, "%s\t%.0f%%\t%.2f\t%s\n", p.Plugin, 100*p.Weight, p.Score, second)
 		}
 	}
-	if len(a.Out) > 0 {
+	if len(a.Rejected) > 0 {
 		fmt.Fprint(w, "\nOUT\tBY\tBECAUSE\n")
-		for _, o := range a.Out {
+		for _, o := range a.Rejected {
 			cli.Printf(w, "%s\t%s\t%s\n", o.HostID, o.Plugin, o.Reason)
 		}
-		printMore(w, d.Considered-d.Fit-len(a.Out))
+		printMore(w, d.Considered-d.Feasible-len(a.Rejected))
 	}
 	if d.Nearest != nil {
 		cli.Printf(w, "\nnearest:\tit %s\n", d.Nearest.Text)
@@ -178,8 +178,8 @@ func printDecision(w io.Writer, d client.Decision) {
 	if r.InstanceType != "" {
 		where = append(where, "hosts that serve "+r.InstanceType)
 	}
-	if r.Direct != "" {
-		where = append(where, "host "+r.Direct+" only")
+	if r.DirectHost != "" {
+		where = append(where, "host "+r.DirectHost+" only")
 	}
 	if len(r.Scope) > 0 {
 		where = append(where, "in "+strings.Join(r.Scope, ", "))
@@ -195,12 +195,12 @@ func printDecision(w io.Writer, d client.Decision) {
 	if len(d.Relaxed) > 0 {
 		how += ", without " + strings.Join(d.Relaxed, ", ") + " so that a host would fit"
 	}
-	if d.Blind {
+	if d.Degraded {
 		how += ", using last known values: too many hosts stopped reporting at once"
 	}
 	cli.Printf(w, "how:\t%s\n", how)
-	if len(d.Clipped) > 0 {
-		cli.Printf(w, "not kept:\t%s, which was too long\n", strings.Join(d.Clipped, ", "))
+	if len(d.Truncated) > 0 {
+		cli.Printf(w, "not kept:\t%s, which was too long\n", strings.Join(d.Truncated, ", "))
 	}
 	cli.Printf(w, "\n\tHOSTS\tLEFT\nconsidered\t\t%d\n", d.Considered)
 	left := d.Considered
@@ -208,7 +208,7 @@ func printDecision(w io.Writer, d client.Decision) {
 		left -= o.Hosts
 		cli.Printf(w, "%s\t-%d\t%d\n", o.Plugin, o.Hosts, left)
 	}
-	cli.Printf(w, "fit\t\t%d\n", d.Fit)
+	cli.Printf(w, "fit\t\t%d\n", d.Feasible)
 }
 
 func printAffinity(w io.Writer, a *client.AffinityTerms) {
@@ -270,8 +270,8 @@ retained for as long as the sandbox is listed.`,
 
 func printAttempt(w io.Writer, d client.Decision) {
 	cli.Printf(w, "attempt:\t%d, at %s\n", d.Attempt, d.At)
-	if d.After != "" {
-		cli.Printf(w, "after:\t%s\n", d.After)
+	if d.PreviousFailure != "" {
+		cli.Printf(w, "after:\t%s\n", d.PreviousFailure)
 	}
 	if d.Kind == client.DecisionPlaced {
 		cli.Printf(w, "placed on:\t%s, score %.2f\n", d.HostID, d.Score)

@@ -57,7 +57,7 @@ func printRedoPlan(w io.Writer, p *client.RedoPlan) {
 	if p.Rebuild {
 		action = "rebuild: "
 	}
-	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d keep running\n", p.TemplateID, p.TemplateState, p.RedoMode, action, p.Why, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
+	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d keep running\n", p.TemplateID, p.TemplateState, p.RedoMode, action, p.Reason, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
 	if len(p.Templates) > 0 {
 		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
 	}
@@ -67,6 +67,6 @@ func printRedoPlan(w io.Writer, p *client.RedoPlan) {
 		if replica == "" {
 			replica = "-"
 		}
-		cli.Printf(w, "%s\t%s\t%s\t%t\n", t.NodeID, t.NodeIP, replica, t.Holds)
+		cli.Printf(w, "%s\t%s\t%s\t%t\n", t.NodeID, t.NodeIP, replica, t.HasArtifact)
 	}
 }
