@@ -24,7 +24,6 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/apicall"
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // Client calls one master. It is safe for concurrent use.
@@ -106,7 +105,7 @@ func (c *Client) Health(ctx context.Context) error {
 
 // call sends in as JSON and decodes the response into out. Either may be nil.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
-	return publicError(c.caller.Call(ctx, method, path, in, out))
+	return callError(ctx, c.caller.Call(ctx, method, path, in, out))
 }
 
 // callFor is call for a response of type T.
@@ -121,13 +120,10 @@ func callFor[T any](ctx context.Context, c *Client, method, path string, in any)
 func (c *Client) download(ctx context.Context, path, what string, w io.Writer) error {
 	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
 	if err != nil {
-		return publicError(err)
+		return callError(ctx, err)
 	}
 	defer resp.Body.Close()
-	if _, err := io.Copy(w, resp.Body); err != nil {
-		return publicError(fault.Wrap(fault.PeerUnavailable, err, "%s", what))
-	}
-	return nil
+	return copyBody(ctx, w, resp.Body, what)
 }
 
 // query builds a query string.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -153,5 +154,50 @@ func TestWaitForJob(t *testing.T) {
 	job, err := c.WaitForJob(t.Context(), "bad")
 	if e := asError(t, err); job == nil || e.Code != "image_not_found" || e.Message != "job bad failed: pull x: image_not_found" || e.Remedy == "" {
 		t.Errorf("got %+v, %+v", job, e.ErrorDetail)
+	}
+}
+
+func TestSeconds(t *testing.T) {
+	for d, want := range map[time.Duration]int64{-time.Hour: -1, -1: -1, 0: 0, 400 * time.Millisecond: 1, 1400 * time.Millisecond: 1, time.Minute: 60} {
+		if got := client.Seconds(d); got != want {
+			t.Errorf("Seconds(%s) = %d, want %d", d, got, want)
+		}
+	}
+}
+
+func TestStartProcess(t *testing.T) {
+	c := client.New(serve(t, http.StatusOK, map[string]string{"/cube/sandbox/exec": `{"pid":7}`}), "key")
+	if pid, err := c.StartProcess(t.Context(), client.ExecRequest{}); pid != 7 || err != nil {
+		t.Errorf("got %d, %v", pid, err)
+	}
+}
+
+func TestInterruptedStreams(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_, _ = io.WriteString(w, `{"stdout":"aGk="}`)
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	}))
+	defer s.Close()
+	c := client.New(s.URL, "key")
+	for name, call := range map[string]func(context.Context, io.Writer) error{
+		"exec": func(ctx context.Context, w io.Writer) error {
+			_, err := c.Exec(ctx, client.ExecRequest{}, w, nil)
+			return err
+		},
+		"file":     func(ctx context.Context, w io.Writer) error { return c.ReadFile(ctx, "s", "f", w) },
+		"download": c.ScheduleFleet,
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		if err := call(ctx, interrupting(cancel)); !errors.Is(err, context.Canceled) {
+			t.Errorf("%s, canceled: got %v", name, err)
+		}
+		r, closed := io.Pipe()
+		_ = r.Close()
+		err := call(t.Context(), closed)
+		if _, isError := errors.AsType[*client.Error](err); isError || !errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("%s, failing writer: got %#v", name, err)
+		}
 	}
 }

@@ -27,7 +27,8 @@ type ExecRequest struct {
 	// Terminal runs the command on a pseudo-terminal, whose output arrives as
 	// standard output. Disconnecting hangs up the terminal.
 	Terminal *TerminalSize `json:"terminal,omitempty"`
-	// Detach returns as soon as the process has started. It keeps running without input.
+	// Detach returns as soon as the process has started. It keeps running without
+	// input. See Client.StartProcess.
 	Detach bool `json:"detach,omitempty"`
 }
 
@@ -94,14 +95,14 @@ func (c *Client) ExecWithStreams(ctx context.Context, r ExecRequest, s ExecStrea
 	}
 	resp, err := c.caller.Do(ctx, http.MethodPost, "/cube/sandbox/exec", body, contentType)
 	if err != nil {
-		return ExecExit{}, publicError(err)
+		return ExecExit{}, callError(ctx, err)
 	}
 	defer resp.Body.Close()
 	stdout, stderr := cmp.Or(s.Stdout, io.Discard), cmp.Or(s.Stderr, io.Discard)
 	for events := json.NewDecoder(resp.Body); ; {
 		var e ExecEvent
 		if err := events.Decode(&e); err != nil {
-			return ExecExit{}, publicError(fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))
+			return ExecExit{}, callError(ctx, fault.Wrap(fault.PeerUnavailable, err, "the command's output stream was interrupted"))
 		}
 		switch {
 		case e.Exit != nil:
@@ -127,6 +128,14 @@ func (c *Client) ExecWithStreams(ctx context.Context, r ExecRequest, s ExecStrea
 	}
 }
 
+// StartProcess starts a command in the background, without input, output or a
+// timeout, and returns its process ID.
+func (c *Client) StartProcess(ctx context.Context, r ExecRequest) (pid uint32, err error) {
+	r.Detach, r.TimeoutMS = true, 0
+	_, err = c.ExecWithStreams(ctx, r, ExecStreams{Started: func(started uint32) { pid = started }})
+	return pid, err
+}
+
 // ExecSignalRequest sends a signal to a process and to the processes that it started.
 type ExecSignalRequest struct {
 	RequestID string `json:"requestID"`
@@ -135,8 +144,8 @@ type ExecSignalRequest struct {
 	Signal    int    `json:"signal" api:"required"` // 1 to 64
 }
 
-// SignalProcess sends a Linux signal to a process started by [Client.ExecWithStreams].
-// If the process has exited, the error code is "not_found".
+// SignalProcess sends a Linux signal to a process started by [Client.StartProcess]
+// or [Client.ExecWithStreams]. If the process has exited, the error code is "not_found".
 func (c *Client) SignalProcess(ctx context.Context, sandboxID string, pid uint32, signal int) error {
 	return c.call(ctx, http.MethodPost, "/cube/sandbox/exec/signal", ExecSignalRequest{SandboxID: sandboxID, PID: pid, Signal: signal}, nil)
 }

@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"net/http"
 	"strconv"
-
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 const filesPath = "/cube/sandbox/files"
@@ -28,21 +26,18 @@ func (c *Client) fileQuery(sandboxID, path string) query {
 type FileDownload struct {
 	Mode *fs.FileMode // permission bits; nil if unknown
 
-	path   string
-	body   io.ReadCloser
-	ctxErr func() error
+	path string
+	body io.ReadCloser
+	ctx  context.Context
 }
 
 // CopyTo copies the content to w. It returns an error if the content is incomplete.
 func (d *FileDownload) CopyTo(w io.Writer) error {
-	_, err := io.Copy(w, d.body)
-	switch {
-	case err == nil:
-		return nil
-	case d.ctxErr() != nil:
-		return d.ctxErr()
+	err := copyBody(d.ctx, w, d.body, "reading "+d.path)
+	if err != nil && d.ctx.Err() != nil {
+		return d.ctx.Err()
 	}
-	return publicError(fault.Wrap(fault.PeerUnavailable, err, "reading %s", d.path))
+	return err
 }
 
 // Close ends the download.
@@ -66,9 +61,9 @@ func (c *Client) ReadArchive(ctx context.Context, sandboxID, path string, w io.W
 func (c *Client) open(ctx context.Context, path string, params query) (*FileDownload, error) {
 	resp, err := c.caller.Do(ctx, http.MethodGet, params.on(filesPath), nil, "") //nolint:bodyclose // FileDownload.Close closes it
 	if err != nil {
-		return nil, publicError(err)
+		return nil, callError(ctx, err)
 	}
-	d := &FileDownload{path: path, body: resp.Body, ctxErr: ctx.Err}
+	d := &FileDownload{path: path, body: resp.Body, ctx: ctx}
 	if mode, err := strconv.ParseUint(resp.Header.Get("X-Paddock-Mode"), 8, 9); err == nil {
 		d.Mode = new(fs.FileMode(mode))
 	}
@@ -114,12 +109,12 @@ func (c *Client) WriteFileWithOptions(ctx context.Context, sandboxID, path strin
 	}
 	var resp FileResponse
 	err := c.caller.Send(ctx, http.MethodPut, params.on(filesPath), r, "application/octet-stream", &resp)
-	return resp, publicError(err)
+	return resp, callError(ctx, err)
 }
 
 // WriteArchive extracts the tar archive r into a directory in a sandbox,
 // creating the directory if necessary.
 func (c *Client) WriteArchive(ctx context.Context, sandboxID, path string, r io.Reader) error {
 	params := c.fileQuery(sandboxID, path).set("archive", "true")
-	return publicError(c.caller.Send(ctx, http.MethodPut, params.on(filesPath), r, "application/x-tar", nil))
+	return callError(ctx, c.caller.Send(ctx, http.MethodPut, params.on(filesPath), r, "application/x-tar", nil))
 }

@@ -25,7 +25,7 @@ func (c *Client) DialPort(ctx context.Context, sandboxID string, port int) (*Por
 	resp, err := c.caller.Do(ctx, http.MethodPost, path, body, "application/x-paddock-forward") //nolint:bodyclose // PortConn.Close closes it
 	if err != nil {
 		cancel()
-		return nil, publicError(err)
+		return nil, callError(ctx, err)
 	}
 	return &PortConn{out: out, in: resp.Body, cancel: cancel}, nil
 }

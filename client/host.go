@@ -98,14 +98,14 @@ func (c *Client) RemoveHost(ctx context.Context, id string, force bool) error {
 	return c.call(ctx, http.MethodDelete, path, nil, nil)
 }
 
-// CordonHost stops the placement of new sandboxes and templates on a host. If
-// cordoned is false, it allows placement again and cancels any drain.
-func (c *Client) CordonHost(ctx context.Context, id string, cordoned bool) (*Host, error) {
-	method := http.MethodPut
-	if !cordoned {
-		method = http.MethodDelete
-	}
-	return c.callForHost(ctx, method, hostPath(id)+"/isolation", nil)
+// CordonHost stops the placement of new sandboxes and templates on a host.
+func (c *Client) CordonHost(ctx context.Context, id string) (*Host, error) {
+	return c.callForHost(ctx, http.MethodPut, hostPath(id)+"/isolation", nil)
+}
+
+// UncordonHost allows placement on a host again and cancels any drain.
+func (c *Client) UncordonHost(ctx context.Context, id string) (*Host, error) {
+	return c.callForHost(ctx, http.MethodDelete, hostPath(id)+"/isolation", nil)
 }
 
 // HostLabelsRequest sets and removes operator labels of a host.

@@ -5,16 +5,25 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+)
 
-	"github.com/paddock-dev/paddock/internal/fault"
+// Values of [Sandbox.Status].
+const (
+	SandboxAllocating  = "ALLOCATING"
+	SandboxStarting    = "STARTING"
+	SandboxRunning     = "RUNNING"
+	SandboxPausing     = "PAUSING"
+	SandboxPaused      = "PAUSED"
+	SandboxResuming    = "RESUMING"
+	SandboxRollingBack = "ROLLING_BACK"
+	SandboxTerminating = "TERMINATING"
+	SandboxTerminated  = "TERMINATED"
 )
 
 // Sandbox is an isolated environment that runs on one host.
 type Sandbox struct {
-	SandboxID string `json:"sandbox_id"`
-	// Status is ALLOCATING, STARTING, RUNNING, PAUSING, PAUSED, RESUMING,
-	// ROLLING_BACK, TERMINATING or TERMINATED.
-	Status     string            `json:"status"`
+	SandboxID  string            `json:"sandbox_id"`
+	Status     string            `json:"status"` // such as SandboxRunning
 	HostID     string            `json:"host_id,omitempty"`
 	TemplateID string            `json:"template_id"`
 	SandboxIP  string            `json:"sandbox_ip,omitempty"`
@@ -96,7 +105,8 @@ type SandboxListResponse struct {
 	Next    string   `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
-// ListSandboxes returns all sandboxes that match q.
+// ListSandboxes returns all sandboxes that match q. Those on unresponsive hosts
+// appear in their last known state; [Client.ListSandboxesPage] reports such hosts.
 func (c *Client) ListSandboxes(ctx context.Context, q SandboxQuery) ([]Sandbox, error) {
 	all := []Sandbox{}
 	for {
@@ -177,11 +187,11 @@ func (c *Client) SandboxLogs(ctx context.Context, id string, w io.Writer, o LogO
 	path := query{"sandbox_id": {id}, "tail": {strconv.Itoa(o.Tail)}, "follow": {strconv.FormatBool(o.Follow)}}.on("/cube/sandbox/logs")
 	resp, err := c.caller.Do(ctx, http.MethodGet, path, nil, "")
 	if err != nil {
-		return publicError(err)
+		return callError(ctx, err)
 	}
 	defer resp.Body.Close()
-	if _, err := io.Copy(w, resp.Body); err != nil && ctx.Err() == nil {
-		return publicError(fault.Wrap(fault.PeerUnavailable, err, "log of sandbox %s", id))
+	if err := copyBody(ctx, w, resp.Body, "log of sandbox "+id); ctx.Err() == nil {
+		return err
 	}
 	return nil
 }

@@ -146,8 +146,12 @@ type PreviewResponse struct {
 	CubeletRequest json.RawMessage       `json:"cubelet_request,omitempty"` // as it would be sent to the host
 }
 
-// PreviewSandbox resolves a create request without creating a sandbox. r is a
-// [SandboxCreateRequest], or any value that encodes to the same JSON.
-func (c *Client) PreviewSandbox(ctx context.Context, r any) (PreviewResponse, error) {
+// PreviewSandbox resolves a create request without creating a sandbox.
+func (c *Client) PreviewSandbox(ctx context.Context, r SandboxCreateRequest) (PreviewResponse, error) {
+	return callFor[PreviewResponse](ctx, c, http.MethodPost, "/cube/sandbox/preview", r)
+}
+
+// PreviewSandboxRaw is [Client.PreviewSandbox] for a request given as a JSON object.
+func (c *Client) PreviewSandboxRaw(ctx context.Context, r map[string]any) (PreviewResponse, error) {
 	return callFor[PreviewResponse](ctx, c, http.MethodPost, "/cube/sandbox/preview", r)
 }

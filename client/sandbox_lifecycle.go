@@ -45,7 +45,7 @@ type SandboxUpdateRequest struct {
 	RequestID       string             `json:"requestID"`
 	SandboxID       string             `json:"sandbox_id,omitempty"`
 	LegacySandboxID string             `json:"sandboxID,omitempty"` // legacy name of SandboxID
-	Action          string             `json:"action,omitempty"`    // legacy "pause" or "resume"; excludes the fields below
+	LegacyAction    string             `json:"action,omitempty"`    // "pause" or "resume"; excludes the fields below
 	Network         *NetworkConfig     `json:"cube_network_config,omitempty"`
 	Ports           *[]int32           `json:"exposed_ports,omitempty"`
 	Labels          *map[string]string `json:"labels,omitempty"`
@@ -72,13 +72,13 @@ type TimeoutRequest struct {
 	AutoResume      *bool  `json:"auto_resume,omitempty"`  // nil means unchanged
 }
 
-// Seconds rounds d to seconds for a timeout field. A negative d becomes -1,
-// which means no timeout.
+// Seconds rounds d to seconds for a timeout field. A positive d becomes at least
+// 1, because 0 expires immediately. A negative d becomes -1, which means no timeout.
 func Seconds(d time.Duration) int64 {
-	if d < 0 {
-		return -1
+	if d <= 0 {
+		return max(int64(d), -1)
 	}
-	return int64(d.Round(time.Second) / time.Second)
+	return max(int64(d.Round(time.Second)/time.Second), 1)
 }
 
 // SetSandboxTimeout sets a sandbox's idle timeout, counted from now.

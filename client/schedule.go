@@ -104,6 +104,10 @@ type ScheduleQuery struct {
 	Seed  string   // see Placement.Seed
 }
 
+func (q ScheduleQuery) path() string {
+	return query{"host": q.Hosts}.limit(q.Limit).set("seed", q.Seed).on("/cube/schedule")
+}
+
 // ScheduleResponse is the result of a scheduling dry run.
 type ScheduleResponse struct {
 	Envelope `schema:"ScheduleAnswer"`
@@ -146,10 +150,14 @@ type DroppedHost struct {
 }
 
 // ScheduleDryRun reports where a sandbox would be placed, without reserving or
-// creating anything. It is not an error if no host fits. r is a
-// [SandboxCreateRequest], or any value that encodes to the same JSON.
-func (c *Client) ScheduleDryRun(ctx context.Context, r any, q ScheduleQuery) (ScheduleResponse, error) {
-	return callFor[ScheduleResponse](ctx, c, http.MethodPost, query{"host": q.Hosts}.limit(q.Limit).set("seed", q.Seed).on("/cube/schedule"), r)
+// creating anything. It is not an error if no host fits.
+func (c *Client) ScheduleDryRun(ctx context.Context, r SandboxCreateRequest, q ScheduleQuery) (ScheduleResponse, error) {
+	return callFor[ScheduleResponse](ctx, c, http.MethodPost, q.path(), r)
+}
+
+// ScheduleDryRunRaw is [Client.ScheduleDryRun] for a request given as a JSON object.
+func (c *Client) ScheduleDryRunRaw(ctx context.Context, r map[string]any, q ScheduleQuery) (ScheduleResponse, error) {
+	return callFor[ScheduleResponse](ctx, c, http.MethodPost, q.path(), r)
 }
 
 // ScheduleTrace writes the recorded creates to w as input for the simulator. An

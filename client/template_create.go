@@ -65,7 +65,7 @@ func (c *Client) CreateTemplateFromImage(ctx context.Context, r FromImageRequest
 	}
 	var resp JobResponse
 	err = c.caller.Send(ctx, http.MethodPost, path, body, form.FormDataContentType(), &resp)
-	return resp.Job, publicError(err)
+	return resp.Job, callError(ctx, err)
 }
 
 // TemplateCreateRequest creates a template from an existing artifact. The server
@@ -130,8 +130,13 @@ type EmptyDir struct {
 }
 
 // CreateTemplate creates a template from an existing artifact and waits until it
-// has been distributed to its hosts. r is a [TemplateCreateRequest], or any value
-// that encodes to the same JSON.
-func (c *Client) CreateTemplate(ctx context.Context, r any) (TemplateResponse, error) {
+// has been distributed to its hosts.
+func (c *Client) CreateTemplate(ctx context.Context, r TemplateCreateRequest) (TemplateResponse, error) {
+	return callFor[TemplateResponse](ctx, c, http.MethodPost, "/cube/template", r)
+}
+
+// CreateTemplateRaw is [Client.CreateTemplate] for a request given as a JSON
+// object, such as one read from a file.
+func (c *Client) CreateTemplateRaw(ctx context.Context, r map[string]any) (TemplateResponse, error) {
 	return callFor[TemplateResponse](ctx, c, http.MethodPost, "/cube/template", r)
 }

@@ -69,9 +69,9 @@ func TestWhatUsersChangeIsNoted(t *testing.T) {
 		if move := list[1]; move.Detail["alias"] != "base" || move.Detail["from"] != d.TemplateID || move.Detail["before"] != "second" || move.RequestID == "" || !strings.HasPrefix(move.Actor, "key-") || !strings.HasSuffix(move.Actor, "@127.0.0.1") || strings.Contains(move.Actor, apiKey) {
 			t.Errorf("move: %+v", move)
 		}
-		_, err = r.api.CordonHost(t.Context(), string(hosts[0].id), true)
+		_, err = r.api.CordonHost(t.Context(), string(hosts[0].id))
 		must(t, err)
-		_, err = r.api.CordonHost(t.Context(), string(hosts[0].id), false)
+		_, err = r.api.UncordonHost(t.Context(), string(hosts[0].id))
 		must(t, err)
 		r.silence(hosts[0])
 		hosts[0].away()

@@ -185,7 +185,7 @@ func TestAHostIsDrainedByForce(t *testing.T) {
 		if s, err := r.api.GetSandbox(t.Context(), id); err != nil || s.Status != "TERMINATED" || s.Reason != "drained" {
 			t.Errorf("sandbox: %+v %v", s, err)
 		}
-		shown, err = r.api.CordonHost(t.Context(), string(h.id), false)
+		shown, err = r.api.UncordonHost(t.Context(), string(h.id))
 		if must(t, err); shown.Cordoned || shown.Drain != nil {
 			t.Errorf("uncordoned: %+v", shown)
 		}
@@ -238,19 +238,19 @@ func TestAnEmptyHostIsRemoved(t *testing.T) {
 			t.Errorf("it does not say how many: %v", err)
 		}
 		refused(t, r.api.RemoveHost(t.Context(), name, true), fault.StateConflict) // it reports
-		_, err = r.api.CordonHost(t.Context(), name, true)
+		_, err = r.api.CordonHost(t.Context(), name)
 		must(t, err)
 		refused(t, r.api.RemoveHost(t.Context(), name, false), fault.StateConflict)
 		must(t, r.api.DeleteSandbox(t.Context(), id))
 		eventually(t, "the host says so", func() bool { return r.hostNow(h).Sandboxes == 0 })
-		_, err = r.api.CordonHost(t.Context(), name, false)
+		_, err = r.api.UncordonHost(t.Context(), name)
 		must(t, err)
 		err = r.api.RemoveHost(t.Context(), name, false)
 		refused(t, err, fault.StateConflict)
 		if !strings.Contains(err.Error(), "cordon") {
 			t.Errorf("it does not say what to do: %v", err)
 		}
-		_, err = r.api.CordonHost(t.Context(), name, true)
+		_, err = r.api.CordonHost(t.Context(), name)
 		must(t, err)
 		h.hush()
 		// What is in no book counts as long as the host tells of it.
@@ -288,12 +288,12 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 			}
 		}
 		sees("the host", func(f host.Facts) bool { return f.Ready && !f.Cordoned })
-		_, err := r.api.CordonHost(t.Context(), string(h.id), true)
+		_, err := r.api.CordonHost(t.Context(), string(h.id))
 		must(t, err)
 		sees("the cordon", func(f host.Facts) bool { return f.Cordoned })
 		_, err = api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base"})
 		refused(t, err, fault.NoHost)
-		_, err = api.CordonHost(t.Context(), string(h.id), false)
+		_, err = api.UncordonHost(t.Context(), string(h.id))
 		must(t, err)
 		sees("its end", func(f host.Facts) bool { return !f.Cordoned })
 		_, err = api.LabelHost(t.Context(), string(h.id), client.HostLabelsRequest{Set: map[string]string{"gpu": "a100"}})
@@ -306,7 +306,7 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 			return f.Allocatable.MilliCPU == 7 && f.Usage.Creating == 3 && f.Usage.CPULoad == 1.5 && f.Usage.Revision == n && !f.Usage.LocalMetricAt.IsZero() && !f.Usage.MetricAt.IsZero() && !f.Usage.MetadataAt.IsZero()
 		})
 		must(t, h.tell.Report(t.Context(), h.id, cubeapi.HostStatusRequest{Ready: false, Revision: n - 1})) // it was overtaken
-		_, err = api.CordonHost(t.Context(), string(h.id), true)
+		_, err = api.CordonHost(t.Context(), string(h.id))
 		must(t, err)
 		sees("no report that is older", func(f host.Facts) bool { return f.Cordoned && f.Ready && f.Usage.Revision == n })
 		must(t, r.api.RemoveHost(t.Context(), string(h.id), false))

@@ -115,7 +115,11 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 						_ = apis[at].DeleteSandbox(t.Context(), id) // its end was asked, whatever the answer
 					}
 				default:
-					_, _ = apis[at].CordonHost(t.Context(), string(hosts[rng.IntN(len(hosts))].id), dice == 17) // a master may just be away
+					set := apis[at].UncordonHost
+					if dice == 17 {
+						set = apis[at].CordonHost
+					}
+					_, _ = set(t.Context(), string(hosts[rng.IntN(len(hosts))].id)) // a master may just be away
 				}
 			}
 		})

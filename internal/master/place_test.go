@@ -233,7 +233,7 @@ func TestADirectHost(t *testing.T) {
 	if err != nil || a.HostID != "host-b" {
 		t.Errorf("by address: %+v, %v", a, err)
 	}
-	_, err = r.api.CordonHost(t.Context(), "host-b", true)
+	_, err = r.api.CordonHost(t.Context(), "host-b")
 	must(t, err)
 	_, err = ask(client.SandboxCreateRequest{InsID: "host-b", Annotations: debug})
 	refused(t, err, fault.NoHost)

@@ -319,7 +319,11 @@ func TestARedoRefusesBeforeItTouchesAnything(t *testing.T) {
 }
 
 func (r *rig) cordon(h *fakeHost, on bool) error {
-	_, err := r.api.CordonHost(r.t.Context(), string(h.id), on)
+	set := r.api.UncordonHost
+	if on {
+		set = r.api.CordonHost
+	}
+	_, err := set(r.t.Context(), string(h.id))
 	return err
 }
 

@@ -69,10 +69,10 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 func TestACordonedHostGetsNothingNew(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
-		_, err := r.api.CordonHost(t.Context(), "nobody", true)
+		_, err := r.api.CordonHost(t.Context(), "nobody")
 		refused(t, err, fault.HostUnknown)
 		for range 2 { // the second changes nothing
-			shown, err := r.api.CordonHost(t.Context(), string(h.id), true)
+			shown, err := r.api.CordonHost(t.Context(), string(h.id))
 			if must(t, err); !shown.Cordoned || shown.Health != string(host.Cordoned) {
 				t.Errorf("shown as %+v", shown)
 			}
@@ -85,7 +85,7 @@ func TestACordonedHostGetsNothingNew(t *testing.T) {
 			t.Errorf("what ran there is %s", s)
 		}
 		must(t, r.api.DeleteSandbox(t.Context(), id))
-		shown, err := r.api.CordonHost(t.Context(), string(h.id), false)
+		shown, err := r.api.UncordonHost(t.Context(), string(h.id))
 		if must(t, err); shown.Cordoned || shown.Health != string(host.Healthy) {
 			t.Errorf("shown as %+v", shown)
 		}

@@ -302,7 +302,7 @@ func TestWhatWasDoneCanBeSimulated(t *testing.T) {
 		t.Fatalf("a fifth in the room of four: %v", err)
 	}
 	must(t, r.api.DeleteSandbox(t.Context(), made[1]))
-	_, err := r.api.CordonHost(t.Context(), "host-b", true)
+	_, err := r.api.CordonHost(t.Context(), "host-b")
 	must(t, err)
 	var text, fleet bytes.Buffer
 	must(t, r.api.ScheduleTrace(t.Context(), "", 0, &text))

@@ -221,7 +221,7 @@ func TestSnapshotsEnd(t *testing.T) {
 	for _, s := range r.sandboxes() {
 		must(t, r.api.DeleteSandbox(t.Context(), string(s.ID)))
 	}
-	_, err = r.api.CordonHost(t.Context(), string(h.id), true)
+	_, err = r.api.CordonHost(t.Context(), string(h.id))
 	must(t, err)
 	eventually(t, "its snapshot alone keeps the host in the books", func() bool {
 		err := r.api.RemoveHost(t.Context(), string(h.id), false)

@@ -36,7 +36,7 @@ func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
 	}
-	if err == nil && req.Action != "" {
+	if err == nil && req.LegacyAction != "" {
 		svc.serveAction(w, r, id, req, unknown)
 		return
 	}
@@ -58,16 +58,16 @@ func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
 // do.
 func (svc *Service) serveAction(w http.ResponseWriter, r *http.Request, id sandbox.ID, req client.SandboxUpdateRequest, unknown []string) {
 	if req.Network != nil || req.Ports != nil || req.Labels != nil {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.Action))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.LegacyAction))
 		return
 	}
-	switch req.Action {
+	switch req.LegacyAction {
 	case actionPause:
 		svc.respondPause(w, r, client.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
 	case actionResume:
 		svc.respondResume(w, r, client.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
 	default:
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: must be %s or %s", req.Action, actionPause, actionResume))
+		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: must be %s or %s", req.LegacyAction, actionPause, actionResume))
 	}
 }
 

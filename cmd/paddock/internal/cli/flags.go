@@ -178,7 +178,6 @@ func (f *TimeoutFlag) Set(s string) (err error) {
 func (a *App) Seconds(d time.Duration) int64 {
 	n := client.Seconds(d)
 	if d > 0 && d%time.Second != 0 {
-		n = max(n, 1)
 		a.Warnf("timeouts are whole seconds: %s is rounded to %ds", d, n)
 	}
 	return n

@@ -21,7 +21,11 @@ The cordon survives cubelet restarts and lasts until "paddock host uncordon".`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.WithClient(func(api *client.Client) error {
 			return cli.ForEach(args, func(id string) error {
-				_, err := api.CordonHost(c.Context(), id, cordoned)
+				set := api.UncordonHost
+				if cordoned {
+					set = api.CordonHost
+				}
+				_, err := set(c.Context(), id)
 				if err == nil {
 					cli.Printf(a.Stderr, "host %sed: %s\n", c.Name(), id)
 				}

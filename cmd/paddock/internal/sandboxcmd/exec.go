@@ -94,8 +94,10 @@ runs in the background and its process ID is printed.`,
 
 // runDetached starts a command and prints its process ID.
 func runDetached(ctx context.Context, a *cli.App, api *client.Client, r client.ExecRequest) error {
-	r.Detach, r.TimeoutMS = true, 0
-	_, err := api.ExecWithStreams(ctx, r, client.ExecStreams{Stdout: io.Discard, Stderr: io.Discard, Started: func(pid uint32) { cli.Printf(a.Stdout, "%v\n", pid) }})
+	pid, err := api.StartProcess(ctx, r)
+	if pid != 0 {
+		cli.Printf(a.Stdout, "%v\n", pid)
+	}
 	return err
 }
 

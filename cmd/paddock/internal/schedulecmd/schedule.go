@@ -36,7 +36,7 @@ if a host fits.`,
 				return err
 			}
 			return a.WithClient(func(api *client.Client) error {
-				resp, err := api.ScheduleDryRun(c.Context(), request.Fields, q)
+				resp, err := api.ScheduleDryRunRaw(c.Context(), request.Fields, q)
 				if err != nil {
 					return request.Locate(err)
 				}

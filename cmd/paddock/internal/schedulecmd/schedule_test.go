@@ -80,7 +80,7 @@ func startMaster(t *testing.T) (address string) {
 		clitest.Must(t, hostAPI.Register(ctx, q))
 		clitest.Must(t, hostAPI.Report(ctx, host.ID(q.NodeID), s))
 		if how == "cordoned" {
-			_, err := api.CordonHost(ctx, q.NodeID, true)
+			_, err := api.CordonHost(ctx, q.NodeID)
 			clitest.Must(t, err)
 		}
 	}

@@ -44,7 +44,7 @@ func createCommand(a *cli.App) *cobra.Command {
 			request["requestID"] = id.New("cli-")
 		}
 		return a.WithClient(func(api *client.Client) error {
-			t, err := api.CreateTemplate(c.Context(), request)
+			t, err := api.CreateTemplateRaw(c.Context(), request)
 			if err != nil {
 				return fromFile.Locate(err)
 			}
@@ -81,7 +81,7 @@ func renderCommand(a *cli.App) *cobra.Command {
 				return fault.New(fault.InvalidInput, "--file or --template-id is missing")
 			}
 			return a.WithClient(func(api *client.Client) error {
-				p, err := api.PreviewSandbox(c.Context(), request)
+				p, err := api.PreviewSandboxRaw(c.Context(), request)
 				if err != nil {
 					return fromFile.Locate(err)
 				}
