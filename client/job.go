@@ -97,7 +97,7 @@ func (c *Client) WaitForJob(ctx context.Context, id string) (*Job, error) {
 		return job, err
 	}
 	message := fmt.Sprintf("job %s failed: %s", id, strings.TrimSuffix(job.ErrorMessage, ": "+job.ErrorCode))
-	return job, callError(ctx, fault.FromName(cmp.Or(job.ErrorCode, fault.Bug.Name), 0, message))
+	return job, callError(ctx, fault.FromName(cmp.Or(job.ErrorCode, fault.Internal.Name), 0, message))
 }
 
 // CancelJob cancels an unfinished job. Canceling it again succeeds. For a job

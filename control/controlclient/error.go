@@ -77,8 +77,8 @@ func faultOf(s *status.Status) error {
 
 // transportFaults maps the statuses that gRPC itself produces.
 var transportFaults = map[codes.Code]*fault.Code{
-	codes.Canceled:          fault.CallCancelled,
-	codes.DeadlineExceeded:  fault.Deadline,
+	codes.Canceled:          fault.Cancelled,
+	codes.DeadlineExceeded:  fault.DeadlineExceeded,
 	codes.InvalidArgument:   fault.InvalidInput,
 	codes.ResourceExhausted: fault.InvalidInput, // a message over the limit
 	codes.Unimplemented:     fault.Unsupported,

@@ -49,14 +49,14 @@ type Dir struct{ path string }
 // removes what a Put of a process that has ended left half done.
 func OpenDir(path string) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "artifact_store.dir %s", path)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "artifact_store.dir %s", path)
 	}
 	if err := removePartial(path); err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "artifact_store.dir %s", path)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "artifact_store.dir %s", path)
 	}
 	d := &Dir{path}
 	if err := d.name(); err != nil && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) { // a full one still serves
-		return nil, fault.Wrap(fault.DataDir, err, "artifact_store.dir %s", path)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "artifact_store.dir %s", path)
 	}
 	return d, nil
 }

@@ -139,7 +139,7 @@ func TestADirectoryThatCannotBeMade(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := artifact.OpenDir(filepath.Join(file, "store")); !errors.Is(err, fault.DataDir) {
+	if _, err := artifact.OpenDir(filepath.Join(file, "store")); !errors.Is(err, fault.DataDirUnusable) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -25,20 +25,20 @@ var byCode = map[*fault.Code]mapping{
 	fault.StaleController: {codes.FailedPrecondition, pb.ErrorCode_ERROR_CODE_STALE_CONTROLLER},
 	fault.StaleOperation:  {codes.FailedPrecondition, pb.ErrorCode_ERROR_CODE_STALE_CONTROLLER},
 	// The commit may have happened, and this status has a client resend its submission.
-	fault.Deadline: {codes.DeadlineExceeded, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.DeadlineExceeded: {codes.DeadlineExceeded, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
 }
 
 var byClass = map[*fault.Class]mapping{
-	fault.Conflict:    {codes.Aborted, pb.ErrorCode_ERROR_CODE_CONFLICT},
-	fault.Superseded:  {codes.Aborted, pb.ErrorCode_ERROR_CODE_CONFLICT},
-	fault.Invalid:     {codes.InvalidArgument, pb.ErrorCode_ERROR_CODE_INVALID_INPUT},
-	fault.Anonymous:   {codes.Unauthenticated, pb.ErrorCode_ERROR_CODE_SERVICE_FORBIDDEN},
-	fault.Forbidden:   {codes.PermissionDenied, pb.ErrorCode_ERROR_CODE_SERVICE_FORBIDDEN},
-	fault.NotFound:    {codes.NotFound, pb.ErrorCode_ERROR_CODE_NOT_FOUND},
-	fault.Exhausted:   {codes.Unavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
-	fault.Unavailable: {codes.Unavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
-	fault.Cancelled:   {codes.Canceled, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
-	fault.Internal:    {codes.Internal, pb.ErrorCode_ERROR_CODE_UNSPECIFIED},
+	fault.ClassConflict:        {codes.Aborted, pb.ErrorCode_ERROR_CODE_CONFLICT},
+	fault.ClassSuperseded:      {codes.Aborted, pb.ErrorCode_ERROR_CODE_CONFLICT},
+	fault.ClassInvalid:         {codes.InvalidArgument, pb.ErrorCode_ERROR_CODE_INVALID_INPUT},
+	fault.ClassUnauthenticated: {codes.Unauthenticated, pb.ErrorCode_ERROR_CODE_SERVICE_FORBIDDEN},
+	fault.ClassForbidden:       {codes.PermissionDenied, pb.ErrorCode_ERROR_CODE_SERVICE_FORBIDDEN},
+	fault.ClassNotFound:        {codes.NotFound, pb.ErrorCode_ERROR_CODE_NOT_FOUND},
+	fault.ClassExhausted:       {codes.Unavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.ClassUnavailable:     {codes.Unavailable, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.ClassCancelled:       {codes.Canceled, pb.ErrorCode_ERROR_CODE_UNAVAILABLE},
+	fault.ClassInternal:        {codes.Internal, pb.ErrorCode_ERROR_CODE_UNSPECIFIED},
 }
 
 // toStatus returns err as the contract's status, whose message is the fault code.
@@ -52,7 +52,7 @@ func toStatus(err error) error {
 		m = byClass[code.Class]
 	}
 	d := fault.Describe(err)
-	if code.Class.Retry || code.Class == fault.Internal || code.Class == fault.Cancelled {
+	if code.Class.Retry || code.Class == fault.ClassInternal || code.Class == fault.ClassCancelled {
 		d.Message = code.Meaning + ": " + code.Name // what a database or store said stays in the log
 	}
 	s, failed := status.New(m.status, code.Name).WithDetails(&pb.ErrorDetail{Code: m.detail}, &pb.FaultDetail{
@@ -60,7 +60,7 @@ func toStatus(err error) error {
 		Remedy: d.Remedy, Retryable: d.Retryable,
 	})
 	if failed != nil {
-		return status.Error(codes.Internal, fault.Bug.Name)
+		return status.Error(codes.Internal, fault.Internal.Name)
 	}
 	return s.Err()
 }

@@ -20,17 +20,17 @@ func TestErrorMapping(t *testing.T) {
 		fault.LeaseHeld:          "FailedPrecondition ERROR_CODE_LEASE_HELD",
 		fault.StaleController:    "FailedPrecondition ERROR_CODE_STALE_CONTROLLER",
 		fault.StaleOperation:     "FailedPrecondition ERROR_CODE_STALE_CONTROLLER",
-		fault.SubmissionReused:   "Aborted ERROR_CODE_CONFLICT",
+		fault.SubmissionConflict: "Aborted ERROR_CODE_CONFLICT",
 		fault.InvalidEffectScope: "InvalidArgument ERROR_CODE_INVALID_INPUT",
 		fault.VersionRequired:    "InvalidArgument ERROR_CODE_INVALID_INPUT",
 		fault.ForeignEffectScope: "PermissionDenied ERROR_CODE_SERVICE_FORBIDDEN",
 		fault.Unauthenticated:    "Unauthenticated ERROR_CODE_SERVICE_FORBIDDEN",
-		fault.NoSuchThing:        "NotFound ERROR_CODE_NOT_FOUND",
+		fault.NotFound:           "NotFound ERROR_CODE_NOT_FOUND",
 		fault.StoreUnavailable:   "Unavailable ERROR_CODE_UNAVAILABLE",
 		fault.DiskFull:           "Unavailable ERROR_CODE_UNAVAILABLE",
 		fault.WatchUnavailable:   "Unavailable ERROR_CODE_UNAVAILABLE",
-		fault.Deadline:           "DeadlineExceeded ERROR_CODE_UNAVAILABLE",
-		fault.Bug:                "Internal ERROR_CODE_UNSPECIFIED",
+		fault.DeadlineExceeded:   "DeadlineExceeded ERROR_CODE_UNAVAILABLE",
+		fault.Internal:           "Internal ERROR_CODE_UNSPECIFIED",
 	} {
 		s := status.Convert(toStatus(fault.New(code, "x")))
 		equal(t, fmt.Sprint(s.Code(), s.Details()[0].(*pb.ErrorDetail).Code), want)
@@ -49,7 +49,7 @@ func TestPermanentFaultsNeverLookLikeAnOutage(t *testing.T) {
 
 func TestWeak24OnlyTheContractsFaultsAreFailedPrecondition(t *testing.T) {
 	var names []string
-	for _, code := range append(fault.All(), &fault.Code{Name: "added_later", Class: fault.Superseded}) {
+	for _, code := range append(fault.All(), &fault.Code{Name: "added_later", Class: fault.ClassSuperseded}) {
 		if status.Code(toStatus(code)) == codes.FailedPrecondition {
 			names = append(names, code.Name)
 		}
@@ -71,8 +71,8 @@ func TestDatabaseFailureHasNoDetails(t *testing.T) {
 }
 
 func TestLongOrBrokenTextKeepsItsCode(t *testing.T) {
-	err := toStatus(fault.New(fault.NoSuchThing, "\xff%s", strings.Repeat("é", 1<<16)))
-	refused(t, err, fault.NoSuchThing)
+	err := toStatus(fault.New(fault.NotFound, "\xff%s", strings.Repeat("é", 1<<16)))
+	refused(t, err, fault.NotFound)
 	if size := proto.Size(status.Convert(err).Proto()); size > 4096 {
 		t.Errorf("a status of %d bytes", size)
 	}

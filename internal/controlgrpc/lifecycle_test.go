@@ -319,5 +319,5 @@ func TestLargestBatchFitsTheMessageLimit(t *testing.T) {
 	}
 	refused(t, errorOf(a.TakeOverThreadEvents(c.ctx, r)), fault.InvalidEvent)
 	r.Events = r.Events[:ws.MaxBatch]
-	refused(t, errorOf(a.TakeOverThreadEvents(c.ctx, r)), fault.NoSuchThing)
+	refused(t, errorOf(a.TakeOverThreadEvents(c.ctx, r)), fault.NotFound)
 }

@@ -69,5 +69,5 @@ func hungUp(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fault.New(fault.CallCancelled, "send on a Watch stream (%v)", err)
+	return fault.New(fault.Cancelled, "send on a Watch stream (%v)", err)
 }

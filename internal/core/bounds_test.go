@@ -25,7 +25,7 @@ func TestOddIDsAreKeptExactlyAndApart(t *testing.T) {
 			d.ID = ws.ExecutionID(id)
 			end := failure(do(r.under(id), d), ws.CloneFailed, ws.Interrupted)
 			r.is(all{do(r, end).ID, do(r, end).ID, do(r, core.GetDispatch{Execution: d.ID}).ID, w.node().Incarnation}, all{id, id, id, id})
-			denied(r.as(ws.UserID(id)), fault.NoSuchThing, core.GetTenant{})
+			denied(r.as(ws.UserID(id)), fault.NotFound, core.GetTenant{})
 			ask(r.under(id).member(ws.UserID(id)), core.GetTenant{})
 		}
 		r.is(r.rows("receipt"), len(oddIDs))
@@ -52,9 +52,9 @@ func TestWeak04CallersMistakeIsNoOutage(t *testing.T) {
 			refused(r, fault.VersionRequired, w.advancement())
 		}
 		for _, id := range append([]string{"", "\xff", strings.Repeat("界", 1000)}, oddIDs...) {
-			r.fails(tryDo(r, core.EndNode{Node: ws.NodeInstanceID(id), Version: 1}), fault.NoSuchThing)
-			r.fails(tryDo(r, core.AcknowledgeBinding{Workspace: ws.ID(id)}), fault.NoSuchThing)
-			r.fails(tryDo(r, core.GetEffectPermit{Effect: ws.EffectID(id)}), fault.NoSuchThing)
+			r.fails(tryDo(r, core.EndNode{Node: ws.NodeInstanceID(id), Version: 1}), fault.NotFound)
+			r.fails(tryDo(r, core.AcknowledgeBinding{Workspace: ws.ID(id)}), fault.NotFound)
+			r.fails(tryDo(r, core.GetEffectPermit{Effect: ws.EffectID(id)}), fault.NotFound)
 			do(r, core.ListPendingDispatches{NodeID: ws.NodeID(id), Page: core.Page{After: id}})
 		}
 	})
@@ -74,7 +74,7 @@ func TestWeak08HugeIntegersKeepEveryBit(t *testing.T) {
 		do(r.under("s"), r.upload(end))
 		r.is(do(r.under("s"), end).Result, end.Result)
 		end.Result.Revision.Bundle.Size--
-		refused(r.under("s"), fault.SubmissionReused, end)
+		refused(r.under("s"), fault.SubmissionConflict, end)
 		refused(r, fault.ResultConflict, end)
 	})
 }

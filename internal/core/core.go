@@ -200,7 +200,7 @@ func defect(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fault.Wrap(fault.Bug, err, "encode a submission")
+	return fault.Wrap(fault.Internal, err, "encode a submission")
 }
 
 func actionOf(call any) string { return reflect.TypeOf(call).Name() }

@@ -70,7 +70,7 @@ func (c RecordDispatch) run(ctx context.Context, t *txn) (*workspace.Execution, 
 	}
 	// The lock comes first, so that a twin's execution is found.
 	a, missing := c.owner(ctx, t)
-	if missing != nil && !errors.Is(missing, fault.NoSuchThing) {
+	if missing != nil && !errors.Is(missing, fault.NotFound) {
 		return nil, missing
 	}
 	switch known, err := workspacedb.Executions.Find(ctx, t.u, c.ID); {

@@ -26,7 +26,7 @@ func TestWrongRepositoryBranchOrNodeIsRefused(t *testing.T) {
 		refused(r, fault.DispatchConflict, but(w.dispatch(), func(c *core.RecordDispatch) { c.Input.Clone.Branch = "Main" }))
 		refused(r, fault.DispatchConflict, but(w.dispatch(), func(c *core.RecordDispatch) { c.NodeID = "other" }))
 		refused(r, fault.InvalidDispatch, but(w.dispatch(), func(c *core.RecordDispatch) { c.Input = ws.Input{} }))
-		refused(r, fault.NoSuchThing, but(w.dispatch(), func(c *core.RecordDispatch) { c.Owner = nobody }))
+		refused(r, fault.NotFound, but(w.dispatch(), func(c *core.RecordDispatch) { c.Owner = nobody }))
 	})
 }
 
@@ -36,7 +36,7 @@ func TestDispatchReplaysAndAlteredContentConflicts(t *testing.T) {
 		first := do(r.under("s"), d)
 		r.is(all{do(r.under("s"), d), do(r, d)}, all{first, first})
 		altered := but(d, func(c *core.RecordDispatch) { c.Input.Clone.Branch = "other" })
-		refused(r.under("s"), fault.SubmissionReused, altered)
+		refused(r.under("s"), fault.SubmissionConflict, altered)
 		refused(r, fault.DispatchConflict, altered)
 		refused(r, fault.DispatchConflict, but(r.creating(ws.StepClone).dispatch(), func(c *core.RecordDispatch) { c.ID = d.ID }))
 	})
@@ -91,11 +91,11 @@ func TestContradictoryFactLeavesTheOriginalAndAnIdenticalOneIsTaken(t *testing.T
 func TestUnknownExecutionIsNotFound(t *testing.T) {
 	scenario(t, func(r rig) {
 		end := terminal(r.cloning())
-		refused(r, fault.NoSuchThing, but(end, func(c *ending) { c.Owner = nobody }))
+		refused(r, fault.NotFound, but(end, func(c *ending) { c.Owner = nobody }))
 		for _, end.Execution = range []ws.ExecutionID{"", "unknown", end.Execution + " ", ws.ExecutionID(strings.Repeat("x", 1<<16))} {
-			refused(r, fault.NoSuchThing, core.GetDispatch{Execution: end.Execution})
-			refused(r, fault.NoSuchThing, end)
-			refused(r, fault.NoSuchThing, queried(end))
+			refused(r, fault.NotFound, core.GetDispatch{Execution: end.Execution})
+			refused(r, fault.NotFound, end)
+			refused(r, fault.NotFound, queried(end))
 		}
 	})
 }

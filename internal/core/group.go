@@ -72,7 +72,7 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 		written, err = s.writeGroup(ctx, tx, group)
 		return err
 	})
-	if err != nil && fault.Of(err) == fault.Bug && s.Log != nil { // no caller may ever see it
+	if err != nil && fault.Of(err) == fault.Internal && s.Log != nil { // no caller may ever see it
 		s.Log.ErrorContext(ctx, "group commit failed", "calls", len(group), "error", err)
 	}
 	// An error of COMMIT itself leaves the outcome unknown. Run again, a call might
@@ -89,7 +89,7 @@ func (s *Store) commit(ctx context.Context, group []*writer) {
 }
 
 // errRepeat leaves a call out of its group.
-var errRepeat = fault.New(fault.SubmissionReused, "a possible replay cannot join a group commit")
+var errRepeat = fault.New(fault.SubmissionConflict, "a possible replay cannot join a group commit")
 
 // writeGroup returns the txn of each call, which is nil for those that are left
 // out. It need not look at the lease or at old submissions as pipeline does: the
@@ -154,7 +154,7 @@ func answersOf(group []*writer, written []*txn) (answers []store.Answer, _ error
 // fault panics in its own caller.
 func contain(err *error) {
 	if p := recover(); p != nil {
-		*err = fault.New(fault.Bug, "panic: %v", p)
+		*err = fault.New(fault.Internal, "panic: %v", p)
 	}
 }
 

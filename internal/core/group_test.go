@@ -77,7 +77,7 @@ func TestGroupIsCommittedWithoutItsRefusalsAndReplays(t *testing.T) {
 		old, reused := b.dispatch(), c.dispatch()
 		do(r.under("old"), old)
 		r.is(r.group(later(r, gap), later(r, a.dispatch()), later(r.under("old"), old), later(r.under("old"), reused), later(r, core.EndNode{Node: nobody})),
-			all{1, fault.Of(tryDo(r, gap)).Name, "ok", "ok", fault.SubmissionReused.Name, fault.NoSuchThing.Name})
+			all{1, fault.Of(tryDo(r, gap)).Name, "ok", "ok", fault.SubmissionConflict.Name, fault.NotFound.Name})
 		r.is(c.workspace().Execution, "")
 	})
 }
@@ -131,7 +131,7 @@ func TestGroupForgetsACallThatGaveUp(t *testing.T) {
 			_, err := core.Do(ctx, r.cloud, r.from, a.dispatch())
 			return err
 		}
-		r.is(r.groupAfter(func() { cancel(); <-gone }, impatient, later(r, b.dispatch())), all{1, fault.CallCancelled.Name, "ok"})
+		r.is(r.groupAfter(func() { cancel(); <-gone }, impatient, later(r, b.dispatch())), all{1, fault.Cancelled.Name, "ok"})
 		r.is(r.rows("execution"), 1)
 	})
 }

@@ -119,7 +119,7 @@ func TestGroupLeavesAPanicToItsOwnCaller(t *testing.T) {
 	onSQLite(t, func(r rig) {
 		a, b, _ := r.three()
 		calls := []func() error{later(r, a.dispatch()), later(r, b.dispatch()), later(r, core.Panicking{})}
-		r.is(r.group(each(calls, recovering)...)[1:], all{"ok", "ok", fault.Bug.Name})
+		r.is(r.group(each(calls, recovering)...)[1:], all{"ok", "ok", fault.Internal.Name})
 	})
 }
 
@@ -128,7 +128,7 @@ func recovering(call func() error) func() error {
 	return func() (err error) {
 		defer func() {
 			if recover() != nil {
-				err = fault.Bug
+				err = fault.Internal
 			}
 		}()
 		return call()
@@ -144,7 +144,7 @@ func TestGroupIsNotLedByACancelledCall(t *testing.T) {
 		r.leavesNothing(func() {
 			for range 32 { // select chooses at random between leading and the cancellation
 				_, err := core.Do(ctx, r.cloud, r.from, d)
-				r.fails(err, fault.CallCancelled)
+				r.fails(err, fault.Cancelled)
 			}
 		})
 	})

@@ -155,7 +155,7 @@ func TestReplayComesAfterTheFenceAndBeforeTheVersion(t *testing.T) {
 		refused(r, fault.VersionConflict, plan)
 		b := r.handOver()
 		refused(r.under("s"), fault.StaleController, plan)
-		refused(b.under("s"), fault.SubmissionReused, plan)
+		refused(b.under("s"), fault.SubmissionConflict, plan)
 	})
 }
 
@@ -192,9 +192,9 @@ func TestWeak07FingerprintCoversEveryID(t *testing.T) {
 		e := w.plan(ws.SandboxEnsure)
 		report := w.report(e, success(e))
 		do(r.under("s"), report)
-		refused(r.under("s"), fault.SubmissionReused, but(report, func(c *core.RecordEffectResult) { c.Operation = nobody }))
-		refused(r.under("s"), fault.SubmissionReused, but(report, func(c *core.RecordEffectResult) { c.Effect = nobody }))
-		refused(r.under("s"), fault.SubmissionReused, w.advancement())
+		refused(r.under("s"), fault.SubmissionConflict, but(report, func(c *core.RecordEffectResult) { c.Operation = nobody }))
+		refused(r.under("s"), fault.SubmissionConflict, but(report, func(c *core.RecordEffectResult) { c.Effect = nobody }))
+		refused(r.under("s"), fault.SubmissionConflict, w.advancement())
 	})
 }
 

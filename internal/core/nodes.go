@@ -19,8 +19,8 @@ func (c RegisterNode) run(ctx context.Context, t *txn) (*workspace.Node, error) 
 		return nil, err
 	}
 	a, _, err := owned(ctx, t, workspacedb.Effects, workspace.EffectID(c.Sandbox))
-	if errors.Is(err, fault.NoSuchThing) {
-		err = fault.New(fault.NoSuchThing, "sandbox %.64q (use the ID of its ensure effect)", c.Sandbox)
+	if errors.Is(err, fault.NotFound) {
+		err = fault.New(fault.NotFound, "sandbox %.64q (use the ID of its ensure effect)", c.Sandbox)
 	}
 	if err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ func TestRegisterIsFencedByEpochNodeIDAndGeneration(t *testing.T) {
 			fault.StaleNode:            func(c *core.RegisterNode) { c.Generation = math.MaxInt64 },
 			fault.InvalidNodeReport:    func(c *core.RegisterNode) { c.Incarnation = "" },
 			fault.UnsupportedProtocol:  func(c *core.RegisterNode) { c.Protocol = 2 },
-			fault.NoSuchThing:          func(c *core.RegisterNode) { c.Sandbox = nobody },
+			fault.NotFound:             func(c *core.RegisterNode) { c.Sandbox = nobody },
 		} {
 			refused(r, code, but(good, spoil))
 		}

@@ -85,7 +85,7 @@ func TestEffectReportsNeedEvidenceAndNeverContradict(t *testing.T) {
 		w := r.creating(ws.StepSandbox)
 		e := w.plan(ws.SandboxEnsure)
 		spoiled := func(f func(*ws.EffectReport)) core.RecordEffectResult { return w.report(e, but(success(e), f)) }
-		refused(r, fault.NoSuchThing, w.report(&ws.Effect{ID: nobody}, success(e)))
+		refused(r, fault.NotFound, w.report(&ws.Effect{ID: nobody}, success(e)))
 		refused(r, fault.InvalidEffectState, spoiled(func(p *ws.EffectReport) { p.State = ws.EffectPlanned }))
 		refused(r, fault.ExternalIDRequired, spoiled(func(p *ws.EffectReport) { p.ExternalID = "" }))
 		refused(r, fault.InvalidSandboxEvidence, spoiled(func(p *ws.EffectReport) { p.Evidence.Sandbox = nobody }))
@@ -213,7 +213,7 @@ func TestDataDeleteWaitsForTermination(t *testing.T) {
 		w.until(ws.StepCleanup)
 		refused(r, fault.InvalidCleanupEvidence, w.report(w.plan(ws.WorkspaceDataDelete), unproven))
 		w.until(ws.StepDone)
-		denied(r, fault.NoSuchThing, core.GetWorkspace{Workspace: w.id})
+		denied(r, fault.NotFound, core.GetWorkspace{Workspace: w.id})
 	})
 }
 

@@ -55,9 +55,9 @@ func TestRunWorkspaceIsHiddenAndWaitsForPlugins(t *testing.T) {
 		r.is(do(r, core.ClaimWork{}), nil)
 		w.until(ws.StepDone)
 		r.is(do(r, core.ClaimWork{}).Target, ws.Target{Workspace: j.id, Sandbox: j.workspace().Sandbox.ID, NodeID: j.nodeID()})
-		denied(r, fault.NoSuchThing, core.GetWorkspace{Workspace: j.id})
-		denied(r, fault.NoSuchThing, j.forceStop())
-		denied(r, fault.NoSuchThing, core.GetOperation{Operation: w.op.ID})
+		denied(r, fault.NotFound, core.GetWorkspace{Workspace: j.id})
+		denied(r, fault.NotFound, j.forceStop())
+		denied(r, fault.NotFound, core.GetOperation{Operation: w.op.ID})
 		r.is(len(ask(r, core.ListWorkspaces{Project: p.project}).Items), 1)
 		r.is(len(ask(r, core.ListOperations{Project: p.project}).Items), 1)
 	})
@@ -204,7 +204,7 @@ func TestWorkflowSessionIgnoresTheClosingRulesOfIssueRuns(t *testing.T) {
 		p := r.withAgent()
 		j := p.submit(p.runOf(ws.WorkflowRun)).provision()
 		j.remove()
-		denied(r, fault.NoSuchThing, core.GetRun{Run: j.runID})
+		denied(r, fault.NotFound, core.GetRun{Run: j.runID})
 		do(r, j.permit(j.start().session))
 		do(r, terminal(j.session))
 		r.is(j.standing(), all{"releasing", "completed", "skipped"})
@@ -220,7 +220,7 @@ func TestDeletedWorkflowRunCanStillBeCancelled(t *testing.T) {
 		ask(r, core.CancelRun{Run: j.runID})
 		r.is(r.commands()[0].End, "cancelled")
 		ask(r, core.CancelRun{Run: j.runID, Force: true}) // the session does not obey
-		denied(r, fault.NoSuchThing, core.CancelRun{Run: j.runID})
+		denied(r, fault.NotFound, core.CancelRun{Run: j.runID})
 	})
 }
 
@@ -313,7 +313,7 @@ func TestLateCloneOfAnAbandonedCreationReopensNothing(t *testing.T) {
 		j.clearsResidual()
 		before := all{j.workspace(), j.run(), r.rows("receipt")}
 		late := core.RecordProvisioningFact{Operation: w.op.ID, Execution: e.ID, Result: terminal(e).Result}
-		refused(r, fault.NoSuchThing, but(late, func(c *core.RecordProvisioningFact) { c.Execution = p.workspace().Checkout }))
+		refused(r, fault.NotFound, but(late, func(c *core.RecordProvisioningFact) { c.Execution = p.workspace().Checkout }))
 		do(r, late)
 		refused(r, fault.ResultConflict, but(late, func(c *core.RecordProvisioningFact) { c.Result.Commit = finalCommit }))
 		r.is(do(r, core.GetDispatch{Execution: e.ID}).Result, late.Result)

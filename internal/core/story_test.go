@@ -35,7 +35,7 @@ func TestCreateRunDeliverDelete(t *testing.T) {
 
 		ask(r, p.projectDeletion())
 		r.claim().until(ws.StepDone)
-		denied(r, fault.NoSuchThing, core.GetProject{Project: p.project})
+		denied(r, fault.NotFound, core.GetProject{Project: p.project})
 		r.is(len(do(r, core.ListLiveSandboxes{}).Items), 0)
 	})
 }

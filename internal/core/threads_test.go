@@ -118,9 +118,9 @@ func TestExecutionOfAnotherRunIsRefused(t *testing.T) {
 		j, other := p.running(), p.running()
 		j.send("more")
 		refused(r, fault.DispatchConflict, core.RecordThreadCommandDelivered{Command: r.commands()[0].ID, Execution: other.session.ID})
-		refused(r, fault.NoSuchThing, core.RecordThreadCommandDelivered{Command: nobody, Execution: j.session.ID})
+		refused(r, fault.NotFound, core.RecordThreadCommandDelivered{Command: nobody, Execution: j.session.ID})
 		j.session = other.session
-		refused(r, fault.NoSuchThing, j.batch(1, "", update))
+		refused(r, fault.NotFound, j.batch(1, "", update))
 	})
 }
 

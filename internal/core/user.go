@@ -42,7 +42,7 @@ type Request[A any] interface {
 
 // Ask runs a user's request in one transaction: membership first, then the
 // replay of its key, then its own rules. Whatever is another tenant's is
-// fault.NoSuchThing, as is the tenant itself to who is no active member.
+// fault.NotFound, as is the tenant itself to who is no active member.
 func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, error) {
 	var answer, none A
 	may := req.access()
@@ -65,7 +65,7 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 		})
 	}
 	err := s.users.pass(ctx, by.Tenant, cmp.Or(s.CallTime, callTime), func() error { return s.transact(ctx, may.writes, serve) })
-	if errors.Is(err, fault.SubmissionReused) {
+	if errors.Is(err, fault.SubmissionConflict) {
 		err = fault.New(fault.IdempotencyConflict, "idempotency key %q", by.Key)
 	}
 	if err != nil {
@@ -76,7 +76,7 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 
 // errNoMember does not tell a stranger whether the tenant exists.
 var errNoMember = &fault.Error{
-	Code: fault.NoSuchThing, Message: "the tenant does not exist, or the user is not an active member of it",
+	Code: fault.NotFound, Message: "the tenant does not exist, or the user is not an active member of it",
 	Remedy: "ask an administrator of the tenant to add the user, or create the tenant",
 }
 
@@ -89,7 +89,7 @@ func (t *txn) admit(ctx context.Context, by Caller, may access) error {
 	case !workspace.IsUUID(by.Tenant):
 		return errNoMember
 	case may.admin: // they take turns, or two could remove each other
-		if _, err := workspacedb.Tenants.Lock(ctx, t.u, by.Tenant); err != nil && !errors.Is(err, fault.NoSuchThing) {
+		if _, err := workspacedb.Tenants.Lock(ctx, t.u, by.Tenant); err != nil && !errors.Is(err, fault.NotFound) {
 			return err
 		}
 	}

@@ -18,7 +18,7 @@ func TestRequestIsIdempotentAndChangedInputConflicts(t *testing.T) {
 		bob := r.member("bob").under("k") // a key is its user's own
 		r.is(ask(bob, newProject).Project.Owner, "bob")
 		ask(r, core.SetMember{User: "bob", Disabled: true})
-		denied(bob, fault.NoSuchThing, newProject)
+		denied(bob, fault.NotFound, newProject)
 	})
 }
 
@@ -33,7 +33,7 @@ func TestSixteenConcurrentIdempotentPostsMakeOneProject(t *testing.T) {
 func TestTwentyConcurrentFirstRequestsMakeOneMember(t *testing.T) {
 	scenario(t, func(r rig) {
 		got := race(20, func(int) error { return tryAsk(r.as("eve"), core.CreateTenant{Name: "New", Slug: "new"}) })
-		r.is(all{got, r.rows("tenant_member")}, all{map[string]int{"ok": 1, fault.Exists.Name: 19}, 2})
+		r.is(all{got, r.rows("tenant_member")}, all{map[string]int{"ok": 1, fault.AlreadyExists.Name: 19}, 2})
 	})
 }
 
@@ -55,7 +55,7 @@ func TestTenantIsolation(t *testing.T) {
 				tryAsk(eve, core.ReadThread{Run: j.runID}), tryAsk(eve, core.SendMessage{Run: j.runID}), tryAsk(eve, core.EndThread{Run: j.runID}),
 				tryAsk(eve, core.SelectPlugin{Plugin: agent, PluginVersion: "1", Version: 1}),
 			} {
-				r.fails(err, fault.NoSuchThing)
+				r.fails(err, fault.NotFound)
 			}
 		}
 		r.is(len(ask(neighbour, core.ListProjects{}).Items), 0)
@@ -96,9 +96,9 @@ func TestBadRequestsLeaveNothing(t *testing.T) {
 		denied(r, fault.InvalidInput, p.runOf("errand"))
 		denied(r, fault.InvalidInput, but(p.runOf(ws.IssueRun), func(c *core.CreateRun) { c.Plugin = "acme/unselected" }))
 		denied(r, fault.InvalidCommand, but(p.runOf(ws.IssueRun), func(c *core.CreateRun) { c.Prompt = nil }))
-		denied(r, fault.Exists, core.PublishPlugin{Plugin: plugin(agent, "1")})
+		denied(r, fault.AlreadyExists, core.PublishPlugin{Plugin: plugin(agent, "1")})
 		denied(r, fault.VersionConflict, core.DeselectPlugin{Plugin: agent, Version: 1})
-		denied(r, fault.NoSuchThing, core.DeselectPlugin{Plugin: "acme/unselected", Version: 2})
+		denied(r, fault.NotFound, core.DeselectPlugin{Plugin: "acme/unselected", Version: 2})
 		denied(r, fault.VersionConflict, core.DeleteProject{Project: p.project, Version: 1})
 		denied(r, fault.VersionConflict, core.AcquireControl{Workspace: p.id, Version: 1})
 		denied(r, fault.VersionRequired, core.DeleteRun{Run: p.newRun().runID})

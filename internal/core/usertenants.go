@@ -33,7 +33,7 @@ func (c CreateTenant) run(ctx context.Context, t *txn) (*workspace.Tenant, error
 	}
 	taken, err := workspacedb.Tenants.Find(ctx, t.u, tenant.ID)
 	if taken != nil {
-		err = fault.New(fault.Exists, "tenant %s", c.Slug)
+		err = fault.New(fault.AlreadyExists, "tenant %s", c.Slug)
 	}
 	return tenant, err
 }
@@ -70,7 +70,7 @@ func (c SetMember) run(ctx context.Context, t *txn) (*workspace.Member, error) {
 		return nil, fault.New(fault.InvalidInput, "a user ID must be 1 to %d bytes long", workspace.MaxID)
 	}
 	m, err := workspacedb.Members.Lock(ctx, t.u, workspacedb.MemberKey(t.by.Tenant, c.User))
-	if err != nil && !errors.Is(err, fault.NoSuchThing) {
+	if err != nil && !errors.Is(err, fault.NotFound) {
 		return nil, err
 	}
 	if m == nil {
@@ -117,7 +117,7 @@ func (c PublishPlugin) run(ctx context.Context, t *txn) (*workspace.CatalogEntry
 	}
 	taken, err := workspacedb.Catalog.Find(ctx, t.u, workspacedb.CatalogKey(t.by.Tenant, c.Plugin.ID, c.Plugin.Version))
 	if taken != nil {
-		err = fault.New(fault.Exists, "plugin %s at version %s", taken.ID, taken.Version)
+		err = fault.New(fault.AlreadyExists, "plugin %s at version %s", taken.ID, taken.Version)
 	}
 	entry := &workspace.CatalogEntry{Tenant: t.by.Tenant, Plugin: c.Plugin}
 	t.Added = append(t.Added, entry)
@@ -157,7 +157,7 @@ func (c SelectPlugin) run(ctx context.Context, t *txn) (*workspace.Tenant, error
 	}
 	entry, err := workspacedb.Catalog.Find(ctx, t.u, workspacedb.CatalogKey(tenant.ID, c.Plugin, c.PluginVersion))
 	if entry == nil {
-		return nil, cmp.Or(err, fault.New(fault.NoSuchThing, "plugin %.130q at version %.64q in the catalog", c.Plugin, c.PluginVersion))
+		return nil, cmp.Or(err, fault.New(fault.NotFound, "plugin %.130q at version %.64q in the catalog", c.Plugin, c.PluginVersion))
 	}
 	return tenant, tenant.Select(entry.Plugin)
 }

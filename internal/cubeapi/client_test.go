@@ -32,7 +32,7 @@ func answering(t *testing.T, h http.HandlerFunc) (url string, last func() *http.
 
 func TestEveryCodeCrossesTheWire(t *testing.T) {
 	for _, code := range fault.All() {
-		if code == fault.Bug {
+		if code == fault.Internal {
 			continue // its words are hidden, its code is kept: below
 		}
 		url, _ := answering(t, func(w http.ResponseWriter, r *http.Request) { serve.WriteError(w, r, fault.New(code, "the thing")) })
@@ -45,7 +45,7 @@ func TestEveryCodeCrossesTheWire(t *testing.T) {
 		}
 	}
 	url, _ := answering(t, func(w http.ResponseWriter, r *http.Request) { serve.WriteError(w, r, errors.New("secret words")) })
-	if _, err := client.New(url, "k").ListHosts(t.Context()); !errors.Is(err, fault.Bug) || strings.Contains(err.Error(), "secret") {
+	if _, err := client.New(url, "k").ListHosts(t.Context()); !errors.Is(err, fault.Internal) || strings.Contains(err.Error(), "secret") {
 		t.Errorf("an internal error came as %v", err)
 	}
 }
@@ -55,7 +55,7 @@ func TestACodeOfANewerServerKeepsItsName(t *testing.T) {
 		serve.WriteJSON(w, http.StatusConflict, client.Envelope{Error: (*client.ErrorDetail)(&fault.Detail{Code: "brand_new", Message: "it is new"})})
 	})
 	_, err := client.New(url, "k").ListTemplates(t.Context(), client.TemplateQuery{})
-	if c := fault.Of(err); c.Name != "brand_new" || c.Class != fault.Conflict {
+	if c := fault.Of(err); c.Name != "brand_new" || c.Class != fault.ClassConflict {
 		t.Errorf("got %v of class %s", err, fault.Of(err).Class.Name)
 	}
 }
@@ -135,7 +135,7 @@ func TestAStreamThatBreaksOffIsNoExit(t *testing.T) {
 		"nothing":        {``, fault.PeerUnavailable},
 		"no end":         {`{"pid":1}` + "\n" + `{"stdout":"aGk="}` + "\n", fault.PeerUnavailable},
 		"half a line":    {`{"stdout":"aG`, fault.PeerUnavailable},
-		"an error":       {`{"pid":1}` + "\n" + `{"error":{"code":"deadline_exceeded","message":"time is up"}}`, fault.Deadline},
+		"an error":       {`{"pid":1}` + "\n" + `{"error":{"code":"deadline_exceeded","message":"time is up"}}`, fault.DeadlineExceeded},
 		"a refused word": {`{"error":{"code":"command_not_found","message":"x"}}`, fault.CommandNotFound},
 	} {
 		url, _ := answering(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.body) })

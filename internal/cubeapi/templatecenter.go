@@ -198,7 +198,7 @@ func NewCenterClient(base, token string) *CenterClient {
 // answer was lost. fault.JobNotFound when the job is not there or not active.
 func (c *CenterClient) Build(ctx context.Context, r TCBuildRequest) error {
 	err := c.Call(ctx, http.MethodPost, PathTCBuild, r, nil)
-	if errors.Is(err, fault.BuildInProgress) {
+	if errors.Is(err, fault.AttemptInProgress) {
 		return nil
 	}
 	return err

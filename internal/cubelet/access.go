@@ -84,7 +84,7 @@ func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Instanc
 	case generation != 0 && max(e.Generation, 1) != generation: // a stored 0 is the first generation
 		return nil, guestclient.Port{}, fault.New(fault.StaleGeneration, "sandbox %s: requested generation %d does not match its current generation %d", id, generation, e.Generation)
 	case len(e.Ports) > 0 && port != guestclient.GuestPort && !slices.Contains(e.Ports, port):
-		return nil, guestclient.Port{}, fault.New(fault.PortClosed, "port %d of sandbox %s is not exposed", port, id)
+		return nil, guestclient.Port{}, fault.New(fault.PortNotOpen, "port %d of sandbox %s is not exposed", port, id)
 	default:
 		return i, guestclient.Port{SandboxID: id, IP: e.Network.IP, Number: int(port), Exposed: slices.Contains(e.Ports, port), Guest: i.guest}, nil
 	}
@@ -94,7 +94,7 @@ func (c *Cubelet) ExposedPort(id string, generation int64, port int32) (*Instanc
 func (s *Instance) BeginForward() (end func(), err error) {
 	if s.forwards.Add(1) > maxForwards {
 		s.forwards.Add(-1)
-		return nil, fault.New(fault.ProxyBusy, "sandbox %s has reached its limit of %d forwarded connections", s.id, maxForwards)
+		return nil, fault.New(fault.TooManyRequests, "sandbox %s has reached its limit of %d forwarded connections", s.id, maxForwards)
 	}
 	return func() { s.forwards.Add(-1) }, nil
 }

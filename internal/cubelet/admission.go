@@ -24,7 +24,7 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 	defer c.mu.Unlock()
 	if s, ok := c.sandboxes[e.ID]; ok {
 		if !sameRequest(s.entry(), e) {
-			return nil, false, fault.New(fault.Exists, "sandbox %s was created by a different request", e.ID)
+			return nil, false, fault.New(fault.AlreadyExists, "sandbox %s was created by a different request", e.ID)
 		}
 		s.waiters++
 		return s, false, nil
@@ -107,7 +107,7 @@ func (c *Cubelet) admitNextLocked(s *Instance, phase journal.Phase, generation i
 }
 
 // checkAdmissionLocked decides whether the host can start e, counting the resources that the
-// sandbox already holds as free. It returns fault.HostFull without enough capacity and
+// sandbox already holds as free. It returns fault.InsufficientCapacity without enough capacity and
 // fault.HostBusy if creates are throttled by the concurrency limit; both carry the host's usage.
 func (c *Cubelet) checkAdmissionLocked(e journal.Entry, held host.Resources) error {
 	if c.closing {
@@ -117,10 +117,10 @@ func (c *Cubelet) checkAdmissionLocked(e journal.Entry, held host.Resources) err
 		return err
 	}
 	if c.revision.exhausted() {
-		return fault.New(fault.DataDir, "host %s cannot write its revision counter to %s", c.cfg.Cubelet.NodeID, c.revision.path)
+		return fault.New(fault.DataDirUnusable, "host %s cannot write its revision counter to %s", c.cfg.Cubelet.NodeID, c.revision.path)
 	}
 	if free := c.allocatable.Sub(c.usedLocked()).Add(held); !e.Resources.Fits(free) {
-		return c.withUsageLocked(fault.New(fault.HostFull, "sandbox %s requests %s; host %s has %s free of %s", e.ID, formatResources(e.Resources), c.cfg.Cubelet.NodeID, formatResources(free), formatResources(c.allocatable)))
+		return c.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s", e.ID, formatResources(e.Resources), c.cfg.Cubelet.NodeID, formatResources(free), formatResources(c.allocatable)))
 	}
 	if limit := c.createLimit; limit > 0 && c.creatingLocked() >= limit {
 		return c.withUsageLocked(fault.New(fault.HostBusy, "sandbox %s: host %s has reached its limit of %d concurrent creates", e.ID, c.cfg.Cubelet.NodeID, limit))
@@ -142,7 +142,7 @@ func (c *Cubelet) reserveNetworkLocked(id string) (network.Network, error) {
 	if evicted := c.evictForAddressLocked(time.Now()); evicted != nil {
 		return n, &evictionPending{evicted, err}
 	}
-	return n, c.withUsageLocked(fault.Wrap(fault.HostFull, err, "network of sandbox %s", id))
+	return n, c.withUsageLocked(fault.Wrap(fault.InsufficientCapacity, err, "network of sandbox %s", id))
 }
 
 // reservation returns the host capacity that s holds.

@@ -16,7 +16,7 @@ import (
 // runs and the readiness probe, if any, has passed.
 //
 // Create is idempotent: a repeated request returns the same sandbox, and a different request with
-// the same ID fails with fault.Exists. A failed create is cleaned up before Create returns, or in
+// the same ID fails with fault.AlreadyExists. A failed create is cleaned up before Create returns, or in
 // the background if ctx ends first. A create is aborted when its last caller leaves. See
 // checkAdmissionLocked for the admission errors.
 func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error) {
@@ -107,7 +107,7 @@ func (c *Cubelet) finishCreate(ctx context.Context, s *Instance, err error) {
 	case err == nil || errors.Is(cause, errDeleted):
 		err = fault.Wrap(fault.SandboxNotReady, errDeleted, "sandbox %s", s.id)
 	case errors.Is(cause, errAbandoned):
-		err = fault.Wrap(fault.CallCancelled, fmt.Errorf("%w: %w", errAbandoned, err), "sandbox %s", s.id)
+		err = fault.Wrap(fault.Cancelled, fmt.Errorf("%w: %w", errAbandoned, err), "sandbox %s", s.id)
 	case errors.Is(cause, errStopping):
 		err = fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	case errors.Is(err, network.ErrRulesLost):

@@ -40,7 +40,7 @@ func TestCreateIsIdempotent(t *testing.T) {
 	}
 	other := proto.Clone(r).(*hostpb.CreateSandboxRequest)
 	other.Envs = map[string]string{"FROM": "elsewhere"}
-	if _, err := w.host.CreateSandbox(w.ctx(), other); !errors.Is(fromGRPC(err), fault.Exists) {
+	if _, err := w.host.CreateSandbox(w.ctx(), other); !errors.Is(fromGRPC(err), fault.AlreadyExists) {
 		t.Errorf("other content under the same id: %v", err)
 	}
 }
@@ -70,8 +70,8 @@ func TestAdmissionNeverOversells(t *testing.T) {
 		switch {
 		case err == nil:
 			held = append(held, requests[i].GetSandboxId())
-		case !errors.Is(fromGRPC(err), fault.HostFull):
-			t.Errorf("refused with %v, want %s", err, fault.HostFull.Name)
+		case !errors.Is(fromGRPC(err), fault.InsufficientCapacity):
+			t.Errorf("refused with %v, want %s", err, fault.InsufficientCapacity.Name)
 		}
 	}
 	if len(held) != 2 {

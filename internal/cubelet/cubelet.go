@@ -121,11 +121,11 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	c.baseCtx, c.cancelBase = context.WithCancel(context.WithoutCancel(ctx))
 	c.starts.known = map[startKey]*cachedStart{}
 	if err := os.RemoveAll(filepath.Join(dir, startsDir)); err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "cubelet")
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 	}
 	for _, sub := range []string{"mounts", "sandboxes", "images", "snapshots", startsDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
-			return nil, fault.Wrap(fault.DataDir, err, "cubelet")
+			return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 		}
 	}
 	if err := claimRunDir(c.runDir, dir); err != nil {
@@ -185,18 +185,18 @@ func Tag(dataDir string) string {
 // short, and two cubelets with the same tag would remove each other's sandboxes.
 func claimRunDir(run, dir string) error {
 	if err := os.MkdirAll(run, 0o700); err != nil {
-		return fault.Wrap(fault.DataDir, err, "cubelet")
+		return fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 	}
 	path := filepath.Join(run, "owner")
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		if err := os.WriteFile(path, []byte(dir), 0o600); err != nil {
-			return fault.Wrap(fault.DataDir, err, "cubelet")
+			return fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 		}
 		return nil
 	case err != nil:
-		return fault.Wrap(fault.DataDir, err, "cubelet")
+		return fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 	case string(b) != dir && len(b) > 0:
 		return fault.New(fault.DataDirLocked, "%s belongs to data directory %s, whose short name collides with that of %s: choose a different directory name", run, b, dir)
 	}

@@ -23,11 +23,11 @@ func TestLoopbackServersAreReachedOnlyWhenExposed(t *testing.T) {
 			if err == nil {
 				t.Fatal("a private server was reached")
 			}
-			return fault.Of(err) == fault.LoopbackOnly
+			return fault.Of(err) == fault.PortLoopbackOnly
 		})
 		_, err := w.host.UpdateSandbox(w.ctx(), &hostpb.UpdateSandboxRequest{SandboxId: id, Revision: 2, ExposedPorts: []int32{7, 8080}})
 		check(t, err)
-		if _, err := w.forward(w.ctx(), id, 7, 0); fault.Of(err) != fault.PortClosed || !strings.Contains(err.Error(), "connection refused") {
+		if _, err := w.forward(w.ctx(), id, 7, 0); fault.Of(err) != fault.PortNotOpen || !strings.Contains(err.Error(), "connection refused") {
 			t.Errorf("an exposed port without a server: %v", err)
 		}
 		c, err := w.forward(w.ctx(), id, 8080, 0)

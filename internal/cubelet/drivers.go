@@ -74,7 +74,7 @@ func checkMicroVM(e journal.Entry) error {
 func (c *Cubelet) openDrivers() error {
 	entries, _, err := c.journal.List()
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal")
+		return fault.Wrap(fault.DataDirUnusable, err, "journal")
 	}
 	neededBy := map[string]string{}
 	for _, e := range entries {

@@ -58,7 +58,7 @@ func TestTheRequestOrTheHostChoosesTheDriver(t *testing.T) {
 	r := requestOn(host.DriverRunsc)
 	w.mustRunOn(w.create(r).GetSandboxId(), host.DriverRunsc)
 	r.Driver = host.DriverOCI
-	w.mustRefuseCreate(r, fault.Exists)
+	w.mustRefuseCreate(r, fault.AlreadyExists)
 
 	clone := requestOn(host.DriverOCI)
 	clone.SnapshotId = w.snapshot(r.GetSandboxId(), true).GetSnapshotId()

@@ -135,7 +135,7 @@ func TestASandboxKeepsItsWaysOut(t *testing.T) {
 		t.Error("the same request again makes another sandbox")
 	}
 	r.Egress = &hostpb.Egress{Internet: true}
-	if _, err := w.host.CreateSandbox(w.ctx(), r); fault.Of(fromGRPC(err)) != fault.Exists {
+	if _, err := w.host.CreateSandbox(w.ctx(), r); fault.Of(fromGRPC(err)) != fault.AlreadyExists {
 		t.Errorf("another policy under the same id: %v", err)
 	}
 	kill()

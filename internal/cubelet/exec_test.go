@@ -118,7 +118,7 @@ func TestExecIsAConversation(t *testing.T) {
 		}
 		p.leave()
 		const cont = 18 // changes nothing for one that runs
-		runtimetest.Eventually(t, "the end of a process without input", func() bool { return errors.Is(w.signal(id, p.pid, cont), fault.NoSuchThing) })
+		runtimetest.Eventually(t, "the end of a process without input", func() bool { return errors.Is(w.signal(id, p.pid, cont), fault.NotFound) })
 	})
 	t.Run("a terminal has a size, and hangs up", func(t *testing.T) {
 		p := w.begin(t, &hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "terminal"}, Stdin: true, Terminal: &hostpb.TerminalSize{Columns: 91, Rows: 31}})
@@ -140,7 +140,7 @@ func TestExecIsAConversation(t *testing.T) {
 			}
 		}
 		p.leave()
-		runtimetest.Eventually(t, "the end of a process without its terminal", func() bool { return errors.Is(w.signal(id, p.pid, 18), fault.NoSuchThing) })
+		runtimetest.Eventually(t, "the end of a process without its terminal", func() bool { return errors.Is(w.signal(id, p.pid, 18), fault.NotFound) })
 	})
 	t.Run("what is detached goes on", func(t *testing.T) {
 		p := w.begin(t, &hostpb.ExecStart{SandboxId: id, Command: []string{"probe", "sleep", "600"}, Detach: true})
@@ -166,7 +166,7 @@ func TestExecIsAConversation(t *testing.T) {
 			number int32
 			want   *fault.Code
 		}{
-			"no such process": {id, 1 << 20, 15, fault.NoSuchThing},
+			"no such process": {id, 1 << 20, 15, fault.NotFound},
 			"no process":      {id, 0, 15, fault.InvalidInput},
 			"no signal":       {id, p.pid, 0, fault.InvalidInput},
 			"over the last":   {id, p.pid, 65, fault.InvalidInput},

@@ -71,7 +71,7 @@ func (c *Cubelet) exportLayer(ctx context.Context, sandboxID, snapshotID, path s
 		case !ok:
 			return "", fault.New(fault.SnapshotNotFound, "snapshot %q on host %s", snapshotID, c.cfg.Cubelet.NodeID)
 		case err != nil:
-			return "", fault.Wrap(fault.DataDir, err, "layer of snapshot %s", snapshotID)
+			return "", fault.Wrap(fault.DataDirUnusable, err, "layer of snapshot %s", snapshotID)
 		}
 		return artifact, nil
 	}

@@ -94,8 +94,8 @@ func TestPortsAreForwarded(t *testing.T) {
 		generation int64
 		code       *fault.Code
 	}{
-		{i, 7, 1, fault.PortClosed},    // nothing listens
-		{i, 8081, 1, fault.PortClosed}, // not exposed
+		{i, 7, 1, fault.PortNotOpen},    // nothing listens
+		{i, 8081, 1, fault.PortNotOpen}, // not exposed
 		{i, 0, 1, fault.InvalidInput},
 		{i, 65536, 1, fault.InvalidInput},
 		{i, 8080, 2, fault.StaleGeneration},

@@ -166,7 +166,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 		"no layer":        {func(r *hostpb.CreateSandboxRequest) { r.WritableBytes = 0 }, fault.InvalidInput},
 		"artifact's form": {func(r *hostpb.CreateSandboxRequest) { r.ArtifactId = "../image" }, fault.InvalidInput},
 		"no artifact":     {func(r *hostpb.CreateSandboxRequest) { r.ArtifactId = "rfs-ffffffffffffffffffffffff" }, fault.ArtifactNotFound},
-		"too much memory": {func(r *hostpb.CreateSandboxRequest) { r.Resources.MemBytes = 1 << 50 }, fault.HostFull},
+		"too much memory": {func(r *hostpb.CreateSandboxRequest) { r.Resources.MemBytes = 1 << 50 }, fault.InsufficientCapacity},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := request()

@@ -314,7 +314,7 @@ func TestResumeFromFiles(t *testing.T) {
 	image := filepath.Join(dir, "memory", "checkpoint.img")
 	check(t, os.Truncate(image, 4096))
 	err = w.resume(id, 3)
-	if !errors.Is(err, fault.CannotResume) || !strings.Contains(fault.Of(err).Remedy, "resume --files-only") {
+	if !errors.Is(err, fault.ResumeFailed) || !strings.Contains(fault.Of(err).Remedy, "resume --files-only") {
 		t.Fatalf("resume of a damaged image: %v", err)
 	}
 	if _, err := os.Stat(image); err != nil || w.state(id) != isPaused {

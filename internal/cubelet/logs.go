@@ -33,12 +33,12 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 		return nil // nothing was written yet
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "log of sandbox %s", id)
+		return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
 	}
 	defer f.Close()
 	at, closing, err := sandboxlog.View(f, tail, exit)
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "log of sandbox %s", id)
+		return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
 	}
 	tick := time.NewTicker(logPollInterval)
 	defer tick.Stop()
@@ -47,17 +47,17 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 		n, err := f.ReadAt(buffer, at)
 		if n > 0 {
 			if err := send(buffer[:n]); err != nil {
-				return fault.Wrap(fault.CallCancelled, err, "logs of sandbox %s", id)
+				return fault.Wrap(fault.Cancelled, err, "logs of sandbox %s", id)
 			}
 			at += int64(n)
 			continue
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
-			return fault.Wrap(fault.DataDir, err, "log of sandbox %s", id)
+			return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
 		}
 		if closing != nil {
 			if err := send(closing); err != nil {
-				return fault.Wrap(fault.CallCancelled, err, "logs of sandbox %s", id)
+				return fault.Wrap(fault.Cancelled, err, "logs of sandbox %s", id)
 			}
 			closing = nil
 		}

@@ -38,7 +38,7 @@ func (c *Cubelet) pause(ctx context.Context, s *Instance, generation int64, with
 	s.opMu.Lock()
 	err := c.saveAndPause(ctx, s, generation, withMemory)
 	if err != nil {
-		err = c.revertToRunning(ctx, s, generation, transitionError(ctx, fault.CannotKeep, s, savedstate.OrDiskFault(err)))
+		err = c.revertToRunning(ctx, s, generation, transitionError(ctx, fault.PauseFailed, s, savedstate.OrDiskFault(err)))
 	}
 	s.opMu.Unlock()
 	if err != nil {

@@ -23,10 +23,10 @@ func (c *Cubelet) openQuota() error {
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil:
-		return fault.Wrap(fault.DataDir, err, "quota")
+		return fault.Wrap(fault.DataDirUnusable, err, "quota")
 	default:
 		if err := json.Unmarshal(b, &c.quota); err != nil {
-			return fault.New(fault.DataDir, "%s is not a valid quota file: remove it, and the master will send the quota again", c.quotaFile())
+			return fault.New(fault.DataDirUnusable, "%s is not a valid quota file: remove it, and the master will send the quota again", c.quotaFile())
 		}
 	}
 	c.applyQuotaLocked()

@@ -48,8 +48,8 @@ func TestCreatesAtOnceAreBounded(t *testing.T) {
 	// More than the host has is a matter of room, however busy it is.
 	large := request()
 	large.Resources.MemBytes = 1 << 50
-	if _, err := w.host.CreateSandbox(w.ctx(), large); fault.Of(serve.FromGRPC(err)) != fault.HostFull {
-		t.Errorf("%v, want %s", err, fault.HostFull.Name)
+	if _, err := w.host.CreateSandbox(w.ctx(), large); fault.Of(serve.FromGRPC(err)) != fault.InsufficientCapacity {
+		t.Errorf("%v, want %s", err, fault.InsufficientCapacity.Name)
 	}
 	first()
 	r := request()
@@ -91,7 +91,7 @@ func TestAHostFollowsItsQuota(t *testing.T) {
 	})
 	_, err := w.host.CreateSandbox(w.ctx(), request())
 	err = serve.FromGRPC(err)
-	if said := serve.TruthOf(err); fault.Of(err) != fault.HostFull || said.GetAllocatable().GetMilliCpu() != 1 || said.GetAllocated().GetMilliCpu() != 1000 {
+	if said := serve.TruthOf(err); fault.Of(err) != fault.InsufficientCapacity || said.GetAllocatable().GetMilliCpu() != 1 || said.GetAllocated().GetMilliCpu() != 1000 {
 		t.Errorf("over the quota: %v with %v", err, said)
 	}
 	if got := w.exec(r.GetSandboxId(), "probe", "echo", "on"); got.out != "on\n" {
@@ -107,7 +107,7 @@ func TestAHostFollowsItsQuota(t *testing.T) {
 			t.Errorf("registered anew: %+v", got)
 		}
 	})
-	if _, err = w.host.CreateSandbox(w.ctx(), request()); fault.Of(serve.FromGRPC(err)) != fault.HostFull {
+	if _, err = w.host.CreateSandbox(w.ctx(), request()); fault.Of(serve.FromGRPC(err)) != fault.InsufficientCapacity {
 		t.Errorf("over the quota, after a restart: %v", err)
 	}
 	w.delete(r.GetSandboxId())
@@ -141,7 +141,7 @@ func TestAQuotaThatCannotBeKept(t *testing.T) {
 	runtimetest.Eventually(t, "it follows", func() (is bool) { b.look(func() { is = b.last.QuotaRevision == 1 }); return is })
 	w.stop()
 	check(t, os.WriteFile(w.path("quota.json"), []byte("{"), 0o600))
-	if _, err := cubelet.Open(t.Context(), deps(w.cfg)); fault.Of(err) != fault.DataDir {
+	if _, err := cubelet.Open(t.Context(), deps(w.cfg)); fault.Of(err) != fault.DataDirUnusable {
 		t.Errorf("a damaged quota: %v", err)
 	}
 	check(t, os.Remove(w.path("quota.json")))

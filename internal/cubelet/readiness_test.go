@@ -188,7 +188,7 @@ func TestAHostRefusesABadProbe(t *testing.T) {
 	r.Command, r.Probe = []string{"probe", "answer", ":8080", "0"}, tcp(asks(time.Minute), 8080)
 	s := w.create(r)
 	r.Probe = tcp(asks(time.Minute), 8081)
-	if _, err := w.host.CreateSandbox(w.ctx(), r); !errors.Is(fromGRPC(err), fault.Exists) {
+	if _, err := w.host.CreateSandbox(w.ctx(), r); !errors.Is(fromGRPC(err), fault.AlreadyExists) {
 		t.Errorf("another probe under the same id: %v", err)
 	}
 	w.delete(s.GetSandboxId())

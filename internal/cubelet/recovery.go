@@ -25,7 +25,7 @@ const adoptTimeout = 5 * time.Second
 func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 	entries, torn, err := c.journal.List()
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal")
+		return fault.Wrap(fault.DataDirUnusable, err, "journal")
 	}
 	if err := c.openSnapshots(); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 	_ = group.Wait() // never fails: removals are retried in the background
 	for _, id := range torn {
 		if err := errors.Join(mount.DetachBelow(c.journal.Path(id)), c.journal.Remove(id)); err != nil {
-			return fault.Wrap(fault.DataDir, err, "journal")
+			return fault.Wrap(fault.DataDirUnusable, err, "journal")
 		}
 	}
 	return c.sweepOrphans(ctx)
@@ -92,7 +92,7 @@ func (c *Cubelet) recoverSandbox(ctx context.Context, s *Instance) {
 // state, the sandbox is paused. Otherwise it continues to run if it is alive.
 func (c *Cubelet) recoverTransition(s *Instance) {
 	e := &s.status
-	cause := fault.New(map[journal.Phase]*fault.Code{journal.Pausing: fault.CannotKeep, journal.Resuming: fault.CannotResume, journal.RollingBack: fault.CannotRollBack}[e.Phase], "sandbox %s: the cubelet stopped during the operation", s.id)
+	cause := fault.New(map[journal.Phase]*fault.Code{journal.Pausing: fault.PauseFailed, journal.Resuming: fault.ResumeFailed, journal.RollingBack: fault.RollbackFailed}[e.Phase], "sandbox %s: the cubelet stopped during the operation", s.id)
 	switch {
 	case e.Phase == "" || e.Phase == journal.Paused:
 		return

@@ -37,7 +37,7 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, files
 		}
 		switch {
 		case n != nil:
-			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit(), func(ctx context.Context) error { return c.resume(ctx, s, n, fault.CannotResume) })
+			c.runTransition(ctx, n, t, c.cfg.Cubelet.StartTimeout+n.spec.Probe.Limit(), func(ctx context.Context) error { return c.resume(ctx, s, n, fault.ResumeFailed) })
 		case owner:
 			c.runTransition(ctx, s, t, saveTimeout, func(context.Context) error { return c.recordGeneration(s) })
 		}

@@ -39,10 +39,10 @@ func openRevisionCounter(path string) (revisionCounter, error) {
 	switch {
 	case err == nil:
 		if k.next, err = strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err != nil || k.next < 0 || k.next > 1<<62 {
-			return k, fault.New(fault.DataDir, "%s does not contain a valid revision number: remove it to reset the counter", path)
+			return k, fault.New(fault.DataDirUnusable, "%s does not contain a valid revision number: remove it to reset the counter", path)
 		}
 	case !errors.Is(err, os.ErrNotExist):
-		return k, fault.Wrap(fault.DataDir, err, "revision")
+		return k, fault.Wrap(fault.DataDirUnusable, err, "revision")
 	}
 	k.limit = k.next
 	if err := k.reserve(k.next + revisionBlock); err != nil {
@@ -54,7 +54,7 @@ func openRevisionCounter(path string) (revisionCounter, error) {
 
 func (k *revisionCounter) reserve(limit int64) error {
 	if err := durable.Replace(k.path, fmt.Appendln(nil, limit)); err != nil {
-		return fault.Wrap(fault.DataDir, err, "revision")
+		return fault.Wrap(fault.DataDirUnusable, err, "revision")
 	}
 	return nil
 }

@@ -63,8 +63,8 @@ func TestARefusalTellsTheTruth(t *testing.T) {
 	held := w.made(r)
 	_, err := w.host.CreateSandbox(w.ctx(), request())
 	err = serve.FromGRPC(err)
-	if said := serve.TruthOf(err); fault.Of(err) != fault.HostFull || said.GetRevision() != held.GetRevision() || said.GetAllocated().GetSlots() != 1 || said.GetAllocatable().GetSlots() != 1 {
-		t.Errorf("%v with %v, want %s with %v", err, serve.TruthOf(err), fault.HostFull.Name, held)
+	if said := serve.TruthOf(err); fault.Of(err) != fault.InsufficientCapacity || said.GetRevision() != held.GetRevision() || said.GetAllocated().GetSlots() != 1 || said.GetAllocatable().GetSlots() != 1 {
+		t.Errorf("%v with %v, want %s with %v", err, serve.TruthOf(err), fault.InsufficientCapacity.Name, held)
 	}
 	other := request()
 	other.ArtifactId = "rfs-000000000000000000000000"
@@ -84,8 +84,8 @@ func TestNoNetworkLeftIsAFullHost(t *testing.T) {
 	held := w.made(r)
 	_, err := w.host.CreateSandbox(w.ctx(), request())
 	err = serve.FromGRPC(err)
-	if said := serve.TruthOf(err); fault.Of(err) != fault.HostFull || said.GetRevision() != held.GetRevision() || said.GetSandboxes() != 1 {
-		t.Errorf("%v with %v, want %s with %v", err, said, fault.HostFull.Name, held)
+	if said := serve.TruthOf(err); fault.Of(err) != fault.InsufficientCapacity || said.GetRevision() != held.GetRevision() || said.GetSandboxes() != 1 {
+		t.Errorf("%v with %v, want %s with %v", err, said, fault.InsufficientCapacity.Name, held)
 	}
 	w.delete(r.GetSandboxId())
 }
@@ -142,7 +142,7 @@ func TestRevisionsAreReservedAhead(t *testing.T) {
 		t.Errorf("anew at %d, %v; it was at %d", third, err, first)
 	}
 	check(t, os.WriteFile(path, []byte("12x\n"), 0o600))
-	if _, err := cubelet.OpenRevisions(path); fault.Of(err) != fault.DataDir {
+	if _, err := cubelet.OpenRevisions(path); fault.Of(err) != fault.DataDirUnusable {
 		t.Errorf("a damaged file: %v", err)
 	}
 }
@@ -159,7 +159,7 @@ func TestRevisionsRunOut(t *testing.T) {
 	check(t, os.Mkdir(path, 0o700)) // nothing can take its place
 	w.cube.SpendRevisions()
 	_, err := w.host.CreateSandbox(w.ctx(), request())
-	if err = serve.FromGRPC(err); fault.Of(err) != fault.DataDir {
+	if err = serve.FromGRPC(err); fault.Of(err) != fault.DataDirUnusable {
 		t.Errorf("with no revision left: %v", err)
 	}
 	before := w.cube.Revision()

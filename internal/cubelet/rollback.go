@@ -61,7 +61,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Instance, k *snapshot, previo
 	s.opMu.Lock()
 	err := c.installSnapshot(ctx, s, k)
 	if err != nil {
-		err = transitionError(ctx, fault.CannotRollBack, s, err)
+		err = transitionError(ctx, fault.RollbackFailed, s, err)
 		if previous == running {
 			err = c.revertToRunning(ctx, s, s.status.Generation, err)
 		} else {
@@ -76,7 +76,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Instance, k *snapshot, previo
 	c.unrefLocked(k)
 	if s.state != rollingBack { // reverted, or being removed
 		c.mu.Unlock()
-		return transitionError(ctx, fault.CannotRollBack, s, err)
+		return transitionError(ctx, fault.RollbackFailed, s, err)
 	}
 	// Pass the reservation to the next generation without releasing the lock.
 	var n *Instance
@@ -85,7 +85,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Instance, k *snapshot, previo
 		n, err = c.admitNextLocked(s, journal.RollingBack, s.status.Generation)
 	}
 	if err != nil {
-		err = fault.Wrap(fault.CannotRollBack, err, "sandbox %s is paused with the state of snapshot %s", s.id, k.ID)
+		err = fault.Wrap(fault.RollbackFailed, err, "sandbox %s is paused with the state of snapshot %s", s.id, k.ID)
 		s.reserved = previous == running
 		s.state, s.status.Phase, s.status.Failed = paused, journal.Paused, journal.NewFailure(s.status.Generation, err)
 		c.mu.Unlock()
@@ -98,7 +98,7 @@ func (c *Cubelet) rollBack(ctx context.Context, s *Instance, k *snapshot, previo
 		close(n.started)
 		return fault.Wrap(fault.HostUnreachable, errStopping, "sandbox %s", s.id)
 	}
-	return c.resume(ctx, s, n, fault.CannotRollBack)
+	return c.resume(ctx, s, n, fault.RollbackFailed)
 }
 
 // installSnapshot makes the snapshot the saved state of s. The last journal write is the commit
@@ -116,7 +116,7 @@ func (c *Cubelet) installSnapshot(ctx context.Context, s *Instance, k *snapshot)
 		err = savedstate.SyncTree(path)
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "saved state of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDirUnusable, err, "saved state of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.rollback.kept"); err != nil {
 		return err

@@ -38,7 +38,7 @@ func (c *Cubelet) saveState(ctx context.Context, s *Instance, path string, withM
 	}
 	draft := path + savedstate.DraftSuffix
 	if err := errors.Join(os.RemoveAll(draft), os.RemoveAll(path), os.Mkdir(draft, 0o700)); err != nil {
-		return k, fault.Wrap(fault.DataDir, err, "saved state of sandbox %s", s.id)
+		return k, fault.Wrap(fault.DataDirUnusable, err, "saved state of sandbox %s", s.id)
 	}
 	defer func() {
 		if err != nil {
@@ -54,7 +54,7 @@ func (c *Cubelet) saveState(ctx context.Context, s *Instance, path string, withM
 	if withMemory {
 		dir := filepath.Join(draft, savedstate.MemoryDir)
 		if err := os.Mkdir(dir, 0o700); err != nil {
-			return k, fault.Wrap(fault.DataDir, err, "memory of sandbox %s", s.id)
+			return k, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", s.id)
 		}
 		if err := checkpointer.Checkpoint(ctx, s.box.ID, dir, true); err != nil {
 			return k, fault.Wrap(fault.RuntimeFailed, err, "memory of sandbox %s", s.id)
@@ -74,7 +74,7 @@ func (s *Instance) checkDiskSpace(dir string, withMemory bool) (limit int64, err
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fault.Wrap(fault.DataDir, err, "%s", dir)
+		return 0, fault.Wrap(fault.DataDirUnusable, err, "%s", dir)
 	}
 	free := int64(st.Bavail)*st.Bsize - minFreeDisk
 	if need := written + memory; free < need {

@@ -77,7 +77,7 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 	var err error
 	switch {
 	case known && (k.SandboxID != sandboxID || k.WithMemory != withMemory):
-		err = fault.New(fault.Exists, "snapshot %s was created by a different request", id)
+		err = fault.New(fault.AlreadyExists, "snapshot %s was created by a different request", id)
 	case known && k.deleted:
 		err = fault.New(fault.SnapshotNotReady, "snapshot %s is being deleted", id)
 	case known:
@@ -329,13 +329,13 @@ func (c *Cubelet) openSnapshots() error {
 	dir := filepath.Join(c.dir, "snapshots")
 	names, err := os.ReadDir(dir)
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "snapshots")
+		return fault.Wrap(fault.DataDirUnusable, err, "snapshots")
 	}
 	for _, n := range names {
 		path := filepath.Join(dir, n.Name())
 		if strings.HasSuffix(path, savedstate.DraftSuffix) {
 			if err := os.RemoveAll(path); err != nil {
-				return fault.Wrap(fault.DataDir, err, "snapshots")
+				return fault.Wrap(fault.DataDirUnusable, err, "snapshots")
 			}
 			continue
 		}
@@ -348,7 +348,7 @@ func (c *Cubelet) openSnapshots() error {
 			err = fmt.Errorf("its metadata has the ID %q", k.ID)
 		}
 		if err != nil {
-			return fault.Wrap(fault.DataDir, err, "snapshot %s is unreadable; move the directory away to start the host without it", path)
+			return fault.Wrap(fault.DataDirUnusable, err, "snapshot %s is unreadable; move the directory away to start the host without it", path)
 		}
 		k.Driver = journal.DriverOrDefault(k.Driver)
 		close(k.done)

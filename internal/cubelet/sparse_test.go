@@ -22,11 +22,11 @@ func TestSparseFilesDoNotFillTheHostAtAPause(t *testing.T) {
 			}
 		}
 		resize("16") // four times the layer
-		if err := w.pause(id, 2, false); errors.Is(err, fault.CannotKeep) {
+		if err := w.pause(id, 2, false); errors.Is(err, fault.PauseFailed) {
 			resize("1")
 			check(t, w.pause(id, 3, false))
 		} else {
-			t.Errorf("%s: pause: %v, want %v", driver, err, fault.CannotKeep)
+			t.Errorf("%s: pause: %v, want %v", driver, err, fault.PauseFailed)
 		}
 		w.delete(id)
 	}

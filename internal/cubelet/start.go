@@ -48,7 +48,7 @@ func (c *Cubelet) runCreate(ctx context.Context, s *Instance) error {
 // waits for the guest.
 func (c *Cubelet) boot(ctx context.Context, s *Instance) error {
 	if err := c.timed(s, "journal", func() error { return c.record(s) }); err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	if err := point(ctx, "cubelet.create.journal"); err != nil {
 		return err
@@ -235,7 +235,7 @@ func (c *Cubelet) activate(ctx context.Context, s *Instance) error {
 	s.status.Steps = maps.Clone(s.steps)
 	c.mu.Unlock()
 	if err := c.timed(s, "confirm", func() error { return c.record(s) }); err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	c.syncSoon(s.box.ID)
 	return point(ctx, "cubelet.create.confirm")

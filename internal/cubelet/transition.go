@@ -121,7 +121,7 @@ func (c *Cubelet) recordGeneration(s *Instance) error {
 		return fault.New(fault.SandboxGone, "sandbox %s was deleted during the operation", s.id)
 	}
 	if err := c.journal.Put(e); err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func transitionError(ctx context.Context, code *fault.Code, s *Instance, err err
 	if errors.Is(err, network.ErrRulesLost) {
 		return fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
-	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.HostFull, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
+	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
 		if errors.Is(err, specific) {
 			return err
 		}
@@ -165,7 +165,7 @@ func (c *Cubelet) updateStatus(s *Instance, change func(*journal.Status)) error 
 	}
 	change(&e.Status)
 	if err := c.journal.Put(e); err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

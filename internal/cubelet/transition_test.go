@@ -290,21 +290,21 @@ func TestALifeThatFailsLeavesTheLifeBefore(t *testing.T) {
 	pause := func(g int64) error { return w.pause(i, g, true) }
 	resume := func(g int64) error { return w.resume(i, g) }
 	rollback := func(g int64) error { return w.rollback(i, k.GetSnapshotId(), g) }
-	broken("cubelet.pause.journal", fault.CannotKeep, pause, isRunning)
-	broken("cubelet.pause.kept", fault.CannotKeep, pause, isRunning)
-	broken("cubelet.rollback.journal", fault.CannotRollBack, rollback, isRunning)
-	broken("cubelet.rollback.kept", fault.CannotRollBack, rollback, isRunning)
+	broken("cubelet.pause.journal", fault.PauseFailed, pause, isRunning)
+	broken("cubelet.pause.kept", fault.PauseFailed, pause, isRunning)
+	broken("cubelet.rollback.journal", fault.RollbackFailed, rollback, isRunning)
+	broken("cubelet.rollback.kept", fault.RollbackFailed, rollback, isRunning)
 	generation++
 	check(t, w.pause(i, generation, true))
 	for _, place := range []string{"cubelet.create.journal", "cubelet.create.parts", "cubelet.create.runtime", "cubelet.create.init", "cubelet.create.confirm"} {
-		broken(place, fault.CannotResume, resume, isPaused)
+		broken(place, fault.ResumeFailed, resume, isPaused)
 		w.mustHoldFilesOnly(i)
 	}
-	broken("cubelet.rollback.kept", fault.CannotRollBack, rollback, isPaused)
+	broken("cubelet.rollback.kept", fault.RollbackFailed, rollback, isPaused)
 	generation++
 	check(t, w.resume(i, generation))
 	w.countsBeyond(i, 10)
-	broken("cubelet.rollback.given", fault.CannotRollBack, rollback, isPaused)
+	broken("cubelet.rollback.given", fault.RollbackFailed, rollback, isPaused)
 	w.mustHoldFilesOnly(i)
 	generation++
 	check(t, w.resume(i, generation))

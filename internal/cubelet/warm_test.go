@@ -263,7 +263,7 @@ func TestWhatWaitsGivesWay(t *testing.T) {
 		w.awaitWarm(1)
 		second := w.create(other())
 		_, err := w.host.CreateSandbox(w.ctx(), other())
-		if err = serve.FromGRPC(err); !errors.Is(err, fault.HostFull) || serve.TruthOf(err).GetSandboxes() != 2 {
+		if err = serve.FromGRPC(err); !errors.Is(err, fault.InsufficientCapacity) || serve.TruthOf(err).GetSandboxes() != 2 {
 			t.Errorf("a third sandbox: %v", err)
 		}
 		runtimetest.Eventually(t, "nothing waits", func() bool { return w.cube.Warm() == 0 && len(w.cube.WarmKernels()) == 0 })
@@ -279,7 +279,7 @@ func TestWhatWaitsGivesWay(t *testing.T) {
 		w.awaitWarm(1)
 		release := w.cube.TakeAddresses()
 		second := w.create(other())
-		if _, err := w.host.CreateSandbox(w.ctx(), other()); !errors.Is(serve.FromGRPC(err), fault.HostFull) {
+		if _, err := w.host.CreateSandbox(w.ctx(), other()); !errors.Is(serve.FromGRPC(err), fault.InsufficientCapacity) {
 			t.Errorf("without an address: %v", err)
 		}
 		release()

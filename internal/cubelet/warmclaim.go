@@ -40,7 +40,7 @@ func (c *Cubelet) claimWarm(ctx context.Context, s *Instance) error {
 // configureWarm gives a claimed warm sandbox the name, limits, egress policy and settings of s.
 func (c *Cubelet) configureWarm(ctx context.Context, s *Instance, kernel runtime.Process) error {
 	if err := c.timed(s, "claim", func() error { return c.record(s) }); err != nil {
-		return fault.Wrap(fault.DataDir, err, "journal of sandbox %s", s.id)
+		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
 	c.mu.Lock()
 	s.status.Kernel = kernel
@@ -90,7 +90,7 @@ func (c *Cubelet) discardWarm(ctx context.Context, s, w *Instance) error {
 	}
 	nw, err := c.nets.Reserve(s.id)
 	if err != nil {
-		return fault.Wrap(fault.HostFull, err, "network of sandbox %s", s.id)
+		return fault.Wrap(fault.InsufficientCapacity, err, "network of sandbox %s", s.id)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -124,7 +124,7 @@ func (a *Asker) Close() {
 func (a *Asker) Score(ctx context.Context, q Question) (map[host.ID]float64, error) {
 	body, err := json.Marshal(q)
 	if err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "encode the request to external scorers")
+		return nil, fault.Wrap(fault.Internal, err, "encode the request to external scorers")
 	}
 	answers, faults := make([]map[string]*float64, len(a.scorers)), make([]error, len(a.scorers))
 	var all sync.WaitGroup

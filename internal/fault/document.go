@@ -7,7 +7,7 @@ import (
 
 // Classes returns every class, in the order of the documents.
 func Classes() []*Class {
-	return []*Class{Invalid, Anonymous, Forbidden, NotFound, Conflict, Superseded, Exhausted, Unavailable, Cancelled, Internal}
+	return []*Class{ClassInvalid, ClassUnauthenticated, ClassForbidden, ClassNotFound, ClassConflict, ClassSuperseded, ClassExhausted, ClassUnavailable, ClassCancelled, ClassInternal}
 }
 
 // Document returns docs/faults.md, printed from the tables.

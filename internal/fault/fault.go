@@ -29,16 +29,16 @@ type Class struct {
 
 // The classes. Expected refusals are not failures of the server.
 var (
-	Invalid     = &Class{"invalid", 400, 3, 130400, 2, false}
-	Anonymous   = &Class{"unauthenticated", 401, 16, 130401, 3, false}
-	Forbidden   = &Class{"forbidden", 403, 7, 130401, 3, false}
-	NotFound    = &Class{"not found", 404, 5, 130404, 4, false}
-	Conflict    = &Class{"conflict", 409, 10, 130409, 5, false}
-	Superseded  = &Class{"superseded", 409, 9, 130409, 6, false}
-	Exhausted   = &Class{"exhausted", 429, 8, 130429, 7, true}
-	Unavailable = &Class{"unavailable", 503, 14, 130594, 8, true}
-	Cancelled   = &Class{"cancelled", 499, 1, 130499, 9, false}
-	Internal    = &Class{"internal", 500, 13, 130593, 1, false}
+	ClassInvalid         = &Class{"invalid", 400, 3, 130400, 2, false}
+	ClassUnauthenticated = &Class{"unauthenticated", 401, 16, 130401, 3, false}
+	ClassForbidden       = &Class{"forbidden", 403, 7, 130401, 3, false}
+	ClassNotFound        = &Class{"not found", 404, 5, 130404, 4, false}
+	ClassConflict        = &Class{"conflict", 409, 10, 130409, 5, false}
+	ClassSuperseded      = &Class{"superseded", 409, 9, 130409, 6, false}
+	ClassExhausted       = &Class{"exhausted", 429, 8, 130429, 7, true}
+	ClassUnavailable     = &Class{"unavailable", 503, 14, 130594, 8, true}
+	ClassCancelled       = &Class{"cancelled", 499, 1, 130499, 9, false}
+	ClassInternal        = &Class{"internal", 500, 13, 130593, 1, false}
 )
 
 // Code is one thing that can go wrong. Ret, when not 0, replaces the class's
@@ -110,18 +110,18 @@ func Wrap(c *Code, cause error, format string, args ...any) error {
 }
 
 // Of returns the outermost code in err. Errors without one are Bug, except
-// the context's own: they are Cancelled and Deadline.
+// the context's own: they are Cancelled and DeadlineExceeded.
 func Of(err error) *Code {
 	if c, ok := codeOf(err); ok {
 		return c
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
-		return CallCancelled
+		return Cancelled
 	case errors.Is(err, context.DeadlineExceeded):
-		return Deadline
+		return DeadlineExceeded
 	}
-	return Bug
+	return Internal
 }
 
 func codeOf(err error) (*Code, bool) {
@@ -184,8 +184,8 @@ func Describe(err error) Detail {
 			d.Cause = e.Cause.Error()
 		}
 	}
-	if c == Bug {
-		d.Message, d.Cause = "internal error", Bug.Meaning
+	if c == Internal {
+		d.Message, d.Cause = "internal error", Internal.Meaning
 	}
 	return d
 }
@@ -215,12 +215,12 @@ func (r *remote) Unwrap() error { return r.code }
 func DetailOf(err error) Detail { return Describe(err) }
 
 func classOf(status int) *Class {
-	for _, c := range []*Class{Invalid, Anonymous, Forbidden, NotFound, Conflict, Exhausted, Unavailable, Cancelled} {
+	for _, c := range []*Class{ClassInvalid, ClassUnauthenticated, ClassForbidden, ClassNotFound, ClassConflict, ClassExhausted, ClassUnavailable, ClassCancelled} {
 		if c.HTTP == status {
 			return c
 		}
 	}
-	return Internal
+	return ClassInternal
 }
 
 // FromName returns an error of the code called name with message, for codes

@@ -55,7 +55,7 @@ func TestClassesAreTold(t *testing.T) {
 // A sandbox whose disk is full stays full until somebody frees room, whereas a
 // host that is full may have room for the next try.
 func TestWhatTryingAgainDoesNotMend(t *testing.T) {
-	for code, again := range map[*fault.Code]bool{fault.SandboxDiskFull: false, fault.HostFull: true, fault.NoCapacity: true} {
+	for code, again := range map[*fault.Code]bool{fault.SandboxDiskFull: false, fault.InsufficientCapacity: true, fault.NoCapacity: true} {
 		if got := fault.Describe(fault.New(code, "x")).Retryable; got != again {
 			t.Errorf("%s: retryable %v, want %v", code.Name, got, again)
 		}
@@ -74,11 +74,11 @@ func TestOf(t *testing.T) {
 		{"new", fault.New(fault.AliasTaken, "alias %s", "a"), fault.AliasTaken},
 		{"outermost wins", fault.Wrap(fault.BuildFailed, inner, "build"), fault.BuildFailed},
 		{"through text", fmt.Errorf("a: %w", fmt.Errorf("b: %w", inner)), fault.StoreUnavailable},
-		{"first of joined", errors.Join(errors.New("plain"), inner, fault.Exists), fault.StoreUnavailable},
-		{"two verbs", fmt.Errorf("%w and %w", errors.New("plain"), fault.Exists), fault.Exists},
-		{"no code", errors.New("plain"), fault.Bug},
-		{"cancelled", fmt.Errorf("call: %w", context.Canceled), fault.CallCancelled},
-		{"late", fmt.Errorf("call: %w", context.DeadlineExceeded), fault.Deadline},
+		{"first of joined", errors.Join(errors.New("plain"), inner, fault.AlreadyExists), fault.StoreUnavailable},
+		{"two verbs", fmt.Errorf("%w and %w", errors.New("plain"), fault.AlreadyExists), fault.AlreadyExists},
+		{"no code", errors.New("plain"), fault.Internal},
+		{"cancelled", fmt.Errorf("call: %w", context.Canceled), fault.Cancelled},
+		{"late", fmt.Errorf("call: %w", context.DeadlineExceeded), fault.DeadlineExceeded},
 		{"code beats context", fault.Wrap(fault.PeerUnavailable, context.DeadlineExceeded, "call"), fault.PeerUnavailable},
 		{"remote", fault.Parse(fault.Detail{Code: "no_host", Message: "m"}, 503), fault.NoHost},
 	} {
@@ -116,8 +116,8 @@ func TestDescribe(t *testing.T) {
 			fault.Detail{Code: "alias_taken", Message: "alias a: alias_taken", Cause: fault.AliasTaken.Meaning, Remedy: fault.AliasTaken.Remedy},
 		},
 		{
-			"cause shown", fault.Wrap(fault.RegistryDown, cause, "pull"),
-			fault.Detail{Code: "registry_unavailable", Message: "pull: registry_unavailable: connection refused", Cause: "connection refused", Remedy: fault.RegistryDown.Remedy, Retryable: true},
+			"cause shown", fault.Wrap(fault.RegistryUnavailable, cause, "pull"),
+			fault.Detail{Code: "registry_unavailable", Message: "pull: registry_unavailable: connection refused", Cause: "connection refused", Remedy: fault.RegistryUnavailable.Remedy, Retryable: true},
 		},
 		{
 			"own remedy", &fault.Error{Code: fault.TokenUnset, Message: "call", Remedy: "set it"},
@@ -129,11 +129,11 @@ func TestDescribe(t *testing.T) {
 		},
 		{
 			"internal hides", errors.New("password is hunter2"),
-			fault.Detail{Code: "internal", Message: "internal error", Cause: fault.Bug.Meaning, Remedy: fault.Bug.Remedy},
+			fault.Detail{Code: "internal", Message: "internal error", Cause: fault.Internal.Meaning, Remedy: fault.Internal.Remedy},
 		},
 		{
-			"internal hides its cause", fault.Wrap(fault.Bug, errors.New("hunter2"), "x"),
-			fault.Detail{Code: "internal", Message: "internal error", Cause: fault.Bug.Meaning, Remedy: fault.Bug.Remedy},
+			"internal hides its cause", fault.Wrap(fault.Internal, errors.New("hunter2"), "x"),
+			fault.Detail{Code: "internal", Message: "internal error", Cause: fault.Internal.Meaning, Remedy: fault.Internal.Remedy},
 		},
 		{
 			"remote, with what is known here", fmt.Errorf("create i1: %w", remote),
@@ -159,7 +159,7 @@ func TestParse(t *testing.T) {
 		}
 	}
 	// A newer peer may know codes that this program does not.
-	for status, class := range map[int]*fault.Class{404: fault.NotFound, 409: fault.Conflict, 429: fault.Exhausted, 503: fault.Unavailable, 418: fault.Internal, 0: fault.Internal} {
+	for status, class := range map[int]*fault.Class{404: fault.ClassNotFound, 409: fault.ClassConflict, 429: fault.ClassExhausted, 503: fault.ClassUnavailable, 418: fault.ClassInternal, 0: fault.ClassInternal} {
 		err := fault.Parse(fault.Detail{Code: "brand_new", Message: "m", Remedy: "r"}, status)
 		if got := fault.Of(err); got.Name != "brand_new" || got.Class != class {
 			t.Errorf("status %d: %s of class %s, want class %s", status, got.Name, got.Class.Name, class.Name)

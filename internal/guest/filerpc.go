@@ -51,7 +51,7 @@ func (a *fileAPI) MakeDir(_ context.Context, r *connect.Request[envdpb.MakeDirRe
 	}
 	switch info, err := os.Stat(path); {
 	case err == nil && info.IsDir():
-		return nil, refuse(connect.CodeAlreadyExists, fault.Exists, "directory '%s' already exists", path)
+		return nil, refuse(connect.CodeAlreadyExists, fault.AlreadyExists, "directory '%s' already exists", path)
 	case err == nil:
 		return nil, badInput("path '%s' exists and is not a directory", path)
 	}

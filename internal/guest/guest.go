@@ -83,7 +83,7 @@ type Guest struct {
 // New returns a guest that has not begun anything.
 func New(d Deps) (*Guest, error) {
 	if d.Log == nil {
-		return nil, fault.New(fault.Bug, "the guest needs a logger")
+		return nil, fault.New(fault.Internal, "the guest needs a logger")
 	}
 	if d.DefaultUser == "" {
 		d.DefaultUser = "root"

@@ -232,7 +232,7 @@ func (a *processAPI) SendSignal(_ context.Context, r *connect.Request[envdpb.Sen
 	}
 	switch err := a.g.reaper.signal(p.child, syscall.Signal(number)); {
 	case errors.Is(err, syscall.ESRCH):
-		return nil, refuse(connect.CodeNotFound, fault.NoSuchThing, "process with pid %d not found", p.pid())
+		return nil, refuse(connect.CodeNotFound, fault.NotFound, "process with pid %d not found", p.pid())
 	case err != nil:
 		return nil, refuse(connect.CodeInternal, fault.RuntimeFailed, "signal process %d: %s", p.pid(), err.Error())
 	}

@@ -59,7 +59,7 @@ var causes = []struct {
 	{syscall.ETXTBSY, connect.CodeFailedPrecondition, fault.StateConflict, "is a running program"},
 	{syscall.EBUSY, connect.CodeFailedPrecondition, fault.StateConflict, "is in use"},
 	{syscall.ENOTEMPTY, connect.CodeFailedPrecondition, fault.StateConflict, "is a directory that is not empty"},
-	{syscall.EEXIST, connect.CodeAlreadyExists, fault.Exists, "already exists"},
+	{syscall.EEXIST, connect.CodeAlreadyExists, fault.AlreadyExists, "already exists"},
 	{syscall.EMFILE, connect.CodeResourceExhausted, fault.RuntimeFailed, "too many files are open"},
 	{syscall.ENFILE, connect.CodeResourceExhausted, fault.RuntimeFailed, "too many files are open"},
 	{syscall.ENOMEM, connect.CodeResourceExhausted, fault.RuntimeFailed, "the sandbox is out of memory"},

@@ -114,9 +114,9 @@ func (t *table) find(s *envdpb.ProcessSelector, late bool) (*process, error) {
 	}
 	switch sel := s.GetSelector().(type) {
 	case *envdpb.ProcessSelector_Tag:
-		return nil, refuse(connect.CodeNotFound, fault.NoSuchThing, "process with tag '%s' not found", sel.Tag)
+		return nil, refuse(connect.CodeNotFound, fault.NotFound, "process with tag '%s' not found", sel.Tag)
 	case *envdpb.ProcessSelector_Pid:
-		return nil, refuse(connect.CodeNotFound, fault.NoSuchThing, "process with pid %d not found", sel.Pid)
+		return nil, refuse(connect.CodeNotFound, fault.NotFound, "process with pid %d not found", sel.Pid)
 	}
 	return nil, badInput("the request specifies no process: set pid or tag")
 }

@@ -29,7 +29,7 @@ func (g *Guest) loopback(w http.ResponseWriter, r *http.Request) {
 		httpError(w, badInput("port must be 1 to 65535"))
 		return
 	}
-	closed := refuse(connect.CodeNotFound, fault.PortClosed, "nothing listens on port %d", port)
+	closed := refuse(connect.CodeNotFound, fault.PortNotOpen, "nothing listens on port %d", port)
 	if r.Header.Get("Upgrade") != "tcp" {
 		if !listensOnLoopback(port) {
 			httpError(w, closed)

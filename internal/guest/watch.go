@@ -343,7 +343,7 @@ func (s *watchers) forgetAll() {
 }
 
 func noWatcher(id string) error {
-	return refuse(connect.CodeNotFound, fault.NoSuchThing, "watcher with id '%s' not found", id)
+	return refuse(connect.CodeNotFound, fault.NotFound, "watcher with id '%s' not found", id)
 }
 
 func (a *fileAPI) CreateWatcher(_ context.Context, r *connect.Request[envdpb.CreateWatcherRequest]) (*connect.Response[envdpb.CreateWatcherResponse], error) {

@@ -121,7 +121,7 @@ func TestCredentialsAreKeptNowhere(t *testing.T) {
 	_, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) {
 		q.SourceImageRef = user + ":" + password + "@registry.local/base:1"
 	}))
-	refused(t, err, fault.ImageRef)
+	refused(t, err, fault.ImageRefInvalid)
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.StateConflict, "no") })
 	_, err = r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) {
 		q.SourceImageRef, q.RegistryUsername, q.RegistryPassword = "registry.local/other:1", user, password

@@ -67,7 +67,7 @@ func TestABatch(t *testing.T) {
 		other := q
 		other.Count = 5
 		_, err = r.api.CreateSandboxes(t.Context(), other)
-		refused(t, err, fault.SubmissionReused)
+		refused(t, err, fault.SubmissionConflict)
 		// As many as can.
 		best, err := r.api.CreateSandboxes(t.Context(), many(9, client.BatchBestEffort))
 		must(t, err)
@@ -123,7 +123,7 @@ func TestABatchGoesToOtherHosts(t *testing.T) {
 		r, hosts := ready(t, dsn, 3, plenty, patient)
 		r.strict()
 		hosts[0].set(func(h *fakeHost) {
-			h.create = func(context.Context) error { return fault.New(fault.HostFull, "admission") }
+			h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "admission") }
 		})
 		must(t, r.m.Look(t.Context()))
 		r.update(func(ctx context.Context, tx *store.Tx) error {

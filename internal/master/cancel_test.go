@@ -236,7 +236,7 @@ func TestAJobThatNobodyBuildsIsCancelledAndDeleted(t *testing.T) {
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.DiskFull, "work directory") })
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("full"), func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }))
 	must(t, err)
-	refused(t, r.api.DeleteTemplate(t.Context(), j.TemplateID), fault.BuildInProgress)
+	refused(t, r.api.DeleteTemplate(t.Context(), j.TemplateID), fault.AttemptInProgress)
 	_, err = r.api.CancelJob(t.Context(), j.JobID)
 	must(t, err)
 	if r.m.Lends(j.JobID) {

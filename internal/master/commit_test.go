@@ -27,7 +27,7 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 		}
 		asked.Alias = "other"
 		_, err = r.api.Commit(t.Context(), asked)
-		refused(t, err, fault.SubmissionReused)
+		refused(t, err, fault.SubmissionConflict)
 
 		root, err := r.center.report.Root(t.Context(), kept[0])
 		must(t, err)
@@ -78,5 +78,5 @@ func TestATemplateIsMadeOfASnapshot(t *testing.T) {
 	_, err = r.api.Commit(t.Context(), client.CommitRequest{SnapshotID: "snap-000000000000000000000000"})
 	refused(t, err, fault.SnapshotNotFound)
 	_, err = r.api.CreateTemplateFromImage(t.Context(), client.FromImageRequest{SourceImageRef: client.SnapshotRefPrefix + k.SnapshotID, WritableLayerSize: "1Gi"})
-	refused(t, err, fault.ImageRef)
+	refused(t, err, fault.ImageRefInvalid)
 }

@@ -158,7 +158,7 @@ func TestAFullHostSendsToAnother(t *testing.T) {
 	var first atomic.Bool
 	full := func(context.Context) error {
 		if first.CompareAndSwap(false, true) {
-			return fault.New(fault.HostFull, "admission")
+			return fault.New(fault.InsufficientCapacity, "admission")
 		}
 		return nil
 	}
@@ -194,7 +194,7 @@ func TestAFullFleetIsToldWithCounts(t *testing.T) {
 	for _, h := range hosts {
 		h.set(func(h *fakeHost) {
 			h.boxes = nil // so that the master takes it for empty
-			h.create = func(context.Context) error { return fault.New(fault.HostFull, "admission") }
+			h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "admission") }
 		})
 	}
 	eventually(t, "the hosts look empty", func() bool {

@@ -75,7 +75,7 @@ func TestATemplateInUseIsNotDeleted(t *testing.T) {
 
 func TestATemplateThatIsBeingMadeIsNotDeleted(t *testing.T) {
 	r, q := waiting(t)
-	refused(t, r.api.DeleteTemplate(t.Context(), q.TemplateID), fault.BuildInProgress)
+	refused(t, r.api.DeleteTemplate(t.Context(), q.TemplateID), fault.AttemptInProgress)
 	must(t, r.center.report.Job(t.Context(), q.JobID, cubeapi.JobReport{Status: "FAILED", ErrorMessage: "it broke"}))
 	must(t, r.api.DeleteTemplate(t.Context(), q.TemplateID))
 	_, err := r.api.GetJob(t.Context(), q.JobID)

@@ -111,7 +111,7 @@ func TestAHostThatStillUsesTheBytesIsAskedAgain(t *testing.T) {
 func TestForceEndsAStuckJob(t *testing.T) {
 	r, q := waiting(t)
 	_, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: q.TemplateID})
-	refused(t, err, fault.BuildInProgress)
+	refused(t, err, fault.AttemptInProgress)
 	answer, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: q.TemplateID, Force: true})
 	must(t, err)
 	if answer.Outcome != client.DeleteDone || !slices.Equal(answer.Jobs, []string{q.JobID}) {

@@ -46,7 +46,7 @@ func TestExec(t *testing.T) {
 	_, _, _, err = run(client.ExecRequest{Command: []string{"break"}})
 	refused(t, err, fault.GuestUnreachable)
 	_, _, _, err = run(client.ExecRequest{Command: []string{"sleep"}, TimeoutMS: 200})
-	refused(t, err, fault.Deadline)
+	refused(t, err, fault.DeadlineExceeded)
 	eventually(t, "the process is ended", func() bool { return h.called("exec_ended") == 1 })
 
 	ctx, goAway := context.WithCancel(t.Context())
@@ -174,7 +174,7 @@ func TestSignal(t *testing.T) {
 	if exit := <-ended; exit.Signal != "interrupt" || exit.SignalNumber != 2 {
 		t.Errorf("ended %+v", exit)
 	}
-	refused(t, r.api.SignalProcess(t.Context(), id, pid, 2), fault.NoSuchThing)
+	refused(t, r.api.SignalProcess(t.Context(), id, pid, 2), fault.NotFound)
 	refused(t, r.api.SignalProcess(t.Context(), id, pid, 0), fault.InvalidInput)
 	refused(t, r.api.SignalProcess(t.Context(), id, 0, 2), fault.InvalidInput)
 	refused(t, r.api.SignalProcess(t.Context(), nobody, pid, 2), fault.SandboxNotFound)

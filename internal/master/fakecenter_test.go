@@ -136,7 +136,7 @@ func (c *fakeCenter) inHand(ctx context.Context, id template.JobID) error {
 		case j.State != template.JobQueued && j.State != template.JobBuilding:
 			return fault.New(fault.JobNotFound, "job %s is %s", id, j.State)
 		}
-		return fault.New(fault.BuildInProgress, "job %s", id)
+		return fault.New(fault.AttemptInProgress, "job %s", id)
 	})
 }
 
@@ -159,7 +159,7 @@ func (c *fakeCenter) tell(job string, rep cubeapi.JobReport) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	for ctx.Err() == nil {
-		if err = c.report.Job(ctx, job, rep); err == nil || !fault.Of(err).Class.Retry && !errors.Is(err, fault.Bug) {
+		if err = c.report.Job(ctx, job, rep); err == nil || !fault.Of(err).Class.Retry && !errors.Is(err, fault.Internal) {
 			return err
 		}
 		select {

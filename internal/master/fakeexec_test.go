@@ -76,7 +76,7 @@ func (h *fakeHost) Signal(_ context.Context, q *hostpb.SignalRequest) (*hostpb.S
 	case q.GetPid() == 0 || q.GetSignal() == 0:
 		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "signal %d to process %d", q.GetSignal(), q.GetPid()))
 	case h.signals == nil:
-		return nil, serve.GRPCError(fault.New(fault.NoSuchThing, "process %d", q.GetPid()))
+		return nil, serve.GRPCError(fault.New(fault.NotFound, "process %d", q.GetPid()))
 	}
 	h.signals <- q.GetSignal()
 	h.signals = nil
@@ -137,7 +137,7 @@ func (h *fakeHost) Forward(stream hostpb.HostService_ForwardServer) error {
 		return err
 	}
 	if port := first.GetTarget().GetPort(); port != 8080 {
-		return serve.GRPCError(fault.New(fault.PortClosed, "port %d", port))
+		return serve.GRPCError(fault.New(fault.PortNotOpen, "port %d", port))
 	}
 	defer h.count("forward_ended")
 	if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Opened{Opened: &hostpb.ForwardOpened{}}}); err != nil {
@@ -152,7 +152,7 @@ func (h *fakeHost) Forward(stream hostpb.HostService_ForwardServer) error {
 			return err
 		}
 		if string(m.GetData()) == "break" {
-			return serve.GRPCError(fault.New(fault.PortClosed, "the connection broke off"))
+			return serve.GRPCError(fault.New(fault.PortNotOpen, "the connection broke off"))
 		}
 		if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Data{Data: m.GetData()}}); err != nil {
 			return err

@@ -86,7 +86,7 @@ func (h *fakeHost) passLocked(id string, generation int64, do func(b *hostpb.San
 		return nil, nil, h.life.failed[id]
 	case generation > b.GetGeneration():
 		if err := do(b); err != nil {
-			if fault.Of(err) == fault.HostFull { // nothing was done: it may be asked again
+			if fault.Of(err) == fault.InsufficientCapacity { // nothing was done: it may be asked again
 				return nil, nil, serve.WithTruth(err, h.truth())
 			}
 			b.Generation = generation
@@ -117,7 +117,7 @@ func (h *fakeHost) ResumeSandbox(_ context.Context, q *hostpb.ResumeSandboxReque
 	b, truth, err := h.pass("resume", q.GetSandboxId(), q.GetGeneration(), func(b *hostpb.Sandbox) error {
 		if b.GetState() == boxPaused {
 			if free := h.room.Sub(h.used()).Add(diskOf(b)); !resourcesOf(b.GetResources()).Fits(free) {
-				return fault.New(fault.HostFull, "host %s", h.id)
+				return fault.New(fault.InsufficientCapacity, "host %s", h.id)
 			}
 			b.State, b.Ip, b.KeptBytes, b.WithMemory = boxRunning, "10.0.0.3", 0, false
 		}

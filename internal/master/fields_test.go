@@ -251,7 +251,7 @@ func TestATemplateOfAnArtifact(t *testing.T) {
 			t.Errorf("the same request again: %+v", again)
 		}
 		var e client.Envelope
-		if r.post(cubeapi.PathTemplate, strings.Replace(body, "128Mi", "64Mi", 1), &e); e.Error == nil || e.Error.Code != fault.SubmissionReused.Name {
+		if r.post(cubeapi.PathTemplate, strings.Replace(body, "128Mi", "64Mi", 1), &e); e.Error == nil || e.Error.Code != fault.SubmissionConflict.Name {
 			t.Errorf("another request under the same id: %+v", e)
 		}
 		if len(r.center.builds()) != builds {

@@ -51,7 +51,7 @@ func TestConnectionsAreForwarded(t *testing.T) {
 		id   string
 		port int
 		code *fault.Code
-	}{{id, 7, fault.PortClosed}, {id, 0, fault.InvalidInput}, {id, 70000, fault.InvalidInput}, {nobody, 8080, fault.SandboxNotFound}, {"x", 8080, fault.InvalidInput}} {
+	}{{id, 7, fault.PortNotOpen}, {id, 0, fault.InvalidInput}, {id, 70000, fault.InvalidInput}, {nobody, 8080, fault.SandboxNotFound}, {"x", 8080, fault.InvalidInput}} {
 		_, err := r.api.DialPort(t.Context(), c.id, c.port)
 		refused(t, err, c.code)
 	}

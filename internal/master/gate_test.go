@@ -146,7 +146,7 @@ func TestWhoMayNotWaitIsToldWhenToComeAgain(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	must(t, g.Adopt(scheduler.QueueConfig{PerTenant: 5, Total: 10, InFlight: 1}))
-	if _, err := g.Enter(gone, "c", "", 1); !errors.Is(err, fault.CallCancelled) || !errors.Is(err, context.Canceled) {
+	if _, err := g.Enter(gone, "c", "", 1); !errors.Is(err, fault.Cancelled) || !errors.Is(err, context.Canceled) {
 		t.Errorf("a caller who went away: %v", err)
 	}
 	leave()
@@ -255,7 +255,7 @@ func TestAGateUnderAnyLoad(t *testing.T) {
 					}
 					under.Add(-1)
 					leave()
-				} else if !errors.Is(err, fault.QueueFull) && !errors.Is(err, fault.CallCancelled) {
+				} else if !errors.Is(err, fault.QueueFull) && !errors.Is(err, fault.Cancelled) {
 					t.Error(err)
 				}
 				cancel()

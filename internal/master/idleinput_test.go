@@ -63,7 +63,7 @@ func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
 	_, err = io.ReadAll(hear)
 	must(t, err)
 
-	for key, code := range map[string]*fault.Code{"e2b_wrong": fault.Unauthenticated, apiKey: fault.PortClosed} {
+	for key, code := range map[string]*fault.Code{"e2b_wrong": fault.Unauthenticated, apiKey: fault.PortNotOpen} {
 		stranger, limited := spied(key)
 		_, err = stranger.DialPort(t.Context(), id, 7)
 		if refused(t, err, code); !limited.Load() {

@@ -171,7 +171,7 @@ func TestOneRequestIsOneJob(t *testing.T) {
 		}
 		q.WritableLayerSize = "128Mi"
 		_, err := r.api.CreateTemplateFromImage(t.Context(), q)
-		refused(t, err, fault.SubmissionReused)
+		refused(t, err, fault.SubmissionConflict)
 		list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{})
 		must(t, err)
 		if len(list) != 1 || list[0].Status != "CREATING" {
@@ -200,10 +200,10 @@ func TestSubmitRefuses(t *testing.T) {
 		change func(*client.FromImageRequest)
 		code   *fault.Code
 	}{
-		"no image":            {ref(""), fault.ImageRef},
-		"an option as image":  {ref("--rm"), fault.ImageRef},
-		"upper case image":    {ref("registry.local/Base:1"), fault.ImageRef},
-		"a long image":        {ref(strings.Repeat("a", 1001)), fault.ImageRef},
+		"no image":            {ref(""), fault.ImageRefInvalid},
+		"an option as image":  {ref("--rm"), fault.ImageRefInvalid},
+		"upper case image":    {ref("registry.local/Base:1"), fault.ImageRefInvalid},
+		"a long image":        {ref(strings.Repeat("a", 1001)), fault.ImageRefInvalid},
 		"alias of a template": {alias("tpl-x"), fault.AliasInvalid},
 		"alias with a space":  {alias("a b"), fault.AliasInvalid},
 		"size without number": {size("big"), fault.InvalidInput},

@@ -176,7 +176,7 @@ func TestAnAliasHasOneHolder(t *testing.T) {
 				switch {
 				case err == nil && d.Alias == "prod":
 					moved[i%len(ids)]++
-				case fault.Of(err).Class != fault.Conflict:
+				case fault.Of(err).Class != fault.ClassConflict:
 					t.Errorf("call %d: %+v %v", i, d, err)
 				}
 			})

@@ -115,7 +115,7 @@ func livesModel(t *testing.T, dsn string, seed uint64) {
 					mu.Unlock()
 					_ = api.DeleteSandbox(t.Context(), id) // its end was asked, whatever the answer
 				}
-				if err != nil && fault.Of(err) == fault.Bug {
+				if err != nil && fault.Of(err) == fault.Internal {
 					t.Errorf("worker %d, step %d: %v", n, step, err)
 				}
 			}

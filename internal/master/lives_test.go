@@ -131,9 +131,9 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 	broken := r.live()
 	must(t, r.pause(broken))
 	h.set(func(h *fakeHost) {
-		h.life.before = on("resume", func() error { return fault.New(fault.CannotResume, "its memory is broken") })
+		h.life.before = on("resume", func() error { return fault.New(fault.ResumeFailed, "its memory is broken") })
 	})
-	refused(t, r.resume(broken), fault.CannotResume)
+	refused(t, r.resume(broken), fault.ResumeFailed)
 	if got := r.info(broken); got.Status != "PAUSED" || !strings.Contains(got.Reason, "its memory is broken") {
 		t.Errorf("after a resume that failed: %+v", got)
 	}
@@ -222,7 +222,7 @@ func TestASilentHostSettlesNothing(t *testing.T) {
 	id := r.live()
 	must(t, r.pause(id))
 	h.away()
-	if err := r.resume(id); !errors.Is(err, fault.HostUnreachable) && !errors.Is(err, fault.SandboxNotReady) && !errors.Is(err, fault.Deadline) {
+	if err := r.resume(id); !errors.Is(err, fault.HostUnreachable) && !errors.Is(err, fault.SandboxNotReady) && !errors.Is(err, fault.DeadlineExceeded) {
 		t.Errorf("a resume: %v", err)
 	}
 	if got := r.info(id).Status; got != "RESUMING" {
@@ -281,7 +281,7 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 		t.Errorf("a use moved its end from %s to %s", before, got)
 	}
 	// A pause that is due and fails is tried again.
-	refusal := once(fault.New(fault.CannotKeep, "the disk is full"))
+	refusal := once(fault.New(fault.PauseFailed, "the disk is full"))
 	h.set(func(h *fakeHost) { h.life.before = on("pause", refusal) })
 	_, err = r.api.SetSandboxTimeout(t.Context(), client.TimeoutRequest{SandboxID: paused, Timeout: 0})
 	must(t, err)

@@ -25,7 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func full(context.Context) error { return fault.New(fault.HostFull, "no room") }
+func full(context.Context) error { return fault.New(fault.InsufficientCapacity, "no room") }
 
 // A host without room for a trial holds up no host that has room.
 func TestAFullHostHoldsUpNoOther(t *testing.T) {

@@ -110,8 +110,8 @@ func TestTwoMastersHaveOneMove(t *testing.T) {
 			t.Errorf("jobs: %v", jobs)
 		}
 		_, err := r.api.RedoTemplate(t.Context(), client.RedoRequest{TemplateID: "app"})
-		refused(t, err, fault.BuildInProgress)
-		refused(t, r.api.DeleteTemplate(t.Context(), "app"), fault.BuildInProgress)
+		refused(t, err, fault.AttemptInProgress)
+		refused(t, r.api.DeleteTemplate(t.Context(), "app"), fault.AttemptInProgress)
 		release()
 		for id := range jobs {
 			if j := r.ended(id); j.Status != "READY" || r.center.moved() != 1 {
@@ -184,9 +184,9 @@ func TestAMoveOfLostBytesSaysWhatToDo(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, made.ArtifactID+".ext4"), []byte("half"), 0o600))
 	before := r.artifact(made.ArtifactID)
 	_, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app", DryRun: true})
-	refused(t, err, fault.BytesLost)
+	refused(t, err, fault.ArtifactLost)
 	j := r.migrate(client.MigrateRequest{TemplateID: "app"})
-	if j.Status != "FAILED" || j.ErrorCode != "artifact_lost" || !strings.Contains(fault.BytesLost.Remedy, "paddock tpl redo") {
+	if j.Status != "FAILED" || j.ErrorCode != "artifact_lost" || !strings.Contains(fault.ArtifactLost.Remedy, "paddock tpl redo") {
 		t.Errorf("job: %+v", j)
 	}
 	if d := r.shown("app"); d.Status != "READY" || r.artifact(made.ArtifactID).Version != before.Version {
@@ -316,7 +316,7 @@ func TestAMoveComparesWhatItMoved(t *testing.T) {
 		t.Errorf("artifact: %+v", a)
 	}
 	_, err := r.api.MigrateTemplate(t.Context(), client.MigrateRequest{TemplateID: "app"})
-	if !errors.Is(err, fault.BytesLost) {
+	if !errors.Is(err, fault.ArtifactLost) {
 		t.Errorf("%v", err)
 	}
 }

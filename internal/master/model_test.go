@@ -107,7 +107,7 @@ func TestSeveralMastersAgainstTheModel(t *testing.T) {
 					}
 					if err == nil {
 						w.made(a.SandboxID)
-					} else if errors.Is(err, fault.Bug) {
+					} else if errors.Is(err, fault.Internal) {
 						t.Errorf("create: %v", err)
 					}
 				case dice < 17:

@@ -21,8 +21,8 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		failures int64
 		status   string
 	}{
-		{"the last attempt keeps files only", fault.CannotKeep, 1, "PAUSED"},
-		{"then it is deleted", fault.CannotKeep, 2, "TERMINATED"},
+		{"the last attempt keeps files only", fault.PauseFailed, 1, "PAUSED"},
+		{"then it is deleted", fault.PauseFailed, 2, "TERMINATED"},
 		{"but not for its host's full disk", fault.DiskFull, 3, "PAUSED"},
 		{"nor for a failed one", fault.DiskFailed, 3, "PAUSED"},
 		{"nor for a lost answer, which may have said so", fault.HostUnreachable, 3, "PAUSED"},
@@ -60,9 +60,9 @@ func TestARequestedPauseThatFailsOnlySaysSo(t *testing.T) {
 	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
 	id := r.live()
 	h.set(func(h *fakeHost) {
-		h.life.before = on("pause", func() error { return fault.New(fault.CannotKeep, "too large") })
+		h.life.before = on("pause", func() error { return fault.New(fault.PauseFailed, "too large") })
 	})
-	refused(t, r.pause(id), fault.CannotKeep)
+	refused(t, r.pause(id), fault.PauseFailed)
 	if got := r.info(id); got.Status != "RUNNING" || !strings.HasPrefix(got.Reason, "last pause failed: ") {
 		t.Errorf("it is %s: %q", got.Status, got.Reason)
 	}

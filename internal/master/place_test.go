@@ -242,10 +242,10 @@ func TestADirectHost(t *testing.T) {
 	// It never goes to another, and is not asked for ever.
 	before := hosts[1].called("create")
 	hosts[1].set(func(h *fakeHost) {
-		h.create = func(context.Context) error { return fault.New(fault.HostFull, "admission") }
+		h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "admission") }
 	})
 	_, err = ask(client.SandboxCreateRequest{InsID: "host-b", Annotations: force})
-	refused(t, err, fault.HostFull)
+	refused(t, err, fault.InsufficientCapacity)
 	if n := hosts[1].called("create") - before; n != 5 || hosts[0].called("create") != 0 {
 		t.Errorf("asked %d times, and the other %d times", n, hosts[0].called("create"))
 	}

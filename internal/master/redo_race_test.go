@@ -45,7 +45,7 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 					mu.Lock()
 					defer mu.Unlock()
 					switch {
-					case errors.Is(err, fault.BuildInProgress):
+					case errors.Is(err, fault.AttemptInProgress):
 						busy++
 					case err != nil:
 						t.Error(err)
@@ -63,7 +63,7 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 			if n := len(r.jobs(made.TemplateID)); n != round+2 {
 				t.Errorf("round %d: %d jobs", round, n)
 			}
-			refused(t, r.api.DeleteTemplate(t.Context(), made.TemplateID), fault.BuildInProgress)
+			refused(t, r.api.DeleteTemplate(t.Context(), made.TemplateID), fault.AttemptInProgress)
 			close(gate)
 			for name, id := range jobs {
 				if j := r.ended(id); j.Status != "READY" {
@@ -74,7 +74,7 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 					t.Errorf("the same request later: %+v %v", a.Job, err)
 				}
 				_, err = r.api.RedoTemplate(t.Context(), client.RedoRequest{RequestID: name, TemplateID: made.TemplateID, FailedOnly: true})
-				refused(t, err, fault.SubmissionReused)
+				refused(t, err, fault.SubmissionConflict)
 			}
 		}
 	})

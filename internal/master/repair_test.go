@@ -168,7 +168,7 @@ func TestATemplateIsWhatItsReplicasMakeOfIt(t *testing.T) {
 // What is brought to a host while it is removed from the books leaves no replica
 // of it: the template would lack it for ever.
 func TestARemovedHostHasNoReplica(t *testing.T) {
-	for name, came := range map[string]error{"it came": nil, "it failed": fault.New(fault.DataDir, "disk")} {
+	for name, came := range map[string]error{"it came": nil, "it failed": fault.New(fault.DataDirUnusable, "disk")} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
 				r := newRig(t, dsn)

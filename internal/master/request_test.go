@@ -80,7 +80,7 @@ func TestNoPasswordIsQuoted(t *testing.T) {
 	r.start()
 	for _, ref := range []string{"user:secret@registry.local/base:1", "https://user:secret@registry.local/base:1", "https://secret@registry.local/UPPER"} {
 		_, err := r.api.CreateTemplateFromImage(t.Context(), image(func(q *client.FromImageRequest) { q.SourceImageRef = ref }))
-		refused(t, err, fault.ImageRef)
+		refused(t, err, fault.ImageRefInvalid)
 		if strings.Contains(fmt.Sprintf("%+v", fault.DetailOf(err)), "secret") {
 			t.Errorf("%s: %v", ref, err)
 		}
@@ -161,7 +161,7 @@ func TestOneRequestIsOneSandbox(t *testing.T) {
 		other := q
 		other.Labels = map[string]string{"a": "2"}
 		_, err := r.api.CreateSandbox(t.Context(), other)
-		refused(t, err, fault.SubmissionReused)
+		refused(t, err, fault.SubmissionConflict)
 		must(t, r.api.DeleteSandbox(t.Context(), answers[0].SandboxID))
 		_, err = r.api.CreateSandbox(t.Context(), q)
 		refused(t, err, fault.SandboxNotFound)

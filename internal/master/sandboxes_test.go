@@ -329,7 +329,7 @@ func TestAHostsOwnWordKeepsItsCode(t *testing.T) {
 	}{
 		{t.Context(), status.Error(codes.Unavailable, "refused"), fault.HostUnreachable},
 		{t.Context(), status.Error(codes.Canceled, "the connection is closing"), fault.HostUnreachable},
-		{gone, status.Error(codes.Canceled, "the caller left"), fault.CallCancelled},
+		{gone, status.Error(codes.Canceled, "the caller left"), fault.Cancelled},
 	} {
 		if err := master.HostFault(c.ctx, c.word, "h"); fault.Of(err) != c.want {
 			t.Errorf("the transport's word %v: got %v, want %s", c.word, err, c.want.Name)

@@ -227,7 +227,7 @@ func TestEachAttemptIsRemembered(t *testing.T) {
 		r, hosts := ready(t, dsn, 2, plenty, patient)
 		for _, h := range hosts[:1] {
 			h.set(func(h *fakeHost) {
-				h.create = func(context.Context) error { return fault.New(fault.HostFull, "no room at all") }
+				h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "no room at all") }
 			})
 		}
 		var second []client.Decision
@@ -244,7 +244,7 @@ func TestEachAttemptIsRemembered(t *testing.T) {
 			t.Errorf("kept %+v", second)
 		}
 		hosts[1].set(func(h *fakeHost) {
-			h.create = func(context.Context) error { return fault.New(fault.HostFull, "not here either") }
+			h.create = func(context.Context) error { return fault.New(fault.InsufficientCapacity, "not here either") }
 		})
 		if _, err := r.create("base"); err == nil {
 			t.Fatal("a create without a host worked")

@@ -102,7 +102,7 @@ func TestASnapshotIsMadeOnce(t *testing.T) {
 	}
 	q.Name = "another"
 	_, err = r.api.CreateSnapshot(t.Context(), q)
-	refused(t, err, fault.SubmissionReused)
+	refused(t, err, fault.SubmissionConflict)
 
 	for _, step := range []string{"master.snapshot.after_commit", "master.snapshot.after_host"} {
 		r.m.stop()

@@ -52,7 +52,7 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 				q := request("req-other-" + what)
 				change(&q)
 				_, err := other.CreateTemplateFromImage(t.Context(), q)
-				refused(t, err, fault.BuildInProgress)
+				refused(t, err, fault.AttemptInProgress)
 				if !strings.Contains(err.Error(), jobs[0].JobID) {
 					t.Errorf("%s, another %s: %v does not name the job", state, what, err)
 				}
@@ -94,7 +94,7 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 		}
 		changed := request("req-b", spec(2))
 		_, err = r.api.CreateTemplateFromImage(t.Context(), changed)
-		refused(t, err, fault.SubmissionReused)
+		refused(t, err, fault.SubmissionConflict)
 		again, err := r.api.CreateTemplateFromImage(t.Context(), request("req-new"))
 		must(t, err)
 		if again.JobID == jobs[0].JobID {

@@ -104,7 +104,7 @@ func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
 				select {
 				case <-first: // whoever it is
 					<-free
-					return fault.New(fault.DataDir, "it hung")
+					return fault.New(fault.DataDirUnusable, "it hung")
 				default:
 					return nil
 				}

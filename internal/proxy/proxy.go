@@ -126,7 +126,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	asked := p.routes.version(t.id)
 	route, no := p.find(r, t)
 	switch {
-	case no != nil && (no.code == fault.TrafficToken || no.code == fault.Unauthenticated) && isPreflight(r):
+	case no != nil && (no.code == fault.TrafficTokenRejected || no.code == fault.Unauthenticated) && isPreflight(r):
 		p.count.WithLabelValues("preflight").Inc()
 		preflight(w, r)
 		return
@@ -138,7 +138,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer cancel(nil)
 	one, ok := p.streams.add(t.id, route.Generation, authorized(route, r, t.port), cancel)
 	if !ok {
-		p.refuse(w, r, t, refusal{http.StatusTooManyRequests, "The sandbox has too many open requests", soon, fault.ProxyBusy})
+		p.refuse(w, r, t, refusal{http.StatusTooManyRequests, "The sandbox has too many open requests", soon, fault.TooManyRequests})
 		return
 	}
 	defer p.streams.remove(one)
@@ -165,7 +165,7 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 		err = p.exchangeAPIKey(r, route)
 	}
 	if err == nil && !admits(route, r, t.port) {
-		return route, &refusal{http.StatusForbidden, "The sandbox requires its traffic token in header " + headersToken[0], 0, fault.TrafficToken}
+		return route, &refusal{http.StatusForbidden, "The sandbox requires its traffic token in header " + headersToken[0], 0, fault.TrafficTokenRejected}
 	}
 	if err == nil && (route.Status == "PAUSED" || route.Status == "PAUSING") && route.AutoResume && authorized(route, r, t.port) {
 		route, err = p.wake(ctx, t.id)
@@ -191,7 +191,7 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 		return route, &refusal{http.StatusServiceUnavailable, "The sandbox is " + strings.ToLower(route.Status), soon, fault.SandboxNotReady}
 	}
 	if len(route.Ports) > 0 && t.port != guestPort && !slices.Contains(route.Ports, int32(t.port)) { //nolint:gosec // checked: 1 to 65535
-		return route, &refusal{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", t.port), 0, fault.PortClosed}
+		return route, &refusal{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", t.port), 0, fault.PortNotOpen}
 	}
 	if !here(route.HostIP) && route.HostPort == 0 {
 		return route, &refusal{http.StatusServiceUnavailable, "The host " + route.HostID + " of the sandbox is not known", soon, fault.HostUnreachable}
@@ -273,7 +273,7 @@ func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	h := hopOf(ctx)
 	if h == nil || h.route.SandboxIP == "" {
-		return nil, fault.New(fault.Bug, "connection attempt outside a request")
+		return nil, fault.New(fault.Internal, "connection attempt outside a request")
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
@@ -285,7 +285,7 @@ func (p *Proxy) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 		return conn, err
 	}
 	conn, viaHost := p.hosts.tunnel(ctx, h.route, h.port)
-	if code := fault.Of(viaHost); viaHost == nil || code == fault.LoopbackOnly || code == fault.ProxyBusy {
+	if code := fault.Of(viaHost); viaHost == nil || code == fault.PortLoopbackOnly || code == fault.TooManyRequests {
 		return conn, viaHost
 	}
 	return nil, err
@@ -301,7 +301,7 @@ func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(context.Cause(r.Context()), errOver):
 		p.refuse(w, r, h.target, refusal{http.StatusServiceUnavailable, "The sandbox was paused, restored or terminated during the request", soon, fault.SandboxNotReady})
 	case r.Context().Err() != nil:
-		p.count.WithLabelValues(fault.CallCancelled.Name).Inc()
+		p.count.WithLabelValues(fault.Cancelled.Name).Inc()
 		panic(http.ErrAbortHandler) // whoever asked has gone
 	default:
 		// It may be elsewhere by now.
@@ -312,10 +312,10 @@ func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 		}
 		p.log.DebugContext(r.Context(), "no response from the sandbox", slog.String("sandbox_id", h.id), slog.Int("port", h.port), slog.String("error", err.Error()))
 		message := "The sandbox is running but port is not open"
-		if fault.Of(err) == fault.LoopbackOnly {
+		if fault.Of(err) == fault.PortLoopbackOnly {
 			message += fmt.Sprintf(": a server listens on loopback only. Bind it to 0.0.0.0, or expose it with `paddock sandbox update %s --port %d` (list every port that must stay reachable)", h.id, h.port)
 		}
-		p.refuse(w, r, h.target, refusal{http.StatusBadGateway, message, 0, fault.PortClosed})
+		p.refuse(w, r, h.target, refusal{http.StatusBadGateway, message, 0, fault.PortNotOpen})
 	}
 }
 
@@ -325,7 +325,7 @@ func onTheWay(err error) (no refusal, ok bool) {
 	switch code := fault.Of(err); code {
 	case fault.SandboxNotFound, fault.SandboxNotReady, fault.SandboxGone, fault.StaleGeneration:
 		return refusal{http.StatusServiceUnavailable, "The sandbox was paused, restored or terminated during the request", soon, fault.SandboxNotReady}, true
-	case fault.ProxyBusy:
+	case fault.TooManyRequests:
 		return refusal{http.StatusTooManyRequests, "The sandbox has too many open connections", soon, code}, true
 	case fault.PeerUnavailable, fault.HostUnreachable, fault.TokenRejected:
 		return refusal{http.StatusServiceUnavailable, "The sandbox's host is not responding", soon, fault.HostUnreachable}, true

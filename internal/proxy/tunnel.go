@@ -58,7 +58,7 @@ func (h *hosts) to(address string) (hostpb.HostServiceClient, func(), error) {
 	c := h.conns[address]
 	if c == nil {
 		if h.tidyLocked(); len(h.conns) >= hostsMost {
-			return nil, nil, fault.New(fault.ProxyBusy, "already connected to %d hosts", hostsMost)
+			return nil, nil, fault.New(fault.TooManyRequests, "already connected to %d hosts", hostsMost)
 		}
 		conn, err := grpc.NewClient("passthrough:///"+address, append(serve.DialOptions(),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -67,7 +67,7 @@ func (f *face) Forward(stream hostpb.HostService_ForwardServer) error {
 	}
 	c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", to.GetPort()))
 	if err != nil {
-		return serve.GRPCError(fault.Wrap(fault.PortClosed, err, "port %d", to.GetPort()))
+		return serve.GRPCError(fault.Wrap(fault.PortNotOpen, err, "port %d", to.GetPort()))
 	}
 	defer c.Close()
 	if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Opened{Opened: &hostpb.ForwardOpened{}}}); err != nil {
@@ -204,8 +204,8 @@ func TestOtherMachinesRefuse(t *testing.T) {
 	}{
 		{fault.SandboxNotFound, http.StatusServiceUnavailable, fault.SandboxNotReady},
 		{fault.StaleGeneration, http.StatusServiceUnavailable, fault.SandboxNotReady},
-		{fault.ProxyBusy, http.StatusTooManyRequests, fault.ProxyBusy},
-		{fault.PortClosed, http.StatusBadGateway, fault.PortClosed},
+		{fault.TooManyRequests, http.StatusTooManyRequests, fault.TooManyRequests},
+		{fault.PortNotOpen, http.StatusBadGateway, fault.PortNotOpen},
 		{fault.TokenRejected, http.StatusServiceUnavailable, fault.HostUnreachable},
 	} {
 		f.no.Store(refusal(c.says))
@@ -240,7 +240,7 @@ func TestTrafficTokens(t *testing.T) {
 	sum := sha256.Sum256([]byte("secret"))
 	r.TokenSHA256, r.MaskHost, r.Generation = hex.EncodeToString(sum[:]), "app.example:${PORT}", 2
 	w.books.set(r)
-	w.comesTo(http.StatusForbidden, fault.TrafficToken.Name)
+	w.comesTo(http.StatusForbidden, fault.TrafficTokenRejected.Name)
 	for _, c := range []struct {
 		header, value string
 		status        int
@@ -271,7 +271,7 @@ func TestTrafficTokens(t *testing.T) {
 	// Who has no token does not wake it.
 	r.Status, r.AutoResume, r.Generation = "PAUSED", true, 3
 	w.books.set(r)
-	w.comesTo(http.StatusForbidden, fault.TrafficToken.Name)
+	w.comesTo(http.StatusForbidden, fault.TrafficTokenRejected.Name)
 	w.books.mu.Lock()
 	defer w.books.mu.Unlock()
 	if w.books.woken != 0 {

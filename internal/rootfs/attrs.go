@@ -56,7 +56,7 @@ func strippedAs(name string, t tarfile.Type) string {
 }
 
 // intern returns the number of an entry's set. It answers
-// fault.TooMuchMetadata when the image's sets take too much.
+// fault.ImageMetadata when the image's sets take too much.
 func (x *xattrTable) intern(e *tarfile.Entry) (uint32, error) {
 	var s attrSet
 	for _, a := range e.Xattrs {
@@ -75,7 +75,7 @@ func (x *xattrTable) intern(e *tarfile.Entry) (uint32, error) {
 		return n, nil
 	}
 	if x.bytes += size + attrsCost; x.bytes > maxAttrs {
-		return 0, fault.New(fault.TooMuchMetadata, "the image's extended attributes exceed %d bytes", maxAttrs)
+		return 0, fault.New(fault.ImageMetadata, "the image's extended attributes exceed %d bytes", maxAttrs)
 	}
 	if x.byKey == nil {
 		x.byKey, x.sets = map[[sha256.Size]byte]uint32{}, make([]attrSet, 1)

@@ -172,7 +172,7 @@ func (f *feed) fill(r io.Reader) error {
 		}
 		n, err := readSome(r, b[:feedBuffer])
 		if f.all.total.Add(int64(n)) > f.all.most {
-			return fault.New(fault.TooManyBytes, "the image's decompressed layers exceed %d bytes; the limit is image_limits.file_mib", f.all.most)
+			return fault.New(fault.ImageBytes, "the image's decompressed layers exceed %d bytes; the limit is image_limits.file_mib", f.all.most)
 		}
 		if n == 0 {
 			f.ring <- b
@@ -339,15 +339,15 @@ func (f *feed) ended() error {
 // they would be refused for.
 func (f *feed) cause(err error) error {
 	switch stopped := context.Cause(f.all.ctx); {
-	case stopped != nil && fault.Of(err).Class == fault.Cancelled:
+	case stopped != nil && fault.Of(err).Class == fault.ClassCancelled:
 		return stopped
-	case stopped != nil || fault.Of(err).Class != fault.Invalid:
+	case stopped != nil || fault.Of(err).Class != fault.ClassInvalid:
 		return err
 	}
 	f.doubted.Store(true)
 	f.off = f.spool.written.Load()
 	_, own := io.Copy(io.Discard, onlyRead{f})
-	if own == nil || errors.Is(own, errDoubted) || fault.Of(own) == fault.Bug || f.all.ctx.Err() != nil {
+	if own == nil || errors.Is(own, errDoubted) || fault.Of(own) == fault.Internal || f.all.ctx.Err() != nil {
 		return err
 	}
 	return own

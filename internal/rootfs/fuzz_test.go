@@ -12,7 +12,7 @@ import (
 // refusals are what a layer may be refused for.
 var refusals = map[*fault.Code]bool{
 	fault.LayerArchive: true, fault.LayerPath: true, fault.LayerRoot: true, fault.LayerLink: true, fault.LayerType: true, fault.LayerXattr: true,
-	fault.LayerDuplicate: true, fault.LayerWhiteout: true, fault.TooManyEntries: true, fault.TooMuchMetadata: true,
+	fault.LayerDuplicate: true, fault.LayerWhiteout: true, fault.ImageEntries: true, fault.ImageMetadata: true,
 }
 
 // FuzzLay lays two archives over each other: the tree is sound afterwards, or

@@ -82,10 +82,10 @@ func (l Limits) archive() tarfile.Limits {
 	return tarfile.Limits{Name: mostName + len(markPrefix), Path: l.PathBytes, Depth: l.Depth, Xattrs: l.Xattrs, XattrBytes: l.XattrBytes, HeaderBytes: l.HeaderBytes, AbsoluteNames: l.AbsoluteNames}
 }
 
-// count takes one more entry, or answers fault.TooManyEntries.
+// count takes one more entry, or answers fault.ImageEntries.
 func (t *tree) count() error {
 	if t.entries++; t.entries > t.limits.Entries {
-		return fault.New(fault.TooManyEntries, "the image has more than %d entries; the limit is image_limits.entries", t.limits.Entries)
+		return fault.New(fault.ImageEntries, "the image has more than %d entries; the limit is image_limits.entries", t.limits.Entries)
 	}
 	return nil
 }

@@ -203,9 +203,9 @@ func TestHostileEntriesAreRefused(t *testing.T) {
 		{name: "lower directory and file", layers: stack{{dir("a")}, {file("a/b", "1"), file("a", "1")}}, want: fault.LayerDuplicate},
 		{name: "file and hard link to a symlink", layers: stack{{symlink("s", "x"), file("a", "1"), hardlink("a", "s")}}, want: fault.LayerDuplicate},
 
-		{name: "too many", layers: stack{{file("a", ""), file("b", "")}, {file("c", "")}}, limits: rootfs.Limits{Entries: 2}, want: fault.TooManyEntries, says: `"c": the image has more than 2 entries`},
-		{name: "too many that nobody named", layers: stack{{file("a/b/c/d/e", "")}}, limits: rootfs.Limits{Entries: 4}, want: fault.TooManyEntries},
-		{name: "too many whiteouts", layers: stack{{file(".wh.a", ""), file(".wh.b", "")}}, limits: rootfs.Limits{Entries: 1}, want: fault.TooManyEntries},
+		{name: "too many", layers: stack{{file("a", ""), file("b", "")}, {file("c", "")}}, limits: rootfs.Limits{Entries: 2}, want: fault.ImageEntries, says: `"c": the image has more than 2 entries`},
+		{name: "too many that nobody named", layers: stack{{file("a/b/c/d/e", "")}}, limits: rootfs.Limits{Entries: 4}, want: fault.ImageEntries},
+		{name: "too many whiteouts", layers: stack{{file(".wh.a", ""), file(".wh.b", "")}}, limits: rootfs.Limits{Entries: 1}, want: fault.ImageEntries},
 
 		{name: "device", layers: stack{{device("d", 1, 3)}}, policy: rootfs.Policy{Devices: rootfs.Refuse}, want: fault.LayerDevice, says: `entry "d": device 1:3`},
 		{name: "overlay whiteout", layers: stack{{device("d", 0, 0)}}, policy: rootfs.Policy{Devices: rootfs.Refuse}, want: fault.LayerDevice},

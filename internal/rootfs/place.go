@@ -56,7 +56,7 @@ func (p *placer) begin() {
 
 // lay lays a layer's archive over what is there. It reads r to its end, and
 // returns how many entries there were. Faults are those of tree.apply, of
-// tarfile.Reader and of r; fault.TooManyBytes; fault.DiskFull.
+// tarfile.Reader and of r; fault.ImageBytes; fault.DiskFull.
 func (p *placer) lay(ctx context.Context, r io.Reader) (entries int64, err error) {
 	p.begin()
 	archive := tarfile.NewReader(r, p.tree.limits.archive())
@@ -84,7 +84,7 @@ func (p *placer) entry(ctx context.Context, e *tarfile.Entry, stored int64, r io
 		return err
 	}
 	if err := p.contents(n, e, stored, r); err != nil {
-		if fault.Of(err) == fault.Bug && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
+		if fault.Of(err) == fault.Internal && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 			err = diskFault(err, p.file.Name())
 		}
 		return fmt.Errorf("entry %.200q: %w", e.Name, err)
@@ -96,7 +96,7 @@ func (p *placer) entry(ctx context.Context, e *tarfile.Entry, stored int64, r io
 func (p *placer) contents(n nodeID, e *tarfile.Entry, stored int64, r io.Reader) error {
 	p.stored += stored
 	if p.stored > p.tree.limits.FileBytes {
-		return fault.New(fault.TooManyBytes, "the image's files exceed %d bytes; the limit is image_limits.file_mib", p.tree.limits.FileBytes)
+		return fault.New(fault.ImageBytes, "the image's files exceed %d bytes; the limit is image_limits.file_mib", p.tree.limits.FileBytes)
 	}
 	d, err := p.w.Allot(e.Size, segments(e.Segments))
 	if err != nil {

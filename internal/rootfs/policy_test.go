@@ -104,7 +104,7 @@ func TestHostileTargetsAreBounded(t *testing.T) {
 	for i := range all {
 		all[i] = tarfile.Entry{Name: fmt.Sprintf("f%d", i), Type: tarfile.Symlink, Linkname: strings.Repeat("t", 4000)}
 	}
-	if _, err := rootfs.LayEntries(all); fault.Of(err) != fault.TooMuchMetadata || !strings.Contains(err.Error(), `entry "f`) {
+	if _, err := rootfs.LayEntries(all); fault.Of(err) != fault.ImageMetadata || !strings.Contains(err.Error(), `entry "f`) {
 		t.Errorf("error %v", err)
 	}
 	if _, err := rootfs.LayEntries(all[:8000]); err != nil {
@@ -121,7 +121,7 @@ func TestHostileAttributesAreBounded(t *testing.T) {
 			value := fmt.Appendf(nil, "%d %s", i, strings.Repeat("y", size))
 			all = append(all, tarfile.Entry{Name: fmt.Sprintf("f%d", i), Xattrs: []tarfile.Xattr{{Name: "user.x", Value: value}}})
 		}
-		if _, err := rootfs.LayEntries(all); fault.Of(err) != fault.TooMuchMetadata {
+		if _, err := rootfs.LayEntries(all); fault.Of(err) != fault.ImageMetadata {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}

@@ -51,7 +51,7 @@ func FreeBytes(dir string) (int64, error) {
 // the context's, stay.
 func diskFault(err error, dir string) error {
 	switch {
-	case err == nil || fault.Of(err) != fault.Bug || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
+	case err == nil || fault.Of(err) != fault.Internal || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
 		return err
 	case errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT):
 		return fault.Wrap(fault.DiskFull, err, "%s", dir)

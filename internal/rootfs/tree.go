@@ -182,10 +182,10 @@ const (
 	textPerEntry = 96
 )
 
-// keep keeps a name or a target, or answers fault.TooMuchMetadata.
+// keep keeps a name or a target, or answers fault.ImageMetadata.
 func (t *tree) keep(s string) (uint64, error) {
 	if t.text.total+int64(len(s)) > textBytes+textPerEntry*t.entries {
-		return 0, fault.New(fault.TooMuchMetadata, "the image's names and link targets exceed %d bytes plus %d per entry", textBytes, textPerEntry)
+		return 0, fault.New(fault.ImageMetadata, "the image's names and link targets exceed %d bytes plus %d per entry", textBytes, textPerEntry)
 	}
 	return t.text.put(s), nil
 }

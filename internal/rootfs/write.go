@@ -134,7 +134,7 @@ func (im *Image) room(ctx context.Context, need int64) error {
 	return Room(ctx, im.req.Cache, im.Reference, im.req.WorkDir, need, func() (int64, error) {
 		have, err := free(im.req.WorkDir)
 		if err != nil {
-			return 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir %s", im.req.WorkDir)
+			return 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", im.req.WorkDir)
 		}
 		return have, nil
 	})
@@ -144,11 +144,11 @@ func (im *Image) room(ctx context.Context, need int64) error {
 // image its name when it is whole and on the disk. Nothing else remains.
 func (b *build) write(ctx context.Context, workDir, path string) (res Result, err error) {
 	if b.dir, err = os.MkdirTemp(workDir, scratch+"*"); err != nil {
-		return res, diskFault(fault.Wrap(fault.DataDir, err, "templatecenter.work_dir %s", workDir), workDir)
+		return res, diskFault(fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", workDir), workDir)
 	}
 	defer func() {
 		if late := os.RemoveAll(b.dir); late != nil {
-			err = errors.Join(err, fault.Wrap(fault.DataDir, late, "scratch %s", b.dir))
+			err = errors.Join(err, fault.Wrap(fault.DataDirUnusable, late, "scratch %s", b.dir))
 		}
 	}()
 	file, r, err := b.run(ctx)

@@ -337,7 +337,7 @@ func (r *Rules) YAML() ([]byte, error) {
 	d := documentOf(r)
 	b, err := yaml.MarshalWithOptions(d, yaml.UseSingleQuote(false))
 	if err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "scheduler rules as YAML")
+		return nil, fault.Wrap(fault.Internal, err, "scheduler rules as YAML")
 	}
 	return b, nil
 }

@@ -251,7 +251,7 @@ func (tx *Tx) clock(ctx context.Context) (time.Time, error) {
 // coded gives errors of the database itself a code. Those that have one, and
 // the context's, stay as they are.
 func (s *Store) coded(ctx context.Context, err error) error {
-	if err == nil || fault.Of(err) != fault.Bug || errors.Is(err, fault.Bug) || s.d.ours(err) {
+	if err == nil || fault.Of(err) != fault.Internal || errors.Is(err, fault.Internal) || s.d.ours(err) {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -266,7 +266,7 @@ func (s *Store) coded(ctx context.Context, err error) error {
 // Exec runs a statement and returns how many rows it found.
 func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (int64, error) {
 	if tx.reads { // SQLite would let it
-		return 0, fault.New(fault.Bug, "%s in a View", verb(query))
+		return 0, fault.New(fault.Internal, "%s in a View", verb(query))
 	}
 	r, err := tx.tx.ExecContext(ctx, query, args...)
 	if err != nil {

@@ -23,7 +23,7 @@ type Submission struct {
 
 // Once runs do and keeps its answer with what it wrote, or returns the answer
 // that was kept for the same submission. Another content under the same id is
-// fault.SubmissionReused. A do that fails leaves nothing.
+// fault.SubmissionConflict. A do that fails leaves nothing.
 func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error)) ([]byte, error) {
 	if s.Fingerprint == nil {
 		s.Fingerprint = []byte{}
@@ -40,7 +40,7 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 		switch _, twin, unknown := tx.submission(ctx, s); {
 		case twin:
 			err = ErrLostRace
-		case unknown != nil && fault.Of(err) != fault.Bug:
+		case unknown != nil && fault.Of(err) != fault.Internal:
 			err = unknown
 		}
 		return nil, err
@@ -79,7 +79,7 @@ func (tx *Tx) submission(ctx context.Context, s Submission) ([]byte, bool, error
 	var fingerprint, answer []byte
 	found, err := tx.Row(ctx, `SELECT fingerprint, answer FROM submission WHERE holder = ? AND id = ?`, []any{[]byte(s.Holder), []byte(s.ID)}, &fingerprint, &answer)
 	if err == nil && found && !bytes.Equal(fingerprint, s.Fingerprint) {
-		err = fmt.Errorf("submission %s: %w", s.ID, fault.SubmissionReused)
+		err = fmt.Errorf("submission %s: %w", s.ID, fault.SubmissionConflict)
 	}
 	return answer, found, err
 }

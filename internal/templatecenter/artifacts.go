@@ -142,7 +142,7 @@ func (c *Center) serveDelete(w http.ResponseWriter, r *http.Request) {
 
 // delete removes an artifact that the master has released: its hosts are clean.
 // One that it did not release is fault.StateConflict; while a build of the same
-// bytes runs it is fault.BuildInProgress.
+// bytes runs it is fault.AttemptInProgress.
 func (c *Center) delete(ctx context.Context, id template.ArtifactID) error {
 	locked, err := c.db.WithLock(ctx, lockOf(id), removeWait, func(ctx context.Context) error {
 		a, found, err := c.row(ctx, id)
@@ -155,7 +155,7 @@ func (c *Center) delete(ctx context.Context, id template.ArtifactID) error {
 		return c.remove(ctx, a)
 	})
 	if err == nil && !locked {
-		err = fault.New(fault.BuildInProgress, "artifact %s is being built", id)
+		err = fault.New(fault.AttemptInProgress, "artifact %s is being built", id)
 	}
 	return err
 }

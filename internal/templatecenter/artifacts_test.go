@@ -281,10 +281,10 @@ func TestADirectoryThatCannotBeUsedStopsTheStart(t *testing.T) {
 		d.Metrics = telemetry.NewRegistry()
 		change(&d)
 		c, err := templatecenter.Open(d)
-		if fault.Of(err) != fault.DataDir {
+		if fault.Of(err) != fault.DataDirUnusable {
 			t.Errorf("error %v", err)
 		}
-		if err := c.Run(t.Context()); fault.Of(err) != fault.DataDir {
+		if err := c.Run(t.Context()); fault.Of(err) != fault.DataDirUnusable {
 			t.Errorf("what could not be opened runs: %v", err)
 		}
 	}

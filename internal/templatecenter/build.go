@@ -59,7 +59,7 @@ func (c *Center) serveBuild(w http.ResponseWriter, r *http.Request) {
 
 // accept refuses what is not a job of the master's: fault.InvalidInput for a
 // request that differs from the stored one, fault.JobNotFound for a job that is
-// not there or not active, fault.BuildInProgress for one that is in hand.
+// not there or not active, fault.AttemptInProgress for one that is in hand.
 func (c *Center) accept(ctx context.Context, req cubeapi.TCBuildRequest) error {
 	if _, err := c.bytes(); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (c *Center) accept(ctx context.Context, req cubeapi.TCBuildRequest) error {
 		return err
 	}
 	if held {
-		return fault.New(fault.BuildInProgress, "job %s", j.ID)
+		return fault.New(fault.AttemptInProgress, "job %s", j.ID)
 	}
 	given := handOver{trace: req.Trace}
 	if isPrivate(j) { // of others, nothing is kept that could be
@@ -110,7 +110,7 @@ type stored struct {
 
 func storedRequest(j template.Job) (s stored, err error) {
 	if err := json.Unmarshal(j.Request, &s); err != nil {
-		return s, fault.Wrap(fault.Bug, err, "job %s: decode the stored request", j.ID)
+		return s, fault.Wrap(fault.Internal, err, "job %s: decode the stored request", j.ID)
 	}
 	return s, nil
 }
@@ -237,7 +237,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		Progress: t.event, Free: c.free,
 	})
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = fault.Wrap(fault.RegistryDown, err, "image %.200q: the registry did not respond in time", req.SourceImageRef)
+		err = fault.Wrap(fault.RegistryUnavailable, err, "image %.200q: the registry did not respond in time", req.SourceImageRef)
 	}
 	if err != nil {
 		return err

@@ -210,8 +210,8 @@ func TestFaultsOfAnImageEndItsJob(t *testing.T) {
 		want *fault.Code
 	}{
 		"unknown":       {r.gate.host + "/none:1", fault.ImageNotFound},
-		"unreadable":    {"No Image", fault.ImageRef},
-		"away":          {"127.0.0.1:1/app:1", fault.RegistryDown},
+		"unreadable":    {"No Image", fault.ImageRefInvalid},
+		"away":          {"127.0.0.1:1/app:1", fault.RegistryUnavailable},
 		"foreign":       {service.ForeignImage(t, r.registry, "foreign", service.File{Name: "a"}), fault.ImagePlatform},
 		"foreign index": {service.ForeignIndex(t, r.registry, "findex", service.File{Name: "a"}), fault.ImagePlatform},
 		"hostile":       {service.Image(t, r.registry, "hostile", service.File{Name: "../../evil"}), fault.LayerPath},
@@ -295,7 +295,7 @@ func TestOnlyTheMastersJobsAreTaken(t *testing.T) {
 	if status, body := r.post(cubeapi.PathTCBuild, token, text(withPassword)); status != http.StatusOK || !strings.Contains(body, "accepted") {
 		t.Errorf("%d %s", status, body)
 	}
-	if status, body := r.post(cubeapi.PathTCBuild, token, text(good)); status != http.StatusConflict || !strings.Contains(body, fault.BuildInProgress.Name) {
+	if status, body := r.post(cubeapi.PathTCBuild, token, text(good)); status != http.StatusConflict || !strings.Contains(body, fault.AttemptInProgress.Name) {
 		t.Errorf("twice: %d %s", status, body)
 	}
 	if err := r.client.Build(t.Context(), good); err != nil {

@@ -114,7 +114,7 @@ func New(d Deps) (*Center, error) {
 }
 
 // Open is New, and prepares the directories at once, so that a bad one is told
-// before anything is served: fault.DataDir, fault.DataDirLocked,
+// before anything is served: fault.DataDirUnusable, fault.DataDirLocked,
 // fault.ToolMissing.
 func Open(d Deps) (*Center, error) {
 	c, err := New(d)
@@ -134,13 +134,13 @@ func (c *Center) open() (err error) {
 	}
 	work := c.cfg.TemplateCenter.WorkDir
 	if err := os.MkdirAll(work, 0o700); err != nil {
-		return fault.Wrap(fault.DataDir, err, "templatecenter.work_dir %s", work)
+		return fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", work)
 	}
 	if c.work, err = lockDir(work); err != nil {
 		return err
 	}
 	if err := rootfs.Sweep(work); err != nil {
-		return errors.Join(fault.Wrap(fault.DataDir, err, "templatecenter.work_dir %s", work), c.work.Close())
+		return errors.Join(fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", work), c.work.Close())
 	}
 	if c.cache, err = openCache(c.cfg.TemplateCenter, c.log); err != nil {
 		return errors.Join(err, c.work.Close())
@@ -159,7 +159,7 @@ func (c *Center) open() (err error) {
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
 	if err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir %s", dir)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", dir)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, errors.Join(fault.Wrap(fault.DataDirLocked, err, "templatecenter.work_dir %s", dir), f.Close())

@@ -85,7 +85,7 @@ func newQueue(c *Center, limit int) *queue {
 }
 
 // hand remembers what the master says of a job and has the queue looked at. A
-// job that is in hand is fault.BuildInProgress.
+// job that is in hand is fault.AttemptInProgress.
 func (q *queue) hand(job template.JobID, h handOver) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -94,7 +94,7 @@ func (q *queue) hand(job template.JobID, h handOver) error {
 	case q.ctx.Err() != nil:
 		return fault.New(fault.PeerUnavailable, "the template center is shutting down")
 	case q.inHand[job]:
-		return fault.New(fault.BuildInProgress, "job %s", job)
+		return fault.New(fault.AttemptInProgress, "job %s", job)
 	case !known && len(h.envd) > 0 && !q.roomFor(len(h.envd)):
 		return fault.New(fault.TooManyWaiting, "template center: envd of job %s", job)
 	case known || len(q.handed) < maxHanded:
@@ -104,7 +104,7 @@ func (q *queue) hand(job template.JobID, h handOver) error {
 	}
 	q.rouse()
 	if known {
-		return fault.New(fault.BuildInProgress, "job %s", job)
+		return fault.New(fault.AttemptInProgress, "job %s", job)
 	}
 	return nil
 }

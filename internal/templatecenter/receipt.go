@@ -25,7 +25,7 @@ func (c *Center) storeReceipt(ctx context.Context, id template.ArtifactID, r *ro
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "receipt of artifact %s", id)
+		return fault.Wrap(fault.DataDirUnusable, err, "receipt of artifact %s", id)
 	}
 	return c.keep.Put(ctx, receiptKey(id), path)
 }

@@ -39,7 +39,7 @@ func (c *Center) fromSnapshot(ctx context.Context, ref string) (local string, do
 	given, _, _ := strings.Cut(rest, "@") // of a redo: the digest is that of an image that nobody keeps
 	dir, err := os.MkdirTemp(c.cfg.TemplateCenter.WorkDir, "commit-")
 	if err != nil {
-		return "", done, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return "", done, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	done = func() error { return os.RemoveAll(dir) }
 	if err := c.snapshotImage(ctx, sandbox.SnapshotID(given), dir); err != nil {
@@ -63,7 +63,7 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 	}
 	l := blobs(filepath.Join(dir, "blobs", "sha256"))
 	if err := os.MkdirAll(string(l), 0o700); err != nil {
-		return fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	root, err := c.report.Root(ctx, string(id))
 	if err != nil {
@@ -91,7 +91,7 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 	}
 	err = errors.Join(os.WriteFile(filepath.Join(dir, "index.json"), index, 0o600), os.WriteFile(filepath.Join(dir, "oci-layout"), []byte(`{"imageLayoutVersion":"1.0.0"}`), 0o600))
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (c *Center) workRoom(ctx context.Context, id sandbox.SnapshotID) error {
 	return rootfs.Room(ctx, c.cache, client.SnapshotRefPrefix+string(id), dir, workReserve+checkEvery, func() (int64, error) {
 		n, err := free(dir)
 		if err != nil {
-			return 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+			return 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 		}
 		return n, nil
 	})
@@ -150,12 +150,12 @@ func (b blobs) addJSON(v any, kind types.MediaType) (v1.Descriptor, error) {
 func (b blobs) add(r io.Reader, kind types.MediaType) (d v1.Descriptor, err error) {
 	f, err := os.CreateTemp(string(b), "new-")
 	if err != nil {
-		return d, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return d, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	sum := sha256.New()
 	d.Size, err = io.Copy(io.MultiWriter(f, sum), r)
 	if err = errors.Join(err, f.Close()); err != nil {
-		if fault.Of(err) == fault.DiskFull || fault.Of(err) == fault.DataDir {
+		if fault.Of(err) == fault.DiskFull || fault.Of(err) == fault.DataDirUnusable {
 			return d, err
 		}
 		var at *os.PathError
@@ -166,7 +166,7 @@ func (b blobs) add(r io.Reader, kind types.MediaType) (d v1.Descriptor, err erro
 	}
 	d.MediaType, d.Digest = kind, v1.Hash{Algorithm: "sha256", Hex: hex.EncodeToString(sum.Sum(nil))}
 	if err := os.Rename(f.Name(), filepath.Join(string(b), d.Digest.Hex)); err != nil {
-		return d, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return d, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	return d, nil
 }

@@ -195,7 +195,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s cubeapi
 	s.SizeBytes = info.Size
 	switch {
 	case info.Size != a.SizeBytes:
-		return s, fault.New(fault.BytesLost, "artifact %s has %d bytes, but the database records %d", a.ID, info.Size, a.SizeBytes)
+		return s, fault.New(fault.ArtifactLost, "artifact %s has %d bytes, but the database records %d", a.ID, info.Size, a.SizeBytes)
 	case legacy:
 		s.Status, s.SHA256 = cubeapi.BytesUploaded, a.SHA256
 		return s, c.copyLegacy(ctx, a)
@@ -215,7 +215,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s cubeapi
 func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 	store, ok := c.keep.(copier)
 	if !ok {
-		return fault.New(fault.Bug, "store %s does not accept copies", c.keep.Backend())
+		return fault.New(fault.Internal, "store %s does not accept copies", c.keep.Backend())
 	}
 	data, _, err := c.legacy.Open(ctx, objectKey(a.ID))
 	if err != nil {
@@ -226,7 +226,7 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 		return fault.Wrap(fault.StoreUnavailable, err, "artifact %s", a.ID)
 	}
 	if sum != a.SHA256 {
-		return fault.New(fault.BytesLost, "artifact %s in %s does not match its recorded sha256", a.ID, c.legacy.Location(""))
+		return fault.New(fault.ArtifactLost, "artifact %s in %s does not match its recorded sha256", a.ID, c.legacy.Location(""))
 	}
 	if _, err := c.legacy.Stat(ctx, receiptKey(a.ID)); err == nil {
 		if err := store.Copy(ctx, receiptKey(a.ID), c.legacy.Location(receiptKey(a.ID))); err != nil {
@@ -374,7 +374,7 @@ func (c *Center) has(ctx context.Context, a template.Artifact) bool {
 func save(ctx context.Context, path string, r io.Reader, limit int64) (sum string, size int64, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return "", 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return "", 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	read := &failing{r: r}
@@ -385,7 +385,7 @@ func save(ctx context.Context, path string, r io.Reader, limit int64) (sum strin
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return "", 0, fault.Wrap(fault.DiskFull, err, "templatecenter.work_dir")
 	case err != nil:
-		return "", 0, fault.Wrap(fault.DataDir, err, "templatecenter.work_dir")
+		return "", 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	case size > limit:
 		return "", 0, fault.New(fault.InvalidInput, "the upload exceeds the expected %d bytes", limit)
 	}

@@ -164,7 +164,7 @@ func TestAMoveLooksAtWhatItMoves(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := r.client.MoveArtifact(t.Context(), made.ArtifactID)
-		if fault.Of(err) != fault.BytesLost {
+		if fault.Of(err) != fault.ArtifactLost {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -31,7 +31,7 @@ func (s *Scope) facts() (f OperationFacts) {
 // whole refuses to go on with only some of the operation's Workspaces.
 func (s *Scope) whole() error {
 	if len(s.Workspaces) != len(s.Op.Workspaces) {
-		return fault.New(fault.Bug, "operation %s was loaded with %d of its %d Workspaces", s.Op.ID, len(s.Workspaces), len(s.Op.Workspaces))
+		return fault.New(fault.Internal, "operation %s was loaded with %d of its %d Workspaces", s.Op.ID, len(s.Workspaces), len(s.Op.Workspaces))
 	}
 	return nil
 }

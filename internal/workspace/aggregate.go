@@ -81,7 +81,7 @@ func try[I, S, E ~string, F any](c *Change, m *fsm.Machine[S, E, F], id I, state
 func move[I, S, E ~string, F any](c *Change, m *fsm.Machine[S, E, F], id I, state *S, on E) {
 	var none F
 	if err := try(c, m, id, state, on, none); err != nil {
-		c.Defect = cmp.Or(c.Defect, fault.Wrap(fault.Bug, err, "%s %s", m.Name(), id))
+		c.Defect = cmp.Or(c.Defect, fault.Wrap(fault.Internal, err, "%s %s", m.Name(), id))
 	}
 }
 
@@ -101,7 +101,7 @@ type Aggregate struct {
 // first from the Workspace's pointer, and MySQL has no key against that (ADR 0014).
 func (a *Aggregate) requireVacant(vacant bool, what string) {
 	if !vacant && a.Defect == nil {
-		a.Defect = fault.New(fault.Bug, "workspace %s already has an unfinished %s", a.W.ID, what)
+		a.Defect = fault.New(fault.Internal, "workspace %s already has an unfinished %s", a.W.ID, what)
 	}
 }
 

@@ -165,7 +165,7 @@ func (s *Scope) Record(id EffectID, r EffectReport) (*Effect, error) {
 func (s *Scope) note(id EffectID, r EffectReport) (*Effect, error) {
 	i := slices.IndexFunc(s.Effects, func(e *Effect) bool { return e.ID == id })
 	if i < 0 {
-		return nil, fault.New(fault.NoSuchThing, "effect %.64q of operation %s", id, s.Op.ID)
+		return nil, fault.New(fault.NotFound, "effect %.64q of operation %s", id, s.Op.ID)
 	}
 	e := s.Effects[i]
 	if err := e.note(s.Change, r); err != nil {

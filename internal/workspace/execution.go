@@ -121,7 +121,7 @@ func (e *Execution) CheckRepeat(d Dispatch) error {
 // CheckOwner refuses a report that names another operation or run than e's.
 func (e *Execution) CheckOwner(owner OwnerID) error {
 	if e.Owner != owner {
-		return fault.New(fault.NoSuchThing, "execution %q of %.64q", e.ID, owner)
+		return fault.New(fault.NotFound, "execution %q of %.64q", e.ID, owner)
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func (t *Tenant) Select(p Plugin) error {
 func (t *Tenant) Deselect(id string) error {
 	at, selected := t.plugin(id)
 	if !selected {
-		return fault.New(fault.NoSuchThing, "selected plugin %.64q", id)
+		return fault.New(fault.NotFound, "selected plugin %.64q", id)
 	}
 	t.Plugins = slices.Delete(t.Plugins, at, at+1)
 	t.Version++

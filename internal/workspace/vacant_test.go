@@ -16,7 +16,7 @@ func TestDisplacingALiveRecordIsADefect(t *testing.T) {
 		if start(a); a.Defect != nil {
 			t.Errorf("the first %s: %v", name, a.Defect)
 		}
-		if start(a); !errors.Is(a.Defect, fault.Bug) {
+		if start(a); !errors.Is(a.Defect, fault.Internal) {
 			t.Errorf("the second %s: %v", name, a.Defect)
 		}
 	}

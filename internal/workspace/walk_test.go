@@ -202,7 +202,7 @@ func (x *attempt) run(name string, a *Aggregate) error {
 	if err == nil {
 		x.commit(name, a)
 	}
-	if x.Defect != nil || err != nil && fault.Of(err) == fault.Bug {
+	if x.Defect != nil || err != nil && fault.Of(err) == fault.Internal {
 		x.fail("%s: %v", name, cmp.Or(x.Defect, err))
 	}
 	return err

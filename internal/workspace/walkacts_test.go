@@ -14,7 +14,7 @@ import (
 
 const walkAgent = "walk/agent"
 
-var errNoSubject = fault.New(fault.NoSuchThing, "the subject of the act")
+var errNoSubject = fault.New(fault.NotFound, "the subject of the act")
 
 // vary returns usual, or in a wild attempt sometimes another.
 func vary[T any](x *attempt, usual T, others ...T) T {

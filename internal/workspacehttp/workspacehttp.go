@@ -55,7 +55,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 		})
 	}
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, r, http.StatusNotFound, &fault.Error{Code: fault.NoSuchThing, Message: "no such path", Remedy: "see /openapi.yaml"})
+		refuse(w, r, http.StatusNotFound, &fault.Error{Code: fault.NotFound, Message: "no such path", Remedy: "see /openapi.yaml"})
 	})
 	mux.Handle("GET /openapi.yaml", openapi.Handler(Document))
 	return nil
@@ -66,7 +66,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 func ensureTenant(ctx context.Context, o Options) error {
 	by := core.Caller{User: workspace.UserID(o.API.User), Key: uuid.NewString()}
 	_, err := core.Ask(ctx, o.Store, by, core.CreateTenant{Name: o.API.Tenant, Slug: o.API.Tenant})
-	if errors.Is(err, fault.Exists) {
+	if errors.Is(err, fault.AlreadyExists) {
 		return nil
 	}
 	return err
@@ -122,7 +122,7 @@ func (h handler) answer(raw *http.Request) (any, error) {
 		r.by.Tenant = r.tenant(name)
 	}
 	if space := raw.PathValue("space"); space != "" && core.TenantOf(space) != r.by.Tenant {
-		r.reject(fault.New(fault.NoSuchThing, "space %.64q", space))
+		r.reject(fault.New(fault.NotFound, "space %.64q", space))
 	}
 	if r.err != nil {
 		return nil, r.err

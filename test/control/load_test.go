@@ -235,7 +235,7 @@ func submit[R, A proto.Message](ctx context.Context, l *load, rpc method[R, A], 
 	return answer, false, nil
 }
 
-var transient = []*fault.Code{fault.StoreUnavailable, fault.PeerUnavailable, fault.Deadline, fault.CallCancelled}
+var transient = []*fault.Code{fault.StoreUnavailable, fault.PeerUnavailable, fault.DeadlineExceeded, fault.Cancelled}
 
 // resend tries either process until req is decided; doubt says that an earlier try
 // may have been committed. Any refusal but those listed and a lost lease fails the test.

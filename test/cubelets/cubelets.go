@@ -225,7 +225,7 @@ func (h *Host) admit(q *hostpb.CreateSandboxRequest) (box *hostpb.Sandbox, lost 
 
 // full is the refusal for lack of room, with what the host holds.
 func (h *Host) full(id string) error {
-	s := status.Convert(serve.GRPCError(fault.New(fault.HostFull, "sandbox %s: host %s has no room", id, h.ID)))
+	s := status.Convert(serve.GRPCError(fault.New(fault.InsufficientCapacity, "sandbox %s: host %s has no room", id, h.ID)))
 	if with, err := s.WithDetails(h.truth()); err == nil {
 		s = with
 	}

@@ -233,7 +233,7 @@ func (r *rig) create(ctx context.Context, h *held) (bool, error) {
 			return false, nil
 		case ctx.Err() != nil:
 			return false, ctx.Err()
-		case fault.Of(err) == fault.Bug:
+		case fault.Of(err) == fault.Internal:
 			return false, fmt.Errorf("a refusal without a code: %w", err)
 		}
 		// Out of reach, or it has failed: the same request again, to whom ever. It

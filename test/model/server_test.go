@@ -85,7 +85,7 @@ func (h *history) send(c Call) Answer {
 		return Answer{Records: records(got), Queued: x.queued}
 	case errors.Is(x.err, fail.ErrInjected):
 		return Answer{Code: injected, Queued: x.queued}
-	case fault.Of(x.err) == fault.Bug:
+	case fault.Of(x.err) == fault.Internal:
 		return Answer{Code: x.err.Error()}
 	}
 	return Answer{Code: fault.Of(x.err).Name, Queued: x.queued}

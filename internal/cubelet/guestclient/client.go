@@ -248,9 +248,9 @@ func RPCFault(err error) error {
 	case connect.CodeUnauthenticated, connect.CodeInvalidArgument, connect.CodePermissionDenied:
 		return fault.New(fault.InvalidInput, "%s", Sanitize(e.Message()))
 	case connect.CodeCanceled:
-		return fault.Wrap(fault.CallCancelled, err, "guest")
+		return fault.Wrap(fault.Cancelled, err, "guest")
 	case connect.CodeDeadlineExceeded:
-		return fault.Wrap(fault.Deadline, err, "guest")
+		return fault.Wrap(fault.DeadlineExceeded, err, "guest")
 	case connect.CodeUnavailable, connect.CodeUnknown:
 		return fault.Wrap(fault.GuestUnreachable, err, "guest")
 	}

@@ -29,7 +29,7 @@ type Port struct {
 
 // Dial connects to the port at the sandbox's address. If nothing listens there and loopback is set,
 // it connects to the sandbox's loopback interface through the guest. Without loopback, a server
-// there is reported as fault.LoopbackOnly.
+// there is reported as fault.PortLoopbackOnly.
 func (p Port) Dial(ctx context.Context, loopback bool) (*net.TCPConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, portDialTimeout)
 	defer cancel()
@@ -38,11 +38,11 @@ func (p Port) Dial(ctx context.Context, loopback bool) (*net.TCPConn, error) {
 		if loopback {
 			conn, err = p.dialLoopback(ctx)
 		} else if p.listensOnLoopback(ctx) {
-			return nil, fault.New(fault.LoopbackOnly, "port %d of sandbox %s", p.Number, p.SandboxID)
+			return nil, fault.New(fault.PortLoopbackOnly, "port %d of sandbox %s", p.Number, p.SandboxID)
 		}
 	}
 	if err != nil {
-		return nil, fault.Wrap(fault.PortClosed, err, "port %d of sandbox %s", p.Number, p.SandboxID)
+		return nil, fault.Wrap(fault.PortNotOpen, err, "port %d of sandbox %s", p.Number, p.SandboxID)
 	}
 	return conn, nil
 }
@@ -90,7 +90,7 @@ func (p Port) upgrade(ctx context.Context, conn net.Conn) error {
 		return fmt.Errorf("invalid response from the guest: %s", Sanitize(err.Error()))
 	case response.StatusCode == http.StatusSwitchingProtocols:
 		return nil
-	case response.Header.Get(headerCode) == fault.PortClosed.Name:
+	case response.Header.Get(headerCode) == fault.PortNotOpen.Name:
 		return syscall.ECONNREFUSED
 	}
 	return errors.New("nothing listens on the sandbox's address, and this template's guest cannot reach servers on 127.0.0.1; " +

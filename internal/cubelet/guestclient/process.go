@@ -43,7 +43,7 @@ func (g *Client) Launch(ctx context.Context, command []string) (*connect.ServerS
 	stopAfter()
 	stop()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fault.Wrap(fault.Deadline, err, "launching the start command")
+		return nil, fault.Wrap(fault.DeadlineExceeded, err, "launching the start command")
 	}
 	return nil, err
 }

@@ -23,7 +23,7 @@ func (s *Server) Exec(stream hostpb.HostService_ExecServer) error {
 func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 	first, err := stream.Recv()
 	if err != nil {
-		return fault.Wrap(fault.CallCancelled, err, "exec")
+		return fault.Wrap(fault.Cancelled, err, "exec")
 	}
 	start := first.GetStart()
 	if start == nil || len(start.GetCommand()) == 0 {
@@ -80,7 +80,7 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 				end.Error = limitHit()
 			}
 			if err := stream.Send(m); err != nil {
-				return fault.Wrap(fault.CallCancelled, err, "exec")
+				return fault.Wrap(fault.Cancelled, err, "exec")
 			}
 			ended = ended || m.GetExited() != nil
 		}

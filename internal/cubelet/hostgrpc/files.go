@@ -43,7 +43,7 @@ func sendFile(stream hostpb.HostService_ReadFileServer, path string, body io.Rea
 				m.SizeBytes, m.Mode = head.GetSizeBytes(), head.Mode
 			}
 			if err := stream.Send(m); err != nil {
-				return fault.Wrap(fault.CallCancelled, err, "read")
+				return fault.Wrap(fault.Cancelled, err, "read")
 			}
 		}
 		switch {
@@ -63,7 +63,7 @@ func (s *Server) WriteFile(stream hostpb.HostService_WriteFileServer) error {
 func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 	first, err := stream.Recv()
 	if err != nil {
-		return fault.Wrap(fault.CallCancelled, err, "write")
+		return fault.Wrap(fault.Cancelled, err, "write")
 	}
 	target := first.GetTarget()
 	if target == nil {

@@ -20,7 +20,7 @@ func (s *Server) Forward(stream hostpb.HostService_ForwardServer) error {
 func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	first, err := stream.Recv()
 	if err != nil {
-		return fault.Wrap(fault.CallCancelled, err, "forward")
+		return fault.Wrap(fault.Cancelled, err, "forward")
 	}
 	to := first.GetTarget()
 	if to == nil || to.GetPort() < 1 || to.GetPort() > 65535 {
@@ -44,7 +44,7 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the reads and writes below
 	if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Opened{Opened: &hostpb.ForwardOpened{}}}); err != nil {
-		return fault.Wrap(fault.CallCancelled, err, "forward")
+		return fault.Wrap(fault.Cancelled, err, "forward")
 	}
 	inputDone := make(chan error, 1)
 	go func() { inputDone <- copyToSandbox(stream, conn) }() // ends with the stream, which ends with this call
@@ -55,7 +55,7 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	case err := <-inputDone:
 		return s.c.Explain(i, err)
 	case <-ctx.Done():
-		return s.c.Explain(i, fault.Wrap(fault.CallCancelled, ctx.Err(), "forward to sandbox %s", port.SandboxID))
+		return s.c.Explain(i, fault.Wrap(fault.Cancelled, ctx.Err(), "forward to sandbox %s", port.SandboxID))
 	}
 }
 
@@ -71,7 +71,7 @@ func copyToSandbox(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) e
 			// Reset the connection, so the server does not mistake the error for EOF.
 			_ = conn.SetLinger(0) // never fails on an open connection
 			_ = conn.Close()      // sends the reset
-			return fault.Wrap(fault.CallCancelled, err, "forward")
+			return fault.Wrap(fault.Cancelled, err, "forward")
 		}
 		if _, err := conn.Write(m.GetData()); err != nil {
 			return nil //nolint:nilerr // copyToClient reports why the server stopped reading
@@ -86,17 +86,17 @@ func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) er
 		n, err := conn.Read(buffer)
 		if n > 0 {
 			if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Data{Data: buffer[:n]}}); err != nil {
-				return fault.Wrap(fault.CallCancelled, err, "forward")
+				return fault.Wrap(fault.Cancelled, err, "forward")
 			}
 		}
 		if errors.Is(err, io.EOF) {
 			if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Closed{Closed: true}}); err != nil {
-				return fault.Wrap(fault.CallCancelled, err, "forward")
+				return fault.Wrap(fault.Cancelled, err, "forward")
 			}
 			return nil
 		}
 		if err != nil {
-			return fault.Wrap(fault.PortClosed, err, "the connection was interrupted")
+			return fault.Wrap(fault.PortNotOpen, err, "the connection was interrupted")
 		}
 	}
 }

@@ -103,7 +103,7 @@ func (m *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	part := m.part(id, want, partSuffix)
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return got, fault.Wrap(fault.DataDir, err, "artifact %s", id)
+		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
 	defer func() {
 		err = errors.Join(err, f.Close())
@@ -113,7 +113,7 @@ func (m *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	}()
 	a := &assembly{m: m, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, news: make(chan struct{}, 1), flush: make(chan struct{}, 1), have: make([]bool, len(sums)), at: map[artifact.Sum][]int{}}
 	if err := a.resume(); err != nil {
-		return got, fault.Wrap(fault.DataDir, err, "artifact %s", id)
+		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
 	if err := m.room(id, a.missing()); err != nil {
 		return got, err
@@ -249,7 +249,7 @@ func (a *assembly) diskFault(err error) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return fault.Wrap(fault.DiskFull, err, "artifact %s", a.id)
 	}
-	return fault.Wrap(fault.DataDir, err, "artifact %s", a.id)
+	return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", a.id)
 }
 
 // wanted reports whether a chunk is still missing.
@@ -274,7 +274,7 @@ func (a *assembly) prove(ctx context.Context) error {
 			continue
 		}
 		if _, err := a.file.ReadAt(b[:size], off); err != nil {
-			return fault.Wrap(fault.DataDir, err, "artifact %s", a.id)
+			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", a.id)
 		}
 		_, _ = whole.Write(b[:size])
 	}
@@ -305,7 +305,7 @@ func (a *assembly) await(ctx context.Context, i int) error {
 func (a *assembly) takeLocal(ctx context.Context) error {
 	ids, err := a.m.List()
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "artifacts")
+		return fault.Wrap(fault.DataDirUnusable, err, "artifacts")
 	}
 	for _, id := range ids {
 		if err := a.takeFrom(ctx, id); err != nil {

@@ -313,7 +313,7 @@ func (m *Store) fetch(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 func (m *Store) keep(id, part string, p proof, man *artifact.Manifest) error {
 	for _, path := range []string{m.Path(id), m.manifest(id)} {
 		if err := os.Remove(path); ignoreAbsent(err) != nil {
-			return fault.Wrap(fault.DataDir, err, "artifact %s", id)
+			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 		}
 	}
 	if man != nil {
@@ -330,7 +330,7 @@ func (m *Store) keep(id, part string, p proof, man *artifact.Manifest) error {
 		return err
 	}
 	if err := os.Rename(part, m.Path(id)); err != nil {
-		return fault.Wrap(fault.DataDir, err, "artifact %s", id)
+		return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
 	return durable.SyncDir(m.dir)
 }
@@ -358,7 +358,7 @@ func (m *Store) Remove(id string) error {
 	}
 	for _, path := range append(parts, m.Path(id), m.manifest(id), m.proof(id)) {
 		if err := os.Remove(path); ignoreAbsent(err) != nil {
-			return fault.Wrap(fault.DataDir, err, "artifact %s", id)
+			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 		}
 	}
 	return nil

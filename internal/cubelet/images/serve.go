@@ -16,7 +16,7 @@ import (
 const messageBytes = 256 << 10
 
 // Read sends a part of an artifact that is held whole to another host.
-// fault.ArtifactNotFound, fault.TokenRejected, fault.TokenExpired; fault.HostFull
+// fault.ArtifactNotFound, fault.TokenRejected, fault.TokenExpired; fault.InsufficientCapacity
 // when too many ask at once.
 func (m *Store) Read(r *hostpb.ReadArtifactRequest, send func([]byte) error) (err error) {
 	id := r.GetArtifactId()
@@ -39,7 +39,7 @@ func (m *Store) Read(r *hostpb.ReadArtifactRequest, send func([]byte) error) (er
 	case m.readers <- struct{}{}:
 		defer func() { <-m.readers }()
 	default:
-		return fault.New(fault.HostFull, "artifact %s: this host has reached its limit of %d concurrent peer downloads", id, readersAtOnce)
+		return fault.New(fault.InsufficientCapacity, "artifact %s: this host has reached its limit of %d concurrent peer downloads", id, readersAtOnce)
 	}
 	f, err := os.Open(m.Path(id))
 	if err != nil {

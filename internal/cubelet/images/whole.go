@@ -43,7 +43,7 @@ func (m *Store) fetchWhole(ctx context.Context, r *hostpb.EnsureArtifactRequest,
 	part := m.part(id, want, wholeSuffix)
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return got, fault.Wrap(fault.DataDir, err, "artifact %s", id)
+		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
 	defer func() {
 		err = errors.Join(err, f.Close())
@@ -53,7 +53,7 @@ func (m *Store) fetchWhole(ctx context.Context, r *hostpb.EnsureArtifactRequest,
 	}()
 	d := &download{origin: m.origin(r), want: want, file: f, sum: sha256.New()}
 	if err := d.resume(); err != nil {
-		return got, fault.Wrap(fault.DataDir, err, "artifact %s", id)
+		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
 	if err := m.room(id, want.Size-d.have); err != nil {
 		return got, err
@@ -108,7 +108,7 @@ func (d *download) restart() error {
 func (m *Store) room(id string, need int64) error {
 	var s unix.Statfs_t
 	if err := unix.Statfs(m.dir, &s); err != nil {
-		return fault.Wrap(fault.DataDir, err, "artifacts")
+		return fault.Wrap(fault.DataDirUnusable, err, "artifacts")
 	}
 	if free := int64(s.Bavail) * s.Bsize; free < need {
 		return fault.New(fault.DiskFull, "artifact %s needs %d bytes in %s, but only %d are free", id, need, m.dir, free)
@@ -162,7 +162,7 @@ func (d *download) accept(answer *http.Response) (bool, error) {
 	case http.StatusOK:
 		if d.have > 0 { // it cannot go on in the middle
 			if err := d.restart(); err != nil {
-				return false, fault.Wrap(fault.DataDir, err, "artifact %s", d.id)
+				return false, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", d.id)
 			}
 		}
 		return true, nil

@@ -64,7 +64,7 @@ func Commit(s *State, draft, path string, metadata any) (err error) {
 		err = durable.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "%s", path)
+		return fault.Wrap(fault.DataDirUnusable, err, "%s", path)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (c command) timedOut(ctx context.Context) error {
 		return nil
 	}
 	return &fault.Error{
-		Code: fault.Deadline, Message: "the command timed out after " + c.timeout().String(),
+		Code: fault.DeadlineExceeded, Message: "the command timed out after " + c.timeout().String(),
 		Cause:  errors.New("it ran longer than the exec's timeout and was killed"),
 		Remedy: "raise the timeout with --timeout (timeout_ms in the API), or run the command with --detach",
 	}

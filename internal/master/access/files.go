@@ -138,7 +138,7 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 			break
 		}
 		if end != nil {
-			return nil, fault.Wrap(fault.CallCancelled, end, "upload of %s", target.GetPath())
+			return nil, fault.Wrap(fault.Cancelled, end, "upload of %s", target.GetPath())
 		}
 	}
 	// The response carries the cause of a failed send.

@@ -223,7 +223,7 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Facts) (*hos
 	switch {
 	case err == nil:
 		return resp, nil
-	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.Deadline)): // the host may see the deadline first
+	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.DeadlineExceeded)): // the host may see the deadline first
 		return nil, fault.Wrap(fault.HostUnreachable, err, "host %s did not create sandbox %s within %s", f.ID, p.row.ID, svc.hostTimeout(p))
 	}
 	return nil, hostconn.Error(ctx, err, f.ID)

@@ -15,9 +15,9 @@ import (
 
 func TestWhatSendsToAnotherHost(t *testing.T) {
 	for code, want := range map[*fault.Code]int{
-		fault.HostFull: 9, fault.DiskFull: 9, fault.HostUnreachable: 9, fault.ArtifactNotFound: 9, fault.TokenRejected: 9, fault.DataDir: 9,
+		fault.InsufficientCapacity: 9, fault.DiskFull: 9, fault.HostUnreachable: 9, fault.ArtifactNotFound: 9, fault.TokenRejected: 9, fault.DataDirUnusable: 9,
 		fault.RuntimeFailed: 1, fault.GuestUnreachable: 1,
-		fault.InvalidInput: 0, fault.Exists: 0, fault.Bug: 0, fault.CallCancelled: 0, fault.Deadline: 0, fault.SandboxNotReady: 0,
+		fault.InvalidInput: 0, fault.AlreadyExists: 0, fault.Internal: 0, fault.Cancelled: 0, fault.DeadlineExceeded: 0, fault.SandboxNotReady: 0,
 	} {
 		if got := elsewhereUntil(code, 9); got != want {
 			t.Errorf("%s sends to another host %d times, want %d", code.Name, got, want)

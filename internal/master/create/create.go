@@ -164,7 +164,7 @@ func (svc *Service) startHeartbeat(ctx context.Context, ids ...sandbox.ID) (stop
 // wrapTimeout reports err as deadline_exceeded if the create's deadline has passed.
 func wrapTimeout(ctx context.Context, limit time.Duration, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fault.Wrap(fault.Deadline, err, "the create did not finish within %s", limit)
+		return fault.Wrap(fault.DeadlineExceeded, err, "the create did not finish within %s", limit)
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (p *plan) readSnapshot(ctx context.Context, tx *store.Tx) (err error) {
 func (p *plan) inherit() error {
 	var was spec.StoredSnapshot
 	if err := json.Unmarshal(p.from.Request, &was); err != nil {
-		return fault.Wrap(fault.Bug, err, "stored request of snapshot %s", p.from.ID)
+		return fault.Wrap(fault.Internal, err, "stored request of snapshot %s", p.from.ID)
 	}
 	r := &p.req
 	if len(r.Containers) == 0 {

@@ -38,7 +38,7 @@ func (svc *Service) preview(ctx context.Context, req client.SandboxCreateRequest
 	call.SandboxId = ""
 	host, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(call)
 	if err != nil {
-		return a, fault.Wrap(fault.Bug, err, "preview")
+		return a, fault.Wrap(fault.Internal, err, "preview")
 	}
 	return client.PreviewResponse{APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
 }

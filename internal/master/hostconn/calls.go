@@ -26,7 +26,7 @@ func Error(ctx context.Context, err error, id host.ID) error {
 	if !errors.As(err, &own) {
 		return err
 	}
-	if own.Code == fault.PeerUnavailable || own.Code == fault.CallCancelled && ctx.Err() == nil {
+	if own.Code == fault.PeerUnavailable || own.Code == fault.Cancelled && ctx.Err() == nil {
 		return fault.Wrap(fault.HostUnreachable, err, "host %s", id)
 	}
 	return err
@@ -34,5 +34,5 @@ func Error(ctx context.Context, err error, id host.ID) error {
 
 // IsNoCapacity reports whether a host rejected a create as full or busy, and so created nothing.
 func IsNoCapacity(err error) bool {
-	return errors.Is(err, fault.HostFull) || errors.Is(err, fault.HostBusy)
+	return errors.Is(err, fault.InsufficientCapacity) || errors.Is(err, fault.HostBusy)
 }

@@ -100,7 +100,7 @@ func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s 
 // capacityError reports a full host as no_capacity, as a create does: no other host can resume the
 // sandbox.
 func capacityError(s sandbox.Sandbox, err error) error {
-	if !errors.Is(err, fault.HostFull) {
+	if !errors.Is(err, fault.InsufficientCapacity) {
 		return err
 	}
 	return &fault.Error{Code: fault.NoCapacity, Message: "sandbox " + string(s.ID) + " is paused on host " + string(s.HostID) + ", which has insufficient capacity", Cause: err, Remedy: "delete or pause other sandboxes on that host, or try again later; the sandbox stays paused"}

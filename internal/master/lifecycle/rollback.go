@@ -58,7 +58,7 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 		if err == nil && !raced {
 			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
 			if err == nil && s.Life.Snapshot != to && s.Reason != "" {
-				err = fault.New(fault.CannotRollBack, "sandbox %s is still running unchanged: %s", id, s.Reason)
+				err = fault.New(fault.RollbackFailed, "sandbox %s is still running unchanged: %s", id, s.Reason)
 			}
 		}
 		if err != nil || !raced {

@@ -20,7 +20,7 @@ import (
 // isDefinitive reports whether err is the host's own rejection, and not a lost call or response.
 func isDefinitive(err error) bool {
 	switch fault.Of(err) {
-	case fault.HostUnreachable, fault.PeerUnavailable, fault.Deadline, fault.CallCancelled, fault.HostBusy:
+	case fault.HostUnreachable, fault.PeerUnavailable, fault.DeadlineExceeded, fault.Cancelled, fault.HostBusy:
 		return false
 	}
 	return true

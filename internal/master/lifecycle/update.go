@@ -142,7 +142,7 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 	switch {
 	case err == nil:
 		return s, nil, nil
-	case fault.Of(err).Class == fault.Invalid:
+	case fault.Of(err).Class == fault.ClassInvalid:
 		return s, nil, errors.Join(err, svc.revertNetwork(ctx, s, before))
 	}
 	return s, err, nil

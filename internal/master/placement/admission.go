@@ -166,7 +166,7 @@ func (g *AdmissionQueue) cancel(ctx context.Context, id string, t *waiter, tenan
 	g.remove(id, t)
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		g.metrics.shed.WithLabelValues(shedGone).Inc()
-		return fault.Wrap(fault.CallCancelled, ctx.Err(), "create canceled while waiting for admission")
+		return fault.Wrap(fault.Cancelled, ctx.Err(), "create canceled while waiting for admission")
 	}
 	g.metrics.shed.WithLabelValues(shedTimeUp).Inc()
 	return scheduler.Busy(g.queue.Wait(tenant, t.kind), shedTimeUp, "timed out after waiting %s for admission, with %d creates in flight", time.Since(start).Round(time.Millisecond), g.inFlight)

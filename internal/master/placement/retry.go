@@ -35,7 +35,7 @@ func RetryCode(err error) (ret int, transport bool) {
 	switch c := fault.Of(err); c {
 	case fault.ArtifactNotFound:
 		return 130498, false
-	case fault.DataDir:
+	case fault.DataDirUnusable:
 		return 130545, false
 	default:
 		return c.RetCode(), c == fault.HostUnreachable
@@ -55,7 +55,7 @@ func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 		o = scheduler.Succeeded
 	case transport, r.Retry.Breaks(ret):
 		o = scheduler.TransportFailed
-	case r.Retry.Class(ret, false) == scheduler.RetryRuntime, errors.Is(err, fault.DataDir):
+	case r.Retry.Class(ret, false) == scheduler.RetryRuntime, errors.Is(err, fault.DataDirUnusable):
 		o = scheduler.RuntimeFailed
 	case hostconn.IsNoCapacity(err):
 		o = scheduler.CapacityRefused

@@ -190,7 +190,7 @@ func exposedPorts(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) ([]int32
 	}
 	var req client.SandboxCreateRequest
 	if err := json.Unmarshal(s.Request, &req); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
+		return nil, fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
 	}
 	all := req.Annotations
 	if k.Overrides != nil {

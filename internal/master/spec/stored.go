@@ -26,7 +26,7 @@ func DecodeNetwork(s sandbox.Sandbox) (n StoredNetwork, err error) {
 		return n, nil
 	}
 	if err := json.Unmarshal(s.Life.Network, &n); err != nil {
-		return n, fault.Wrap(fault.Bug, err, "stored network of sandbox %s", s.ID)
+		return n, fault.Wrap(fault.Internal, err, "stored network of sandbox %s", s.ID)
 	}
 	return n, nil
 }
@@ -37,7 +37,7 @@ func EncodeNetwork(c *client.NetworkConfig, e *hostpb.Egress, ports []int32) ([]
 	if e != nil {
 		var err error
 		if n.Egress, err = protojson.Marshal(e); err != nil {
-			return nil, fault.Wrap(fault.Bug, err, "egress")
+			return nil, fault.Wrap(fault.Internal, err, "egress")
 		}
 	}
 	return json.Marshal(n)
@@ -50,7 +50,7 @@ func (n StoredNetwork) DecodeEgress() (*hostpb.Egress, error) {
 	}
 	e := &hostpb.Egress{}
 	if err := protojson.Unmarshal(n.Egress, e); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "stored egress")
+		return nil, fault.Wrap(fault.Internal, err, "stored egress")
 	}
 	return e, nil
 }
@@ -69,7 +69,7 @@ func EncodeSnapshot(s sandbox.Sandbox) ([]byte, error) {
 	}
 	var r StoredSnapshot
 	if err := errors.Join(json.Unmarshal(s.Request, &r.SandboxCreateRequest), json.Unmarshal(s.Life.Network, &r.Current)); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "stored request of sandbox %s", s.ID)
+		return nil, fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
 	}
 	return json.Marshal(r)
 }
@@ -90,7 +90,7 @@ type StoredTemplate struct {
 func DecodeTemplate(stored []byte) (StoredTemplate, error) {
 	var k StoredTemplate
 	if err := json.Unmarshal(stored, &k); err != nil {
-		return k, fault.Wrap(fault.Bug, err, "stored request")
+		return k, fault.Wrap(fault.Internal, err, "stored request")
 	}
 	return k, nil
 }

@@ -124,7 +124,7 @@ func (svc *Service) findCommitJob(ctx context.Context, req client.CommitRequest)
 			return err
 		}
 		if !same {
-			return fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", req.RequestID, j.ID)
+			return fault.New(fault.SubmissionConflict, "request ID %s was already used for job %s", req.RequestID, j.ID)
 		}
 		return nil
 	})

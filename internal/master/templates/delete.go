@@ -223,7 +223,7 @@ func (d *deletion) checkBlockers(force bool) error {
 		return fault.New(fault.TemplateInUse, "template %s is used by these sandboxes and snapshots: %s", d.id(), strings.Join(d.userIDs(), ", "))
 	case len(d.jobs) > 0 && !force:
 		j := d.jobs[0]
-		return &fault.Error{Code: fault.BuildInProgress, Message: "template " + string(d.id()) + ": job " + string(j.ID) + " is " + cubeapi.JobStatus[j.State], Remedy: "wait for the job, or cancel it with `paddock tpl delete --force`"}
+		return &fault.Error{Code: fault.AttemptInProgress, Message: "template " + string(d.id()) + ": job " + string(j.ID) + " is " + cubeapi.JobStatus[j.State], Remedy: "wait for the job, or cancel it with `paddock tpl delete --force`"}
 	}
 	return nil
 }

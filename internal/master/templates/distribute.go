@@ -221,7 +221,7 @@ func (dist *Distributor) replicate(ctx context.Context, j template.Job, a templa
 	}
 	held := err == nil
 	if held {
-		if err = dist.runTrial(ctx, j, a, f, true); errors.Is(err, fault.HostFull) {
+		if err = dist.runTrial(ctx, j, a, f, true); errors.Is(err, fault.InsufficientCapacity) {
 			return false, err
 		}
 	}
@@ -230,7 +230,7 @@ func (dist *Distributor) replicate(ctx context.Context, j template.Job, a templa
 
 // retryTrial repeats the trial on a host that has the artifact but lacked capacity.
 func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts) (done bool, err error) {
-	if err = dist.runTrial(ctx, j, a, f, false); errors.Is(err, fault.HostFull) {
+	if err = dist.runTrial(ctx, j, a, f, false); errors.Is(err, fault.InsufficientCapacity) {
 		return false, err
 	}
 	return true, dist.recordResult(ctx, j, a, f, true, err)

@@ -177,7 +177,7 @@ func (svc *Service) awaitJob(ctx context.Context, id template.JobID) (template.J
 		j, err := svc.DB.Job(ctx, id)
 		switch {
 		case ctx.Err() != nil:
-			return j, fault.Wrap(fault.Deadline, ctx.Err(), "job %s is still running", id)
+			return j, fault.Wrap(fault.DeadlineExceeded, ctx.Err(), "job %s is still running", id)
 		case err != nil:
 			return j, err
 		case j.State == template.JobFailed:

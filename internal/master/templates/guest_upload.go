@@ -86,7 +86,7 @@ func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done fu
 	serve.AllowIdle(r) // otherwise every read would replace the deadlines set here
 	c := http.NewResponseController(w)
 	if err := c.SetReadDeadline(time.Now().Add(svc.Timings.GuestUploadWait + svc.Timings.GuestUploadTimeout)); err != nil {
-		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
+		return nil, fault.Wrap(fault.Internal, err, "failed to set the form's read deadline")
 	}
 	timeout := time.NewTimer(svc.Timings.GuestUploadWait)
 	defer timeout.Stop()
@@ -99,7 +99,7 @@ func (svc *Service) beginUpload(w http.ResponseWriter, r *http.Request) (done fu
 	}
 	if err := c.SetReadDeadline(time.Now().Add(svc.Timings.GuestUploadTimeout)); err != nil {
 		<-svc.uploadSlots
-		return nil, fault.Wrap(fault.Bug, err, "failed to set the form's read deadline")
+		return nil, fault.Wrap(fault.Internal, err, "failed to set the form's read deadline")
 	}
 	return func(complete bool) error {
 		<-svc.uploadSlots

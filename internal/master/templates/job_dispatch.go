@@ -79,7 +79,7 @@ func (svc *Service) sendToCenter(ctx context.Context, id template.JobID) error {
 	callCtx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
 	err = svc.Center.Build(callCtx, b)
-	if err != nil && !errors.Is(err, fault.StateConflict) && !errors.Is(err, fault.BuildInProgress) {
+	if err != nil && !errors.Is(err, fault.StateConflict) && !errors.Is(err, fault.AttemptInProgress) {
 		return err // a conflict means that the build has started or finished
 	}
 	if err := svc.Failpoint("master.dispatch.after_call"); err != nil {

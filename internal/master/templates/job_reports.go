@@ -281,7 +281,7 @@ func registerArtifact(ctx context.Context, tx *store.Tx, j template.Job, rep cub
 	a, err := templatedb.GetArtifact(ctx, tx, template.ArtifactID(rep.ArtifactID))
 	if errors.Is(err, fault.ArtifactNotFound) {
 		a, err = templatedb.AddArtifact(ctx, tx, template.Artifact{ID: template.ArtifactID(rep.ArtifactID), ContentKey: rep.ContentKey, ImageRef: j.ImageRef, Digest: rep.SourceImageDigest, Token: id.Secret("", 16)})
-		if errors.Is(err, fault.Exists) {
+		if errors.Is(err, fault.AlreadyExists) {
 			return fault.VersionConflict // another build registered the same artifact first: retry
 		}
 	}

@@ -120,19 +120,19 @@ func checkImage(r *client.FromImageRequest) error {
 	}
 	if registry, _, _ := strings.Cut(ref, "/"); strings.Contains(registry, "@") && strings.Contains(ref, "/") {
 		// Do not echo the reference: the part before the @ may be a password.
-		return fault.New(fault.ImageRef, "source_image_ref contains a user name: use registry_username and registry_password")
+		return fault.New(fault.ImageRefInvalid, "source_image_ref contains a user name: use registry_username and registry_password")
 	}
 	if strings.HasPrefix(ref, client.SnapshotRefPrefix) {
-		return fault.New(fault.ImageRef, "source_image_ref %.100q: to create a template from a snapshot, use %s", ref, cubeapi.PathSandboxCommit)
+		return fault.New(fault.ImageRefInvalid, "source_image_ref %.100q: to create a template from a snapshot, use %s", ref, cubeapi.PathSandboxCommit)
 	}
 	if len(ref) > maxImageRefLength || strings.HasPrefix(ref, "-") {
-		return fault.New(fault.ImageRef, "source_image_ref %.100q", ref)
+		return fault.New(fault.ImageRefInvalid, "source_image_ref %.100q", ref)
 	}
 	if _, err := name.ParseReference(ref); err != nil {
 		if _, lower := name.ParseReference(strings.ToLower(ref)); lower == nil {
-			return fault.New(fault.ImageRef, "source_image_ref %.100q: an image name must be in lower case", ref)
+			return fault.New(fault.ImageRefInvalid, "source_image_ref %.100q: an image name must be in lower case", ref)
 		}
-		return fault.Wrap(fault.ImageRef, err, "source_image_ref %.100q", ref)
+		return fault.Wrap(fault.ImageRefInvalid, err, "source_image_ref %.100q", ref)
 	}
 	return nil
 }
@@ -241,7 +241,7 @@ func joinActiveJob(ctx context.Context, tx *store.Tx, req client.FromImageReques
 		}
 		same, err := equalExceptID(first.Request, stored)
 		if err == nil && !same {
-			err = fault.New(fault.BuildInProgress, "job %s is building the same spec with a different alias, scope or priority", first.ID)
+			err = fault.New(fault.AttemptInProgress, "job %s is building the same spec with a different alias, scope or priority", first.ID)
 		}
 		return []byte(first.ID), err
 	})
@@ -274,7 +274,7 @@ func equalExceptID(a, b []byte) (bool, error) {
 
 func checkSameRequest(old template.Job, stored []byte) error {
 	if string(old.Request) != string(stored) {
-		return fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", old.RequestID, old.ID)
+		return fault.New(fault.SubmissionConflict, "request ID %s was already used for job %s", old.RequestID, old.ID)
 	}
 	return nil
 }
@@ -317,7 +317,7 @@ func (svc *Service) checkInstanceType(ctx context.Context, tx *store.Tx, kind, d
 // so that the transaction is retried and finds that request's job.
 func insertJob(ctx context.Context, tx *store.Tx, j template.Job) (template.Job, error) {
 	j, err := templatedb.AddJob(ctx, tx, j)
-	if errors.Is(err, fault.Exists) {
+	if errors.Is(err, fault.AlreadyExists) {
 		return j, fault.VersionConflict
 	}
 	return j, err

@@ -87,7 +87,7 @@ func loadMigratable(ctx context.Context, tx *store.Tx, name string) (d template.
 	}
 	a, err = templatedb.GetArtifact(ctx, tx, d.ArtifactID)
 	if errors.Is(err, fault.ArtifactNotFound) || err == nil && a.State == template.ArtifactFailed {
-		err = fault.New(fault.BytesLost, "template %s: artifact %s: %s", d.ID, d.ArtifactID, a.Error)
+		err = fault.New(fault.ArtifactLost, "template %s: artifact %s: %s", d.ID, d.ArtifactID, a.Error)
 	} else if err == nil {
 		err = checkServable(a)
 	}
@@ -106,7 +106,7 @@ func (svc *Service) submitMigrate(ctx context.Context, req client.MigrateRequest
 		}
 		if found {
 			if j = old; old.Plan.Asked != req.TemplateID {
-				return fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", old.RequestID, old.ID)
+				return fault.New(fault.SubmissionConflict, "request ID %s was already used for job %s", old.RequestID, old.ID)
 			}
 			return nil
 		}
@@ -122,7 +122,7 @@ func (svc *Service) submitMigrate(ctx context.Context, req client.MigrateRequest
 			j = latest
 			return nil
 		case found && latest.State.Active():
-			return fault.New(fault.BuildInProgress, "template %s: job %s is %s", d.ID, latest.ID, cubeapi.JobStatus[latest.State])
+			return fault.New(fault.AttemptInProgress, "template %s: job %s is %s", d.ID, latest.ID, cubeapi.JobStatus[latest.State])
 		}
 		if _, err := templatedb.TouchDefinition(ctx, tx, d); err != nil {
 			return err
@@ -164,7 +164,7 @@ func (svc *Service) runMigration(ctx context.Context, id template.JobID) error {
 		return err
 	})
 	if errors.Is(err, fault.ArtifactNotFound) {
-		return svc.failJob(ctx, j, 0, fault.New(fault.BytesLost, "artifact %s", j.ArtifactID))
+		return svc.failJob(ctx, j, 0, fault.New(fault.ArtifactLost, "artifact %s", j.ArtifactID))
 	}
 	if err != nil || j.State != template.JobMigrating {
 		return err
@@ -207,7 +207,7 @@ func (svc *Service) moveToStore(ctx context.Context, a template.Artifact) (cubea
 	ctx, cancel := context.WithTimeout(ctx, svc.Timings.MigrateAttemptTimeout)
 	defer cancel()
 	if err := checkServable(a); err != nil {
-		return cubeapi.TCArtifactAnswer{}, fault.Wrap(fault.BytesLost, err, "artifact %s", a.ID)
+		return cubeapi.TCArtifactAnswer{}, fault.Wrap(fault.ArtifactLost, err, "artifact %s", a.ID)
 	}
 	s, err := svc.Center.MoveArtifact(ctx, string(a.ID))
 	if errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere) && svc.Verifier.hasLocalCopy(a) {
@@ -217,7 +217,7 @@ func (svc *Service) moveToStore(ctx context.Context, a template.Artifact) (cubea
 	case err != nil:
 		return s, err
 	case s.SizeBytes != a.SizeBytes:
-		return s, fault.New(fault.BytesLost, "the template center has %d bytes of artifact %s, expected %d", s.SizeBytes, a.ID, a.SizeBytes)
+		return s, fault.New(fault.ArtifactLost, "the template center has %d bytes of artifact %s, expected %d", s.SizeBytes, a.ID, a.SizeBytes)
 	}
 	if err := svc.Failpoint("master.migrate.after_move"); err != nil {
 		return s, errors.Join(errFailpoint, err)
@@ -228,7 +228,7 @@ func (svc *Service) moveToStore(ctx context.Context, a template.Artifact) (cubea
 // upload sends this master's local copy to the template center, which verifies its size and hash.
 func (svc *Service) upload(ctx context.Context, a template.Artifact) (s cubeapi.TCArtifactAnswer, err error) {
 	if !svc.Verifier.hasLocalCopy(a) {
-		return s, fault.New(fault.BytesLost, "artifact %s is not in the store, the template center's legacy directory, or %s on this master", a.ID, svc.LocalArtifactDir)
+		return s, fault.New(fault.ArtifactLost, "artifact %s is not in the store, the template center's legacy directory, or %s on this master", a.ID, svc.LocalArtifactDir)
 	}
 	dir := svc.Verifier.localDir()
 	data, _, err := dir.Open(ctx, artifactKey(a.ID))
@@ -390,7 +390,7 @@ func (svc *Service) planMigrate(ctx context.Context, req client.MigrateRequest) 
 	case (errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere)) && svc.Verifier.hasLocalCopy(a):
 		return p, nil
 	case errors.Is(err, fault.ArtifactNotFound):
-		return nil, fault.New(fault.BytesLost, "artifact %s", a.ID)
+		return nil, fault.New(fault.ArtifactLost, "artifact %s", a.ID)
 	case err != nil:
 		return nil, err
 	case s.Legacy:

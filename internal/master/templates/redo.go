@@ -129,7 +129,7 @@ func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req client.RedoR
 	case r.latest.State.Active() && r.latest.Operation == template.OpRedo && r.latest.RequestID == req.RequestID:
 		return r, errStaleRead // a duplicate request committed first
 	case r.latest.State.Active():
-		return r, fault.New(fault.BuildInProgress, "template %s: job %s is %s", name, r.latest.ID, cubeapi.JobStatus[r.latest.State])
+		return r, fault.New(fault.AttemptInProgress, "template %s: job %s is %s", name, r.latest.ID, cubeapi.JobStatus[r.latest.State])
 	}
 	if err := r.readSource(ctx, tx); err != nil {
 		return r, err
@@ -235,7 +235,7 @@ func (svc *Service) decideRebuild(ctx context.Context, req client.RedoRequest, r
 	switch {
 	case r.rebuildReason == "":
 	case r.request.SourceImageRef == "":
-		return fault.New(fault.BytesLost, "template %s has no source image and cannot be rebuilt (%s)", r.id(), r.rebuildReason)
+		return fault.New(fault.ArtifactLost, "template %s has no source image and cannot be rebuilt (%s)", r.id(), r.rebuildReason)
 	case r.request.EnvdSHA256 != "":
 		return fault.New(fault.EnvdNeeded, "template %s (%s)", r.id(), r.rebuildReason)
 	case r.request.Private && req.RegistryUsername == "":
@@ -285,7 +285,7 @@ func findRedoJob(ctx context.Context, tx *store.Tx, req client.RedoRequest) (tem
 		return j, false, err
 	}
 	if p := j.Plan; p.Asked != req.TemplateID || p.RedoMode != redoMode(req) || !slices.Equal(p.Scope, req.DistributionScope) {
-		return j, true, fault.New(fault.SubmissionReused, "request ID %s was already used for job %s", j.RequestID, j.ID)
+		return j, true, fault.New(fault.SubmissionConflict, "request ID %s was already used for job %s", j.RequestID, j.ID)
 	}
 	return j, true, nil
 }

@@ -198,7 +198,7 @@ func (rp *Repairer) inBackoff(k repairKey) bool {
 // templates, because each attempt would last until its timeout.
 func (rp *Repairer) recordAttempt(name template.ID, h host.ID, err error) {
 	rp.updateBackoff(repairKey{name, h}, err)
-	if err == nil || errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.Deadline) {
+	if err == nil || errors.Is(err, fault.HostUnreachable) || errors.Is(err, fault.DeadlineExceeded) {
 		rp.updateBackoff(repairKey{"", h}, err)
 	}
 }
@@ -387,7 +387,7 @@ func (rp *Repairer) rebuild(ctx context.Context, a template.Artifact) error {
 		if !due[d.ID] {
 			continue
 		}
-		cause := fault.New(fault.BytesLost, "template %s: master.heal_rebuild is off", d.ID)
+		cause := fault.New(fault.ArtifactLost, "template %s: master.heal_rebuild is off", d.ID)
 		if rp.HealRebuild {
 			var j template.Job
 			if j, cause = rp.Redo(ctx, client.RedoRequest{RequestID: id.New("heal-"), TemplateID: string(d.ID)}); cause == nil {
@@ -404,7 +404,7 @@ func (rp *Repairer) rebuild(ctx context.Context, a template.Artifact) error {
 // recordLoss sets a template's error to say that its artifact is lost. Hosts that have the artifact
 // keep serving it.
 func (rp *Repairer) recordLoss(ctx context.Context, name template.ID, a template.Artifact, cause error) error {
-	if fault.Of(cause).Class.Retry || errors.Is(cause, fault.BuildInProgress) || errors.Is(cause, fault.NoTemplateHosts) {
+	if fault.Of(cause).Class.Retry || errors.Is(cause, fault.AttemptInProgress) || errors.Is(cause, fault.NoTemplateHosts) {
 		return nil // a later round retries
 	}
 	message := httpapi.Clip(fmt.Sprintf("%s; hosts that have the artifact keep serving the template: %v", a.Error, cause))

@@ -27,7 +27,7 @@ const (
 
 // runTrial validates a template on a host that has its artifact: it creates a sandbox, runs the
 // probe and removes the sandbox. It skips a template without a probe. A lack of capacity says
-// nothing about the template, so runTrial retries briefly and then returns fault.HostFull, for the
+// nothing about the template, so runTrial retries briefly and then returns fault.InsufficientCapacity, for the
 // caller to retry after its other work. first is set on the first attempt.
 func (dist *Distributor) runTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Facts, first bool) error {
 	p, err := dist.Trials.PlanTrial(j, a)
@@ -54,7 +54,7 @@ func (dist *Distributor) runTrial(ctx context.Context, j template.Job, a templat
 		}
 		wait := retry.Next()
 		if time.Since(start)+wait > dist.Timings.TrialCapacityWait {
-			return fault.Wrap(fault.HostFull, err, "no capacity for a trial sandbox of template %s", j.TemplateID)
+			return fault.Wrap(fault.InsufficientCapacity, err, "no capacity for a trial sandbox of template %s", j.TemplateID)
 		}
 		if err := backoff.Sleep(ctx, wait); err != nil {
 			return err

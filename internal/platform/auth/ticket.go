@@ -37,7 +37,7 @@ type TicketKey struct{ bytes []byte }
 func NewTicketKey(secret config.Secret, salt, use string, thing ...string) (TicketKey, error) {
 	k, err := hkdf.Key(sha256.New, []byte(secret.Reveal()), []byte(salt), "paddock ticket 1\x00"+use+"\x00"+strings.Join(thing, "\x00"), ticketKeyBytes)
 	if err != nil {
-		return TicketKey{}, fault.Wrap(fault.Bug, err, "derive the token signing key")
+		return TicketKey{}, fault.Wrap(fault.Internal, err, "derive the token signing key")
 	}
 	return TicketKey{k}, nil
 }

@@ -28,7 +28,7 @@ const secretsName = "secrets"
 type Dir struct{ Path string }
 
 // Open makes the directory, for its owner only, and proves that it can be
-// written. Otherwise fault.DataDir; so too when the directory holds other
+// written. Otherwise fault.DataDirUnusable; so too when the directory holds other
 // things than ours and stands open to others, as /tmp does.
 func Open(path string) (*Dir, error) {
 	abs, err := filepath.Abs(path)
@@ -45,7 +45,7 @@ func Open(path string) (*Dir, error) {
 		err = private(filepath.Join(abs, secretsName))
 	}
 	if err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "data directory %s", path)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "data directory %s", path)
 	}
 	return &Dir{abs}, nil
 }
@@ -118,18 +118,18 @@ func (d *Dir) Lock(role string) (release func() error, err error) {
 	path := filepath.Join(d.Path, role+".lock")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "lock for %s", role)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "lock for %s", role)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		defer func() { _ = f.Close() }() // nothing was written to it
 		if !errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fault.Wrap(fault.DataDir, err, "lock for %s", role)
+			return nil, fault.Wrap(fault.DataDirUnusable, err, "lock for %s", role)
 		}
 		return nil, fault.New(fault.DataDirLocked, "%s in %s%s", role, d.Path, owner(path))
 	}
 	// The number helps a person to find the process; the lock is the flock.
 	if err := errors.Join(f.Truncate(0), write(f, strconv.Itoa(os.Getpid())+"\n")); err != nil {
-		return nil, errors.Join(fault.Wrap(fault.DataDir, err, "lock for %s", role), f.Close())
+		return nil, errors.Join(fault.Wrap(fault.DataDirUnusable, err, "lock for %s", role), f.Close())
 	}
 	return f.Close, nil
 }
@@ -149,7 +149,7 @@ func owner(path string) string {
 
 // Secrets fills what a leaves unset from the directory, and makes what is not
 // there yet. A secret that another process makes at the same time is taken as
-// that process wrote it. Otherwise fault.DataDir.
+// that process wrote it. Otherwise fault.DataDirUnusable.
 func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 	for _, s := range []struct {
 		file string
@@ -166,7 +166,7 @@ func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 		}
 		v, err := d.secret(s.file, s.make)
 		if err != nil {
-			return a, fault.Wrap(fault.DataDir, err, "secret %s", s.file)
+			return a, fault.Wrap(fault.DataDirUnusable, err, "secret %s", s.file)
 		}
 		*s.into = config.Secret(v)
 	}
@@ -236,14 +236,14 @@ type Client struct {
 }
 
 // WriteClient leaves c for the command line, readable by the owner only.
-// Otherwise fault.DataDir.
+// Otherwise fault.DataDirUnusable.
 func (d *Dir) WriteClient(c Client) error {
 	b, err := json.Marshal(c)
 	if err == nil {
 		err = replace(d.clientPath(), append(b, '\n'))
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "client settings %s", d.clientPath())
+		return fault.Wrap(fault.DataDirUnusable, err, "client settings %s", d.clientPath())
 	}
 	return nil
 }
@@ -258,7 +258,7 @@ func ReadClient(path string) (Client, error) {
 	}
 	var c Client
 	if err := json.Unmarshal(b, &c); err != nil {
-		return Client{}, fault.Wrap(fault.DataDir, err, "client settings %s", d.clientPath())
+		return Client{}, fault.Wrap(fault.DataDirUnusable, err, "client settings %s", d.clientPath())
 	}
 	return c, nil
 }

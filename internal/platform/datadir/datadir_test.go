@@ -86,7 +86,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 	for _, path := range []string{full, file, filepath.Join(file, "below"), "/proc/paddock"} {
 		for name, err := range map[string]error{"look": datadir.Look(path), "open": second(datadir.Open(path))} {
-			if !errors.Is(err, fault.DataDir) || !strings.Contains(err.Error(), path) {
+			if !errors.Is(err, fault.DataDirUnusable) || !strings.Contains(err.Error(), path) {
 				t.Errorf("%s %s: %v, want data_dir_unusable", name, path, err)
 			}
 		}
@@ -261,7 +261,7 @@ func TestSecretsThatAreSetStay(t *testing.T) {
 	if err := os.WriteFile(token, []byte("\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.Secrets(config.Auth{}); !errors.Is(err, fault.DataDir) {
+	if _, err := d.Secrets(config.Auth{}); !errors.Is(err, fault.DataDirUnusable) {
 		t.Errorf("an empty secret: %v", err)
 	}
 }
@@ -287,7 +287,7 @@ func TestClientSettings(t *testing.T) {
 	if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := datadir.ReadClient(d.Path); !errors.Is(err, fault.DataDir) {
+	if _, err := datadir.ReadClient(d.Path); !errors.Is(err, fault.DataDirUnusable) {
 		t.Errorf("broken: %v", err)
 	}
 }

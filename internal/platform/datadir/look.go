@@ -14,14 +14,14 @@ import (
 )
 
 // Look returns why Open would refuse the directory at path, or nil. It makes no
-// directory and changes none: fault.DataDir.
+// directory and changes none: fault.DataDirUnusable.
 func Look(path string) error {
 	abs, err := filepath.Abs(path)
 	if err == nil {
 		err = look(abs)
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDir, err, "data directory %s", path)
+		return fault.Wrap(fault.DataDirUnusable, err, "data directory %s", path)
 	}
 	return nil
 }

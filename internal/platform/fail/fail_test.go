@@ -83,7 +83,7 @@ func TestArmWithinATest(t *testing.T) {
 		t.Errorf("first visit: %v", err)
 	}
 	err := fail.Point("p")
-	if !errors.Is(err, fail.ErrInjected) || !strings.Contains(err.Error(), "p: ") || fault.Of(err) != fault.Bug {
+	if !errors.Is(err, fail.ErrInjected) || !strings.Contains(err.Error(), "p: ") || fault.Of(err) != fault.Internal {
 		t.Errorf("second visit: %v", err)
 	}
 	if !slices.Equal(fail.Armed(), []string{"p"}) || fail.Visits("p") != 2 {

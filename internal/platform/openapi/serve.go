@@ -9,13 +9,13 @@ import (
 )
 
 // Handler serves a document. Rendering is slow and seldom needed, so render is
-// called once, at the first request; its error is answered as fault.Bug.
+// called once, at the first request; its error is answered as fault.Internal.
 func Handler(render func() ([]byte, error)) http.Handler {
 	render = sync.OnceValues(render)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, err := render()
 		if err != nil {
-			serve.WriteError(w, r, fault.Wrap(fault.Bug, err, "OpenAPI document"))
+			serve.WriteError(w, r, fault.Wrap(fault.Internal, err, "OpenAPI document"))
 			return
 		}
 		w.Header().Set("Content-Type", "application/yaml")

@@ -72,7 +72,7 @@ func refused(w http.ResponseWriter, r *http.Request, err error) refusal {
 	note(r.Context(), err)
 	body := refusal{RequestID: logs.RequestID(r.Context()), Error: detail}
 	body.Ret.Code, body.Ret.Message = code.RetCode(), detail.Message
-	if code.Class == fault.Anonymous {
+	if code.Class == fault.ClassUnauthenticated {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
 	if code.Class.Retry && (code.Class.HTTP == http.StatusTooManyRequests || code.Class.HTTP == http.StatusServiceUnavailable) {
@@ -143,15 +143,15 @@ func FromGRPC(err error) error {
 	cause := errors.New(s.Code().String() + ": " + s.Message())
 	switch s.Code() {
 	case codes.Canceled:
-		return fault.Wrap(fault.CallCancelled, context.Canceled, "gRPC call")
+		return fault.Wrap(fault.Cancelled, context.Canceled, "gRPC call")
 	case codes.DeadlineExceeded:
-		return fault.Wrap(fault.Deadline, context.DeadlineExceeded, "gRPC call")
+		return fault.Wrap(fault.DeadlineExceeded, context.DeadlineExceeded, "gRPC call")
 	case codes.Unavailable:
 		return fault.Wrap(fault.PeerUnavailable, errors.New(s.Message()), "gRPC call")
 	case codes.Unauthenticated:
 		return fault.Wrap(fault.TokenRejected, cause, "gRPC call")
 	}
-	return fault.Wrap(fault.Bug, cause, "gRPC call")
+	return fault.Wrap(fault.Internal, cause, "gRPC call")
 }
 
 // truthful is a refusal that tells what the host holds.

@@ -52,7 +52,7 @@ func (f Func) Run(ctx context.Context) error { return f(ctx) }
 // first, so that a part outlives those that were started after it and may use
 // it. It returns why the first one ended, joined with what went wrong while the
 // others stopped; nil when ctx ended and all stopped well. A part that does not
-// stop in its time is left behind and reported as fault.Deadline.
+// stop in its time is left behind and reported as fault.DeadlineExceeded.
 func Group(ctx context.Context, log *slog.Logger, services ...Named) error {
 	return group{log: log, ready: readyTime, stop: partStopTime}.run(ctx, services)
 }
@@ -115,7 +115,7 @@ func (g group) start(ctx context.Context, s Named, ended func(*part)) *part {
 		defer func() {
 			if v := recover(); v != nil {
 				g.log.ErrorContext(ctx, "component panicked", slog.String("part", s.Name), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
-				p.err = fault.New(fault.Bug, "panic: %v", v)
+				p.err = fault.New(fault.Internal, "panic: %v", v)
 			}
 		}()
 		p.err = s.Run(own)
@@ -147,7 +147,7 @@ func (g group) halt(ctx context.Context, p *part) error {
 	defer late.Stop()
 	select {
 	case <-late.C:
-		return fault.New(fault.Deadline, "%s did not stop within %s", p.Name, stop)
+		return fault.New(fault.DeadlineExceeded, "%s did not stop within %s", p.Name, stop)
 	case <-p.done:
 	}
 	if p.err != nil && !errors.Is(p.err, context.Canceled) && !errors.Is(p.err, http.ErrServerClosed) {

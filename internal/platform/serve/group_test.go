@@ -67,8 +67,8 @@ func TestGroupEndsWithTheFirst(t *testing.T) {
 		code *fault.Code
 	}{
 		{"fails", func(context.Context) error { return fault.Wrap(fault.StoreUnavailable, broken, "rows") }, []string{"x exited: rows", "disk on fire"}, fault.StoreUnavailable},
-		{"just returns", func(context.Context) error { return nil }, []string{"x exited: stopped unexpectedly"}, fault.Bug},
-		{"panics", func(context.Context) error { panic("ouch") }, []string{"x exited: panic: ouch"}, fault.Bug},
+		{"just returns", func(context.Context) error { return nil }, []string{"x exited: stopped unexpectedly"}, fault.Internal},
+		{"panics", func(context.Context) error { panic("ouch") }, []string{"x exited: panic: ouch"}, fault.Internal},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := &story{}
@@ -145,7 +145,7 @@ func TestGroupLeavesBehindWhatDoesNotStop(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		err := Group(ctx, silent, s.part("a", nil), stuck)
-		if !errors.Is(err, fault.Deadline) || !strings.Contains(err.Error(), "stuck did not stop within 15s") {
+		if !errors.Is(err, fault.DeadlineExceeded) || !strings.Contains(err.Error(), "stuck did not stop within 15s") {
 			t.Errorf("got %v", err)
 		}
 		if took := time.Since(began); took != time.Second+partStopTime {

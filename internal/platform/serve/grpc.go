@@ -94,7 +94,7 @@ func (c *calls) contained(ctx context.Context, method string, call func() error)
 	defer func() {
 		if p := recover(); p != nil {
 			c.log.ErrorContext(ctx, "handler panicked", slog.String("method", method), slog.Any("panic", p), slog.String("stack", string(debug.Stack())))
-			err = fault.New(fault.Bug, "%s", fmt.Sprint(p))
+			err = fault.New(fault.Internal, "%s", fmt.Sprint(p))
 		}
 	}()
 	return call()

@@ -41,7 +41,7 @@ func (h *host) do(ctx context.Context, what string) error {
 	case "ok":
 		return nil
 	}
-	return fault.Wrap(fault.HostFull, errors.New("why"), "sandbox %s", what)
+	return fault.Wrap(fault.InsufficientCapacity, errors.New("why"), "sandbox %s", what)
 }
 
 func (h *host) GetSandbox(ctx context.Context, r *hostpb.GetSandboxRequest) (*hostpb.GetSandboxResponse, error) {
@@ -114,10 +114,10 @@ func TestFaultsCrossGRPC(t *testing.T) {
 		text string
 	}{
 		{"ok", nil, ""},
-		{"i1", fault.HostFull, "sandbox i1: insufficient_capacity: why"},
-		{"plain", fault.Bug, "internal error"},
-		{"panic", fault.Bug, "internal error"},
-		{"status", fault.Bug, "InvalidArgument: by hand"},
+		{"i1", fault.InsufficientCapacity, "sandbox i1: insufficient_capacity: why"},
+		{"plain", fault.Internal, "internal error"},
+		{"panic", fault.Internal, "internal error"},
+		{"status", fault.Internal, "InvalidArgument: by hand"},
 	} {
 		_, unary := client.GetSandbox(ctx, &hostpb.GetSandboxRequest{SandboxId: c.ask})
 		stream, err := client.ReadFile(ctx, &hostpb.ReadFileRequest{SandboxId: c.ask})
@@ -140,7 +140,7 @@ func TestFaultsCrossGRPC(t *testing.T) {
 			}
 		}
 	}
-	if d := fault.DetailOf(callErr(client.GetSandbox(ctx, &hostpb.GetSandboxRequest{SandboxId: "i1"}))); d.Cause != "why" || d.Remedy != fault.HostFull.Remedy || !d.Retryable {
+	if d := fault.DetailOf(callErr(client.GetSandbox(ctx, &hostpb.GetSandboxRequest{SandboxId: "i1"}))); d.Cause != "why" || d.Remedy != fault.InsufficientCapacity.Remedy || !d.Retryable {
 		t.Errorf("the detail became %+v", d)
 	}
 	for _, id := range h.ids {
@@ -197,12 +197,12 @@ func TestWhatTheTransportSays(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := client.GetSandbox(ctx, &hostpb.GetSandboxRequest{}); !errors.Is(err, fault.CallCancelled) || !errors.Is(err, context.Canceled) {
+	if _, err := client.GetSandbox(ctx, &hostpb.GetSandboxRequest{}); !errors.Is(err, fault.Cancelled) || !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 	ctx, cancel = context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	if _, err := client.GetSandbox(ctx, &hostpb.GetSandboxRequest{}); !errors.Is(err, fault.Deadline) || !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := client.GetSandbox(ctx, &hostpb.GetSandboxRequest{}); !errors.Is(err, fault.DeadlineExceeded) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("late: %v", err)
 	}
 }
@@ -216,7 +216,7 @@ func TestEveryCodeSurvivesAStatus(t *testing.T) {
 	}
 	// A code of a newer peer keeps its class.
 	err := FromGRPC(GRPCError(fault.Parse(fault.Detail{Code: "brand_new"}, 404)))
-	if c := fault.Of(err); c.Name != "brand_new" || c.Class != fault.NotFound {
+	if c := fault.Of(err); c.Name != "brand_new" || c.Class != fault.ClassNotFound {
 		t.Errorf("an unknown code became %s of class %s", c.Name, c.Class.Name)
 	}
 	if GRPCError(nil) != nil || FromGRPC(nil) != nil {
@@ -231,16 +231,16 @@ func TestEveryCodeSurvivesAStatus(t *testing.T) {
 
 func TestATruthCrossesWithItsRefusal(t *testing.T) {
 	truth := &hostpb.HostTruth{Revision: 7, Sandboxes: 3, Allocated: &hostpb.Resources{MilliCpu: 500}}
-	sent := WithTruth(fault.Wrap(fault.HostFull, errors.New("why"), "sandbox i1"), truth)
+	sent := WithTruth(fault.Wrap(fault.InsufficientCapacity, errors.New("why"), "sandbox i1"), truth)
 	err := FromGRPC(GRPCError(sent))
-	if got := TruthOf(err); !proto.Equal(got, truth) || fault.Of(err) != fault.HostFull || err.Error() != sent.Error() {
+	if got := TruthOf(err); !proto.Equal(got, truth) || fault.Of(err) != fault.InsufficientCapacity || err.Error() != sent.Error() {
 		t.Errorf("%v with %v", err, got)
 	}
 	// A master that passes it on says as much.
 	if err = fault.Wrap(fault.NoCapacity, err, "sandbox i1"); TruthOf(FromGRPC(GRPCError(err))).GetRevision() != 7 {
 		t.Errorf("passed on: %v", err)
 	}
-	if plain := fault.New(fault.HostFull, "x"); WithTruth(plain, nil) != plain || TruthOf(plain) != nil || TruthOf(nil) != nil || WithTruth(nil, truth) != nil { //nolint:errorlint // it must be itself
+	if plain := fault.New(fault.InsufficientCapacity, "x"); WithTruth(plain, nil) != plain || TruthOf(plain) != nil || TruthOf(nil) != nil || WithTruth(nil, truth) != nil { //nolint:errorlint // it must be itself
 		t.Error("there is no truth")
 	}
 }

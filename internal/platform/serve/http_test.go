@@ -191,7 +191,7 @@ func face(t *testing.T) (server *httptest.Server, log *lines, reg *prometheus.Re
 		WriteJSON(w, http.StatusOK, map[string]string{"id": r.PathValue("id"), "request": logs.RequestID(r.Context())})
 	})
 	mux.HandleFunc("GET /fault", func(w http.ResponseWriter, r *http.Request) {
-		WriteError(w, r, fault.New(fault.HostFull, "sandbox i1"))
+		WriteError(w, r, fault.New(fault.InsufficientCapacity, "sandbox i1"))
 	})
 	mux.HandleFunc("GET /panic", func(http.ResponseWriter, *http.Request) { panic("hunter2") })
 	mux.HandleFunc("GET /late-panic", func(w http.ResponseWriter, _ *http.Request) {

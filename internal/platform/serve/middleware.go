@@ -92,7 +92,7 @@ func refuse(rec *recorder, r *http.Request, h http.Handler) {
 		writeError(rec, r, fault.New(fault.InvalidInput, "%s allows %s, not %s", fault.Clip(r.URL.Path, maxEcho), rec.Header().Get("Allow"), fault.Clip(r.Method, maxEcho)), said.status)
 		return
 	}
-	WriteError(rec, r, &fault.Error{Code: fault.NoSuchThing, Message: "no such path: " + fault.Clip(r.Method+" "+r.URL.Path, maxEcho), Remedy: "check the path, and that the address belongs to the right role"})
+	WriteError(rec, r, &fault.Error{Code: fault.NotFound, Message: "no such path: " + fault.Clip(r.Method+" "+r.URL.Path, maxEcho), Remedy: "check the path, and that the address belongs to the right role"})
 }
 
 // answer keeps the status of a handler whose body is not wanted.
@@ -112,7 +112,7 @@ func (m *Middleware) panicked(rec *recorder, r *http.Request, p any) {
 	}
 	m.Log.ErrorContext(r.Context(), "handler panicked", slog.Any("panic", p), slog.String("stack", string(debug.Stack())))
 	if !rec.began {
-		WriteError(rec, r, fault.New(fault.Bug, "%s", fmt.Sprint(p)))
+		WriteError(rec, r, fault.New(fault.Internal, "%s", fmt.Sprint(p)))
 	}
 }
 

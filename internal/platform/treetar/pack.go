@@ -78,7 +78,7 @@ func (p *packer) add(name string, info fs.FileInfo) error {
 	}
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return fault.New(fault.Bug, "%s has no inode", name)
+		return fault.New(fault.Internal, "%s has no inode", name)
 	}
 	h := &tar.Header{Name: name, Mode: int64(st.Mode & 0o7777), ModTime: info.ModTime().Truncate(time.Second)}
 	if p.o.Owners {

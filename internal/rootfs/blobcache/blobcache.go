@@ -75,10 +75,10 @@ type key struct {
 func (k key) digest() string { return "sha256:" + k.hex }
 
 // Open makes the directory ready: what dead processes left half written is
-// removed, and so are layers over the quota. Refusals: fault.DataDir.
+// removed, and so are layers over the quota. Refusals: fault.DataDirUnusable.
 func Open(o Options) (*Cache, error) {
 	if o.Dir == "" {
-		return nil, fault.New(fault.DataDir, "layer cache: no directory is configured")
+		return nil, fault.New(fault.DataDirUnusable, "layer cache: no directory is configured")
 	}
 	c := &Cache{
 		dir: o.Dir, quota: o.Quota, log: o.Log,
@@ -92,14 +92,14 @@ func Open(o Options) (*Cache, error) {
 	}
 	for _, d := range []string{blobDir, partialDir} {
 		if err := os.MkdirAll(filepath.Join(c.dir, d), 0o700); err != nil {
-			return nil, fault.Wrap(fault.DataDir, err, "layer cache %s", c.dir)
+			return nil, fault.Wrap(fault.DataDirUnusable, err, "layer cache %s", c.dir)
 		}
 	}
 	if err := c.sweep(); err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "layer cache %s", c.dir)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "layer cache %s", c.dir)
 	}
 	if err := c.trimBriefly(); err != nil {
-		return nil, fault.Wrap(fault.DataDir, err, "layer cache %s", c.dir)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "layer cache %s", c.dir)
 	}
 	return c, nil
 }
@@ -111,7 +111,7 @@ func Open(o Options) (*Cache, error) {
 // fails, a caller tries its own, as it may have other rights.
 //
 // Refusals: fault.LayerDigest when the bytes are not of that digest or size,
-// fault.DiskFull, fault.DataDir, and what fetch returns.
+// fault.DiskFull, fault.DataDirUnusable, and what fetch returns.
 func (c *Cache) Get(ctx context.Context, digest string, size int64, fetch Fetch) (*Blob, error) {
 	k, err := keyOf(digest, size)
 	if err != nil {

@@ -415,7 +415,7 @@ func TestCloseStopsAFetch(t *testing.T) {
 	if err := <-got; !errors.Is(err, context.Canceled) {
 		t.Errorf("the caller got %v", err)
 	}
-	if _, err := c.Get(t.Context(), l.digest, l.size(), refuse(t)); fault.Of(err) != fault.CallCancelled {
+	if _, err := c.Get(t.Context(), l.digest, l.size(), refuse(t)); fault.Of(err) != fault.Cancelled {
 		t.Errorf("after the end: %v", err)
 	}
 	clean(t, dir)
@@ -443,7 +443,7 @@ func TestAFailedStepLeavesNothing(t *testing.T) {
 // A cache without a directory would be wherever the program happens to run.
 func TestACacheNeedsADirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if _, err := blobcache.Open(blobcache.Options{}); !errors.Is(err, fault.DataDir) {
+	if _, err := blobcache.Open(blobcache.Options{}); !errors.Is(err, fault.DataDirUnusable) {
 		t.Errorf("got %v", err)
 	}
 	if left, err := os.ReadDir("."); err != nil || len(left) > 0 {

@@ -212,8 +212,8 @@ func (c *Cache) diskFault(err error) error {
 		return nil
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT), errors.Is(err, unix.EFBIG):
 		return fault.Wrap(fault.DiskFull, err, "layer cache %s", c.dir)
-	case fault.Of(err) != fault.Bug:
+	case fault.Of(err) != fault.Internal:
 		return err
 	}
-	return fault.Wrap(fault.DataDir, err, "layer cache %s", c.dir)
+	return fault.Wrap(fault.DataDirUnusable, err, "layer cache %s", c.dir)
 }

@@ -30,7 +30,7 @@ func TestADirectoryThatIsNoneHasACode(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := c.Get(t.Context(), l.digest, l.size(), l.fetch)
-		if fault.Of(err) != fault.DataDir || !strings.Contains(err.Error(), dir) {
+		if fault.Of(err) != fault.DataDirUnusable || !strings.Contains(err.Error(), dir) {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}
@@ -291,7 +291,7 @@ func TestNoDirectory(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := blobcache.Open(blobcache.Options{Dir: file}); fault.Of(err) != fault.DataDir {
+	if _, err := blobcache.Open(blobcache.Options{Dir: file}); fault.Of(err) != fault.DataDirUnusable {
 		t.Errorf("a file as directory: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ func (c *Cache) round(ctx context.Context, k key, fetch Fetch) (b *Blob, led boo
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
-		return nil, true, fault.New(fault.CallCancelled, "layer %s: the layer cache is closed", k.digest())
+		return nil, true, fault.New(fault.Cancelled, "layer %s: the layer cache is closed", k.digest())
 	}
 	if p, ok := c.pins[k.hex]; ok && p.size == k.size {
 		p.references++

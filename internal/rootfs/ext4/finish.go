@@ -10,10 +10,10 @@ import (
 
 // Finish writes all metadata and the last byte of the image. Every Stream must
 // be closed and every file complete: else it answers fault.InvalidInput, and
-// fault.Bug for misuse. It does not sync the file.
+// fault.Internal for misuse. It does not sync the file.
 func (w *Writer) Finish() (Layout, error) {
 	if w.ended {
-		return Layout{}, fault.New(fault.Bug, "an image is finished twice")
+		return Layout{}, fault.New(fault.Internal, "an image is finished twice")
 	}
 	w.ended = true
 	if _, err := w.Layout(); err != nil {
@@ -42,10 +42,10 @@ func (w *Writer) Finish() (Layout, error) {
 // complete makes sure that all contents are there.
 func (w *Writer) complete() error {
 	if w.streams.Load() != 0 {
-		return fault.New(fault.Bug, "an image is finished before its streams are closed")
+		return fault.New(fault.Internal, "an image is finished before its streams are closed")
 	}
 	if w.failed.Load() {
-		return fault.New(fault.Bug, "an image is finished after a write to it failed")
+		return fault.New(fault.Internal, "an image is finished after a write to it failed")
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -150,7 +150,7 @@ func TestBoundedMemory(t *testing.T) {
 				break
 			}
 		}
-		if refused(t, err, fault.TooMuchMetadata, "exceed"); t.Failed() {
+		if refused(t, err, fault.ImageMetadata, "exceed"); t.Failed() {
 			t.Fatal(what)
 		}
 	}

@@ -80,7 +80,7 @@ func (w *Writer) NewMover(dst *os.File, from *Writer, src *os.File) *Mover {
 }
 
 // Move allots a place for what from has as d, complete, and copies it there.
-// It answers the faults of Allot, and fault.Bug for contents that are not
+// It answers the faults of Allot, and fault.Internal for contents that are not
 // complete.
 func (m *Mover) Move(d Data) (Data, error) {
 	if d.id == 0 {
@@ -95,7 +95,7 @@ func (m *Mover) Move(d Data) (Data, error) {
 	zeros := m.from.data.zeros[d.id]
 	m.from.mu.Unlock()
 	if !whole {
-		return Data{}, fault.New(fault.Bug, "contents are moved before they were written")
+		return Data{}, fault.New(fault.Internal, "contents are moved before they were written")
 	}
 	to, err := m.to.Allot(d.size, segs)
 	if err != nil {

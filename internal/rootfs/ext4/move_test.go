@@ -129,7 +129,7 @@ func TestHalfWrittenContentsDoNotMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.NewMover(f, w, f).Move(d); fault.Of(err) != fault.Bug {
+	if _, err := w.NewMover(f, w, f).Move(d); fault.Of(err) != fault.Internal {
 		t.Errorf("error %v", err)
 	}
 }

@@ -215,7 +215,7 @@ func TestRefusedContents(t *testing.T) {
 	w, d, s := setup()
 	refused(t, s.Copy(d, strings.NewReader("short")), fault.InvalidInput, "shorter than its declared size of 10")
 	refused(t, s.Close(), fault.InvalidInput, "shorter")
-	refused(t, second(w.Finish()), fault.Bug, "failed")
+	refused(t, second(w.Finish()), fault.Internal, "failed")
 
 	_, d, s = setup()
 	must(t, s.Begin(d))
@@ -223,7 +223,7 @@ func TestRefusedContents(t *testing.T) {
 
 	_, d, s = setup()
 	must(t, s.Copy(d, strings.NewReader("0123456789")))
-	refused(t, s.Begin(d), fault.Bug, "twice")
+	refused(t, s.Begin(d), fault.Internal, "twice")
 
 	w, _, s = setup()
 	must(t, s.Close())
@@ -231,7 +231,7 @@ func TestRefusedContents(t *testing.T) {
 
 	w, d, s = setup()
 	must(t, s.Copy(d, strings.NewReader("0123456789")))
-	refused(t, second(w.Finish()), fault.Bug, "streams")
+	refused(t, second(w.Finish()), fault.Internal, "streams")
 
 	_, d, s = setup()
 	broken := errors.New("the layer broke")
@@ -242,13 +242,13 @@ func TestRefusedContents(t *testing.T) {
 	w, d, _ = setup()
 	refused(t, w.WriteAt(d, make([]byte, 11), 0), fault.InvalidInput, "outside")
 	refused(t, w.WriteAt(d, make([]byte, 1), 10), fault.InvalidInput, "outside")
-	refused(t, second(w.Add(ext4.Root, "again", ext4.Meta{Mode: 0o100644, Data: d})), fault.Bug, "another inode")
-	refused(t, w.Drop(d), fault.Bug, "after an inode took")
+	refused(t, second(w.Add(ext4.Root, "again", ext4.Meta{Mode: 0o100644, Data: d})), fault.Internal, "another inode")
+	refused(t, w.Drop(d), fault.Internal, "after an inode took")
 
 	w, _ = writer(t)
 	_, err := w.Allot(10, nil)
 	must(t, err)
-	refused(t, second(w.Layout()), fault.Bug, "neither assigned to an inode")
+	refused(t, second(w.Layout()), fault.Internal, "neither assigned to an inode")
 }
 
 type failing struct{ err error }
@@ -260,10 +260,10 @@ func TestAfterTheEnd(t *testing.T) {
 	w, _ := writer(t)
 	_, err := w.Finish()
 	must(t, err)
-	refused(t, second(w.Finish()), fault.Bug, "twice")
-	refused(t, second(w.Add(ext4.Root, "x", ext4.Meta{Mode: 0o100644})), fault.Bug, "after its layout")
-	refused(t, w.SetRoot(ext4.Meta{Mode: 0o040755}), fault.Bug, "after its layout")
-	refused(t, second(w.Allot(1, nil)), fault.Bug, "after its layout")
+	refused(t, second(w.Finish()), fault.Internal, "twice")
+	refused(t, second(w.Add(ext4.Root, "x", ext4.Meta{Mode: 0o100644})), fault.Internal, "after its layout")
+	refused(t, w.SetRoot(ext4.Meta{Mode: 0o040755}), fault.Internal, "after its layout")
+	refused(t, second(w.Allot(1, nil)), fault.Internal, "after its layout")
 }
 
 func TestBadOptions(t *testing.T) {
@@ -308,7 +308,7 @@ func TestFullDiskAtClose(t *testing.T) {
 	m.fail = syscall.ENOSPC
 	refused(t, s.Close(), fault.DiskFull, "no space")
 	m.fail = nil
-	refused(t, second(w.Finish()), fault.Bug, "failed")
+	refused(t, second(w.Finish()), fault.Internal, "failed")
 }
 
 // A file that was there is emptied: nothing of it shines through.

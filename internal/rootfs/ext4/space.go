@@ -77,7 +77,7 @@ func (b bits32) has(i uint32) bool { return int(i/64) < len(b) && b[i/64]>>(i%64
 // the rest are holes (an empty list that is not nil: one hole). Segments may
 // touch but not overlap or go backwards. It answers fault.InvalidInput for a
 // bad size or segments, fault.ImageUnfit for more than ext4 holds, and
-// fault.TooMuchMetadata for more segments than a writer keeps. Calls must come
+// fault.ImageMetadata for more segments than a writer keeps. Calls must come
 // in one fixed order.
 func (w *Writer) Allot(size int64, segments []Segment) (Data, error) {
 	if size < 0 {
@@ -87,7 +87,7 @@ func (w *Writer) Allot(size int64, segments []Segment) (Data, error) {
 		return Data{}, fault.New(fault.ImageUnfit, "a file of %d bytes: ext4 holds at most %d", size, maxFileSize)
 	}
 	if w.layout != nil {
-		return Data{}, fault.New(fault.Bug, "the contents of an image grow after its layout")
+		return Data{}, fault.New(fault.Internal, "the contents of an image grow after its layout")
 	}
 	if size == 0 && len(segments) == 0 {
 		return Data{}, nil
@@ -102,7 +102,7 @@ func (w *Writer) Allot(size int64, segments []Segment) (Data, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.data.maps += int64(len(segs)) * segmentCost; w.data.maps > mapMemory+mapPerFile*int64(w.data.last) {
-		return Data{}, fault.New(fault.TooMuchMetadata, "a file of %d bytes in %d segments: sparse maps exceed %d bytes plus %d per file", size, len(segs), mapMemory, mapPerFile)
+		return Data{}, fault.New(fault.ImageMetadata, "a file of %d bytes in %d segments: sparse maps exceed %d bytes plus %d per file", size, len(segs), mapMemory, mapPerFile)
 	}
 	if blocks > maxBlocks-int64(w.data.next) {
 		return Data{}, fault.New(fault.ImageUnfit, "the image would have more than %d bytes", maxBlocks*blockSize)
@@ -148,7 +148,7 @@ func (w *Writer) Drop(d Data) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d.id > w.data.last || w.data.claimed.has(d.id) || w.data.dropped.has(d.id) {
-		return fault.New(fault.Bug, "contents are dropped twice, or after an inode took them")
+		return fault.New(fault.Internal, "contents are dropped twice, or after an inode took them")
 	}
 	if err := w.zero(int64(d.start)*blockSize, int64(d.blocks)*blockSize); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (w *Writer) claim(name string, d Data, nd *node) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d.id > w.data.last || w.data.claimed.has(d.id) || w.data.dropped.has(d.id) {
-		return fault.New(fault.Bug, "%.200q: its contents belong to another inode, or were dropped", name)
+		return fault.New(fault.Internal, "%.200q: its contents belong to another inode, or were dropped", name)
 	}
 	w.data.claimed.set(d.id)
 	nd.size, nd.start, nd.blocks, nd.data = d.size, d.start, d.blocks, d.id
@@ -179,7 +179,7 @@ func (w *Writer) claim(name string, d Data, nd *node) error {
 func (c *contents) allClaimed() error {
 	for id := uint32(1); id <= c.last; id++ {
 		if !c.claimed.has(id) && !c.dropped.has(id) {
-			return fault.New(fault.Bug, "allocated contents were neither assigned to an inode nor dropped")
+			return fault.New(fault.Internal, "allocated contents were neither assigned to an inode nor dropped")
 		}
 	}
 	return nil

@@ -49,7 +49,7 @@ func (s *Stream) Begin(d Data) error {
 		return s.err
 	}
 	if s.open || s.closed {
-		return s.fail(fault.New(fault.Bug, "a file's contents begin before the last one's end"))
+		return s.fail(fault.New(fault.Internal, "a file's contents begin before the last one's end"))
 	}
 	segs, exts, err := s.w.take(d, &s.whole)
 	if err != nil {
@@ -81,17 +81,17 @@ func (w *Writer) take(d Data, whole *stored) ([]Segment, []extent, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d.id > w.data.last || w.data.dropped.has(d.id) {
-		return nil, nil, fault.New(fault.Bug, "contents are written after they were dropped")
+		return nil, nil, fault.New(fault.Internal, "contents are written after they were dropped")
 	}
 	if d.sparse {
 		m := w.data.sparse[d.id]
 		if w.data.done.has(d.id) && len(m.segments) > 0 {
-			return nil, nil, fault.New(fault.Bug, "the contents of a file are written twice")
+			return nil, nil, fault.New(fault.Internal, "the contents of a file are written twice")
 		}
 		return m.segments, m.extents, nil
 	}
 	if w.data.done.has(d.id) {
-		return nil, nil, fault.New(fault.Bug, "the contents of a file are written twice")
+		return nil, nil, fault.New(fault.Internal, "the contents of a file are written twice")
 	}
 	whole.seg[0], whole.ext[0] = Segment{0, d.size}, extent{n: d.blocks, phys: d.start}
 	return whole.seg[:], whole.ext[:], nil
@@ -180,7 +180,7 @@ func (s *Stream) End() error {
 		return s.err
 	}
 	if !s.open {
-		return s.fail(fault.New(fault.Bug, "a file's contents end before they began"))
+		return s.fail(fault.New(fault.Internal, "a file's contents end before they began"))
 	}
 	if s.inSeg > 0 {
 		return s.fail(fault.Wrap(fault.InvalidInput, io.ErrUnexpectedEOF, "a file is shorter than its declared size of %d bytes", s.d.size))
@@ -240,7 +240,7 @@ func (s *Stream) Close() error {
 		return s.err
 	}
 	if s.open && s.err == nil {
-		_ = s.fail(fault.New(fault.Bug, "a stream is closed in the middle of a file"))
+		_ = s.fail(fault.New(fault.Internal, "a stream is closed in the middle of a file"))
 	}
 	s.closed = true
 	defer s.w.streams.Add(-1)

@@ -84,7 +84,7 @@ func (t *tree) start(at time.Time) {
 
 // Add puts a new inode under the name into the directory parent. It answers
 // fault.InvalidInput for a bad name, parent or meta, fault.ImageUnfit for what
-// ext4 cannot hold, and fault.TooMuchMetadata for more than a writer keeps. A
+// ext4 cannot hold, and fault.ImageMetadata for more than a writer keeps. A
 // name given twice is found by Layout.
 func (w *Writer) Add(parent Node, name string, m Meta) (Node, error) {
 	if err := w.mayGrow(parent, name); err != nil {
@@ -123,7 +123,7 @@ const maxNodes = 1 << 30
 // SetRoot replaces what the root directory says about itself.
 func (w *Writer) SetRoot(m Meta) error {
 	if w.layout != nil {
-		return fault.New(fault.Bug, "the tree of an image changes after its layout")
+		return fault.New(fault.Internal, "the tree of an image changes after its layout")
 	}
 	nd, err := w.encode("/", m)
 	if err != nil {
@@ -159,7 +159,7 @@ func (w *Writer) Link(parent Node, name string, target Node) error {
 func (w *Writer) mayGrow(parent Node, name string) error {
 	switch {
 	case w.layout != nil:
-		return fault.New(fault.Bug, "the tree of an image changes after its layout")
+		return fault.New(fault.Internal, "the tree of an image changes after its layout")
 	case name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00"):
 		return fault.New(fault.InvalidInput, "%.200q cannot be the name of a directory entry", name)
 	case len(name) > maxNameLen:
@@ -171,7 +171,7 @@ func (w *Writer) mayGrow(parent Node, name string) error {
 	case w.tree.dirents.n >= maxNodes:
 		return fault.New(fault.ImageUnfit, "%.200q: more than %d names", name, maxNodes)
 	case w.tree.memory() > treeMemory+treePerName*int64(w.tree.dirents.n):
-		return fault.New(fault.TooMuchMetadata, "%.200q: names, targets and xattrs exceed %d bytes plus %d per name", name, treeMemory, treePerName)
+		return fault.New(fault.ImageMetadata, "%.200q: names, targets and xattrs exceed %d bytes plus %d per name", name, treeMemory, treePerName)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func openArchive(ctx context.Context, p place, r Request, want platform) (*Image
 
 func (a *archive) image(ctx context.Context, p place, want platform) (*Image, error) {
 	if p.digest != "" {
-		return nil, fault.New(fault.ImageRef, "images in a docker archive are selected by tag, not by digest")
+		return nil, fault.New(fault.ImageRefInvalid, "images in a docker archive are selected by tag, not by digest")
 	}
 	if err := a.scan(ctx); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (a *archive) scan(ctx context.Context) error {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return fault.New(fault.ImageRef, "the archive is a %s, not a regular file", info.Mode().Type())
+		return fault.New(fault.ImageRefInvalid, "the archive is a %s, not a regular file", info.Mode().Type())
 	}
 	all := io.NewSectionReader(a.file, 0, info.Size())
 	if err := refuseCompressed(all); err != nil {
@@ -267,7 +267,7 @@ func pickSaved(list []saved, tag string) (saved, error) {
 	case len(found) == 0:
 		return saved{}, fault.New(fault.ImageNotFound, "the archive has no image %.200q; it has %s", tag, listed(tags))
 	case len(found) > 1 && tag == "":
-		return saved{}, fault.New(fault.ImageRef, "the archive contains %d images: add one of :%s", len(found), listed(tags))
+		return saved{}, fault.New(fault.ImageRefInvalid, "the archive contains %d images: add one of :%s", len(found), listed(tags))
 	case len(found) > 1:
 		return saved{}, fault.New(fault.ManifestAmbiguous, "the archive has %d images named %.200q", len(found), tag)
 	}
@@ -345,7 +345,7 @@ func (a *archive) layer(ctx context.Context, name, diffID string) (descriptor, e
 	}
 	c, compressed, known := magicOf(magic)
 	if !known {
-		return descriptor{}, fault.New(fault.LayerMedia, "unsupported compression %s", compressed)
+		return descriptor{}, fault.New(fault.LayerMediaType, "unsupported compression %s", compressed)
 	}
 	d := descriptor{size: m.size, digest: diffID, mediaType: "application/vnd.oci.image.layer.v1.tar"}
 	if c != None {

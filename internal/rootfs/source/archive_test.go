@@ -223,7 +223,7 @@ func TestAnArchiveOfManyImages(t *testing.T) {
 			t.Errorf("%s: %s", tag, im.ConfigDigest)
 		}
 	}
-	for tag, want := range map[string]*fault.Code{"": fault.ImageRef, ":app:4": fault.ImageNotFound, ":app": fault.ImageNotFound, ":app:3": fault.ManifestAmbiguous, "@sha256:" + strings.Repeat("0", 64): fault.ImageRef} {
+	for tag, want := range map[string]*fault.Code{"": fault.ImageRefInvalid, ":app:4": fault.ImageNotFound, ":app": fault.ImageNotFound, ":app:3": fault.ManifestAmbiguous, "@sha256:" + strings.Repeat("0", 64): fault.ImageRefInvalid} {
 		_, err := source.Resolve(t.Context(), request("docker-archive:"+file+tag))
 		refused(t, err, want, "")
 	}
@@ -279,8 +279,8 @@ func TestArchivesThatAreRefused(t *testing.T) {
 		{name: "a device", items: []item{{head: &tar.Header{Name: "l.tar", Typeflag: tar.TypeChar}}, conf, good}, want: fault.ImageInvalid, says: "type"},
 		{name: "another layer", items: []item{{name: "l.tar", body: archiveOf(t, "a", "2")}, conf, good}, want: fault.LayerDigest, says: "digest mismatch"},
 		{name: "a compressed layer of another digest", items: []item{{name: "blobs/sha256/" + zero, body: gzipped(t, plain)}, conf, manifest("c.json", "blobs/sha256/"+zero)}, want: fault.LayerDigest, says: "digest mismatch"},
-		{name: "a layer of an unknown compression", items: []item{{name: "l.tar", body: []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46")}, conf, good}, want: fault.LayerMedia, says: "xz"},
-		{name: "too many bytes", items: []item{{name: "l.tar", body: archiveOf(t, "a", strings.Repeat("x", 20_000))}, conf, good}, want: fault.TooManyBytes, says: "10000"},
+		{name: "a layer of an unknown compression", items: []item{{name: "l.tar", body: []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46")}, conf, good}, want: fault.LayerMediaType, says: "xz"},
+		{name: "too many bytes", items: []item{{name: "l.tar", body: archiveOf(t, "a", strings.Repeat("x", 20_000))}, conf, good}, want: fault.ImageBytes, says: "10000"},
 		{name: "another platform", items: []item{layer, {name: "c.json", body: savedConfig(t, object{"architecture": "s390x"}, plain)}, good}, want: fault.ImagePlatform, says: "s390x"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -298,9 +298,9 @@ func TestArchivesThatAreRefused(t *testing.T) {
 	_, err := source.Resolve(t.Context(), request("docker-archive:"+filepath.Join(t.TempDir(), "none")))
 	refused(t, err, fault.ImageNotFound, "")
 	_, err = source.Resolve(t.Context(), request("docker-archive:"+t.TempDir()))
-	refused(t, err, fault.ImageRef, "not a regular file")
+	refused(t, err, fault.ImageRefInvalid, "not a regular file")
 	_, err = source.Resolve(t.Context(), request("docker-archive:/dev/null"))
-	refused(t, err, fault.ImageRef, "not a regular file")
+	refused(t, err, fault.ImageRefInvalid, "not a regular file")
 }
 
 // A sparse member lies in the file in another way than it reads.

@@ -92,7 +92,7 @@ func readRun(m map[string]json.RawMessage, l Limits) (Config, error) {
 			return c, err
 		}
 		if len(s) > f.most || strings.ContainsRune(s, 0) {
-			return c, fault.New(fault.ImageConfigBad, "its %s %.200q (%d bytes) exceeds %d bytes or contains a NUL", f.name, s, len(s), f.most)
+			return c, fault.New(fault.ImageConfigRefused, "its %s %.200q (%d bytes) exceeds %d bytes or contains a NUL", f.name, s, len(s), f.most)
 		}
 		*f.to = s
 	}
@@ -133,17 +133,17 @@ func isDefault(name string, raw json.RawMessage) bool {
 // allow bounds a list of strings that will be given to a program.
 func (l Limits) allow(what string, list []string) error {
 	if len(list) > l.ConfigItems {
-		return fault.New(fault.ImageConfigBad, "its %s has %d items, the limit is %d", what, len(list), l.ConfigItems)
+		return fault.New(fault.ImageConfigRefused, "its %s has %d items, the limit is %d", what, len(list), l.ConfigItems)
 	}
 	var bytes int64
 	for _, s := range list {
 		bytes += int64(len(s))
 		if strings.ContainsRune(s, 0) {
-			return fault.New(fault.ImageConfigBad, "its %s has %.200q, which contains a NUL", what, s)
+			return fault.New(fault.ImageConfigRefused, "its %s has %.200q, which contains a NUL", what, s)
 		}
 	}
 	if bytes > l.ConfigBytes {
-		return fault.New(fault.ImageConfigBad, "its %s has %d bytes, the limit is %d", what, bytes, l.ConfigBytes)
+		return fault.New(fault.ImageConfigRefused, "its %s has %d bytes, the limit is %d", what, bytes, l.ConfigBytes)
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func readSet(m map[string]json.RawMessage, field, item string, most int, l Limit
 	var list []string
 	for name := range members {
 		if len(name) > most {
-			return nil, fault.New(fault.ImageConfigBad, "its %s %.200q has %d bytes, the limit is %d", item, name, len(name), most)
+			return nil, fault.New(fault.ImageConfigRefused, "its %s %.200q has %d bytes, the limit is %d", item, name, len(name), most)
 		}
 		list = append(list, name)
 	}
@@ -172,10 +172,10 @@ func checkLabels(m map[string]json.RawMessage, l Limits) error {
 		return err
 	}
 	if len(labels) > l.ConfigItems {
-		return fault.New(fault.ImageConfigBad, "the image has %d labels, the limit is %d", len(labels), l.ConfigItems)
+		return fault.New(fault.ImageConfigRefused, "the image has %d labels, the limit is %d", len(labels), l.ConfigItems)
 	}
 	if n := int64(len(m["Labels"])); n > l.ConfigBytes {
-		return fault.New(fault.ImageConfigBad, "its labels have %d bytes, the limit is %d", n, l.ConfigBytes)
+		return fault.New(fault.ImageConfigRefused, "its labels have %d bytes, the limit is %d", n, l.ConfigBytes)
 	}
 	return nil
 }

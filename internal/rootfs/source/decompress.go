@@ -19,7 +19,7 @@ const readAhead = 256 << 10
 // for the end; give them large ones. It starts no goroutine. The error of r
 // comes before what its bytes would be refused for.
 //
-// Refusals: fault.LayerMedia when the bytes are not of that compression,
+// Refusals: fault.LayerMediaType when the bytes are not of that compression,
 // LayerArchive when they are damaged or end too soon, LayerTrailing when others
 // follow, LayerWindow, TooCompressed.
 func Decompress(r io.Reader, c Compression, l Limits) (io.ReadCloser, error) {
@@ -66,7 +66,7 @@ func (d *decompressed) start(c Compression) error {
 	}
 	is, name, known := magicOf(magic)
 	if !known || is != c {
-		return fault.New(fault.LayerMedia, "the media type specifies %s compression, but the data is %s", c, name)
+		return fault.New(fault.LayerMediaType, "the media type specifies %s compression, but the data is %s", c, name)
 	}
 	switch c {
 	case Gzip:
@@ -101,7 +101,7 @@ func (d *decompressed) Read(p []byte) (n int, err error) {
 		case err != nil:
 			d.err = d.blame(err)
 		case d.tooMuch():
-			d.err = fault.New(fault.TooCompressed, "%d bytes decompressed to %d, which exceeds the ratio limit of %d", d.used(), d.out, d.limits.Ratio)
+			d.err = fault.New(fault.ImageRatio, "%d bytes decompressed to %d, which exceeds the ratio limit of %d", d.used(), d.out, d.limits.Ratio)
 		}
 	}
 	if n > 0 && errors.Is(d.err, io.EOF) {
@@ -124,7 +124,7 @@ func (d *decompressed) blame(err error) error {
 		return d.in.err
 	}
 	switch {
-	case errors.Is(err, fault.LayerMedia), errors.Is(err, fault.LayerTrailing), errors.Is(err, fault.LayerWindow), errors.Is(err, fault.LayerArchive):
+	case errors.Is(err, fault.LayerMediaType), errors.Is(err, fault.LayerTrailingBytes), errors.Is(err, fault.LayerWindow), errors.Is(err, fault.LayerArchive):
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		err = fault.Wrap(fault.LayerWindow, err, "the limit is %d bytes", d.limits.Window)
 	case errors.Is(err, io.ErrUnexpectedEOF):
@@ -165,7 +165,7 @@ func (m *members) next() (err error) {
 		err = m.gz.Reset(m.from)
 	}
 	if err != nil && !first {
-		return fault.New(fault.LayerTrailing, "trailing data after the gzip stream")
+		return fault.New(fault.LayerTrailingBytes, "trailing data after the gzip stream")
 	}
 	return err
 }

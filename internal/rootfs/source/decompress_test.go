@@ -125,16 +125,16 @@ func TestWhatDecompressRefuses(t *testing.T) {
 		want   *fault.Code
 		says   string
 	}{
-		{"plain for gzip", a, source.Gzip, fault.LayerMedia, "the data is plain"},
-		{"plain for zstd", a, source.Zstd, fault.LayerMedia, "the data is plain"},
-		{"zstd for gzip", z, source.Gzip, fault.LayerMedia, "the data is zstd"},
-		{"gzip for zstd", g, source.Zstd, fault.LayerMedia, "the data is gzip"},
-		{"gzip for plain", g, source.None, fault.LayerMedia, "the data is gzip"},
-		{"zstd for plain", z, source.None, fault.LayerMedia, "the data is zstd"},
-		{"xz for plain", []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46"), source.None, fault.LayerMedia, "the data is xz"},
-		{"bzip2 for gzip", []byte("BZh91AY&SYxx"), source.Gzip, fault.LayerMedia, "the data is bzip2"},
-		{"nothing for gzip", nil, source.Gzip, fault.LayerMedia, "plain"},
-		{"half a magic", g[:1], source.Gzip, fault.LayerMedia, "plain"},
+		{"plain for gzip", a, source.Gzip, fault.LayerMediaType, "the data is plain"},
+		{"plain for zstd", a, source.Zstd, fault.LayerMediaType, "the data is plain"},
+		{"zstd for gzip", z, source.Gzip, fault.LayerMediaType, "the data is zstd"},
+		{"gzip for zstd", g, source.Zstd, fault.LayerMediaType, "the data is gzip"},
+		{"gzip for plain", g, source.None, fault.LayerMediaType, "the data is gzip"},
+		{"zstd for plain", z, source.None, fault.LayerMediaType, "the data is zstd"},
+		{"xz for plain", []byte("\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46"), source.None, fault.LayerMediaType, "the data is xz"},
+		{"bzip2 for gzip", []byte("BZh91AY&SYxx"), source.Gzip, fault.LayerMediaType, "the data is bzip2"},
+		{"nothing for gzip", nil, source.Gzip, fault.LayerMediaType, "plain"},
+		{"half a magic", g[:1], source.Gzip, fault.LayerMediaType, "plain"},
 
 		{"half a gzip header", g[:5], source.Gzip, fault.LayerArchive, "truncated"},
 		{"half a gzip stream", g[:len(g)/2], source.Gzip, fault.LayerArchive, "truncated"},
@@ -152,21 +152,21 @@ func TestWhatDecompressRefuses(t *testing.T) {
 		{"half a frame without data", join(z, skippable(100)[:50]), source.Zstd, fault.LayerArchive, "truncated"},
 		{"half a header of such", join(z, skippable(100)[:6]), source.Zstd, fault.LayerArchive, "truncated"},
 
-		{"a byte after gzip", join(g, []byte{0}), source.Gzip, fault.LayerTrailing, ""},
-		{"zeros after gzip", join(g, make([]byte, 512)), source.Gzip, fault.LayerTrailing, ""},
-		{"half a magic after gzip", join(g, []byte("\x1f")), source.Gzip, fault.LayerTrailing, ""},
-		{"zstd after gzip", join(g, z), source.Gzip, fault.LayerTrailing, ""},
-		{"a byte after zstd", join(z, []byte{0}), source.Zstd, fault.LayerTrailing, ""},
-		{"half a magic after zstd", join(z, []byte("\x28\xb5\x2f")), source.Zstd, fault.LayerTrailing, ""},
-		{"gzip after zstd", join(z, g), source.Zstd, fault.LayerTrailing, ""},
-		{"bytes after a frame without data", join(z, skippable(9), []byte("x")), source.Zstd, fault.LayerTrailing, ""},
+		{"a byte after gzip", join(g, []byte{0}), source.Gzip, fault.LayerTrailingBytes, ""},
+		{"zeros after gzip", join(g, make([]byte, 512)), source.Gzip, fault.LayerTrailingBytes, ""},
+		{"half a magic after gzip", join(g, []byte("\x1f")), source.Gzip, fault.LayerTrailingBytes, ""},
+		{"zstd after gzip", join(g, z), source.Gzip, fault.LayerTrailingBytes, ""},
+		{"a byte after zstd", join(z, []byte{0}), source.Zstd, fault.LayerTrailingBytes, ""},
+		{"half a magic after zstd", join(z, []byte("\x28\xb5\x2f")), source.Zstd, fault.LayerTrailingBytes, ""},
+		{"gzip after zstd", join(z, g), source.Zstd, fault.LayerTrailingBytes, ""},
+		{"bytes after a frame without data", join(z, skippable(9), []byte("x")), source.Zstd, fault.LayerTrailingBytes, ""},
 
 		{"a window too large", streamed(t, a, zstd.WithWindowSize(4<<20)), source.Zstd, fault.LayerWindow, "1048576"},
 		{"a huge window", huge, source.Zstd, fault.LayerArchive, ""},
 		{"a huge window and a block", append(huge, 1, 0, 0), source.Zstd, fault.LayerWindow, "1048576"},
 		{"a huge segment", append(single, 1, 0, 0), source.Zstd, fault.LayerWindow, "34359738368"},
 		{"a large second window", join(z, huge, []byte{1, 0, 0}), source.Zstd, fault.LayerWindow, "1048576"},
-		{"a dictionary", append([]byte("\x28\xb5\x2f\xfd\x03\x00\x07\x00\x00\x00"), 1, 0, 0), source.Zstd, fault.LayerMedia, "dictionary"},
+		{"a dictionary", append([]byte("\x28\xb5\x2f\xfd\x03\x00\x07\x00\x00\x00"), 1, 0, 0), source.Zstd, fault.LayerMediaType, "dictionary"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := source.Limits{Window: 1 << 20}
@@ -199,9 +199,9 @@ func TestWhatGrowsTooMuch(t *testing.T) {
 		c      source.Compression
 		want   *fault.Code
 	}{
-		"gzip":            {gzipped(t, zeros), source.Gzip, fault.TooCompressed},
-		"zstd":            {zstded(t, zeros), source.Zstd, fault.TooCompressed},
-		"gzip in members": {bytes.Repeat(gzipped(t, zeros[:1<<18]), 8), source.Gzip, fault.TooCompressed},
+		"gzip":            {gzipped(t, zeros), source.Gzip, fault.ImageRatio},
+		"zstd":            {zstded(t, zeros), source.Zstd, fault.ImageRatio},
+		"gzip in members": {bytes.Repeat(gzipped(t, zeros[:1<<18]), 8), source.Gzip, fault.ImageRatio},
 		"a little":        {gzipped(t, zeros[:1<<20]), source.Gzip, nil},
 		"not by much":     {gzipped(t, join(text(50_000), zeros)), source.Gzip, nil},
 	} {

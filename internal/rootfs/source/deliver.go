@@ -31,7 +31,7 @@ type held struct {
 // again, also at the same time.
 //
 // Refusals, also of reads: fault.LayerDigest, LayerDamaged (of the cache; opened
-// anew, it is fetched anew), ImageInvalid, RegistryDown, RegistryRedirect,
+// anew, it is fetched anew), ImageInvalid, RegistryUnavailable, RegistryRedirect,
 // DiskFull.
 func (im *Image) Open(ctx context.Context, i int) (io.ReadCloser, error) {
 	r, err := im.open(ctx, i)

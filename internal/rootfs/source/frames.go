@@ -78,7 +78,7 @@ func (f *frames) frame() error {
 	case isSkippable(b):
 		return f.skip()
 	case len(b) < 4 || !isFrame(b[:4]):
-		return fault.New(fault.LayerTrailing, "trailing data after the zstd stream")
+		return fault.New(fault.LayerTrailingBytes, "trailing data after the zstd stream")
 	case len(b) < 6:
 		return errCutShort
 	}
@@ -98,7 +98,7 @@ func (f *frames) frame() error {
 		return errCutShort
 	}
 	if dictionary > 0 && number(b[n:n+dictionary]) != 0 {
-		return fault.New(fault.LayerMedia, "its zstd stream needs a dictionary")
+		return fault.New(fault.LayerMediaType, "its zstd stream needs a dictionary")
 	}
 	window := number(b[n+dictionary : n+dictionary+size])
 	if !single {

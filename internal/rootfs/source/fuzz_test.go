@@ -15,7 +15,7 @@ import (
 // coded holds a parser to an answer or a coded refusal, never another error.
 func coded(t *testing.T, err error) {
 	t.Helper()
-	if err != nil && fault.Of(err) == fault.Bug {
+	if err != nil && fault.Of(err) == fault.Internal {
 		t.Errorf("an error without a code: %v", err)
 	}
 }

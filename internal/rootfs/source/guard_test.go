@@ -71,7 +71,7 @@ func TestRedirects(t *testing.T) {
 	}{
 		{name: "to another private address", ip: "127.0.0.2", want: fault.RegistryRedirect, says: "127.0.0.2"},
 		{name: "to a listed one", ip: "127.0.0.2", listed: []string{"127.0.0.2:*"}},
-		{name: "to the registry's own host in the clear", ip: "127.0.0.1", want: fault.RegistryDown, says: "plain HTTP"},
+		{name: "to the registry's own host in the clear", ip: "127.0.0.1", want: fault.RegistryUnavailable, says: "plain HTTP"},
 		{name: "to the registry's own host when that is listed", ip: "127.0.0.1", listed: []string{"127.0.0.1:*"}},
 		{name: "to where clouds keep secrets", to: "http://169.254.169.254", want: fault.RegistryRedirect, says: "169.254.169.254"},
 		{name: "and so over TLS", to: "https://169.254.169.254", want: fault.RegistryRedirect, says: "169.254.169.254"},
@@ -189,7 +189,7 @@ func TestRedirectsEnd(t *testing.T) {
 		return true
 	})
 	err := readAll(t, request(host+"/app:1"))
-	refused(t, err, fault.RegistryDown, "redirects")
+	refused(t, err, fault.RegistryUnavailable, "redirects")
 	if strings.Contains(err.Error(), "secret") {
 		t.Errorf("the error tells what signs an address: %v", err)
 	}
@@ -299,14 +299,14 @@ func TestTokenServers(t *testing.T) {
 		says        string
 	}{
 		{name: "beside the registry", realm: "http://" + own + "/token", listed: []string{own}},
-		{name: "beside the registry in the clear", realm: "http://" + own + "/token", want: fault.RegistryDown, says: "plain HTTP"},
+		{name: "beside the registry in the clear", realm: "http://" + own + "/token", want: fault.RegistryUnavailable, says: "plain HTTP"},
 		{name: "elsewhere and listed", realm: "http://" + other + "/token", listed: []string{"127.0.0.2:*"}},
 		{name: "elsewhere", realm: "http://" + other + "/token", want: fault.RegistryRedirect, says: "127.0.0.2"},
 		{name: "wrong credentials", realm: "http://" + own + "/token", listed: []string{own}, auth: source.Auth{Username: "ann", Password: "wrong"}, want: fault.ImageDenied},
 		{name: "no credentials", realm: "http://" + own + "/token", listed: []string{own}, auth: source.Auth{Username: "-", Password: "-"}, want: fault.ImageDenied},
 		{name: "where clouds keep secrets", realm: "https://169.254.169.254/latest", want: fault.RegistryRedirect, says: "169.254.169.254"},
 		{name: "by version 6", realm: "https://[fd00:ec2::254]:8443/latest", want: fault.RegistryRedirect, says: "fd00:ec2::254"},
-		{name: "no server", realm: "gopher://x", want: fault.RegistryDown},
+		{name: "no server", realm: "gopher://x", want: fault.RegistryUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.bearer(c.realm, "t1")
@@ -360,5 +360,5 @@ func TestTLSIsVerified(t *testing.T) {
 	r := request(host + "/app:1")
 	r.InsecureRegistries = nil
 	_, err := source.Resolve(t.Context(), r)
-	refused(t, err, fault.RegistryDown, "certificate")
+	refused(t, err, fault.RegistryUnavailable, "certificate")
 }

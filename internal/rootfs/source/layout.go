@@ -53,7 +53,7 @@ func missing(err error) *fault.Code {
 	case errors.Is(err, fs.ErrPermission):
 		return fault.ImageDenied
 	}
-	return fault.ImageRef
+	return fault.ImageRefInvalid
 }
 
 func (l *layout) image(ctx context.Context, p place, want platform) (*Image, error) {
@@ -137,7 +137,7 @@ func onlyFitting(found []descriptor, want platform, tags []string) (descriptor, 
 		}
 	}
 	if len(fitting) != 1 {
-		return descriptor{}, fault.New(fault.ImageRef, "the layout contains %d matching images: add one of :%s, or an @digest", len(found), listed(tags))
+		return descriptor{}, fault.New(fault.ImageRefInvalid, "the layout contains %d matching images: add one of :%s, or an @digest", len(found), listed(tags))
 	}
 	return fitting[0], nil
 }

@@ -66,12 +66,12 @@ func TestALayoutOfManyImages(t *testing.T) {
 	}
 	r.Platform = "linux/riscv64"
 	_, err := source.Resolve(t.Context(), r)
-	refused(t, err, fault.ImageRef, "ours")
+	refused(t, err, fault.ImageRefInvalid, "ours")
 
 	s.tags["third"] = on(third, here)
 	dir := s.layout(t)
 	_, err = source.Resolve(t.Context(), request("oci:"+dir))
-	refused(t, err, fault.ImageRef, "third")
+	refused(t, err, fault.ImageRefInvalid, "third")
 	if im := resolve(t, request("oci:"+dir+":third")); im.Config.User != "third" {
 		t.Errorf("by its tag: %+v", im)
 	}
@@ -105,7 +105,7 @@ func TestLayoutsThatAreRefused(t *testing.T) {
 		says   string
 	}{
 		"no directory":          {os.RemoveAll, fault.ImageNotFound, ""},
-		"a file":                {func(d string) error { return instead(d, func(f string) error { return put(f, "") }) }, fault.ImageRef, ""},
+		"a file":                {func(d string) error { return instead(d, func(f string) error { return put(f, "") }) }, fault.ImageRefInvalid, ""},
 		"no oci-layout":         {func(d string) error { return os.Remove(d + "/oci-layout") }, fault.ImageInvalid, "oci-layout"},
 		"another version":       {func(d string) error { return put(d+"/oci-layout", `{"imageLayoutVersion":"2.0.0"}`) }, fault.ImageInvalid, "2.0.0"},
 		"no version":            {func(d string) error { return put(d+"/oci-layout", `{}`) }, fault.ImageInvalid, "version"},

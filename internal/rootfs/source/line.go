@@ -85,7 +85,7 @@ func ignore(err error, n int) error {
 func (l *line) steadily(do func() error) error {
 	for {
 		err := do()
-		if err == nil || errors.Is(err, io.EOF) || fault.Of(err) != fault.RegistryDown || l.ctx.Err() != nil {
+		if err == nil || errors.Is(err, io.EOF) || fault.Of(err) != fault.RegistryUnavailable || l.ctx.Err() != nil {
 			return err
 		}
 		l.hang()
@@ -105,7 +105,7 @@ func (l *line) steadily(do func() error) error {
 func (l *line) connect() error {
 	ctx, cancel := context.WithCancelCause(l.ctx)
 	l.conn, l.cancel = ctx, cancel
-	silent := fault.New(fault.RegistryDown, "registry %s: no data received for %s", l.repo.RegistryStr(), idleTime)
+	silent := fault.New(fault.RegistryUnavailable, "registry %s: no data received for %s", l.repo.RegistryStr(), idleTime)
 	l.idle = time.AfterFunc(idleTime, func() { cancel(silent) })
 	h := http.Header{}
 	if l.at > 0 {
@@ -128,7 +128,7 @@ func (l *line) place(resp *http.Response) error {
 	if resp.StatusCode == http.StatusPartialContent {
 		from = l.at
 		if got := resp.Header.Get("Content-Range"); !strings.HasPrefix(got, fmt.Sprintf("bytes %d-", l.at)) {
-			return fault.New(fault.RegistryDown, "registry %s: requested bytes from offset %d, got range %.100q", l.repo.RegistryStr(), l.at, got)
+			return fault.New(fault.RegistryUnavailable, "registry %s: requested bytes from offset %d, got range %.100q", l.repo.RegistryStr(), l.at, got)
 		}
 	}
 	if n := resp.ContentLength; n >= 0 && n != l.size-from {
@@ -152,7 +152,7 @@ func (l *line) broken(err error) error {
 	if cause := context.Cause(l.conn); cause != nil {
 		return cause
 	}
-	return fault.Wrap(fault.RegistryDown, brief{err}, "registry %s: after %d of %d bytes", l.repo.RegistryStr(), l.at, l.size)
+	return fault.Wrap(fault.RegistryUnavailable, brief{err}, "registry %s: after %d of %d bytes", l.repo.RegistryStr(), l.at, l.size)
 }
 
 // hang ends the connection.

@@ -132,7 +132,7 @@ func TestLayersThatDoNotCome(t *testing.T) {
 			w.Header().Set("Content-Length", strconv.Itoa(size))
 			_, _ = w.Write(layer[:10])
 			cut(w)
-		}, fault.RegistryDown, "10 of 1048576"},
+		}, fault.RegistryUnavailable, "10 of 1048576"},
 		{"the registry lacks it", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotFound) }, fault.ImageInvalid, "404"},
 		{"the registry hides it", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }, fault.ImageDenied, "403"},
 		{"fewer bytes", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(layer[:10]) }, fault.LayerDigest, "10 bytes"},
@@ -164,7 +164,7 @@ func TestLayersThatDoNotCome(t *testing.T) {
 			}
 			w.Header().Set("Content-Range", fmt.Sprintf("bytes 5-%d/%d", size-1, size))
 			w.WriteHeader(http.StatusPartialContent)
-		}, fault.RegistryDown, "got range"},
+		}, fault.RegistryUnavailable, "got range"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.ofLayer(layer, c.f)
@@ -193,7 +193,7 @@ func TestASilentRegistry(t *testing.T) {
 			<-r.Context().Done()
 		})
 		_, err := read(t, resolve(t, request(host+"/app:1")), 0)
-		refused(t, err, fault.RegistryDown, "no data received for 200ms")
+		refused(t, err, fault.RegistryUnavailable, "no data received for 200ms")
 	}
 }
 

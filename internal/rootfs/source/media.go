@@ -62,11 +62,11 @@ func compressionOf(d descriptor) (Compression, error) {
 	case strings.HasPrefix(d.mediaType, dockerForeign), strings.HasPrefix(d.mediaType, ociForeign):
 		return None, fault.New(fault.LayerForeign, "media type %.200q marks the layer as non-distributable", d.mediaType)
 	case strings.HasSuffix(d.mediaType, "+encrypted"):
-		return None, fault.New(fault.LayerMedia, "the layer is encrypted (%.200q)", d.mediaType)
+		return None, fault.New(fault.LayerMediaType, "the layer is encrypted (%.200q)", d.mediaType)
 	}
 	c, ok := layerTypes[d.mediaType]
 	if !ok {
-		return None, fault.New(fault.LayerMedia, "media type %.200q is not an uncompressed, gzip or zstd tar archive", d.mediaType)
+		return None, fault.New(fault.LayerMediaType, "media type %.200q is not an uncompressed, gzip or zstd tar archive", d.mediaType)
 	}
 	return c, nil
 }

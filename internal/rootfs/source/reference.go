@@ -42,7 +42,7 @@ func kindOf(r Request) (kind, place, error) {
 	}
 	if !r.Local {
 		return k, place{}, &fault.Error{
-			Code: fault.ImageRef, Message: "local image files are not accepted here",
+			Code: fault.ImageRefInvalid, Message: "local image files are not accepted here",
 			Remedy: "push the image to a registry, or build it with `paddock image build`; for an image named oci, use docker.io/library/oci",
 		}
 	}
@@ -55,12 +55,12 @@ func placeOf(text string) (place, error) {
 	if at := strings.LastIndex(text, "@sha256:"); at >= 0 {
 		text, p.digest = text[:at], text[at+1:]
 		if !digestForm.MatchString(p.digest) {
-			return place{}, fault.New(fault.ImageRef, "%.200q is not a sha256 digest", p.digest)
+			return place{}, fault.New(fault.ImageRefInvalid, "%.200q is not a sha256 digest", p.digest)
 		}
 	}
 	p.path, p.tag, _ = strings.Cut(text, ":")
 	if p.path == "" {
-		return place{}, fault.New(fault.ImageRef, "the reference has no file or directory path")
+		return place{}, fault.New(fault.ImageRefInvalid, "the reference has no file or directory path")
 	}
 	return p, nil
 }
@@ -78,18 +78,18 @@ func parse(r Request) (name.Reference, error) {
 	ref, err := name.ParseReference(text)
 	if err != nil {
 		if _, lower := name.ParseReference(strings.ToLower(text)); lower == nil {
-			return nil, fault.New(fault.ImageRef, "an image name must be lowercase")
+			return nil, fault.New(fault.ImageRefInvalid, "an image name must be lowercase")
 		}
-		return nil, fault.Wrap(fault.ImageRef, err, "cannot parse the reference")
+		return nil, fault.Wrap(fault.ImageRefInvalid, err, "cannot parse the reference")
 	}
 	if d, ok := ref.(name.Digest); ok && !digestForm.MatchString(d.DigestStr()) {
-		return nil, fault.New(fault.ImageRef, "%.200q is not a sha256 digest", d.DigestStr())
+		return nil, fault.New(fault.ImageRefInvalid, "%.200q is not a sha256 digest", d.DigestStr())
 	}
 	registry := ref.Context().RegistryStr()
 	listed := config.InsecureRegistry(r.InsecureRegistries, registry)
 	switch {
 	case plain && !listed:
-		return nil, notListed(fault.ImageRef, registry)
+		return nil, notListed(fault.ImageRefInvalid, registry)
 	case listed:
 		return name.ParseReference(text, name.Insecure)
 	}

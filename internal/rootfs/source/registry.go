@@ -109,7 +109,7 @@ func isBroken(err error) bool {
 // briefly bounds a question whose answer is small. A line that brings a layer
 // bounds itself.
 func (o *registry) briefly(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, answerTime, fault.New(fault.RegistryDown, "registry %s: no complete response within %s", o.repo.RegistryStr(), answerTime))
+	return context.WithTimeoutCause(ctx, answerTime, fault.New(fault.RegistryUnavailable, "registry %s: no complete response within %s", o.repo.RegistryStr(), answerTime))
 }
 
 // manifest reads a manifest or index by tag or digest.
@@ -174,18 +174,18 @@ func (o *registry) fault(ctx context.Context, err error) error {
 	if errors.As(err, &plain) && (plain.host != o.repo.RegistryStr() || errors.Is(err, http.ErrSchemeMismatch)) {
 		if o.guard.tlsOnly {
 			return &fault.Error{
-				Code: fault.RegistryDown, Message: "the reference says https://, but " + plain.host + " uses plain HTTP",
+				Code: fault.RegistryUnavailable, Message: "the reference says https://, but " + plain.host + " uses plain HTTP",
 				Remedy: "serve the registry over HTTPS, or omit https:// to allow plain HTTP to a host in templatecenter.insecure_registries",
 			}
 		}
-		return notListed(fault.RegistryDown, plain.host)
+		return notListed(fault.RegistryUnavailable, plain.host)
 	}
 	short := brief{err}
 	var answer *transport.Error
 	if errors.As(err, &answer) {
 		return fault.Wrap(o.answerCode(answer), short, "registry %s", o.repo.RegistryStr())
 	}
-	return fault.Wrap(fault.RegistryDown, short, "registry %s", o.repo.RegistryStr())
+	return fault.Wrap(fault.RegistryUnavailable, short, "registry %s", o.repo.RegistryStr())
 }
 
 func (o *registry) answerCode(e *transport.Error) *fault.Code {
@@ -201,9 +201,9 @@ func (o *registry) answerCode(e *transport.Error) *fault.Code {
 	case e.StatusCode == http.StatusNotFound && strings.Contains(path, "/blobs/"):
 		return fault.ImageInvalid // it names what the registry lacks
 	case e.StatusCode == http.StatusBadRequest && manifest:
-		return fault.ImageRef
+		return fault.ImageRefInvalid
 	}
-	return fault.RegistryDown
+	return fault.RegistryUnavailable
 }
 
 // brief keeps what others said short, and free of what a signed address would

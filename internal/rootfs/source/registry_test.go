@@ -124,21 +124,21 @@ func TestReferencesThatAreRefused(t *testing.T) {
 		want      *fault.Code
 		says      string
 	}{
-		{name: "unreadable", ref: "UPPER/Case:!", want: fault.ImageRef},
-		{name: "empty", ref: "  ", want: fault.ImageRef},
-		{name: "other digest", ref: host + "/app@sha512:" + strings.Repeat("0", 128), want: fault.ImageRef},
+		{name: "unreadable", ref: "UPPER/Case:!", want: fault.ImageRefInvalid},
+		{name: "empty", ref: "  ", want: fault.ImageRefInvalid},
+		{name: "other digest", ref: host + "/app@sha512:" + strings.Repeat("0", 128), want: fault.ImageRefInvalid},
 		{name: "unknown tag", ref: host + "/app:2", want: fault.ImageNotFound},
 		{name: "unknown digest", ref: host + "/app@" + zero, want: fault.ImageNotFound},
 		{name: "platform nobody can read", ref: host + "/app:1", change: func(r *source.Request) { r.Platform = "amiga" }, want: fault.InvalidInput},
 		{name: "platform of too many parts", ref: host + "/app:1", change: func(r *source.Request) { r.Platform = "linux/arm/v7/x" }, want: fault.InvalidInput},
-		{name: "registry away", ref: closedPort(t) + "/app", want: fault.RegistryDown},
-		{name: "no registry", ref: strings.TrimPrefix(web.URL, "http://") + "/app", want: fault.RegistryDown},
-		{name: "plain HTTP asked and not listed", ref: "http://" + host + "/app:1", change: func(r *source.Request) { r.InsecureRegistries = nil }, want: fault.ImageRef, says: "not listed"},
-		{name: "plain HTTP tried and not listed", ref: host + "/app:1", change: func(r *source.Request) { r.InsecureRegistries = []string{"127.0.0.1:1"} }, want: fault.RegistryDown, says: "not listed"},
-		{name: "files where they are not allowed", ref: "oci:/etc", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRef, says: "not accepted"},
-		{name: "archives where they are not allowed", ref: "docker-archive:/etc/passwd", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRef, says: "not accepted"},
-		{name: "no path", ref: "oci::tag", want: fault.ImageRef},
-		{name: "layout by a bad digest", ref: "oci:/x@sha256:12", want: fault.ImageRef},
+		{name: "registry away", ref: closedPort(t) + "/app", want: fault.RegistryUnavailable},
+		{name: "no registry", ref: strings.TrimPrefix(web.URL, "http://") + "/app", want: fault.RegistryUnavailable},
+		{name: "plain HTTP asked and not listed", ref: "http://" + host + "/app:1", change: func(r *source.Request) { r.InsecureRegistries = nil }, want: fault.ImageRefInvalid, says: "not listed"},
+		{name: "plain HTTP tried and not listed", ref: host + "/app:1", change: func(r *source.Request) { r.InsecureRegistries = []string{"127.0.0.1:1"} }, want: fault.RegistryUnavailable, says: "not listed"},
+		{name: "files where they are not allowed", ref: "oci:/etc", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRefInvalid, says: "not accepted"},
+		{name: "archives where they are not allowed", ref: "docker-archive:/etc/passwd", change: func(r *source.Request) { r.Local = false }, want: fault.ImageRefInvalid, says: "not accepted"},
+		{name: "no path", ref: "oci::tag", want: fault.ImageRefInvalid},
+		{name: "layout by a bad digest", ref: "oci:/x@sha256:12", want: fault.ImageRefInvalid},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := request(c.ref)
@@ -194,13 +194,13 @@ func TestAServerErrorIsTheRegistrysAndACancelIsNobodys(t *testing.T) {
 		return true
 	})
 	_, err := source.Resolve(t.Context(), request(ref))
-	refused(t, err, fault.RegistryDown, "503")
+	refused(t, err, fault.RegistryUnavailable, "503")
 	if n := s.asked("/v2/"); n != 3 {
 		t.Errorf("it was asked %d times, want 3", n)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	s.set(func(_ http.ResponseWriter, r *http.Request) bool { cancel(); <-r.Context().Done(); return true })
-	if _, err := source.Resolve(ctx, request(ref)); !errors.Is(err, context.Canceled) || fault.Of(err) != fault.CallCancelled {
+	if _, err := source.Resolve(ctx, request(ref)); !errors.Is(err, context.Canceled) || fault.Of(err) != fault.Cancelled {
 		t.Errorf("cancel: %v", err)
 	}
 }
@@ -227,7 +227,7 @@ func TestARegistryThatKeepsOneWaiting(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		_, err := source.Resolve(ctx, request(ref))
 		cancel()
-		refused(t, err, fault.RegistryDown, "no complete response")
+		refused(t, err, fault.RegistryUnavailable, "no complete response")
 	}
 }
 
@@ -243,7 +243,7 @@ func TestWhatARegistrySaysIsKeptShort(t *testing.T) {
 		return true
 	})
 	_, err := source.Resolve(t.Context(), request(ref))
-	refused(t, err, fault.RegistryDown, "tea")
+	refused(t, err, fault.RegistryUnavailable, "tea")
 	if n := len(err.Error()); n > 2000 {
 		t.Errorf("the error has %d bytes", n)
 	}

@@ -142,9 +142,9 @@ type origin interface {
 }
 
 // Resolve finds the image and reads what it says of itself. Refusals:
-// fault.ImageRef, ImageNotFound, ImageDenied, ImagePlatform, ImageInvalid,
+// fault.ImageRefInvalid, ImageNotFound, ImageDenied, ImagePlatform, ImageInvalid,
 // ManifestAmbiguous, ManifestTooLarge, ImageConfigBad, LayerForeign,
-// LayerMedia, LayerDigest, TooManyBytes, RegistryDown, RegistryRedirect.
+// LayerMediaType, LayerDigest, ImageBytes, RegistryUnavailable, RegistryRedirect.
 func Resolve(ctx context.Context, r Request) (*Image, error) {
 	want, err := platformOf(r.Platform)
 	if err != nil {
@@ -203,7 +203,7 @@ func (im *Image) setLayers(list []descriptor, diffIDs []string, l Limits) error 
 		}
 		im.Layers = append(im.Layers, Layer{Digest: d.digest, DiffID: diffIDs[i], Size: d.size, Compression: compression})
 		if d.size > l.Compressed-im.CompressedBytes {
-			return fault.New(fault.TooManyBytes, "its compressed layers exceed %d bytes", l.Compressed)
+			return fault.New(fault.ImageBytes, "its compressed layers exceed %d bytes", l.Compressed)
 		}
 		im.CompressedBytes += d.size
 		if compression == None && d.digest != diffIDs[i] {

@@ -75,7 +75,7 @@ func FuzzReader(f *testing.F) {
 func bounded(t *testing.T, archive []byte) {
 	t.Helper()
 	l := tarfile.Limits{Path: 300, Depth: 20, Name: 200, Xattrs: 4, XattrBytes: 500, HeaderBytes: 4096, Segments: 50}
-	codes := []*fault.Code{fault.LayerArchive, fault.LayerPath, fault.LayerRoot, fault.LayerLink, fault.LayerType, fault.LayerXattr, fault.LayerTrailing}
+	codes := []*fault.Code{fault.LayerArchive, fault.LayerPath, fault.LayerRoot, fault.LayerLink, fault.LayerType, fault.LayerXattr, fault.LayerTrailingBytes}
 	list, err := readAll(bytes.NewReader(archive), l)
 	if err != nil && (!slices.Contains(codes, fault.Of(err)) || len(err.Error()) > 2000) {
 		t.Fatal(err)

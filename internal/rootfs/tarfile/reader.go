@@ -98,10 +98,10 @@ func (r *Reader) Read(p []byte) (int, error) {
 func (r *Reader) Stored() int64 { return r.stored }
 
 // Finish reads to the end of the source, after Next returned io.EOF. Only zero
-// bytes may follow the archive, at most 16 MiB of them (fault.LayerTrailing).
+// bytes may follow the archive, at most 16 MiB of them (fault.LayerTrailingBytes).
 func (r *Reader) Finish() error {
 	if r.err == nil {
-		return fault.New(fault.Bug, "an archive is finished before its last entry")
+		return fault.New(fault.Internal, "an archive is finished before its last entry")
 	}
 	if !r.ended {
 		return r.err
@@ -111,10 +111,10 @@ func (r *Reader) Finish() error {
 		n, err := r.read(b)
 		if !bytes.Equal(b[:n], zeros[:n]) {
 			at := r.pos - int64(len(bytes.TrimLeft(b[:n], "\x00")))
-			return fault.New(fault.LayerTrailing, "the archive ends at byte %d, but non-zero data follows at byte %d", from, at)
+			return fault.New(fault.LayerTrailingBytes, "the archive ends at byte %d, but non-zero data follows at byte %d", from, at)
 		}
 		if r.pos-from > maxPadding {
-			return fault.New(fault.LayerTrailing, "the archive ends at byte %d and more than %d zero bytes follow", from, maxPadding)
+			return fault.New(fault.LayerTrailingBytes, "the archive ends at byte %d and more than %d zero bytes follow", from, maxPadding)
 		}
 		if atEnd(err) {
 			return nil
@@ -263,7 +263,7 @@ func atEnd(err error) bool {
 
 // broken is the error of a source that ended, or failed, within the archive.
 func (r *Reader) broken(err error) error {
-	if atEnd(err) || fault.Of(err) == fault.Bug && errors.Is(err, io.ErrUnexpectedEOF) {
+	if atEnd(err) || fault.Of(err) == fault.Internal && errors.Is(err, io.ErrUnexpectedEOF) {
 		return flawed(fault.LayerArchive, "the archive is truncated at byte %d", r.pos)
 	}
 	return err
@@ -294,7 +294,7 @@ func (r *Reader) blame(err error) error {
 		return fault.New(f.code, "entry at byte %d: %s", r.at, f.text)
 	case !errors.Is(err, io.EOF):
 		return fmt.Errorf("read an archive at byte %d: %w", r.pos, err)
-	case fault.Of(err) != fault.Bug:
+	case fault.Of(err) != fault.Internal:
 		return fault.New(fault.Of(err), "read an archive at byte %d: %v", r.pos, err)
 	}
 	return fault.New(fault.LayerArchive, "the archive is truncated at byte %d: %v", r.pos, err)

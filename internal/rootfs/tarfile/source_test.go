@@ -59,13 +59,13 @@ func TestBrokenSource(t *testing.T) {
 		code    *fault.Code
 	}{
 		"coded":              {fault.New(fault.LayerDigest, "other bytes"), fault.LayerDigest, fault.LayerDigest},
-		"coded and an end":   {fault.Wrap(fault.RegistryDown, io.EOF, "gone"), fault.RegistryDown, fault.RegistryDown},
-		"coded and cut":      {fault.Wrap(fault.RegistryDown, io.ErrUnexpectedEOF, "gone"), fault.RegistryDown, fault.RegistryDown},
-		"cancelled":          {context.Canceled, context.Canceled, fault.CallCancelled},
-		"no code":            {down, down, fault.Bug},
+		"coded and an end":   {fault.Wrap(fault.RegistryUnavailable, io.EOF, "gone"), fault.RegistryUnavailable, fault.RegistryUnavailable},
+		"coded and cut":      {fault.Wrap(fault.RegistryUnavailable, io.ErrUnexpectedEOF, "gone"), fault.RegistryUnavailable, fault.RegistryUnavailable},
+		"cancelled":          {context.Canceled, context.Canceled, fault.Cancelled},
+		"no code":            {down, down, fault.Internal},
 		"no code, and cut":   {fmt.Errorf("inflate: %w", io.ErrUnexpectedEOF), fault.LayerArchive, fault.LayerArchive},
 		"no code and an end": {fmt.Errorf("inflate: %w", io.EOF), fault.LayerArchive, fault.LayerArchive},
-		"nothing at all":     {nil, io.ErrNoProgress, fault.Bug},
+		"nothing at all":     {nil, io.ErrNoProgress, fault.Internal},
 	} {
 		for _, cut := range []int{0, 1, 512, 600, 1024, 1536, 1537, 1538, 2048, 2560, 3072, 3073, 3584, 4000, 4096, 4608, len(archive)} {
 			list, err := readAll(&broken{archive[:cut], c.err}, tarfile.Limits{})
@@ -121,7 +121,7 @@ func skipAll(archive []byte) (int, error) {
 // An error stays.
 func TestErrorsStay(t *testing.T) {
 	r := tarfile.NewReader(bytes.NewReader(join(entry("a", '0', "hi"), entry("b", 'V', ""))), tarfile.Limits{})
-	if err := r.Finish(); err == nil || fault.Of(err) != fault.Bug {
+	if err := r.Finish(); err == nil || fault.Of(err) != fault.Internal {
 		t.Error(err)
 	}
 	if _, err := r.Next(); err != nil {
@@ -154,7 +154,7 @@ func TestTrailing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := readAll(io.MultiReader(bytes.NewReader(join(a, end)), c.behind), tarfile.Limits{})
-			refused(t, err, fault.LayerTrailing, c.says)
+			refused(t, err, fault.LayerTrailingBytes, c.says)
 		})
 	}
 	if _, err := readAll(io.MultiReader(bytes.NewReader(join(a, end)), padding(16<<20)), tarfile.Limits{}); err != nil {

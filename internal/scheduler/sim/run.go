@@ -168,7 +168,7 @@ func (r Run) Do() (Result, error) {
 	}
 	p.play()
 	if p.left > 0 {
-		return Result{}, fault.New(fault.CallCancelled, "simulation: stopped with %d creates remaining", p.left)
+		return Result{}, fault.New(fault.Cancelled, "simulation: stopped with %d creates remaining", p.left)
 	}
 	return p.finish(), nil
 }

@@ -43,7 +43,7 @@ func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 	if err != nil {
 		return s, err
 	}
-	return s, tx.Insert(ctx, fault.New(fault.Exists, "sandbox %s", s.ID),
+	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
 		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Marks(28)+`)`,
 		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
 		expiryOf(s), s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(),

@@ -22,7 +22,7 @@ func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox
 	if s.Request == nil {
 		s.Request = []byte{}
 	}
-	return s, tx.Insert(ctx, fault.New(fault.Exists, "snapshot %s", s.ID),
+	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "snapshot %s", s.ID),
 		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Marks(16)+`)`,
 		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), snapshotExpiry(s),
 		s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro())

@@ -38,33 +38,33 @@ func uniqueRowsAreRefused(t *testing.T, fresh Fresh) {
 			j.RequestID = job(1).RequestID
 			_, err := templatedb.AddJob(ctx, tx, j)
 			return err
-		}, fault.Exists},
+		}, fault.AlreadyExists},
 		"a job of the same attempt": {func(ctx context.Context, tx *store.Tx) error {
 			j := job(2)
 			j.TemplateID = job(1).TemplateID
 			_, err := templatedb.AddJob(ctx, tx, j)
 			return err
-		}, fault.Exists},
+		}, fault.AlreadyExists},
 		"a job of the same spec": {func(ctx context.Context, tx *store.Tx) error {
 			j := job(2)
 			j.SpecKey = job(1).SpecKey
 			_, err := templatedb.AddJob(ctx, tx, j)
 			return err
-		}, fault.Exists},
+		}, fault.AlreadyExists},
 		"an artifact of the same bytes": {func(ctx context.Context, tx *store.Tx) error {
 			a := artifact(2)
 			a.ContentKey = artifact(1).ContentKey
 			_, err := templatedb.AddArtifact(ctx, tx, a)
 			return err
-		}, fault.Exists},
+		}, fault.AlreadyExists},
 		"a replica on the same host": {func(ctx context.Context, tx *store.Tx) error {
 			_, err := replicas.add(ctx, tx, 1)
 			return err
-		}, fault.Exists},
+		}, fault.AlreadyExists},
 		"a sandbox of the same id": {func(ctx context.Context, tx *store.Tx) error {
 			_, err := sandboxes.add(ctx, tx, 1)
 			return err
-		}, fault.Exists},
+		}, fault.AlreadyExists},
 		"an alias of another": {func(ctx context.Context, tx *store.Tx) error {
 			_, _, err := templatedb.ClaimAlias(ctx, tx, two, "web", tx.Now.Add(-time.Minute)) // asked for before
 			return err
@@ -379,7 +379,7 @@ func transactionsAreWhole(t *testing.T, fresh Fresh) {
 		if _, err := sandboxes.add(ctx, tx, 4); err != nil {
 			return err
 		}
-		if _, err := sandboxes.add(ctx, tx, 4); !errors.Is(err, fault.Exists) {
+		if _, err := sandboxes.add(ctx, tx, 4); !errors.Is(err, fault.AlreadyExists) {
 			t.Errorf("got %v", err)
 		}
 		_, err := sandboxes.add(ctx, tx, 5)

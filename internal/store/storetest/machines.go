@@ -71,7 +71,7 @@ var replicas = kind[template.Replica, template.ReplicaState, template.ReplicaEve
 	read: func(ctx context.Context, tx *store.Tx, r template.Replica) (template.Replica, error) {
 		r, found, err := templatedb.GetReplica(ctx, tx, r.TemplateID, r.HostID)
 		if err == nil && !found {
-			err = fault.NoSuchThing
+			err = fault.NotFound
 		}
 		return r, err
 	},

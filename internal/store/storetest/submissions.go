@@ -41,7 +41,7 @@ func onceKeepsTheAnswer(t *testing.T, fresh Fresh) {
 	}
 	other := sub
 	other.Fingerprint = []byte{2}
-	if _, err := submit(t, s, other, 2, nil); !errors.Is(err, fault.SubmissionReused) {
+	if _, err := submit(t, s, other, 2, nil); !errors.Is(err, fault.SubmissionConflict) {
 		t.Errorf("other content under the same id: got %v", err)
 	}
 	foreign := sub
@@ -51,7 +51,7 @@ func onceKeepsTheAnswer(t *testing.T, fresh Fresh) {
 	}
 	// What failed leaves nothing: the same submission may succeed later.
 	failing := store.Submission{ID: "n2", Holder: "a"}
-	if _, err := submit(t, s, failing, 1, nil); !errors.Is(err, fault.Exists) {
+	if _, err := submit(t, s, failing, 1, nil); !errors.Is(err, fault.AlreadyExists) {
 		t.Errorf("a failing call: got %v", err)
 	}
 	if _, err := submit(t, s, failing, 3, nil); err != nil {

@@ -17,14 +17,14 @@ import (
 const artifactColumns = `id, content_key, state, version, image_ref, digest, sha256, size_bytes, backend, location, token, image_config, error, created_us, changed_us`
 
 // AddArtifact stores a new artifact in its first state. A second one of the
-// same bytes is fault.Exists.
+// same bytes is fault.AlreadyExists.
 func AddArtifact(ctx context.Context, tx *store.Tx, a template.Artifact) (template.Artifact, error) {
 	a.State, a.Version, a.CreatedAt, a.ChangedAt = template.Artifacts.Initial(), 1, tx.Now, tx.Now
 	config, err := json.Marshal(a.ImageConfig)
 	if err != nil {
 		return a, err
 	}
-	return a, tx.Insert(ctx, fault.New(fault.Exists, "artifact %s", a.ID),
+	return a, tx.Insert(ctx, fault.New(fault.AlreadyExists, "artifact %s", a.ID),
 		`INSERT INTO artifact (`+artifactColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		string(a.ID), []byte(a.ContentKey), string(a.State), a.Version, []byte(a.ImageRef), []byte(a.Digest), []byte(a.SHA256), a.SizeBytes, a.Backend, []byte(a.Location), []byte(a.Token), config, []byte(a.Error),
 		a.CreatedAt.UnixMicro(), a.ChangedAt.UnixMicro())

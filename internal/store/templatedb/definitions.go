@@ -19,7 +19,7 @@ const definitionColumns = `id, alias, instance_type, state, version, artifact_id
 // ClaimAlias gives it one.
 func AddDefinition(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
 	d.State, d.Version, d.Alias, d.CreatedAt, d.ChangedAt = template.Definitions.Initial(), 1, "", tx.Now, tx.Now
-	return d, tx.Insert(ctx, fault.New(fault.Exists, "template %s", d.ID),
+	return d, tx.Insert(ctx, fault.New(fault.AlreadyExists, "template %s", d.ID),
 		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), bytesOf(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro())
 }
@@ -167,7 +167,7 @@ func scanReplica(r store.Scanner) (p template.Replica, err error) {
 // AddReplica stores a new replica in its first, pessimistic state.
 func AddReplica(ctx context.Context, tx *store.Tx, p template.Replica) (template.Replica, error) {
 	p.State, p.Version, p.CreatedAt, p.ChangedAt = template.Replicas.Initial(), 1, tx.Now, tx.Now
-	return p, tx.Insert(ctx, fault.New(fault.Exists, "replica of %s on %s", p.TemplateID, p.HostID),
+	return p, tx.Insert(ctx, fault.New(fault.AlreadyExists, "replica of %s on %s", p.TemplateID, p.HostID),
 		`INSERT INTO replica (`+replicaColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		string(p.TemplateID), []byte(p.HostID), string(p.State), p.Version, string(p.ArtifactID), string(p.JobID), []byte(p.Error), p.CreatedAt.UnixMicro(), p.ChangedAt.UnixMicro(), string(p.Phase))
 }

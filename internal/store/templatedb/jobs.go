@@ -24,14 +24,14 @@ const jobColumns = `id, template_id, request_id, operation, attempt_no, retry_of
 
 // AddJob stores a new job in its first state. A second job of one request id
 // and operation, of one template and attempt, or of one spec while the first is
-// at work on it, is fault.Exists.
+// at work on it, is fault.AlreadyExists.
 func AddJob(ctx context.Context, tx *store.Tx, j template.Job) (template.Job, error) {
 	j.State, j.Version, j.CreatedAt, j.ChangedAt = template.Jobs.Initial(), 1, tx.Now, tx.Now
 	args, err := jobArgs(j)
 	if err != nil {
 		return j, err
 	}
-	return j, tx.Insert(ctx, fault.New(fault.Exists, "job of request %s", j.RequestID),
+	return j, tx.Insert(ctx, fault.New(fault.AlreadyExists, "job of request %s", j.RequestID),
 		`INSERT INTO job (`+jobColumns+`, private) VALUES (?`+strings.Repeat(`, ?`, len(args))+`)`, append(args, privacy(j))...)
 }
 

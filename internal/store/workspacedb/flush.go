@@ -37,7 +37,7 @@ func (u *Unit) Writes(added []any) (writes []Write, _ error) {
 		}
 		body, err := encodeBody(r.record)
 		if err != nil {
-			return nil, fault.Wrap(fault.Bug, err, "%s %q", r.table, r.id)
+			return nil, fault.Wrap(fault.Internal, err, "%s %q", r.table, r.id)
 		}
 		if r.stored != nil && bytes.Equal(body, r.stored.body) {
 			continue

@@ -53,7 +53,7 @@ func Together(ctx context.Context, tx *store.Tx, cache *Cache, n int, work func(
 			growStack()
 			u := NewUnit(tx)
 			u.cache, u.member = cache, &member{yield: yield, holders: holders}
-			if err := work(i, u); err != nil && fault.Of(err) == fault.Bug {
+			if err := work(i, u); err != nil && fault.Of(err) == fault.Internal {
 				broken = err
 			}
 		})

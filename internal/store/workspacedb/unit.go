@@ -60,7 +60,7 @@ func (u *Unit) add(record any) error {
 			return nil
 		}
 	}
-	return fault.New(fault.Bug, "no table stores a %T", record)
+	return fault.New(fault.Internal, "no table stores a %T", record)
 }
 
 // read takes a row of the database.
@@ -237,7 +237,7 @@ func (u *Unit) take(lookups []*lookup) (err error) {
 	return err
 }
 
-// Get returns a record, or fault.NoSuchThing.
+// Get returns a record, or fault.NotFound.
 func (t *Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
 	record, err := t.Find(ctx, u, id)
 	if err == nil && record == nil {
@@ -249,7 +249,7 @@ func (t *Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
 // Missing is the error for an id that names nothing, or nothing that the caller
 // may know of.
 func (t *Table[I, T]) Missing(id I) error {
-	return fault.New(fault.NoSuchThing, "%s %.64q", t.name, id)
+	return fault.New(fault.NotFound, "%s %.64q", t.name, id)
 }
 
 // Lock is Get that keeps other writers of the record waiting until the commit.

@@ -67,7 +67,7 @@ func showCerts(a *cli.App, dir string) error {
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "*.crt"))
 	if len(files) == 0 {
-		return &fault.Error{Code: fault.NoSuchThing, Message: "no certificates in " + dir, Cause: err, Remedy: "run `paddock certs issue`"}
+		return &fault.Error{Code: fault.NotFound, Message: "no certificates in " + dir, Cause: err, Remedy: "run `paddock certs issue`"}
 	}
 	var rows []row
 	for _, file := range files {

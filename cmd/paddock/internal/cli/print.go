@@ -155,7 +155,7 @@ func (a *App) Show(v any, table func(w io.Writer)) error {
 // printError prints an error's message, cause and remedy.
 func (a *App) printError(err error) {
 	d := fault.DetailOf(err)
-	if fault.Of(err) == fault.Bug && !errors.Is(err, fault.Bug) {
+	if fault.Of(err) == fault.Internal && !errors.Is(err, fault.Internal) {
 		d = fault.Detail{Code: "failed", Message: err.Error()}
 	}
 	if a.Output == "json" {

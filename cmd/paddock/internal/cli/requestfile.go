@@ -90,7 +90,7 @@ var quotedText = regexp.MustCompile(`"(?:[^"\\]|\\.)+"`)
 // Locate prefixes the master's validation error with the file name. It adds the line and field if
 // the message quotes a value that occurs once in the file.
 func (f *RequestFile) Locate(err error) error {
-	if err == nil || f.Name == "" || fault.Of(err).Class != fault.Invalid {
+	if err == nil || f.Name == "" || fault.Of(err).Class != fault.ClassInvalid {
 		return err
 	}
 	for _, quoted := range quotedText.FindAllString(err.Error(), -1) {

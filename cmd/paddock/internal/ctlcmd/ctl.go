@@ -175,7 +175,7 @@ func (t *ctl) call(ctx context.Context, client *controlclient.Client, m protoref
 	if err == nil {
 		return t.showMessage(response)
 	}
-	if code := fault.Of(err); submission != nil && (code.Class.Retry || code == fault.CallCancelled) {
+	if code := fault.Of(err); submission != nil && (code.Class.Retry || code == fault.Cancelled) {
 		return &fault.Error{
 			Code: code, Message: string(m.Name()) + " may or may not have been applied", Cause: err,
 			Remedy: "repeat the command with --submission " + request.Get(submission).String(),
@@ -197,7 +197,7 @@ func (t *ctl) watchSignals(ctx context.Context, client *controlclient.Client, re
 	for {
 		signal, err := stream.Recv()
 		switch err = controlclient.DecodeError(err); {
-		case errors.Is(err, io.EOF), errors.Is(err, fault.CallCancelled):
+		case errors.Is(err, io.EOF), errors.Is(err, fault.Cancelled):
 			return nil
 		case err != nil:
 			return err

@@ -158,7 +158,7 @@ func TestBuildGivesTheSameBytesFromEverySource(t *testing.T) {
 	if got := paddock.Run(t, "image", "inspect", out, "--cat", "/bin/sh"); got.Stdout != "new" {
 		t.Errorf("%+v", got)
 	}
-	if got := paddock.Run(t, "image", "inspect", out, "--cat", "/etc/passwd"); got.Exit != fault.NotFound.Exit {
+	if got := paddock.Run(t, "image", "inspect", out, "--cat", "/etc/passwd"); got.Exit != fault.ClassNotFound.Exit {
 		t.Errorf("%+v", got)
 	}
 	if left := files(t, dir); len(left) != 3 {
@@ -178,7 +178,7 @@ func TestBuildAcceptsAbsoluteNames(t *testing.T) {
 // The remedy names the flag, because no setting allows plain HTTP for this command.
 func TestPlainHTTPRegistryErrorNamesTheFlag(t *testing.T) {
 	s, ref := registryWith(t, container(t, twoLayers...))
-	d := paddock.Fails(t, fault.RegistryDown, "image", "build", "--image", ref, "--out", filepath.Join(t.TempDir(), "app.ext4"))
+	d := paddock.Fails(t, fault.RegistryUnavailable, "image", "build", "--image", ref, "--out", filepath.Join(t.TempDir(), "app.ext4"))
 	if !strings.Contains(d.Remedy, "--insecure-registry "+s.host) {
 		t.Errorf("%+v", d)
 	}
@@ -205,7 +205,7 @@ func TestBuildAppliesConfiguredLimitsAndPolicy(t *testing.T) {
 		value string
 		want  *fault.Code
 	}{
-		"PADDOCK_IMAGE_ENTRIES":        {"1", fault.TooManyEntries},
+		"PADDOCK_IMAGE_ENTRIES":        {"1", fault.ImageEntries},
 		"PADDOCK_IMAGE_ABSOLUTE_NAMES": {"false", fault.LayerPath},
 		"PADDOCK_IMAGE_DEVICES":        {"sometimes", fault.BadConfig},
 	} {

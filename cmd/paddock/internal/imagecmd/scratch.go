@@ -55,7 +55,7 @@ func removeOrphanedScratch(dir string) error {
 	for _, e := range list {
 		ours, err := filepath.Match(scratchPrefix+"[0-9]*", e.Name())
 		if err != nil {
-			return fault.Wrap(fault.Bug, err, "pattern of scratch directories")
+			return fault.Wrap(fault.Internal, err, "pattern of scratch directories")
 		}
 		if !ours || !e.IsDir() {
 			continue

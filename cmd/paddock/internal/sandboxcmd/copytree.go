@@ -70,7 +70,7 @@ func downloadTree(ctx context.Context, api *client.Client, sandboxID, source, ta
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err != nil && fault.Of(err) == fault.Bug {
+	if err != nil && fault.Of(err) == fault.Internal {
 		return targetError(err)
 	}
 	return err

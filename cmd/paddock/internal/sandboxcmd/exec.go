@@ -206,7 +206,7 @@ func (s *session) signal(ctx context.Context, n syscall.Signal) error {
 	bound, cancel := context.WithTimeout(ctx, signalTimeout)
 	defer cancel()
 	err := s.api.SignalProcess(bound, s.sandbox, pid, int(n))
-	if err == nil || errors.Is(err, fault.NoSuchThing) || ctx.Err() != nil {
+	if err == nil || errors.Is(err, fault.NotFound) || ctx.Err() != nil {
 		return nil
 	}
 	cli.Printf(s.stderr, "Failed to forward the signal; the command may still be running: %v\n", err)

@@ -112,7 +112,7 @@ func acceptLoop(ctx context.Context, a *cli.App, api *client.Client, id string, 
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fault.Wrap(fault.Bug, err, "port %s", l.Addr())
+			return fault.Wrap(fault.Internal, err, "port %s", l.Addr())
 		}
 		work.Go(func() {
 			defer func() { <-slots }()
