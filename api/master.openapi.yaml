@@ -9,23 +9,23 @@ paths:
       operationId: getCubeAudit
       tags:
         - audit
-      summary: What users changed, newest first.
+      summary: List audit log entries, newest first.
       parameters:
         - name: subject
           in: query
-          description: only of this template, alias or host
+          description: filter by template, alias, sandbox or host
           required: false
           schema:
             type: string
         - name: limit
           in: query
-          description: "rows of a page: 1 to 1000, 100 when absent"
+          description: page size, 1 to 1000; the default is 100
           required: false
           schema:
             type: integer
         - name: cursor
           in: query
-          description: next_cursor of the page before
+          description: the value of next_cursor from the previous page
           required: false
           schema:
             type: string
@@ -46,7 +46,7 @@ paths:
       operationId: getCubeRootfsArtifact
       tags:
         - templates
-      summary: What is known of an artifact, without its bytes.
+      summary: Returns an artifact's metadata.
       parameters:
         - name: artifact_id
           in: query
@@ -55,7 +55,7 @@ paths:
             type: string
         - name: link
           in: query
-          description: "true: with leave to download the bytes for a while"
+          description: "true: include a temporary download link"
           required: false
           schema:
             type: boolean
@@ -75,8 +75,8 @@ paths:
     get:
       operationId: getCubeRoute
       tags:
-        - lives
-      summary: Where a sandbox is, for proxies.
+        - lifecycle
+      summary: Get a sandbox's route. For proxies.
       parameters:
         - name: sandbox_id
           in: query
@@ -98,18 +98,18 @@ paths:
     get:
       operationId: getCubeRouteEvents
       tags:
-        - lives
-      summary: Whose routes changed behind a number of the feed, for proxies.
+        - lifecycle
+      summary: Wait for route changes after a position in the feed. For proxies.
       parameters:
         - name: feed
           in: query
-          description: that of the last answer; absent at first
+          description: the value of feed from the last response; omit it at first
           required: false
           schema:
             type: string
         - name: after
           in: query
-          description: next of the last answer
+          description: the value of next from the last response
           required: false
           schema:
             type: integer
@@ -134,8 +134,8 @@ paths:
     post:
       operationId: postCubeRouteWake
       tags:
-        - lives
-      summary: Wakes a paused sandbox because of traffic, for proxies.
+        - lifecycle
+      summary: Resume a paused sandbox because it received traffic. For proxies.
       requestBody:
         required: true
         content:
@@ -158,7 +158,7 @@ paths:
       operationId: deleteCubeSandbox
       tags:
         - sandboxes
-      summary: Ends a sandbox; answers when it is gone.
+      summary: Delete a sandbox and wait until it is gone.
       requestBody:
         required: true
         content:
@@ -181,7 +181,7 @@ paths:
       operationId: postCubeSandbox
       tags:
         - sandboxes
-      summary: Makes a sandbox; answers when it is usable.
+      summary: Create a sandbox and wait until it is usable.
       requestBody:
         required: true
         content:
@@ -204,8 +204,8 @@ paths:
     post:
       operationId: postCubeSandboxActivity
       tags:
-        - lives
-      summary: The proxies' word of which sandboxes were used.
+        - lifecycle
+      summary: Report sandbox activity. For proxies.
       requestBody:
         required: true
         content:
@@ -228,7 +228,7 @@ paths:
       operationId: postCubeSandboxBatch
       tags:
         - sandboxes
-      summary: "Makes several sandboxes in one step: all or none, or as many as can."
+      summary: Create several sandboxes, either all or none, or as many as possible.
       requestBody:
         required: true
         content:
@@ -251,8 +251,8 @@ paths:
     post:
       operationId: postCubeSandboxClone
       tags:
-        - lives
-      summary: Makes sandboxes that begin as another is.
+        - lifecycle
+      summary: Clone a sandbox.
       requestBody:
         required: true
         content:
@@ -275,8 +275,8 @@ paths:
     post:
       operationId: postCubeSandboxCommit
       tags:
-        - lives
-      summary: Makes a template of what a sandbox or snapshot has on disk; answers the job at once.
+        - lifecycle
+      summary: Creates a template from the disk of a sandbox or snapshot and returns the job immediately.
       requestBody:
         required: true
         content:
@@ -300,7 +300,7 @@ paths:
       operationId: getCubeSandboxDecisions
       tags:
         - scheduling
-      summary: "Why a sandbox is where it is, or nowhere: one decision for each attempt."
+      summary: List a sandbox's scheduling decisions, one for each attempt.
       parameters:
         - name: sandbox_id
           in: query
@@ -324,7 +324,7 @@ paths:
       operationId: postCubeSandboxExec
       tags:
         - sandboxes
-      summary: Runs a command; the answer is a stream of events, one a line.
+      summary: Run a command and stream its events, one JSON object per line.
       requestBody:
         required: true
         content:
@@ -348,7 +348,7 @@ paths:
       operationId: postCubeSandboxExecResize
       tags:
         - sandboxes
-      summary: Changes the size of a command's terminal.
+      summary: Resize a command's terminal.
       requestBody:
         required: true
         content:
@@ -372,7 +372,7 @@ paths:
       operationId: postCubeSandboxExecSignal
       tags:
         - sandboxes
-      summary: Signals a command that runs.
+      summary: Send a signal to a running command.
       requestBody:
         required: true
         content:
@@ -396,7 +396,7 @@ paths:
       operationId: getCubeSandboxFiles
       tags:
         - sandboxes
-      summary: The bytes of a file; the header X-Paddock-Mode has its permission bits in octal.
+      summary: Download a file. The header X-Paddock-Mode has its permission bits in octal.
       parameters:
         - name: sandbox_id
           in: query
@@ -410,13 +410,13 @@ paths:
             type: string
         - name: user
           in: query
-          description: who reads or writes
+          description: the user that reads or writes
           required: false
           schema:
             type: string
         - name: archive
           in: query
-          description: "true: the path is a directory, and its tree goes as a tar archive"
+          description: "true: the path is a directory, transferred as a tar archive"
           required: false
           schema:
             type: boolean
@@ -435,7 +435,7 @@ paths:
       operationId: putCubeSandboxFiles
       tags:
         - sandboxes
-      summary: Writes the body to a file.
+      summary: Upload the request body as a file.
       parameters:
         - name: sandbox_id
           in: query
@@ -449,13 +449,13 @@ paths:
             type: string
         - name: user
           in: query
-          description: who reads or writes
+          description: the user that reads or writes
           required: false
           schema:
             type: string
         - name: archive
           in: query
-          description: "true: the path is a directory, and its tree goes as a tar archive"
+          description: "true: the path is a directory, transferred as a tar archive"
           required: false
           schema:
             type: boolean
@@ -493,7 +493,7 @@ paths:
       operationId: postCubeSandboxForward
       tags:
         - sandboxes
-      summary: "One connection to a TCP port of a sandbox: the body goes to the port as it comes, the answer is what the port sends."
+      summary: Open a TCP connection to a sandbox's port. The request body streams to the port, and the response streams from it.
       parameters:
         - name: sandbox_id
           in: query
@@ -526,7 +526,7 @@ paths:
       operationId: getCubeSandboxInfo
       tags:
         - sandboxes
-      summary: One sandbox.
+      summary: Get a sandbox.
       parameters:
         - name: sandbox_id
           in: query
@@ -535,7 +535,7 @@ paths:
             type: string
         - name: tokens
           in: query
-          description: "true: with its tokens"
+          description: "true: include its tokens"
           required: false
           schema:
             type: boolean
@@ -562,47 +562,47 @@ paths:
       operationId: getCubeSandboxList
       tags:
         - sandboxes
-      summary: The sandboxes that live, newest first.
+      summary: List active sandboxes, newest first.
       parameters:
         - name: all
           in: query
-          description: also those that ended
+          description: include terminated sandboxes
           required: false
           schema:
             type: boolean
         - name: host_id
           in: query
-          description: only those
+          description: filter by host
           required: false
           schema:
             type: string
         - name: template_id
           in: query
-          description: only those, by id or alias
+          description: filter by template id or alias
           required: false
           schema:
             type: string
         - name: state
           in: query
-          description: "only those: RUNNING, PAUSED..., several with commas"
+          description: filter by state, such as RUNNING or PAUSED; separate several with commas
           required: false
           schema:
             type: string
         - name: label
           in: query
-          description: only those with it, as key=value; may be given several times
+          description: filter by label, as key=value; may be repeated
           required: false
           schema:
             type: string
         - name: limit
           in: query
-          description: "rows of a page: 1 to 1000; without limit and cursor all come"
+          description: page size, 1 to 1000; without limit and cursor, the list is not paged
           required: false
           schema:
             type: integer
         - name: cursor
           in: query
-          description: next of the page before
+          description: the value of next from the previous page
           required: false
           schema:
             type: string
@@ -622,8 +622,8 @@ paths:
     get:
       operationId: getCubeSandboxLogs
       tags:
-        - lives
-      summary: What a sandbox's program wrote.
+        - lifecycle
+      summary: Get the output of a sandbox's start command.
       parameters:
         - name: sandbox_id
           in: query
@@ -632,13 +632,13 @@ paths:
             type: string
         - name: tail
           in: query
-          description: "lines from the end to begin with; 0 or absent: all that is kept"
+          description: start this many lines from the end; 0 or absent returns all retained output
           required: false
           schema:
             type: integer
         - name: follow
           in: query
-          description: "true: goes on until the sandbox stops"
+          description: "true: stream until the sandbox stops"
           required: false
           schema:
             type: boolean
@@ -657,12 +657,12 @@ paths:
     get:
       operationId: getCubeSandboxMetrics
       tags:
-        - lives
-      summary: What sandboxes use; without sandbox_id, of all that run.
+        - lifecycle
+      summary: Get the resource usage of sandboxes; without sandbox_id, of all running ones.
       parameters:
         - name: sandbox_id
           in: query
-          description: only this one; may be given several times
+          description: filter by sandbox; may be repeated
           required: false
           schema:
             type: string
@@ -682,8 +682,8 @@ paths:
     post:
       operationId: postCubeSandboxPause
       tags:
-        - lives
-      summary: Keeps a sandbox on the disk of its host; answers when it is kept.
+        - lifecycle
+      summary: Pause a sandbox and wait until its state is saved on its host.
       requestBody:
         required: true
         content:
@@ -707,7 +707,7 @@ paths:
       operationId: postCubeSandboxPreview
       tags:
         - sandboxes
-      summary: What a create would do; nothing is made.
+      summary: Preview a create request merged with its template.
       requestBody:
         required: true
         content:
@@ -730,8 +730,8 @@ paths:
     post:
       operationId: postCubeSandboxRefresh
       tags:
-        - lives
-      summary: Counts as a use of a sandbox.
+        - lifecycle
+      summary: Restart a sandbox's idle timer.
       requestBody:
         required: true
         content:
@@ -754,8 +754,8 @@ paths:
     post:
       operationId: postCubeSandboxResume
       tags:
-        - lives
-      summary: Brings a paused sandbox back; answers when it is usable.
+        - lifecycle
+      summary: Resume a paused sandbox and wait until it is usable.
       requestBody:
         required: true
         content:
@@ -778,8 +778,8 @@ paths:
     post:
       operationId: postCubeSandboxRollback
       tags:
-        - lives
-      summary: Gives a sandbox the state of one of its snapshots; answers when it is usable.
+        - lifecycle
+      summary: Roll a sandbox back to one of its snapshots and wait until it is usable.
       requestBody:
         required: true
         content:
@@ -802,8 +802,8 @@ paths:
     post:
       operationId: postCubeSandboxSnapshot
       tags:
-        - lives
-      summary: Keeps the state of a sandbox, which goes on; answers when it is kept.
+        - lifecycle
+      summary: Snapshot a sandbox without stopping it, and wait until the snapshot is ready.
       requestBody:
         required: true
         content:
@@ -826,8 +826,8 @@ paths:
     post:
       operationId: postCubeSandboxTimeout
       tags:
-        - lives
-      summary: Says how long nobody may use a sandbox, and what follows.
+        - lifecycle
+      summary: Set a sandbox's idle timeout and the action on expiry.
       requestBody:
         required: true
         content:
@@ -850,8 +850,8 @@ paths:
     post:
       operationId: postCubeSandboxUpdate
       tags:
-        - lives
-      summary: Changes what a sandbox may reach, its ports or its labels.
+        - lifecycle
+      summary: Update a sandbox's network policy, ports or labels.
       requestBody:
         required: true
         content:
@@ -875,23 +875,23 @@ paths:
       operationId: postCubeSchedule
       tags:
         - scheduling
-      summary: Where a create would go now, and why nowhere else. Nothing is made or charged.
+      summary: "Dry-run a create: report the host that would be chosen and why others were dropped."
       parameters:
         - name: limit
           in: query
-          description: "hosts that are shown of those that fit, and of those that do not: 1 to 1000, 100 when absent"
+          description: how many fitting hosts and how many dropped hosts to list, 1 to 1000; the default is 100
           required: false
           schema:
             type: integer
         - name: host
           in: query
-          description: show this host, wherever it stands; may be given several times
+          description: list this host regardless of its rank; may be repeated
           required: false
           schema:
             type: string
         - name: seed
           in: query
-          description: "breaks ties: a number of 64 bits; absent: by chance"
+          description: a 64-bit number that breaks ties; random by default
           required: false
           schema:
             type: string
@@ -918,7 +918,7 @@ paths:
       operationId: getCubeScheduleFleet
       tags:
         - scheduling
-      summary: "The hosts, as a fleet for a simulation: one a line, without their sandboxes."
+      summary: Export the hosts as a simulator fleet, one per line, without their sandboxes.
       responses:
         "200":
           description: OK
@@ -935,17 +935,17 @@ paths:
       operationId: getCubeScheduleTrace
       tags:
         - scheduling
-      summary: "The creates that are remembered, as a trace for a simulation: one a line, in their order."
+      summary: Export recorded creates as a simulator trace, one per line, oldest first.
       parameters:
         - name: since
           in: query
-          description: only those from this time on
+          description: only creates from this time on
           required: false
           schema:
             type: string
         - name: limit
           in: query
-          description: "lines at most: 1 to 2000000, 100000 when absent"
+          description: maximum number of lines, 1 to 2000000; the default is 100000
           required: false
           schema:
             type: integer
@@ -964,8 +964,8 @@ paths:
     delete:
       operationId: deleteCubeSnapshot
       tags:
-        - lives
-      summary: Deletes a snapshot; sandboxes that were made of it do not need it.
+        - lifecycle
+      summary: Delete a snapshot. Sandboxes created from it are not affected.
       requestBody:
         required: true
         content:
@@ -987,8 +987,8 @@ paths:
     get:
       operationId: getCubeSnapshot
       tags:
-        - lives
-      summary: One snapshot.
+        - lifecycle
+      summary: Get a snapshot.
       parameters:
         - name: snapshot_id
           in: query
@@ -1011,8 +1011,8 @@ paths:
     get:
       operationId: getCubeSnapshotRoot
       tags:
-        - lives
-      summary: The root of a snapshot, as a tar archive, for the template centre.
+        - lifecycle
+      summary: Streams a snapshot's root file system to the template center as a tar archive.
       parameters:
         - name: snapshot_id
           in: query
@@ -1033,24 +1033,24 @@ paths:
     get:
       operationId: getCubeSnapshots
       tags:
-        - lives
-      summary: A page of snapshots, in the order of their making.
+        - lifecycle
+      summary: List snapshots in order of creation.
       parameters:
         - name: sandbox_id
           in: query
-          description: only of this one
+          description: filter by sandbox
           required: false
           schema:
             type: string
         - name: limit
           in: query
-          description: "rows of a page: 1 to 1000, 100 when absent"
+          description: page size, 1 to 1000; the default is 100
           required: false
           schema:
             type: integer
         - name: cursor
           in: query
-          description: next of the page before
+          description: the value of next from the previous page
           required: false
           schema:
             type: string
@@ -1071,7 +1071,7 @@ paths:
       operationId: deleteCubeTemplate
       tags:
         - templates
-      summary: "Deletes a template. 202: it is out of use, and hosts that are away are cleaned later."
+      summary: Deletes a template. Status 202 means that it is out of use and that some hosts will be cleaned up later.
       requestBody:
         required: true
         content:
@@ -1100,53 +1100,53 @@ paths:
       operationId: getCubeTemplate
       tags:
         - templates
-      summary: A page of templates; with template_id, one with its replicas.
+      summary: Lists templates. With template_id, returns one template and its replicas.
       parameters:
         - name: template_id
           in: query
-          description: id or alias
+          description: template ID or alias
           required: false
           schema:
             type: string
         - name: include_request
           in: query
-          description: "true: with the request it was made with"
+          description: "true: include the request that created the template"
           required: false
           schema:
             type: string
         - name: limit
           in: query
-          description: "rows of a page: 1 to 1000, 100 when absent"
+          description: page size, 1 to 1000; the default is 100
           required: false
           schema:
             type: integer
         - name: cursor
           in: query
-          description: next_cursor of the page before
+          description: the value of next_cursor from the previous page
           required: false
           schema:
             type: string
         - name: status
           in: query
-          description: "only those: READY, FAILED..."
+          description: "filter by status, comma-separated: READY, FAILED..."
           required: false
           schema:
             type: string
         - name: instance_type
           in: query
-          description: only those
+          description: filter by instance type
           required: false
           schema:
             type: string
         - name: alias
           in: query
-          description: only those whose alias begins so
+          description: filter by alias prefix
           required: false
           schema:
             type: string
         - name: image
           in: query
-          description: only those whose image's name or digest has this in it
+          description: filter by a substring of the image name or digest
           required: false
           schema:
             type: string
@@ -1168,7 +1168,7 @@ paths:
       operationId: postCubeTemplate
       tags:
         - templates
-      summary: Makes a template of an artifact that is there; answers when its hosts have it.
+      summary: Creates a template from an existing artifact and waits until its hosts have it.
       requestBody:
         required: true
         content:
@@ -1192,7 +1192,7 @@ paths:
       operationId: getCubeTemplateArtifactDownload
       tags:
         - templates
-      summary: The bytes of an artifact, whole or in part.
+      summary: Downloads an artifact or a range of it.
       parameters:
         - name: artifact_id
           in: query
@@ -1201,7 +1201,7 @@ paths:
             type: string
         - name: token
           in: query
-          description: the short-lived token, when no header has it
+          description: the short-lived token, if it is not sent in a header
           required: false
           schema:
             type: string
@@ -1232,7 +1232,7 @@ paths:
       operationId: getCubeTemplateArtifactManifest
       tags:
         - templates
-      summary: Of which chunks an artifact is.
+      summary: Returns an artifact's chunk manifest.
       parameters:
         - name: artifact_id
           in: query
@@ -1241,7 +1241,7 @@ paths:
             type: string
         - name: token
           in: query
-          description: the short-lived token, when no header has it
+          description: the short-lived token, if it is not sent in a header
           required: false
           schema:
             type: string
@@ -1260,7 +1260,7 @@ paths:
       operationId: getCubeTemplateBuildBuildIdStatus
       tags:
         - templates
-      summary: A job in the form of E2B clients.
+      summary: Returns a job's status in the format that E2B clients expect.
       parameters:
         - name: build_id
           in: path
@@ -1284,7 +1284,7 @@ paths:
       operationId: getCubeTemplateCompat
       tags:
         - templates
-      summary: How far templates are behind what would be made today.
+      summary: Reports which templates are outdated compared with a fresh build.
       responses:
         "200":
           description: OK
@@ -1301,7 +1301,7 @@ paths:
       operationId: postCubeTemplateCompat
       tags:
         - templates
-      summary: Looks at hosts anew, or takes today's guest for one that nobody noted.
+      summary: Rescans the hosts, or adopts the current guest version as the baseline of replicas that have none.
       requestBody:
         required: true
         content:
@@ -1325,7 +1325,7 @@ paths:
       operationId: getCubeTemplateFromImage
       tags:
         - templates
-      summary: A job as it stands.
+      summary: Returns a job's status.
       parameters:
         - name: job_id
           in: query
@@ -1348,7 +1348,7 @@ paths:
       operationId: postCubeTemplateFromImage
       tags:
         - templates
-      summary: Builds a template from an image; answers the job at once.
+      summary: Builds a template from an image and returns the job immediately.
       requestBody:
         required: true
         content:
@@ -1372,7 +1372,7 @@ paths:
       operationId: postCubeTemplateGc
       tags:
         - templates
-      summary: Lets artifacts go that nobody needs, or says which these are.
+      summary: Garbage collects unused artifacts, or lists them in a dry run.
       requestBody:
         required: false
         content:
@@ -1396,7 +1396,7 @@ paths:
       operationId: postCubeTemplateJobsJobIdCancel
       tags:
         - templates
-      summary: Ends a job, wherever it stands; nothing of it is left.
+      summary: Cancels a job in any phase and rolls back its changes.
       parameters:
         - name: job_id
           in: path
@@ -1420,7 +1420,7 @@ paths:
       operationId: getCubeTemplateJobsJobIdLogs
       tags:
         - templates
-      summary: What was said of a job, behind a line.
+      summary: Returns a job's log.
       parameters:
         - name: job_id
           in: path
@@ -1429,19 +1429,19 @@ paths:
             type: string
         - name: after
           in: query
-          description: the seq of the last line that the caller has
+          description: return the lines after this seq
           required: false
           schema:
             type: integer
         - name: limit
           in: query
-          description: lines at most
+          description: maximum number of lines
           required: false
           schema:
             type: integer
         - name: wait
           in: query
-          description: seconds to wait for a line, at most 30
+          description: seconds to wait for a new line, at most 30
           required: false
           schema:
             type: integer
@@ -1462,7 +1462,7 @@ paths:
       operationId: getCubeTemplateMigrate
       tags:
         - templates
-      summary: A job that migrates, as it stands.
+      summary: Returns a migration job's status.
       parameters:
         - name: job_id
           in: query
@@ -1485,7 +1485,7 @@ paths:
       operationId: postCubeTemplateMigrate
       tags:
         - templates
-      summary: Moves a template's bytes to the configured store.
+      summary: Migrates a template's artifact to the configured store.
       requestBody:
         required: true
         content:
@@ -1509,7 +1509,7 @@ paths:
       operationId: postCubeTemplateRedo
       tags:
         - templates
-      summary: Brings a template to hosts again, and builds its bytes again when they are gone.
+      summary: Redistributes a template to hosts, and rebuilds its artifact if it is lost.
       requestBody:
         required: true
         content:
@@ -1563,7 +1563,7 @@ paths:
       operationId: getCubeTemplateTemplateIdReceipt
       tags:
         - templates
-      summary: What a template's image was made of.
+      summary: Returns the build receipt, which lists what a template's image was built from.
       parameters:
         - name: template_id
           in: path
@@ -1586,7 +1586,7 @@ paths:
       operationId: postInternalFakeCreate
       tags:
         - scheduling
-      summary: "A dry run in the form of older tools: the host, or why there is none."
+      summary: Dry-run a create in CubeSandbox's format.
       requestBody:
         required: true
         content:
@@ -1610,7 +1610,7 @@ paths:
       operationId: getInternalMetaNodes
       tags:
         - hosts
-      summary: All hosts.
+      summary: List hosts.
       responses:
         "200":
           description: OK
@@ -1628,7 +1628,7 @@ paths:
       operationId: postInternalMetaNodesRegister
       tags:
         - hosts
-      summary: A cubelet's first word.
+      summary: Register a host. For cubelets.
       requestBody:
         required: true
         content:
@@ -1651,7 +1651,7 @@ paths:
       operationId: deleteInternalMetaNodesNodeId
       tags:
         - hosts
-      summary: Takes a host out of the books that is cordoned and empty, or by force one that will not return.
+      summary: Deregister a cordoned, empty host, or with force one that will not return.
       parameters:
         - name: node_id
           in: path
@@ -1660,7 +1660,7 @@ paths:
             type: string
         - name: force
           in: query
-          description: "true: it may be neither, but must not report any more"
+          description: "true: the host need not be cordoned or empty, but must have stopped reporting"
           required: false
           schema:
             type: boolean
@@ -1680,7 +1680,7 @@ paths:
       operationId: getInternalMetaNodesNodeId
       tags:
         - hosts
-      summary: One host.
+      summary: Get a host.
       parameters:
         - name: node_id
           in: path
@@ -1704,7 +1704,7 @@ paths:
       operationId: getInternalMetaNodesNodeIdDrain
       tags:
         - hosts
-      summary: How far the drain of a host is.
+      summary: Get the progress of a host's drain.
       parameters:
         - name: node_id
           in: path
@@ -1727,7 +1727,7 @@ paths:
       operationId: putInternalMetaNodesNodeIdDrain
       tags:
         - hosts
-      summary: Wants a host to be empty; cordons it.
+      summary: Cordon and drain a host.
       parameters:
         - name: node_id
           in: path
@@ -1757,7 +1757,7 @@ paths:
       operationId: deleteInternalMetaNodesNodeIdIsolation
       tags:
         - hosts
-      summary: Lets a host have new work again; ends a drain.
+      summary: Uncordon a host and cancel its drain.
       parameters:
         - name: node_id
           in: path
@@ -1780,7 +1780,7 @@ paths:
       operationId: putInternalMetaNodesNodeIdIsolation
       tags:
         - hosts
-      summary: Keeps new work away from a host.
+      summary: Cordon a host, so that it gets no new work.
       parameters:
         - name: node_id
           in: path
@@ -1804,7 +1804,7 @@ paths:
       operationId: putInternalMetaNodesNodeIdLabels
       tags:
         - hosts
-      summary: Changes the labels that operators give a host.
+      summary: Change a host's operator labels.
       parameters:
         - name: node_id
           in: path
@@ -1834,7 +1834,7 @@ paths:
       operationId: putInternalMetaNodesNodeIdQuota
       tags:
         - hosts
-      summary: Replaces the quota of a host, if nobody was faster.
+      summary: Replace a host's quota if it has the expected revision.
       parameters:
         - name: node_id
           in: path
@@ -1864,7 +1864,7 @@ paths:
       operationId: postInternalMetaNodesNodeIdStatus
       tags:
         - hosts
-      summary: A cubelet's report.
+      summary: Send a host's heartbeat. For cubelets.
       parameters:
         - name: node_id
           in: path
@@ -1893,7 +1893,7 @@ paths:
       operationId: getInternalSchedulerConfig
       tags:
         - scheduler
-      summary: The rules that hold, since when, and why a newer file is not taken.
+      summary: Get the scheduler rules in effect, and the error of a newer file that was rejected.
       responses:
         "200":
           description: OK
@@ -1911,7 +1911,7 @@ paths:
       operationId: postInternalTemplateJobsJobIdStatus
       tags:
         - templates
-      summary: The template centre's word of a job.
+      summary: Receives a job report from the template center.
       parameters:
         - name: job_id
           in: path
@@ -1940,7 +1940,7 @@ paths:
       operationId: getMetrics
       tags:
         - health
-      summary: Prometheus text.
+      summary: Metrics in the Prometheus text format.
       responses:
         "200":
           description: OK
@@ -1955,7 +1955,7 @@ paths:
       operationId: getNotifyHealth
       tags:
         - health
-      summary: The process answers.
+      summary: Liveness check.
       responses:
         "200":
           description: OK
@@ -5151,7 +5151,7 @@ components:
         - name
   responses:
     Refusal:
-      description: "Refused, or failed: the status says how, error.code what."
+      description: The request was rejected or failed. The status gives the class of the error, and error.code identifies it.
       content:
         application/json:
           schema:
@@ -5170,19 +5170,19 @@ components:
       type: apiKey
       in: header
       name: X-Cube-Artifact-Token
-      description: A short-lived token for the bytes of one artifact.
+      description: A short-lived token for downloading one artifact.
     hostToken:
       type: apiKey
       in: header
       name: X-Paddock-Host-Token
-      description: The token that masters and cubelets share.
+      description: The token shared by masters and cubelets.
     jobToken:
       type: apiKey
       in: header
       name: X-Cube-Template-Callback-Token
-      description: A short-lived token of one job, or the token that master and template centre share.
+      description: A short-lived token for one job, or the token shared by the master and the template center.
     roleToken:
       type: apiKey
       in: header
       name: X-Cube-Template-Callback-Token
-      description: The token that master and template centre share.
+      description: The token shared by the master and the template center.

@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
-  title: Paddock template centre
-  description: Builds artifacts of images, keeps their bytes and hands them out. It is for the other roles, not for users.
+  title: Paddock template center
+  description: Builds artifacts from images, stores them and serves them to hosts. This API is for the other roles, not for users.
   version: "1"
 paths:
   /cube/template/artifact/download:
@@ -9,7 +9,7 @@ paths:
       operationId: getCubeTemplateArtifactDownload
       tags:
         - artifacts
-      summary: The bytes of an artifact, whole or in part. HEAD too.
+      summary: Download an artifact or a byte range of it. Also supports HEAD.
       parameters:
         - name: artifact_id
           in: query
@@ -18,7 +18,7 @@ paths:
             type: string
         - name: token
           in: query
-          description: the short-lived token, when no header has it
+          description: the short-lived token, if not sent in a header
           required: false
           schema:
             type: string
@@ -49,7 +49,7 @@ paths:
       operationId: getCubeTemplateArtifactManifest
       tags:
         - artifacts
-      summary: Of which chunks an artifact is.
+      summary: Get an artifact's chunk manifest.
       parameters:
         - name: artifact_id
           in: query
@@ -58,7 +58,7 @@ paths:
             type: string
         - name: token
           in: query
-          description: the short-lived token, when no header has it
+          description: the short-lived token, if not sent in a header
           required: false
           schema:
             type: string
@@ -77,7 +77,7 @@ paths:
       operationId: getCubeTemplateCompat
       tags:
         - artifacts
-      summary: How far templates are behind what would be made today.
+      summary: Report which templates are out of date.
       responses:
         "200":
           description: OK
@@ -93,7 +93,7 @@ paths:
       operationId: postCubeTemplateCompat
       tags:
         - artifacts
-      summary: Looks at hosts anew, or takes today's guest for one that nobody noted.
+      summary: Rescan hosts, or adopt the current guest version for a template that has none recorded.
       requestBody:
         required: true
         content:
@@ -116,7 +116,7 @@ paths:
       operationId: getHealth
       tags:
         - health
-      summary: 200 when it can build, else 503 with what is wrong.
+      summary: "Health check: 200 if builds can run, otherwise 503 with the cause."
       responses:
         "200":
           description: OK
@@ -138,7 +138,7 @@ paths:
       operationId: getMetrics
       tags:
         - health
-      summary: Prometheus text.
+      summary: Metrics in the Prometheus text format.
       responses:
         "200":
           description: OK
@@ -168,7 +168,7 @@ paths:
       operationId: postTcApiV1ArtifactDelete
       tags:
         - artifacts
-      summary: Lets an artifact's bytes and row go, once the master has released them.
+      summary: Delete the data and record of an artifact that the master has released.
       requestBody:
         required: true
         content:
@@ -191,7 +191,7 @@ paths:
       operationId: postTcApiV1ArtifactMigrate
       tags:
         - artifacts
-      summary: Copies an artifact's bytes to the configured store.
+      summary: Copy an artifact's data to the configured store.
       requestBody:
         required: true
         content:
@@ -214,7 +214,7 @@ paths:
       operationId: getTcApiV1ArtifactReceipt
       tags:
         - artifacts
-      summary: What an artifact was made of.
+      summary: Get the receipt that lists an artifact's inputs.
       parameters:
         - name: artifact_id
           in: query
@@ -236,7 +236,7 @@ paths:
       operationId: getTcApiV1ArtifactStat
       tags:
         - artifacts
-      summary: Whether an artifact's bytes are there.
+      summary: Check whether an artifact's data exists.
       parameters:
         - name: artifact_id
           in: query
@@ -245,7 +245,7 @@ paths:
             type: string
         - name: verify
           in: query
-          description: "true: all of them are read"
+          description: "true: read all of the data and verify it"
           required: false
           schema:
             type: boolean
@@ -265,7 +265,7 @@ paths:
       operationId: postTcApiV1ArtifactUpload
       tags:
         - artifacts
-      summary: "Takes an artifact's bytes: a form of artifact_id, an optional receipt, and file."
+      summary: Upload an artifact's data as a form with artifact_id, an optional receipt, and file.
       requestBody:
         required: true
         content:
@@ -287,7 +287,7 @@ paths:
       operationId: postTcApiV1Build
       tags:
         - artifacts
-      summary: Takes a job to build.
+      summary: Queue a job for building.
       requestBody:
         required: true
         content:
@@ -836,7 +836,7 @@ components:
           type: boolean
   responses:
     Refusal:
-      description: "Refused, or failed: the status says how, error.code what."
+      description: The request was rejected or failed. The status gives the class of the error, and error.code identifies it.
       content:
         application/json:
           schema:
@@ -846,9 +846,9 @@ components:
       type: apiKey
       in: header
       name: X-Cube-Artifact-Token
-      description: A short-lived token for the bytes of one artifact.
+      description: A short-lived token for downloading one artifact.
     roleToken:
       type: apiKey
       in: header
       name: X-Cube-Template-Callback-Token
-      description: The token that master and template centre share.
+      description: The token shared by the master and the template center.

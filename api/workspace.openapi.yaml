@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Paddock Workspace API
-  description: Projects, Workspaces and agent runs. A tenant, and its one space, is named by its id or its slug. See docs/guides/workspaces.md.
+  description: Projects, Workspaces and agent runs. A tenant and its single space are identified by ID or slug. See docs/guides/workspaces.md.
   version: "1"
 paths:
   /api/v1/tenants:
@@ -9,11 +9,11 @@ paths:
       operationId: postApiV1Tenants
       tags:
         - tenants
-      summary: Create a tenant and its space; the caller is its administrator
+      summary: Create a tenant and its space, with the caller as administrator
       parameters:
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -108,7 +108,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -142,7 +142,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -184,7 +184,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -219,7 +219,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -275,7 +275,7 @@ paths:
       operationId: postApiV1TenantsTenantOperationsOperationRetry
       tags:
         - operations
-      summary: Queue a waiting or blocked operation
+      summary: Retry a waiting or blocked operation
       parameters:
         - name: tenant
           in: path
@@ -289,7 +289,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -331,7 +331,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -360,7 +360,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -401,7 +401,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -476,7 +476,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -517,7 +517,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -551,7 +551,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -592,7 +592,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -661,7 +661,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -708,7 +708,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -743,7 +743,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -784,7 +784,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -825,7 +825,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -851,7 +851,7 @@ paths:
       operationId: getApiV1TenantsTenantSpacesSpacePlugins
       tags:
         - plugins
-      summary: Get the selection
+      summary: Get the selected plugins
       parameters:
         - name: tenant
           in: path
@@ -893,7 +893,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -920,7 +920,7 @@ paths:
       operationId: getApiV1TenantsTenantSpacesSpacePluginsCatalog
       tags:
         - plugins
-      summary: List the catalog
+      summary: List the plugin catalog
       parameters:
         - name: tenant
           in: path
@@ -940,7 +940,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -974,7 +974,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1021,7 +1021,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -1055,7 +1055,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1102,7 +1102,7 @@ paths:
             type: integer
         - name: after
           in: query
-          description: nextCursor of the previous page, which is empty on the last
+          description: nextCursor of the previous page; the last page has an empty nextCursor
           required: false
           schema:
             type: string
@@ -1136,7 +1136,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1177,7 +1177,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1232,7 +1232,7 @@ paths:
       operationId: postApiV1TenantsTenantWorkspacesWorkspaceAdministrativeStop
       tags:
         - workspaces
-      summary: Stop without the control (administrators)
+      summary: Stop a Workspace without a control session (administrators)
       parameters:
         - name: tenant
           in: path
@@ -1246,7 +1246,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1273,7 +1273,7 @@ paths:
       operationId: getApiV1TenantsTenantWorkspacesWorkspaceControl
       tags:
         - control
-      summary: Get who controls a Workspace
+      summary: Get a Workspace's runtime control
       parameters:
         - name: tenant
           in: path
@@ -1302,7 +1302,7 @@ paths:
       operationId: postApiV1TenantsTenantWorkspacesWorkspaceControlAcquire
       tags:
         - control
-      summary: Begin a control session
+      summary: Start a control session
       parameters:
         - name: tenant
           in: path
@@ -1316,7 +1316,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1357,7 +1357,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1398,7 +1398,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1453,7 +1453,7 @@ paths:
       operationId: postApiV1TenantsTenantWorkspacesWorkspaceForceStop
       tags:
         - workspaces
-      summary: Stop even a busy Workspace (administrators)
+      summary: Force a Workspace to stop, even if it is busy (administrators)
       parameters:
         - name: tenant
           in: path
@@ -1467,7 +1467,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1508,7 +1508,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1549,7 +1549,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -1590,7 +1590,7 @@ paths:
             type: string
         - name: Idempotency-Key
           in: header
-          description: 1 to 200 bytes; a repeat gets the first answer
+          description: 1 to 200 bytes; repeating a key replays the first response
           required: true
           schema:
             type: string
@@ -2407,7 +2407,7 @@ components:
         - nextCursor
   responses:
     Refusal:
-      description: "Refused, or failed: the status says how, error.code what."
+      description: The request was rejected or failed. The status gives the class of the error, and error.code identifies it.
       content:
         application/json:
           schema:
@@ -2416,9 +2416,9 @@ components:
     user:
       type: http
       scheme: bearer
-      description: An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in X-Ora-User-Token.
+      description: An API key, or a JWT as the bearer token. A gateway sends its own JWT as the bearer token and the user's JWT in X-Ora-User-Token.
     user2:
       type: apiKey
       in: header
       name: X-API-KEY
-      description: An API key, or as a bearer also a JWT. A gateway sends its own JWT as the bearer and its user's in X-Ora-User-Token.
+      description: An API key, or a JWT as the bearer token. A gateway sends its own JWT as the bearer token and the user's JWT in X-Ora-User-Token.

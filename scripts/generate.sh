@@ -9,4 +9,8 @@ buf breaking --against proto/ora/baseline.binpb
 buf build --path proto/ora --exclude-source-info -o proto/ora/baseline.binpb
 rm -f {internal,control}/*pb/*.pb.go internal/*pb/*.connect.go
 buf generate
-UPDATE=1 go test -count=1 ./internal/fault ./control/controlpb ./internal/template ./internal/sandbox ./internal/platform/config >/dev/null
+# These tests compare a generated document with the code, or rewrite it. They leave the golden
+# files of other tests alone.
+UPDATE=1 CGO_ENABLED=0 quiet "documents" go test -trimpath -count=1 -run 'Document|Diagram|^Test(Descriptors|Reference|MetricsDoc)$' \
+	./internal/{fault,platform/config,template,sandbox,scheduler,workspace,master,templatecenter,workspacehttp} \
+	./control/controlpb ./cmd/paddock ./test/compat

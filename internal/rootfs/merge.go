@@ -21,7 +21,7 @@ func (t *tree) begin() { t.layer++ }
 // that waits for the entry's contents, or 0 when nobody does. Every fault
 // names the entry: fault.LayerRoot, LayerPath, LayerLink, LayerWhiteout,
 // LayerDuplicate, LayerDevice, LayerSetuid, LayerCapability, LayerXattr,
-// TooManyEntries, TooManyBytes.
+// ImageEntries, ImageBytes.
 func (t *tree) apply(e *tarfile.Entry) (nodeID, error) {
 	n, err := t.lay(e)
 	if err != nil {

@@ -44,7 +44,7 @@ func (im *Image) plainBytes(first int) (n int64) {
 // cannot take the build; those of source.Image.Open, source.Decompress and
 // tarfile.Reader; fault.LayerDigest, LayerRoot, LayerPath, LayerLink,
 // LayerWhiteout, LayerDuplicate, LayerDevice, LayerSetuid, LayerCapability,
-// LayerXattr, TooManyEntries, TooManyBytes, ImageUnfit; fault.BuildFailed.
+// LayerXattr, ImageEntries, ImageBytes, ImageUnfit; fault.BuildFailed.
 func (im *Image) WriteTo(ctx context.Context, path string) (Result, error) {
 	// The image, and what is decoded ahead of its turn; the cache keeps the
 	// layers as they travel.

@@ -20,8 +20,8 @@ const readAhead = 256 << 10
 // comes before what its bytes would be refused for.
 //
 // Refusals: fault.LayerMediaType when the bytes are not of that compression,
-// LayerArchive when they are damaged or end too soon, LayerTrailing when others
-// follow, LayerWindow, TooCompressed.
+// LayerArchive when they are damaged or end too soon, LayerTrailingBytes when others
+// follow, LayerWindow, ImageRatio.
 func Decompress(r io.Reader, c Compression, l Limits) (io.ReadCloser, error) {
 	d := &decompressed{limits: l.Filled()}
 	d.in = &counted{from: r}

@@ -143,7 +143,7 @@ type origin interface {
 
 // Resolve finds the image and reads what it says of itself. Refusals:
 // fault.ImageRefInvalid, ImageNotFound, ImageDenied, ImagePlatform, ImageInvalid,
-// ManifestAmbiguous, ManifestTooLarge, ImageConfigBad, LayerForeign,
+// ManifestAmbiguous, ManifestTooLarge, ImageConfigRefused, LayerForeign,
 // LayerMediaType, LayerDigest, ImageBytes, RegistryUnavailable, RegistryRedirect.
 func Resolve(ctx context.Context, r Request) (*Image, error) {
 	want, err := platformOf(r.Platform)
