@@ -79,6 +79,13 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) erro
 	if stay {
 		args = append(args, "-leave-running")
 	}
+	var before runtime.Status
+	if !stay {
+		var err error
+		if before, _, err = d.Status(ctx, id); err != nil {
+			return err
+		}
+	}
 	err := d.command(ctx, append(args, id)...)
 	if err != nil {
 		return errors.Join(err, d.mend(ctx, id))
@@ -86,7 +93,11 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) erro
 	if stay {
 		return nil
 	}
-	return d.kill(ctx, func(sandbox string) bool { return sandbox == id })
+	if err := d.kill(ctx, func(sandbox string) bool { return sandbox == id }); err != nil || !before.Process.Alive() {
+		return err
+	}
+	// kill finds processes by their arguments, which a process loses while it is still exiting.
+	return before.Process.Wait(ctx)
 }
 
 // mend brings a sandbox out of a checkpoint that failed or took too long. One
