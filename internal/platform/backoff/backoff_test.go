@@ -35,9 +35,9 @@ func TestDelay(t *testing.T) {
 func TestWaitDoublesUntilResetOrCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := backoff.New(time.Second, 5*time.Second)
-		for _, seconds := range []time.Duration{1, 2, 4, 5, 5} {
+		for _, seconds := range []int{1, 2, 4, 5, 5} {
 			start := time.Now()
-			if err := b.Wait(t.Context()); err != nil || time.Since(start) != seconds*time.Second {
+			if err := b.Wait(t.Context()); err != nil || time.Since(start) != time.Duration(seconds)*time.Second {
 				t.Errorf("waited %s, want %d s: %v", time.Since(start), seconds, err)
 			}
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
-	"github.com/paddock-dev/paddock/control/controlpb"
 	pb "github.com/paddock-dev/paddock/control/controlpb"
 )
 
@@ -36,7 +35,7 @@ func TestCtlFlagsBecomeRequests(t *testing.T) {
 func TestCtlMessagesAreReadAsText(t *testing.T) {
 	for text, want := range map[string]string{"\ufeff{\"epoch\": 1}": "", "{\n\"epoch\": 1,\n}": "not JSON (line 3: ", "{\"a\": \"\xe9\"}": "line 1: the text is not UTF-8"} {
 		c := &cobra.Command{}
-		m := (&controlpb.WatchRequest{}).ProtoReflect().Descriptor()
+		m := (&pb.WatchRequest{}).ProtoReflect().Descriptor()
 		addRequestFlags(c, m)
 		clitest.Must(t, c.Flags().Set("request", "@-"))
 		_, err := (&ctl{App: &cli.App{Stdin: strings.NewReader(text)}}).readRequest(c.Flags(), m)
