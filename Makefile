@@ -1,4 +1,4 @@
-# Each target installs the tools it needs, except test-short, which needs only Go.
+# Each target installs the tools it needs, except test-short, which installs nothing.
 SHELL := /bin/bash
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 GO_BUILD := CGO_ENABLED=0 go build -trimpath

@@ -17,10 +17,10 @@ const firewallTimeout = time.Minute
 // guardNetworks starts the background work that keeps the sandboxes' networks
 // correct while the host's own configuration changes.
 func (c *Cubelet) guardNetworks(ctx context.Context) {
-	// A stop still needs the rules to reach the guests, so this outlasts ctx.
+	// Shutdown needs the rules to reach the guests, so this outlives ctx.
 	c.wg.Go(func() { c.nets.GuardRules(c.baseCtx, c.heartbeatSoon) })
 	c.wg.Go(func() { c.nets.GuardConntrack(ctx) })
-	c.wg.Go(func() { c.warnOfFirewalls(ctx) })
+	c.wg.Go(func() { c.warnAboutFirewalls(ctx) })
 	c.wg.Go(func() {
 		c.nets.FollowMTU(ctx, func() {
 			c.evictWarm(ctx.Done(), "the uplink's MTU changed", func(journal.Spec) bool { return true })
@@ -29,8 +29,8 @@ func (c *Cubelet) guardNetworks(ctx context.Context) {
 	})
 }
 
-// warnOfFirewalls logs the chains of other programs that drop sandbox traffic.
-func (c *Cubelet) warnOfFirewalls(ctx context.Context) {
+// warnAboutFirewalls logs the chains of other programs that drop sandbox traffic.
+func (c *Cubelet) warnAboutFirewalls(ctx context.Context) {
 	timeoutCtx, cancel := context.WithTimeout(ctx, firewallTimeout)
 	defer cancel()
 	blocks, err := c.nets.Blocks(timeoutCtx)

@@ -134,13 +134,13 @@ func (s *Instance) writeLayer(ctx context.Context, differ runtime.Differ, path s
 	return err
 }
 
-// A supervisor's kernel writes and loads the state of its sandbox itself, inside the
+// Under a runtime.Supervisor, the sandbox's kernel saves and restores its own state inside the
 // sandbox's cgroup. The cgroup's limit is raised for that time.
 
 // raiseMemory raises the memory limit of s for saving or restoring its state. lowerMemory and thaw
 // undo it.
 func (s *Instance) raiseMemory() error {
-	limit := s.saveMemory()
+	limit := s.raisedMemoryLimit()
 	if limit == 0 {
 		return nil
 	}
@@ -150,8 +150,8 @@ func (s *Instance) raiseMemory() error {
 	return nil
 }
 
-// saveMemory is the raised limit in bytes, a whole number of MiB; 0 if s needs none.
-func (s *Instance) saveMemory() int64 {
+// raisedMemoryLimit is the raised limit in bytes, a whole number of MiB; 0 if s needs none.
+func (s *Instance) raisedMemoryLimit() int64 {
 	d, ok := s.driver.(runtime.Supervisor)
 	if !ok || s.box.MemBytes == 0 {
 		return 0
@@ -160,10 +160,10 @@ func (s *Instance) saveMemory() int64 {
 }
 
 // lowerMemory restores the memory limit if this or an earlier process raised it. The host rejects
-// that until the sandbox's kernel has returned its garbage, which takes a stock runtime minutes;
-// lowerMemory then retries in the background.
+// that until the sandbox's kernel has freed its temporary memory, which takes minutes with an
+// unpatched gVisor; lowerMemory then retries in the background.
 func (c *Cubelet) lowerMemory(s *Instance) {
-	group, kernel, raised, usual := s.group, s.status.Kernel, s.saveMemory(), s.cgroupMemory()
+	group, kernel, raised, usual := s.group, s.status.Kernel, s.raisedMemoryLimit(), s.cgroupMemory()
 	lower := func() error {
 		if raised == 0 || group.MemoryLimit() < raised || !kernel.Alive() {
 			return nil

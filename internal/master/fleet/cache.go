@@ -69,8 +69,8 @@ func FromStore(db *store.Store, staleAfter time.Duration) ListFunc {
 	}
 }
 
-// NewCache returns an empty Cache. A host is stale after staleAfter without a
-// heartbeat.
+// NewCache returns an empty Cache. A host that has missed its heartbeats for staleAfter is
+// treated as unhealthy; see host.HealthOf.
 func NewCache(list ListFunc, staleAfter time.Duration) *Cache {
 	return &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1)}
 }
@@ -192,7 +192,7 @@ func (f *Cache) apply(hosts []host.Facts, now time.Time, wanted uint64, from tim
 	f.refreshedAt, f.startedAt, f.included, f.missedHeartbeat = time.Now(), from, wanted, false
 	f.Ledger.Observe(f.view)
 	for id, ready := range f.reported.Range {
-		if f.isOutdated(id.(host.ID), ready.(bool)) { //nolint:forcetypeassert // see heard
+		if f.isOutdated(id.(host.ID), ready.(bool)) { //nolint:forcetypeassert // ObserveHeartbeat stores these types
 			f.missedHeartbeat = true
 			f.Invalidate()
 			break

@@ -190,7 +190,7 @@ func (svc *Service) callHost(ctx context.Context, client hostpb.HostServiceClien
 	if _, _, err := svc.Fleet.View(ctx); err != nil {
 		return nil, nil, err
 	}
-	// Reserve the capacity, so that creates are not placed in its way.
+	// Reserve the capacity, so that new creates do not take it.
 	svc.Fleet.WithView(func(_ *scheduler.View, now time.Time) {
 		svc.Fleet.Ledger.Charge(scheduler.Charge{Sandbox: s.ID, Host: s.HostID, Template: s.TemplateID, Resources: s.Resources, At: now})
 	})

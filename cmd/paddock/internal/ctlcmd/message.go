@@ -183,11 +183,11 @@ func fileSuffix(argument string) string {
 
 // syntaxErrorPosition describes the first JSON syntax error in text.
 func syntaxErrorPosition(text []byte) string {
-	var wrong *json.SyntaxError
-	if !errors.As(json.Unmarshal(text, new(json.RawMessage)), &wrong) {
+	var syntax *json.SyntaxError
+	if !errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
 		return ""
 	}
-	return fmt.Sprintf(" (line %d: %v)", 1+bytes.Count(text[:wrong.Offset], []byte("\n")), wrong)
+	return fmt.Sprintf(" (line %d: %v)", 1+bytes.Count(text[:syntax.Offset], []byte("\n")), syntax)
 }
 
 // readJSON is readArgument for text, in any encoding that package input reads.
@@ -197,8 +197,8 @@ func (t *ctl) readJSON(s string) ([]byte, error) {
 		return nil, err
 	}
 	text, err := io.ReadAll(input.NewReader(bytes.NewReader(raw)))
-	if wrong := input.CheckUTF8(text); wrong != nil {
-		return nil, wrong
+	if err := input.CheckUTF8(text); err != nil {
+		return nil, err
 	}
 	return text, err
 }
