@@ -128,7 +128,7 @@ type VolumeMount struct {
 }
 
 // Probe is a readiness probe. A create returns after the probe succeeds, and a
-// template is ready on a host after the probe succeeds in a validation sandbox
+// template is ready on a host after the probe succeeds in a trial sandbox
 // there. Zero fields take their defaults.
 type Probe struct {
 	Handler             ProbeHandler `json:"probe_handler"`

@@ -1,6 +1,8 @@
 package cubeapi
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
@@ -56,7 +58,7 @@ func (w Words[S]) Word(c S) string { return w.out[c] }
 func (w Words[S]) Of(word string) (S, error) {
 	c, ok := w.in[word]
 	if !ok {
-		return "", fault.New(fault.InvalidInput, "%s %q", w.what, word)
+		return "", fault.New(fault.InvalidInput, "%s %q: must be one of %s", w.what, word, strings.Join(slices.Sorted(maps.Keys(w.in)), ", "))
 	}
 	return c, nil
 }

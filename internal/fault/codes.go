@@ -6,7 +6,7 @@ var (
 	Internal           = code("internal", ClassInternal, 0, "the server hit an unexpected internal error", "report it with the request id; the server's log has the details")
 	Cancelled          = code("cancelled", ClassCancelled, 0, "the caller canceled the request or disconnected before the response", "no action is needed")
 	DeadlineExceeded   = code("deadline_exceeded", ClassUnavailable, 130595, "the request timed out", "retry; if it persists, check the load on the component that the message names")
-	InvalidInput       = code("invalid_input", ClassInvalid, 0, "the request is malformed or has an invalid value", "correct the field that the message names")
+	InvalidInput       = code("invalid_input", ClassInvalid, 0, "the request is malformed or has an invalid value", "correct the field or argument that the message names")
 	Unsupported        = code("unsupported", ClassInvalid, 0, "the request uses a feature that is not supported", "omit the field, or use the alternative that the message suggests")
 	Unauthenticated    = code("unauthenticated", ClassUnauthenticated, 0, "the API key or token is missing or invalid", "pass the key that `paddock up` printed: --api-key, PADDOCK_API_KEY, or header X-API-KEY")
 	TokenRejected      = code("token_rejected", ClassUnauthenticated, 0, "the shared token or download token is missing or invalid", "give every role the same CUBE_TEMPLATE_CALLBACK_TOKEN and PADDOCK_HOST_TOKEN")

@@ -209,7 +209,7 @@ func (t *attempts) explain(err error) error {
 	case t.full > 0 && errors.Is(err, fault.NoHost):
 		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d hosts reported insufficient capacity; %s", t.full, err), u.decision}
 	}
-	return errors.Join(err, t.last)
+	return fmt.Errorf("%w; last attempt: %w", err, t.last)
 }
 
 func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Facts) (*hostpb.CreateSandboxResponse, error) {

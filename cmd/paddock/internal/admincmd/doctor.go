@@ -195,7 +195,7 @@ func checkFirewall(ctx context.Context, pool *network.Pool) finding {
 	const check = "host firewall"
 	blocks, err := probe.Firewall(ctx, pool)
 	if len(blocks) == 0 {
-		f := findingFromError(check, err, "no chain of another program drops sandbox traffic", "run as root, with nft installed")
+		f := findingFromError(check, err, "no other firewall drops sandbox traffic", "run as root, with nft installed")
 		f.Needed = f.OK
 		return f
 	}

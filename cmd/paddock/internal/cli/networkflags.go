@@ -22,7 +22,7 @@ func (n *NetworkFlags) AddTo(c *cobra.Command) {
 	f := c.Flags()
 	f.BoolVar(&n.internet, "allow-internet-access", false, "allow connections to all public addresses")
 	f.StringSliceVar(&n.allow, "allow-out", nil, "allow connections to a domain (also *.example.com), address or CIDR network; private destinations must be given by address")
-	f.BoolVar(&n.closed, "no-public-traffic", false, "require the sandbox's traffic token at the proxy and its guest token at the guest API; -o json shows both")
+	f.BoolVar(&n.closed, "no-public-traffic", false, "require the sandbox's traffic token at the proxy and its guest token at the guest API; -o json shows both; only at creation")
 	f.StringSliceVar(&n.deny, "deny-out", nil, "deny connections to a domain, address or CIDR network, unless --allow-out allows it")
 	f.StringSliceVar(&n.allowCIDR, "allow-out-cidr", nil, "same as --allow-out")
 	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "same as --deny-out")

@@ -53,7 +53,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	}}
 	f := c.Flags()
 	f.StringVarP(&file, "file", "f", "", "create request in YAML or JSON; - reads standard input (required)")
-	f.StringVar(&alias, "alias", "", "alias: a stable name for the template")
+	f.StringVar(&alias, "alias", "", "stable name for the template")
 	f.StringVar(&instanceType, "instance-type", "", "instance type of the hosts")
 	f.StringSliceVar(&nodes, "node", nil, "host to distribute the template to (default: all healthy hosts)")
 	network.AddTo(c)

@@ -88,7 +88,7 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&r.SourceImageRef, "image", "", "image reference (required)")
-	f.StringVar(&r.Alias, "alias", "", "alias: a stable name for the template")
+	f.StringVar(&r.Alias, "alias", "", "stable name for the template")
 	f.StringVar(&r.DisplayName, "name", "", "same as --alias")
 	f.StringVar(&r.WritableLayerSize, "writable-layer-size", "1Gi", "writable disk space of each sandbox, such as 512Mi or 2g; the default unit is Gi")
 	f.StringVar(&r.Driver, "driver", "", "runtime of the template's sandboxes: runsc, oci or microvm (default: the host's)")
