@@ -280,7 +280,7 @@ func TestHostsAreSeen(t *testing.T) {
 	r.silence(h)
 	eventually(t, "a silent host is unknown", func() bool {
 		shown, err := r.api.GetHost(t.Context(), "host-a")
-		return err == nil && shown.Health == string(host.Unknown) && strings.Contains(shown.Reason, "not heard of")
+		return err == nil && shown.Health == string(host.Unknown) && strings.Contains(shown.Reason, "no heartbeat for")
 	})
 	h.speak()
 	eventually(t, "and healthy again", func() bool {

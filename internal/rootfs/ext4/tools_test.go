@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -218,8 +220,16 @@ func mountAs(t testing.TB, path, options string) (at string, end func()) {
 		t.Fatalf("mount: %v\n%s", err, out)
 	}
 	return at, func() {
-		if out, err := run(t, "umount", at); err != nil {
-			t.Errorf("umount: %v\n%s", err, out)
+		// A child that a parallel test has just forked holds this test's open files until its
+		// exec. A lazy unmount would return before the image is written.
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		err := syscall.Unmount(at, 0)
+		for retry := backoff.New(time.Millisecond, time.Second); errors.Is(err, syscall.EBUSY) && retry.Wait(ctx) == nil; {
+			err = syscall.Unmount(at, 0)
+		}
+		if err != nil {
+			t.Errorf("unmount %s: %v", at, err)
 		}
 	}
 }
