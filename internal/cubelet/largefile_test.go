@@ -3,10 +3,13 @@ package cubelet_test
 import (
 	"bytes"
 	"testing"
+
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // Fails without tools/runsc/_chunked.go.
 func TestFilesLargerThanMemorySurviveAPause(t *testing.T) {
+	tier.Slice(t)
 	t.Parallel()
 	w, r := newWorld(t).open().hold(), request()
 	r.WritableBytes, r.Resources.DiskBytes, r.Resources.MemBytes = 192<<20, 192<<20, 128<<20

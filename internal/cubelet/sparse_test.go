@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // Holes take nothing of the writable layer, but an archive stores them as zeros.
 func TestSparseFilesDoNotFillTheHostAtAPause(t *testing.T) {
+	tier.Slice(t)
 	t.Parallel()
 	w := newWorld(t).open().hold()
 	for _, driver := range containerDrivers {

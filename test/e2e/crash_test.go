@@ -56,7 +56,7 @@ func TestCrashAtRandomMoments(t *testing.T) {
 	c := newCluster(t)
 	seed := tier.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
-	for round := range tier.Size(5, 5, 40) {
+	for round := range tier.Size(2, 5, 40) {
 		c.start("up")
 		stop := c.user(func(ctx context.Context) {
 			for range 50 {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // fleet is what a platform team runs: masters and template centres behind an
@@ -258,14 +259,15 @@ func TestFleetWithoutTheDead(t *testing.T) {
 	f := newFleet(t)
 	f.launch("master0 master1 centre0 centre1 host0 host1 host2")
 	f.hosts(3)
-	for _, dead := range []struct{ name, place string }{
+	deaths := []struct{ name, place string }{
+		{"centre0", "rootfs.before_rename"},
+		{"master0", "master.resume.after_targets"},
 		{"centre0", "rootfs.pull"},
 		{"centre0", "rootfs.before_finish"},
-		{"centre0", "rootfs.before_rename"},
 		{"master0", "master.built.after_commit"},
-		{"master0", "master.resume.after_targets"},
 		{"master0", "master.resume.after_distribute"},
-	} {
+	}
+	for _, dead := range deaths[:tier.Size(2, len(deaths), len(deaths))] {
 		other := strings.Replace(dead.name, "0", "1", 1)
 		f.end(dead.name)
 		f.end(other) // so that the work is sure to be the other's

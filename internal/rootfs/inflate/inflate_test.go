@@ -88,7 +88,7 @@ func texts() map[string][]byte {
 func TestWhatWasPackedComesBack(t *testing.T) {
 	tier.Integration(t)
 	for name, plain := range texts() {
-		for level := stdlib.HuffmanOnly; level <= stdlib.BestCompression; level++ {
+		for level := stdlib.HuffmanOnly; level <= stdlib.BestCompression; level += tier.Size(2, 1, 1) {
 			packed := append(pack(t, level, plain), "behind"...)
 			got, rest, err := unpack(buffered(packed))
 			if err != nil || !bytes.Equal(got, plain) || string(rest) != "behind" {
