@@ -17,5 +17,5 @@ uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc,memory}=-race=false -gcfla
 
 # By default each race-enabled process sleeps for a second when it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
-# `make check` runs vet. Many tests mostly wait, so twice as many packages run as there are CPUs.
-go test -race "${uninstrumented[@]}" -trimpath -vet=off -p $((2 * $(nproc))) -count=1 -timeout 30m "$@"
+# `make check` runs vet. Many tests mostly wait, so one more package runs than there are CPUs.
+go test -race "${uninstrumented[@]}" -trimpath -vet=off -p $(($(nproc) + 1)) -count=1 -timeout 30m "$@"
