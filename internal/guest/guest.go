@@ -75,6 +75,8 @@ type Guest struct {
 	init     bool
 	setClock func(time.Time) error
 	work     sync.WaitGroup // what pumps output and waits for processes
+	workMu   sync.Mutex     // orders additions to work before its Wait
+	stopping bool           // guarded by workMu
 
 	name         atomic.Pointer[string] // see hostname
 	startCommand startCommand
@@ -143,6 +145,9 @@ func (g *Guest) endAll() error {
 		g.signalAll(syscall.SIGKILL) // orphans are nobody's children to wait for
 	}
 	g.table.release()
+	g.workMu.Lock()
+	g.stopping = true
+	g.workMu.Unlock()
 	ended := make(chan struct{})
 	go func() { g.work.Wait(); close(ended) }()
 	select {
@@ -151,6 +156,17 @@ func (g *Guest) endAll() error {
 	case <-time.After(endBound):
 		return errors.New("processes or output readers are still running")
 	}
+}
+
+// background runs f in a goroutine that endAll waits for, unless it is waiting already.
+func (g *Guest) background(f func()) {
+	g.workMu.Lock()
+	defer g.workMu.Unlock()
+	if g.stopping {
+		go f()
+		return
+	}
+	g.work.Go(f)
 }
 
 // waitAll waits until every child ended, at most for d, and tells whether.

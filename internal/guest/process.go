@@ -99,7 +99,7 @@ func (g *Guest) start(l launch, first *follower) (*process, error) {
 	if !g.table.add(p) {
 		_ = g.reaper.signal(p.child, syscall.SIGKILL) // the guest ends, so this one does too
 	}
-	g.work.Go(func() { g.follow(p) })
+	g.background(func() { g.follow(p) })
 	return p, nil
 }
 
@@ -235,7 +235,7 @@ func (g *Guest) follow(p *process) {
 		p.in.close()
 	}
 	close(p.ended)
-	g.work.Go(drains.Wait)
+	g.background(drains.Wait)
 }
 
 // pump relays one output until it ends, or until its deadline, when it tells
@@ -361,7 +361,7 @@ func (p *process) result() *envdpb.ProcessEvent {
 
 // expire ends p when at is reached, unless it ended before.
 func (g *Guest) expire(p *process, at time.Time) {
-	g.work.Go(func() {
+	g.background(func() {
 		timer := time.NewTimer(time.Until(at))
 		defer timer.Stop()
 		select {
