@@ -135,8 +135,16 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 	other, err := r.create("base")
 	must(t, err)
 	second := r.template(alias("second"), func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" })
-	go func() { _ = r.api.DeleteTemplate(t.Context(), second.TemplateID) }() // it waits for the host
-	eventually(t, "the host holds it up", func() bool { return asked.Load() > 1 })
+	deleted := make(chan error, 1)
+	go func() { deleted <- r.api.DeleteTemplate(t.Context(), second.TemplateID) }() // it waits for the host
+	eventually(t, "the host holds it up", func() bool {
+		select {
+		case err := <-deleted:
+			must(t, err)
+		default:
+		}
+		return asked.Load() > 1
+	})
 	h.set(func(h *fakeHost) { delete(h.boxes, other.SandboxID) })
 	eventually(t, "the other is ended", func() bool { return r.state(other.SandboxID) == sandbox.Terminated })
 }
