@@ -19,6 +19,7 @@ plugins:
       - package_suffix
     exclude_types:
       - paddock.host.v1.HostService
+      - paddock.cloud.v1.SupportService
       - ora.cloud.internal.v1.ControllerLeaseService
       - ora.cloud.internal.v1.WorkspaceOperationService
       - ora.cloud.internal.v1.NodeReportService
