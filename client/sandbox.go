@@ -44,6 +44,8 @@ type Sandbox struct {
 	SavedBytes int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
 	Network    *NetworkConfig    `json:"cube_network_config,omitempty"`
 	Ports      []int32           `json:"exposed_ports,omitempty"`
+	// NamedVolumes are the volumes that it was created with.
+	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty"`
 	// AccessToken authenticates to the guest API, and TrafficToken to the proxy.
 	// The server returns them from a create, and otherwise only on request.
 	AccessToken  string `json:"envd_access_token,omitempty"`
@@ -82,6 +84,12 @@ func (c *Client) callForSandbox(ctx context.Context, method, path string, in any
 // GetSandbox returns the current state of a sandbox.
 func (c *Client) GetSandbox(ctx context.Context, id string) (*Sandbox, error) {
 	return c.callForSandbox(ctx, http.MethodGet, query{"sandbox_id": {id}}.on("/cube/sandbox/info"), nil)
+}
+
+// GetSandboxWithTokens is [Client.GetSandbox] with the sandbox's AccessToken and
+// TrafficToken.
+func (c *Client) GetSandboxWithTokens(ctx context.Context, id string) (*Sandbox, error) {
+	return c.callForSandbox(ctx, http.MethodGet, query{"sandbox_id": {id}, "tokens": {"true"}}.on("/cube/sandbox/info"), nil)
 }
 
 // SandboxQuery filters a list of sandboxes. The zero value matches all that have
@@ -143,6 +151,24 @@ type SandboxDeleteRequest struct {
 // DeleteSandbox terminates a sandbox in any state and waits until it is removed.
 func (c *Client) DeleteSandbox(ctx context.Context, id string) error {
 	return c.call(ctx, http.MethodDelete, "/cube/sandbox", SandboxDeleteRequest{SandboxID: id}, nil)
+}
+
+// SandboxRevokeRequest revokes the request ID of a create.
+type SandboxRevokeRequest struct {
+	RequestID       string `json:"requestID"`
+	CreateRequestID string `json:"create_request_id" api:"required"`
+}
+
+// DeleteSandboxByRequestID revokes the RequestID of a [Client.CreateSandbox] for
+// good, whether or not that create has arrived, and terminates its sandbox if
+// there is one. A later create with that ID fails with "request_revoked", as does
+// one in progress.
+//
+// A nil result means that no sandbox of the request exists or ever will: every
+// host that was asked to create one has confirmed its removal. After an error,
+// such as "host_unreachable", repeat the call.
+func (c *Client) DeleteSandboxByRequestID(ctx context.Context, createRequestID string) error {
+	return c.call(ctx, http.MethodPost, "/cube/sandbox/revoke", SandboxRevokeRequest{CreateRequestID: createRequestID}, nil)
 }
 
 // SandboxUsage is the current and cumulative resource usage of a sandbox.

@@ -30,6 +30,9 @@ type SandboxCreateRequest struct {
 	Containers  []Container       `json:"containers,omitempty" max:"1"` // at most one
 	Scope       []string          `json:"distribution_scope,omitempty"` // eligible hosts or zones
 	Affinity    *Affinity         `json:"affinity,omitempty"`
+	// NamedVolumes are held by the sandbox until its host confirms that it has
+	// terminated. A volume that another sandbox holds fails with "volume_in_use".
+	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty" max:"8"`
 	// InsID and InsIP select one host by ID or address, for debugging. They require
 	// AnnotationDebug. The host must be healthy and have capacity, unless
 	// AnnotationForce is set too.

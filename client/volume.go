@@ -1,0 +1,97 @@
+package client
+
+import (
+	"context"
+	"net/http"
+)
+
+// Values of [NamedVolume.Status].
+const (
+	VolumeAvailable = "AVAILABLE"
+	VolumeInUse     = "IN_USE"
+	VolumeLost      = "LOST" // its host was removed
+	VolumeDeleting  = "DELETING"
+)
+
+// NamedVolume is a disk with a size limit that outlives sandboxes. It is placed
+// with the first sandbox that mounts it, and later sandboxes run on that host.
+type NamedVolume struct {
+	Name      string `json:"name"`
+	VolumeID  string `json:"volume_id"` // differs from that of a deleted volume with the same name
+	Status    string `json:"status"`    // such as VolumeAvailable
+	SizeBytes int64  `json:"size_bytes"`
+	HostID    string `json:"host_id,omitempty"`    // empty until a sandbox has mounted it
+	SandboxID string `json:"sandbox_id,omitempty"` // the sandbox that holds it
+	CreatedAt string `json:"created_at"`
+}
+
+// NamedVolumeMount mounts a [NamedVolume] in a sandbox. Its top directory starts
+// empty, owned by root with mode 1777.
+type NamedVolumeMount struct {
+	Name string `json:"name" api:"required"`
+	Path string `json:"path" api:"required"` // absolute
+}
+
+// VolumeCreateRequest creates a volume.
+type VolumeCreateRequest struct {
+	RequestID string `json:"requestID"`
+	// Name has 1 to 128 letters, digits, dots, underscores and hyphens, and starts
+	// with a letter or a digit.
+	Name      string `json:"name" api:"required"`
+	SizeBytes int64  `json:"size_bytes" api:"required"` // 16 MiB to 1 TiB
+}
+
+// VolumeResponse contains one volume.
+type VolumeResponse struct {
+	Envelope
+	Volume *NamedVolume `json:"volume,omitempty"`
+}
+
+// CreateVolume creates a volume. If one has the same name and size, it returns
+// that one; another size fails with "already_exists".
+func (c *Client) CreateVolume(ctx context.Context, r VolumeCreateRequest) (*NamedVolume, error) {
+	resp, err := callFor[VolumeResponse](ctx, c, http.MethodPost, "/cube/volume", r)
+	return resp.Volume, err
+}
+
+// GetVolume returns one volume, or fails with "volume_not_found".
+func (c *Client) GetVolume(ctx context.Context, name string) (*NamedVolume, error) {
+	resp, err := callFor[VolumeResponse](ctx, c, http.MethodGet, query{"name": {name}}.on("/cube/volume"), nil)
+	return resp.Volume, err
+}
+
+// VolumeListResponse contains a page of volumes, ordered by name.
+type VolumeListResponse struct {
+	Envelope
+	Data []NamedVolume `json:"data"`
+	Next string        `json:"next,omitempty"` // cursor of the next page; empty on the last
+}
+
+// ListVolumes returns all volumes, ordered by name.
+func (c *Client) ListVolumes(ctx context.Context) ([]NamedVolume, error) {
+	all := []NamedVolume{}
+	for params := (query{}); ; {
+		page, err := callFor[VolumeListResponse](ctx, c, http.MethodGet, params.on("/cube/volumes"), nil)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Data...); page.Next == "" {
+			return all, nil
+		}
+		params.set("cursor", page.Next)
+	}
+}
+
+// VolumeDeleteRequest deletes a volume.
+type VolumeDeleteRequest struct {
+	RequestID string `json:"requestID"`
+	Name      string `json:"name" api:"required"`
+}
+
+// DeleteVolume deletes a volume and waits until its host has removed the data. It
+// fails with "volume_in_use" while a sandbox holds the volume, and with
+// "volume_not_found" if there is none. After "host_unreachable" the delete
+// continues in the background, and the call may be repeated.
+func (c *Client) DeleteVolume(ctx context.Context, name string) error {
+	return c.call(ctx, http.MethodDelete, "/cube/volume", VolumeDeleteRequest{Name: name}, nil)
+}
