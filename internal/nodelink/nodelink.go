@@ -27,7 +27,7 @@ const (
 // Routes of the control link. All are POST and idempotent. A failure has a status other
 // than 200 and an [Error] as its body.
 const (
-	PathHello   = "/hello"   // [Hello] -> [Welcome]; the first call on each link
+	PathHello   = "/hello"   // [Hello] -> [Welcome]; the first call on each control link
 	PathStatus  = "/status"  // no body -> [Status]; also the heartbeat
 	PathBind    = "/bind"    // [Binding] -> [Status]
 	PathStart   = "/start"   // [Start] -> [Execution]
@@ -80,6 +80,8 @@ type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 }
+
+func (e *Error) Error() string { return e.Message + ": " + e.Code }
 
 // Hello names the Node. The first one fixes the id; a different id later is an error.
 type Hello struct {
