@@ -229,21 +229,37 @@ func place(path string, content []byte, name func(from, to string) error) error 
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Client is what a command line needs to reach the master of this machine.
+// Client is what a command line needs to reach the master or the cloud role of this machine.
 type Client struct {
 	Address string `json:"address"`
 	APIKey  string `json:"api_key"`
+	Tenant  string `json:"tenant,omitempty"` // only for the cloud role
 }
+
+// Each role has its own file, because they can run as separate processes.
+const (
+	masterClientFile = "cli.json"
+	cloudClientFile  = "cli-cloud.json"
+)
 
 // WriteClient leaves c for the command line, readable by the owner only.
 // Otherwise fault.DataDirUnusable.
 func (d *Dir) WriteClient(c Client) error {
+	return writeClient(filepath.Join(d.Path, masterClientFile), c)
+}
+
+// WriteCloudClient is WriteClient for the cloud role.
+func (d *Dir) WriteCloudClient(c Client) error {
+	return writeClient(filepath.Join(d.Path, cloudClientFile), c)
+}
+
+func writeClient(file string, c Client) error {
 	b, err := json.Marshal(c)
 	if err == nil {
-		err = replace(d.clientPath(), append(b, '\n'))
+		err = replace(file, append(b, '\n'))
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "client settings %s", d.clientPath())
+		return fault.Wrap(fault.DataDirUnusable, err, "client settings %s", file)
 	}
 	return nil
 }
@@ -251,16 +267,22 @@ func (d *Dir) WriteClient(c Client) error {
 // ReadClient returns what WriteClient left in the directory at path. Nothing
 // there is os.ErrNotExist.
 func ReadClient(path string) (Client, error) {
-	d := Dir{path}
-	b, err := os.ReadFile(d.clientPath())
+	return readClient(filepath.Join(path, masterClientFile))
+}
+
+// ReadCloudClient is ReadClient for the cloud role.
+func ReadCloudClient(path string) (Client, error) {
+	return readClient(filepath.Join(path, cloudClientFile))
+}
+
+func readClient(file string) (Client, error) {
+	b, err := os.ReadFile(file)
 	if err != nil {
 		return Client{}, err
 	}
 	var c Client
 	if err := json.Unmarshal(b, &c); err != nil {
-		return Client{}, fault.Wrap(fault.DataDirUnusable, err, "client settings %s", d.clientPath())
+		return Client{}, fault.Wrap(fault.DataDirUnusable, err, "client settings %s", file)
 	}
 	return c, nil
 }
-
-func (d *Dir) clientPath() string { return filepath.Join(d.Path, "cli.json") }

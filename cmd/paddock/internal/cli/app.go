@@ -27,6 +27,8 @@ type App struct {
 
 	ConfigFile, DataDir string
 	address, apiKey     string
+	cloudAddress        string
+	tenant              string
 	Output              string // table, json or yaml
 	Wide                bool   // -o wide: a table with all columns
 
@@ -48,24 +50,42 @@ func (a *App) Load() (*config.Loaded, error) {
 // newClient returns a master client configured from flags, the environment, or the file that
 // `paddock up` wrote, in that order.
 func (a *App) newClient() (*client.Client, error) {
-	// Both are often read from a file, with a byte order mark and a trailing newline.
-	trim := func(s string) string { return strings.TrimSpace(strings.TrimPrefix(s, "\ufeff")) }
-	address, key := trim(cmp.Or(a.address, os.Getenv("PADDOCK_ADDRESS"))), trim(cmp.Or(a.apiKey, os.Getenv("PADDOCK_API_KEY")))
-	if strings.ContainsFunc(key, unsafeRune) {
-		return nil, &fault.Error{Code: fault.InvalidInput, Message: "the API key contains a line break or another control character", Remedy: "set --api-key or PADDOCK_API_KEY to the key alone, on one line"}
+	address := flagOrEnv(a.address, "PADDOCK_ADDRESS")
+	key, err := a.givenKey()
+	if err != nil {
+		return nil, err
 	}
 	if address != "" && !strings.Contains(address, "://") {
 		return nil, fault.New(fault.InvalidInput, "address of the master: must begin with http:// or https://, such as http://127.0.0.1:8089")
 	}
 	if address == "" || key == "" {
-		dir := cmp.Or(a.DataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
-		saved, err := datadir.ReadClient(dir)
+		saved, err := datadir.ReadClient(a.clientDir())
 		if err != nil && address == "" {
 			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
 		}
 		address, key = cmp.Or(address, saved.Address), cmp.Or(key, saved.APIKey)
 	}
 	return client.New(address, key, client.WithWarningHandler(a.Warn)), nil
+}
+
+// flagOrEnv returns a flag's value, or else a variable's. Either is often read from a file, with a
+// byte order mark and a trailing newline.
+func flagOrEnv(value, variable string) string {
+	return strings.TrimSpace(strings.TrimPrefix(cmp.Or(value, os.Getenv(variable)), "\ufeff"))
+}
+
+// givenKey returns the API key from the flag or the environment, if any.
+func (a *App) givenKey() (string, error) {
+	key := flagOrEnv(a.apiKey, "PADDOCK_API_KEY")
+	if strings.ContainsFunc(key, unsafeRune) {
+		return "", &fault.Error{Code: fault.InvalidInput, Message: "the API key contains a line break or another control character", Remedy: "set --api-key or PADDOCK_API_KEY to the key alone, on one line"}
+	}
+	return key, nil
+}
+
+// clientDir returns the directory in which a server saved the client settings.
+func (a *App) clientDir() string {
+	return cmp.Or(a.DataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
 }
 
 // WithClient calls do with a client of the master.

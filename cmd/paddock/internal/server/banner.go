@@ -42,6 +42,12 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 			return err
 		}
 	}
+	if name == "up" || name == "cloud" {
+		saved := datadir.Client{Address: p.cfg.Control.HTTPURL(), APIKey: p.cfg.Auth.APIKey.Reveal(), Tenant: p.cfg.WorkspaceAPI.Tenant}
+		if err := dir.WriteCloudClient(saved); err != nil {
+			return err
+		}
+	}
 	cli.Printf(a.Stderr, "paddock %s %s, data in %s\n", name, a.Version, dir.Path)
 	for _, f := range p.listening {
 		cli.Printf(a.Stderr, "  %s\n", f)

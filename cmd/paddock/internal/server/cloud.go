@@ -29,6 +29,7 @@ import (
 // openCloud builds the cloud role, with the control contract on one listener
 // and HTTP on the other.
 func (p *process) openCloud(ctx context.Context, control, web net.Listener) error {
+	p.cfg.Control.HTTPAddr = web.Addr().String() // the configured port may be 0
 	c, log := p.cfg.Control, p.log.With("role", "cloud")
 	mutual, err := p.controlTLS(log)
 	if err != nil {
