@@ -11,12 +11,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // What the runtime keeps in its root for a sandbox.
@@ -161,7 +159,6 @@ func (d *Driver) Close() error {
 // they are gone. It looks again after each round: a process may have started
 // another just before it died.
 func (d *Driver) kill(ctx context.Context, which func(id string) bool) error {
-	b := backoff.New(time.Millisecond, 20*time.Millisecond)
 	for {
 		all, err := d.processes(which)
 		if err != nil {
@@ -175,8 +172,11 @@ func (d *Driver) kill(ctx context.Context, which func(id string) bool) error {
 				return err
 			}
 		}
-		if b.Wait(ctx) != nil {
-			return fmt.Errorf("%d processes in %s did not exit: %w", len(all), d.root, ctx.Err())
+		// An exiting process has no arguments, so the next round would miss it.
+		for _, p := range all {
+			if err := p.Wait(ctx); err != nil {
+				return fmt.Errorf("process %d in %s did not exit: %w", p.PID, d.root, err)
+			}
 		}
 	}
 }
