@@ -357,6 +357,10 @@ func (h *fakeHost) RemoveArtifact(ctx context.Context, q *hostpb.RemoveArtifactR
 	if before != nil {
 		before(ctx)
 	}
+	// A response sent at the deadline can still reach a caller whose own timer is late.
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.removal != nil {
