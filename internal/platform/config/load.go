@@ -74,6 +74,7 @@ func Default() Config {
 		},
 		Control:      defaultControl(),
 		WorkspaceAPI: defaultWorkspaceAPI(),
+		Controller:   defaultController(),
 		Proxy: Proxy{
 			Listen:        "127.0.0.1:3002",
 			Domain:        "localhost",
