@@ -1,0 +1,107 @@
+package workspaces
+
+import (
+	"context"
+	"net/http"
+)
+
+// ModelRequest describes a model's endpoint.
+type ModelRequest struct {
+	Protocol string `json:"protocol"` // openai or anthropic
+	URL      string `json:"url"`      // the base URL; a final /v1 is optional
+	Model    string `json:"model"`    // the provider's ID of the model
+	// Key is stored encrypted and added to requests outside the sandbox.
+	Key string `json:"key,omitempty"`
+	// TokenBudget, if not zero, limits the input and output tokens of each run.
+	TokenBudget int64 `json:"tokenBudget,omitempty"`
+}
+
+// Model is a model that runs can use. Its key is never returned.
+type Model struct {
+	Name          string `json:"name"`
+	Protocol      string `json:"protocol"`
+	URL           string `json:"url"`
+	Model         string `json:"model"`
+	HasKey        bool   `json:"hasKey"`
+	TokenBudget   int64  `json:"tokenBudget"`
+	OperatorAdded bool   `json:"operatorAdded"` // it may be at a loopback or private address
+	UpdatedAt     string `json:"updatedAt"`
+}
+
+// PutModel adds or replaces a model.
+func (c *Client) PutModel(ctx context.Context, name string, r ModelRequest) (Model, error) {
+	return callFor[Model](ctx, c, http.MethodPut, apiPath("models", name), r)
+}
+
+// ListModels returns the tenant's models.
+func (c *Client) ListModels(ctx context.Context) ([]Model, error) {
+	return listAll[Model](ctx, c, "/models")
+}
+
+// DeleteModel deletes a model and its key.
+func (c *Client) DeleteModel(ctx context.Context, name string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("models", name), nil, nil)
+}
+
+// CredentialRequest is a login for a Git server.
+type CredentialRequest struct {
+	Host     string `json:"host"`               // HOST or HOST:PORT; the login is sent to no other server
+	Username string `json:"username,omitempty"` // the default is "git"
+	// Password is a password or an access token. It is stored encrypted and added to
+	// requests outside the sandbox.
+	Password string `json:"password"`
+}
+
+// Credential is a stored login for a Git server. Its password is never returned.
+type Credential struct {
+	Name      string `json:"name"`
+	Host      string `json:"host"`
+	Username  string `json:"username"`
+	UpdatedAt string `json:"updatedAt"`
+}
+
+// PutCredential adds or replaces a credential.
+func (c *Client) PutCredential(ctx context.Context, name string, r CredentialRequest) (Credential, error) {
+	return callFor[Credential](ctx, c, http.MethodPut, apiPath("credentials", name), r)
+}
+
+// ListCredentials returns the tenant's credentials.
+func (c *Client) ListCredentials(ctx context.Context) ([]Credential, error) {
+	return listAll[Credential](ctx, c, "/credentials")
+}
+
+// DeleteCredential deletes a credential.
+func (c *Client) DeleteCredential(ctx context.Context, name string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("credentials", name), nil, nil)
+}
+
+// AgentRequest describes an agent's package, which must have been uploaded with [Client.Upload].
+type AgentRequest struct {
+	Version string `json:"version"`
+	SHA256  string `json:"sha256"`
+	// Protocols lists the model protocols that the agent speaks. If it is empty, the
+	// agent accepts any model and can run without one.
+	Protocols []string `json:"protocols,omitempty"`
+}
+
+// Agent is an agent that runs can use.
+type Agent struct {
+	Name string `json:"name"`
+	AgentRequest
+	UpdatedAt string `json:"updatedAt"`
+}
+
+// PutAgent adds or replaces an agent.
+func (c *Client) PutAgent(ctx context.Context, name string, r AgentRequest) (Agent, error) {
+	return callFor[Agent](ctx, c, http.MethodPut, apiPath("agents", name), r)
+}
+
+// ListAgents returns the tenant's agents.
+func (c *Client) ListAgents(ctx context.Context) ([]Agent, error) {
+	return listAll[Agent](ctx, c, "/agents")
+}
+
+// DeleteAgent deletes an agent.
+func (c *Client) DeleteAgent(ctx context.Context, name string) error {
+	return c.call(ctx, http.MethodDelete, apiPath("agents", name), nil, nil)
+}

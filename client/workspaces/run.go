@@ -1,0 +1,134 @@
+package workspaces
+
+import (
+	"context"
+	"iter"
+	"math"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/client"
+)
+
+// RunRequest gives a task to an agent. Zero values select the server's defaults.
+type RunRequest struct {
+	// Repository is an https URL, or the URL of an uploaded Git bundle (see [Client.Upload]).
+	Repository string `json:"repository,omitempty"`
+	Ref        string `json:"ref,omitempty"`        // the branch to start from
+	Credential string `json:"credential,omitempty"` // name of a [Credential]
+	Agent      string `json:"agent,omitempty"`      // name of an [Agent]
+	Model      string `json:"model,omitempty"`      // name of a [Model]
+	Prompt     string `json:"prompt"`
+
+	Template    string                `json:"template,omitempty"`
+	CPUMillis   int64                 `json:"cpuMillis,omitempty"`
+	MemoryBytes int64                 `json:"memoryBytes,omitempty"`
+	Network     *client.NetworkConfig `json:"network,omitempty"`
+
+	TokenBudget    int64 `json:"tokenBudget,omitempty"`    // input and output tokens together
+	TimeoutSeconds int64 `json:"timeoutSeconds,omitempty"` // counted from the start of the session
+	// Resume is the ID of a run whose Revision this run continues from. That run also
+	// supplies the fields that are not set here, except KeepOpen.
+	Resume string `json:"resume,omitempty"`
+	// KeepOpen makes the run wait for messages until [Client.EndRun] is called.
+	// Otherwise it ends when the agent has answered all messages.
+	KeepOpen bool `json:"keepOpen,omitempty"`
+
+	GitName  string `json:"gitName,omitempty"` // the author of the agent's commits
+	GitEmail string `json:"gitEmail,omitempty"`
+}
+
+// Run is one agent session and what it delivered.
+type Run struct {
+	ID string `json:"id"`
+	// RunRequest is what the run was created with. Its Prompt may be abbreviated;
+	// the first entry of the thread has all of it.
+	RunRequest
+
+	Status      string    `json:"status"`      // queued, dispatched, running, completed, failed or cancelled
+	Phase       string    `json:"phase"`       // provisioning, starting, running, delivering, releasing or done
+	ThreadState string    `json:"threadState"` // pending, active, idle, ending or ended
+	EndReason   string    `json:"endReason,omitempty"`
+	ErrorCode   string    `json:"errorCode,omitempty"` // why the server gave up on the run
+	Error       *RunError `json:"error,omitempty"`
+	Residual    bool      `json:"residual"` // the run was abandoned, and its sandbox may still exist
+	Delivery    Delivery  `json:"delivery"`
+	Usage       RunUsage  `json:"usage"`
+	SandboxID   string    `json:"sandboxId,omitempty"`
+
+	ProjectID    string `json:"projectId"`
+	Kind         string `json:"kind"`
+	SubjectID    string `json:"subjectId"` // the issue or workflow
+	ActorUserID  string `json:"actorUserId"`
+	ExecutorID   string `json:"executorId"` // the agent's plugin
+	BaseRef      string `json:"baseRef"`
+	AgentVersion string `json:"agentVersion,omitempty"`
+	Version      int64  `json:"version"`
+	CreatedAt    string `json:"createdAt"`
+}
+
+// RunError explains the failure of a run.
+type RunError struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
+	Remedy  string `json:"remedy"`
+}
+
+// RunUsage is the total of a run's model requests.
+type RunUsage struct {
+	InputTokens  int64 `json:"inputTokens"`
+	OutputTokens int64 `json:"outputTokens"`
+	Requests     int64 `json:"requests"`
+}
+
+// Settled reports whether the run's status and delivery are final. Its sandbox
+// may still be in the process of being removed.
+func (r Run) Settled() bool { return r.Phase == "releasing" || r.Phase == "done" }
+
+// Succeeded reports whether the run completed and delivered its Revision.
+func (r Run) Succeeded() bool { return r.Status == "completed" && r.Delivery.Revision != nil }
+
+// CreateRun starts a run and returns without waiting for it.
+func (c *Client) CreateRun(ctx context.Context, r RunRequest) (Run, error) {
+	return callFor[Run](ctx, c, http.MethodPost, "/runs", r)
+}
+
+// GetRun returns a run.
+func (c *Client) GetRun(ctx context.Context, id string) (Run, error) {
+	return callFor[Run](ctx, c, http.MethodGet, apiPath("runs", id), nil)
+}
+
+// Runs iterates over the tenant's runs, newest first. An error ends the iteration.
+func (c *Client) Runs(ctx context.Context) iter.Seq2[Run, error] { return items[Run](ctx, c, "/runs") }
+
+// WaitRun returns a run once it is settled. A run that failed is not an error;
+// see [Run.Succeeded].
+func (c *Client) WaitRun(ctx context.Context, id string) (Run, error) {
+	for event, err := range c.Follow(ctx, id, math.MaxInt64) {
+		if err != nil {
+			return Run{}, err
+		}
+		if event.Run != nil && event.Run.Settled() {
+			return *event.Run, nil
+		}
+	}
+	return c.GetRun(ctx, id)
+}
+
+// EndRun asks the agent to stop and the run to deliver its Revision. It
+// interrupts a turn in progress and discards queued messages.
+func (c *Client) EndRun(ctx context.Context, id string) (Run, error) {
+	return callFor[Run](ctx, c, http.MethodPost, apiPath("runs", id, "thread", "end"), struct{}{})
+}
+
+// CancelRun is like [Client.EndRun], but the run's status becomes cancelled.
+// With force, which only administrators may use, the sandbox is stopped at once
+// and nothing is delivered.
+func (c *Client) CancelRun(ctx context.Context, id string, force bool) (Run, error) {
+	return callFor[Run](ctx, c, http.MethodPost, apiPath("runs", id, "cancel"), map[string]bool{"force": force})
+}
+
+// DeleteRun deletes a run, and cancels it without a delivery if it is in
+// progress. version is the run's current Version.
+func (c *Client) DeleteRun(ctx context.Context, id string, version int64) error {
+	return c.call(ctx, http.MethodDelete, apiPath("runs", id), map[string]int64{"version": version}, nil)
+}
