@@ -15,5 +15,5 @@ var (
 	ModelRejected       = code("model_rejected", ClassInvalid, 0, "the model's server rejected the request", "check the model's protocol, URL and id with `paddock model list`")
 	ModelUnavailable    = code("model_unavailable", ClassUnavailable, 0, "the model's server is unreachable or failed", "check the model's URL and the provider's status, then continue with `paddock run --resume`")
 	ModelTimeout        = code("model_timeout", ClassUnavailable, 0, "the model's server stopped responding", "check the server, or ask the operator to raise controller.model_timeout")
-	TokenBudgetExceeded = code("token_budget_exceeded", ClassConflict, 0, "the run has used its token budget", "continue with `paddock run --resume` and a larger budget").withStatus(402)
+	ModelBudgetExceeded = code("model_budget_exceeded", ClassConflict, 0, "the run has used its token budget", "continue with `paddock run --resume` and a larger budget").withStatus(402)
 )

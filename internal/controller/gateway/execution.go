@@ -1,0 +1,210 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/paddock-dev/paddock/control/controlpb"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/supportpb"
+)
+
+// Limits of one execution. A request over a limit is rejected, not queued: its unread body would
+// hold the link's flow-control window and stall the requests that it waits for.
+const (
+	maxRequests = 16
+	maxBody     = 32 << 20 // bytes of one request
+	maxBuffered = 48 << 20 // bytes of all requests in progress
+)
+
+// executionKey has the context because a controller that regains a Node starts afresh.
+type executionKey struct {
+	id  string
+	ctx context.Context
+}
+
+// execution is the gateway's state for one pending execution.
+type execution struct {
+	Scope
+	id       string
+	input    *controlpb.ExecutionInput
+	ctx      context.Context
+	cancel   context.CancelFunc
+	requests sync.WaitGroup
+	buffered atomic.Int64
+	budget   budget
+
+	model   atomic.Pointer[supportpb.GetModelResponse]
+	gitBase atomic.Pointer[url.URL] // where the repository is after redirects
+
+	mu       sync.Mutex
+	active   int
+	failure  error     // the last upstream failure, until a later request succeeds
+	failedAt time.Time // when it was recorded
+	failures int       // attempts that failed in a row
+}
+
+func (g *Gateway) execution(s Scope, id string) (*execution, error) {
+	ctx, input := s.Execution(id)
+	if input == nil {
+		return nil, fault.New(fault.StaleExecution, "execution %.200q", id)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	key := executionKey{id, ctx}
+	e := g.executions[key]
+	if e == nil {
+		e = &execution{Scope: s, id: id, input: input}
+		e.ctx, e.cancel = context.WithCancel(ctx)
+		g.executions[key] = e
+		context.AfterFunc(ctx, func() {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			delete(g.executions, key)
+		})
+	}
+	return e, nil
+}
+
+// Finish cuts an execution's requests and waits until their token usage is recorded. It returns the
+// last upstream failure that no later request recovered from, or nil. If the execution failed, that
+// is the likely cause. An exceeded budget fails the run in any case. Call Finish before the
+// execution's context ends, and before its result goes to the cloud role.
+func (g *Gateway) Finish(id string) error {
+	var e *execution
+	g.mu.Lock()
+	for key, candidate := range g.executions {
+		if key.id == id && key.ctx.Err() == nil {
+			e = candidate
+		}
+	}
+	g.mu.Unlock()
+	if e == nil {
+		return nil
+	}
+	e.mu.Lock()
+	e.cancel()
+	e.mu.Unlock()
+	e.requests.Wait()
+	e.mu.Lock()
+	failure := e.failure
+	e.mu.Unlock()
+	if errors.Is(failure, fault.ModelBudgetExceeded) {
+		g.failRun(e, failure)
+	}
+	return failure
+}
+
+// failRun fails a session's run even if its agent ignored the error.
+func (g *Gateway) failRun(e *execution, failure error) {
+	_, err := call(context.WithoutCancel(e.ctx), g.support.ReportFailure, &supportpb.ReportFailureRequest{
+		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: fault.Of(failure).Name, Message: failure.Error(), Permanent: true,
+	})
+	if err != nil {
+		g.log.Warn("failed to report an exceeded token budget", "execution_id", e.id, logs.Err(err))
+	}
+}
+
+// run serves r within the execution's limits and lifetime.
+func (e *execution) run(r *request, serve func(*request) error) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave(r)
+
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	r.Request = r.WithContext(ctx)
+	control, cut := http.NewResponseController(r.w), make(chan struct{})
+	stop := context.AfterFunc(e.ctx, func() {
+		defer close(cut)
+		cancel()
+		// A context does not interrupt a client that neither sends nor reads.
+		_ = control.SetReadDeadline(time.Unix(1, 0))
+		_ = control.SetWriteDeadline(time.Unix(1, 0))
+	})
+	defer func() {
+		if !stop() {
+			<-cut // control must not be used after the handler returns
+		}
+	}()
+	return serve(r)
+}
+
+func (e *execution) enter() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ctx.Err() != nil {
+		return fault.New(fault.StaleExecution, "execution %s has ended", e.id)
+	}
+	if e.active == maxRequests {
+		return fault.New(fault.TooManyRequests, "%d requests are in progress", maxRequests)
+	}
+	e.active++
+	e.requests.Add(1)
+	return nil
+}
+
+func (e *execution) leave(r *request) {
+	e.buffered.Add(-r.buffered)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.active--
+	e.requests.Done()
+}
+
+// readBody reads the request's body and charges it to the execution until the request ends.
+func (r *request) readBody() ([]byte, error) {
+	var body bytes.Buffer
+	for {
+		n, err := io.CopyN(&body, r.Body, 64<<10)
+		r.buffered += n
+		total := r.exec.buffered.Add(n)
+		switch {
+		case body.Len() > maxBody:
+			return nil, fault.New(fault.InvalidInput, "the request is larger than %d MiB", maxBody>>20)
+		case total > maxBuffered:
+			return nil, fault.New(fault.TooManyRequests, "the requests in progress exceed %d MiB", maxBuffered>>20)
+		case err == io.EOF:
+			return body.Bytes(), nil
+		case err != nil:
+			return nil, fault.Wrap(fault.InvalidInput, err, "read the request")
+		}
+	}
+}
+
+// failed records the failure of an upstream request that started at start, and returns how many
+// attempts have failed in a row. Requests that overlap count as one attempt.
+func (g *Gateway) failed(r *request, start time.Time, err error) int {
+	if r.Context().Err() != nil {
+		return 0 // the client left, which is no failure of the upstream
+	}
+	e := r.exec
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.failure == nil {
+		g.log.Warn("upstream request failed", "workspace_id", e.WorkspaceID, "execution_id", e.id, logs.Err(err))
+	}
+	if e.failure == nil || !start.Before(e.failedAt) {
+		e.failures++
+	}
+	e.failure, e.failedAt = err, time.Now()
+	return e.failures
+}
+
+// succeeded clears a failure that was recorded before start.
+func (e *execution) succeeded(start time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !start.Before(e.failedAt) {
+		e.failure, e.failures = nil, 0
+	}
+}

@@ -1,0 +1,111 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// assumedMaxOutput stands in for the output limit of a request that sets none.
+const assumedMaxOutput = 32_000
+
+var (
+	// removedFields could choose another model or server at a routing provider, or run a request
+	// whose usage is never reported.
+	removedFields = []string{"model", "models", "fallbacks", "api_base", "base_url", "background"}
+	// inspectedFields must mean the same to the gateway and to a server that ignores case.
+	inspectedFields = []string{"stream", "stream_options"}
+	outputLimits    = []string{"max_tokens", "max_completion_tokens", "max_output_tokens"}
+)
+
+// modelRequest is the body that goes to the model.
+type modelRequest struct {
+	json      []byte
+	stream    bool
+	hideUsage bool // the gateway asked for a usage chunk that the client does not expect
+	maxOutput int64
+}
+
+// mostTokens estimates the request's cost from above: a token is at least one byte.
+func (m modelRequest) mostTokens() int64 {
+	return int64(len(m.json)) + cmp.Or(m.maxOutput, assumedMaxOutput)
+}
+
+// rewriteRequest fixes the model in a request's body and asks for usage. Other fields are copied as they are.
+func rewriteRequest(raw []byte, path, model string) (modelRequest, error) {
+	var m modelRequest
+	out := append(make([]byte, 0, len(raw)+256), `{"model":`...)
+	out, _ = jsontext.AppendQuote(out, model) // fails only on invalid UTF-8, which it replaces
+	var streamOptions struct {
+		IncludeUsage bool `json:"include_usage"`
+	}
+	err := eachField(raw, func(name string, value jsontext.Value) error {
+		sameName := func(field string) bool { return strings.EqualFold(field, name) }
+		switch {
+		case name == "stream":
+			if err := json.Unmarshal(value, &m.stream); err != nil {
+				return errors.New("stream must be true or false")
+			}
+		case name == "stream_options":
+			if path == pathChat {
+				return json.Unmarshal(value, &streamOptions)
+			}
+		case slices.ContainsFunc(removedFields, sameName), slices.ContainsFunc(inspectedFields, sameName):
+			return nil
+		case slices.Contains(outputLimits, name):
+			limit, _ := strconv.ParseInt(string(value), 10, 32) // the model judges an invalid limit
+			m.maxOutput = max(m.maxOutput, limit)
+		}
+		out, _ = jsontext.AppendQuote(append(out, ','), name)
+		out = append(append(out, ':'), value...)
+		return nil
+	})
+	if err != nil {
+		return m, fault.New(fault.InvalidInput, "the request's body: %.200s", err.Error())
+	}
+	if path == pathChat && m.stream {
+		out = append(out, `,"stream_options":{"include_usage":true}`...)
+		m.hideUsage = !streamOptions.IncludeUsage
+	}
+	m.json = append(out, '}')
+	return m, nil
+}
+
+// eachField calls visit with each field of a JSON object. It rejects duplicate names.
+func eachField(object []byte, visit func(name string, value jsontext.Value) error) error {
+	// JavaScript agents send unpaired surrogates when they truncate a string.
+	dec := jsontext.NewDecoder(bytes.NewBuffer(object), jsontext.AllowInvalidUTF8(true))
+	if token, err := dec.ReadToken(); err != nil || token.Kind() != '{' {
+		return errors.New("must be a JSON object")
+	}
+	for {
+		token, err := dec.ReadToken()
+		if err != nil {
+			return err
+		}
+		if token.Kind() == '}' {
+			break
+		}
+		name := token.String()
+		value, err := dec.ReadValue()
+		if err != nil {
+			return err
+		}
+		if err := visit(name, value); err != nil {
+			return err
+		}
+	}
+	if _, err := dec.ReadToken(); err != io.EOF { //nolint:errorlint // a wrapped EOF is a syntax error
+		return errors.New("has data after the JSON object")
+	}
+	return nil
+}
