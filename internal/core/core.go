@@ -61,6 +61,12 @@ type Store struct {
 	CallTime time.Duration // of one transaction; 0: ten seconds
 	Log      *slog.Logger  // nil: silent
 
+	Files Files
+	// DeliverOnDemand limits delivery to runs that were created after an agent was added. Other
+	// runs skip it, as their controller may expect from a server without S3.
+	DeliverOnDemand bool
+
+	wakers  wakers
 	users   gate
 	writers writers
 	cache   workspacedb.Cache // of groups
@@ -117,12 +123,13 @@ func (s *Store) transact(ctx context.Context, writes bool, fn func(context.Conte
 }
 
 func (s *Store) begin(tx *store.Tx, u *workspacedb.Unit) *txn {
-	change := &workspace.Change{Now: tx.Now.UTC(), NewID: newID, Delivers: s.Objects != nil}
+	change := &workspace.Change{Now: tx.Now.UTC(), NewID: newID, Delivers: s.Objects != nil, OnDemand: s.DeliverOnDemand}
 	return &txn{Change: change, s: s, tx: tx, u: u, opens: map[workspace.ID]*workspace.Aggregate{}}
 }
 
 // publish sends the signals of a call that is committed.
 func (t *txn) publish() {
+	t.wakeRuns()
 	if t.s.Signals != nil {
 		for _, signal := range t.Signals {
 			t.s.Signals.Publish(signal)

@@ -64,6 +64,9 @@ var (
 	ModelProxyRequired      = code("model_proxy_required", ClassConflict, 0, "the session has a model binding, but the Node has no model proxy", "use a template whose Node has a model proxy")
 	ObjectStoreUnconfigured = code("object_store_unconfigured", ClassConflict, 0, "this server has no object store for Revisions", "configure the same S3 store on every Cloud process")
 	ObjectStoreUnavailable  = code("object_store_unavailable", ClassUnavailable, 0, "the object store is unavailable", "do not acknowledge the event; send it again later")
+	ObjectTooLarge          = code("object_too_large", ClassInvalid, 0, "the file exceeds the server's size limit", "send a smaller file, or raise objects.max_upload_mib or objects.max_revision_mib").withStatus(413)
+	ChecksumMismatch        = code("checksum_mismatch", ClassInvalid, 0, "the uploaded content does not have the declared SHA-256", "compute the checksum again and repeat the upload")
+	GrantRejected           = code("grant_rejected", ClassForbidden, 0, "the signed link is invalid or has expired", "request a new grant, and check that objects.url reaches the cloud process that signs it")
 	DeliveryAlreadySettled  = code("delivery_already_settled", ClassConflict, 0, "the execution has finished, so no more upload grants are issued", "read the dispatch for its result")
 	InvalidUploadChecksum   = code("invalid_upload_checksum", ClassInvalid, 0, "a checksum is not a lowercase hex SHA-256, or its key does not belong to the delivery", "send a valid checksum for the keys in the delivery's input")
 

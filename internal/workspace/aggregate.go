@@ -21,6 +21,7 @@ type Change struct {
 	Now      time.Time     // the database's clock
 	NewID    func() string // a fresh UUID
 	Delivers bool          // there is an object store for Revisions
+	OnDemand bool          // only runs with WantsDelivery use it
 
 	Added   []any    // pointers to new records
 	Signals []Signal // to publish after the commit

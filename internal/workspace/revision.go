@@ -3,6 +3,8 @@ package workspace
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -146,10 +148,24 @@ func (a *Aggregate) moveDelivery(on DeliveryEvent) {
 	move(a.Change, Deliveries, a.Run.ID, &a.Run.Delivery.State, on)
 }
 
+func (a *Aggregate) delivers() bool { return a.Delivers && (!a.OnDemand || a.Run.WantsDelivery) }
+
+// runsUploads reports whether t has selected an uploaded plugin, as adding an agent does.
+func (t *Tenant) runsUploads() bool {
+	return slices.ContainsFunc(t.Plugins, func(p Plugin) bool {
+		return p.Universal != nil && strings.HasPrefix(p.Universal.URL, "paddock-upload://")
+	})
+}
+
+// Discarded reports whether r was deleted before the given time and has no more use for its objects.
+func (r *Run) Discarded(before time.Time) bool {
+	return r.Settled() && !r.DeletedAt.IsZero() && r.DeletedAt.Before(before)
+}
+
 // deliver offers the next attempt, later with each one that failed.
 func (a *Aggregate) deliver() {
 	r := a.Run
-	if !a.Delivers || !r.takes(DeliverRevision) {
+	if !a.delivers() || !r.takes(DeliverRevision) {
 		a.release()
 		return
 	}

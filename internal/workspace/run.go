@@ -148,6 +148,9 @@ type Run struct {
 	TickAt   time.Time // zero: nothing is left to wait for
 	Version  int64
 	Created  time.Time
+
+	WantsDelivery bool      // it was created after an agent was added; see Change.OnDemand
+	DeletedAt     time.Time // zero if an older release deleted it, which retained its objects
 }
 
 // Status returns how r stands, or how it ended.
@@ -222,6 +225,7 @@ func (a *Aggregate) NewRun(t *Tenant, spec RunSpec, prompt []string, prior *Run)
 		Thread: Thread{State: Threads.Initial(), Since: a.Now, FirstTurn: TurnID(a.NewID())},
 		Heard:  a.Now, TickAt: a.Now.Add(TickEvery), Version: 1, Created: a.Now,
 	}
+	r.WantsDelivery = t.runsUploads()
 	if prior != nil && prior.Delivery.Revision.Bundle.Key != "" {
 		from := prior.Delivery.Revision
 		r.Prior = &PriorRevision{ID: from.ID, FinalCommit: from.FinalCommit, Bundle: from.Bundle}
@@ -285,7 +289,7 @@ func (a *Aggregate) settle() {
 	}
 	switch {
 	case r.Delivery.State != DeliveryPending:
-	case r.Session != "" && a.Delivers && !r.Deleted:
+	case r.Session != "" && a.delivers() && !r.Deleted:
 		a.moveDelivery(OnDeliveryGivenUp)
 	default:
 		a.moveDelivery(OnDeliveryLeftOut)
@@ -376,7 +380,7 @@ func (a *Aggregate) DeleteRun(by Member, version int64) error {
 	if err := CheckVersion(version, r.Version); err != nil {
 		return err
 	}
-	r.Deleted = true
+	r.Deleted, r.DeletedAt = true, a.Now
 	r.Version++
 	if r.State == RunDelivering {
 		a.giveUpDelivery(by.User, Cancelled) // one that is registered gets no permit any more

@@ -83,7 +83,9 @@ func routes() []route {
 			read(atRun+"/thread", "Read a thread; the cursor is the seq of an entry", readThread, showThread).paged(),
 			write(post, atRun+"/thread/messages", accepted, "Queue a message for the agent", sendMessage, showThread).withPrompt(),
 			write(post, atRun+"/thread/end", accepted, "Ask the agent to finish", endThread, showRun),
+			eventsRoute(),
 		),
+		tagged("files", fileRoutes()...),
 	)
 }
 
@@ -92,6 +94,7 @@ type route struct {
 	openapi.Operation
 	maxBody int64
 	run     func(*request, *core.Store) (any, error)
+	raw     rawFunc // in place of run
 }
 
 func read[R core.Request[A], A, Out any](path, summary string, ask func(*request) R, show func(*request, A) Out) route {

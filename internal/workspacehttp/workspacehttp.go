@@ -29,6 +29,8 @@ type Options struct {
 	Store *core.Store
 	Auth  config.Auth
 	API   config.WorkspaceAPI
+
+	Streams StreamOptions
 }
 
 // Mount adds /api/v1 and /openapi.yaml to mux, which must be served behind a
@@ -42,9 +44,9 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 	if err := ensureTenant(ctx, o); err != nil {
 		return fmt.Errorf("create workspace_api.tenant for workspace_api.user: %w", err)
 	}
-	methods := map[string][]string{}
+	methods, open := map[string][]string{}, newStreams(o.Streams)
 	for _, rt := range routes() {
-		mux.Handle(rt.Method+" "+rt.Path, handler{rt, auth, o.Store})
+		mux.Handle(rt.Method+" "+rt.Path, handler{rt, auth, o.Store, open})
 		methods[rt.Path] = append(methods[rt.Path], rt.Method)
 	}
 	// The middleware would answer these two cases in the envelope of the other APIs.
@@ -98,24 +100,22 @@ func Document() ([]byte, error) {
 // handler serves one route.
 type handler struct {
 	route
-	auth  *authenticator
-	store *core.Store
+	auth    *authenticator
+	store   *core.Store
+	streams *streams
 }
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store") // answers differ by user
-	out, err := h.answer(r)
-	if err != nil {
+	if err := h.answer(w, r); err != nil {
 		refuse(w, r, fault.Of(err).HTTPStatus(), err)
-		return
 	}
-	serve.WriteJSON(w, h.Status[0], out)
 }
 
-func (h handler) answer(raw *http.Request) (any, error) {
+func (h handler) answer(w http.ResponseWriter, raw *http.Request) error {
 	who, err := h.auth.identify(raw.Header)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	r := &request{Request: raw, who: who, maxBody: h.maxBody, by: core.Caller{User: who.user, Key: raw.Header.Get(headerKey)}}
 	if name := raw.PathValue("tenant"); name != "" {
@@ -125,9 +125,16 @@ func (h handler) answer(raw *http.Request) (any, error) {
 		r.reject(fault.New(fault.NotFound, "space %.64q", space))
 	}
 	if r.err != nil {
-		return nil, r.err
+		return r.err
 	}
-	return h.run(r, h.store)
+	if h.raw != nil {
+		return h.raw(w, r, h)
+	}
+	out, err := h.run(r, h.store)
+	if err == nil {
+		serve.WriteJSON(w, h.Status[0], out)
+	}
+	return err
 }
 
 // Refusal is the body of every failure: the contract's three fields, and the
@@ -152,6 +159,10 @@ func badField(code *fault.Code, field, why string) error {
 }
 
 func refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
+	serve.WriteJSON(w, status, refusal(w, r, status, err))
+}
+
+func refusal(w http.ResponseWriter, r *http.Request, status int, err error) Refusal {
 	detail := serve.NoteError(w, r, err)
 	if code := fault.Of(err); status >= http.StatusInternalServerError { // a database's words name its address and account
 		detail.Message, detail.Cause = code.Meaning+": "+code.Name, code.Meaning
@@ -161,5 +172,5 @@ func refuse(w http.ResponseWriter, r *http.Request, status int, err error) {
 	if e, ok := errors.AsType[fieldError](err); ok {
 		body.Params["field"] = e.field
 	}
-	serve.WriteJSON(w, status, body)
+	return body
 }

@@ -59,6 +59,7 @@ func (c *Config) check() []error {
 	c.checkProxy(k)
 	c.Control.check(k)
 	c.WorkspaceAPI.check(k)
+	c.Objects.check(k)
 	c.Controller.check(k)
 	return k.faults
 }

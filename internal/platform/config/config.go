@@ -24,6 +24,7 @@ type Config struct {
 	Proxy          Proxy          `yaml:"proxy"`
 	Control        Control        `yaml:"control"`
 	WorkspaceAPI   WorkspaceAPI   `yaml:"workspace_api"`
+	Objects        Objects        `yaml:"objects"`
 	Controller     Controller     `yaml:"controller"`
 }
 

@@ -74,6 +74,7 @@ func Default() Config {
 		},
 		Control:      defaultControl(),
 		WorkspaceAPI: defaultWorkspaceAPI(),
+		Objects:      defaultObjects(),
 		Controller:   defaultController(),
 		Proxy: Proxy{
 			Listen:        "127.0.0.1:3002",
@@ -214,6 +215,7 @@ func derive(c *Config) {
 		}
 	}
 	set(&c.ArtifactStore.Dir, filepath.Join(c.DataDir, "artifacts"))
+	set(&c.Objects.Dir, filepath.Join(c.DataDir, "objects"))
 	set(&c.TemplateCenter.WorkDir, filepath.Join(c.DataDir, "work"))
 	set(&c.TemplateCenter.CacheDir, filepath.Join(c.DataDir, "layers"))
 	if c.Master.Addr == "" && c.Master.TemplateCenterAddr == "" && loopback(reachable(c.Master.Listen)) {

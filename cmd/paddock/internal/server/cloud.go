@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
-	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/controlgrpc"
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/core/signals"
@@ -41,18 +40,23 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	}
 	hub := signals.New(signals.Options{DB: db, Poll: c.PollInterval, Redis: p.cfg.Redis, Log: log, Metrics: p.metrics})
 	s := &core.Store{DB: db, Signals: hub, LeaseTTL: c.LeaseTime, Log: log}
-	if p.cfg.ArtifactStore.Backend == "s3" {
-		if s.Objects, err = artifact.NewS3(p.cfg.ArtifactStore.S3); err != nil {
-			return err
-		}
+	mux := http.NewServeMux()
+	if err := p.openObjects(s, mux, web); err != nil {
+		return err
 	}
 	p.metrics.MustRegister(s.Metrics())
 	contract := controlgrpc.New(controlgrpc.Options{Store: s, Hub: hub, TLS: mutual, Identity: c.ControllerIdentity, Log: log, Metrics: p.metrics})
 
-	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", cloudHealth(db.Ping))
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
-	if err := workspacehttp.Mount(ctx, mux, workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI}); err != nil {
+	shutdown := make(chan struct{})
+	api := workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI, Streams: workspacehttp.StreamOptions{Shutdown: shutdown}}
+	endStreams := serve.Func(func(ctx context.Context) error {
+		<-ctx.Done()
+		close(shutdown)
+		return nil
+	})
+	if err := workspacehttp.Mount(ctx, mux, api); err != nil {
 		return err
 	}
 	handler := serve.NewMiddleware("cloud", log, p.metrics).Wrap(mux)
@@ -60,7 +64,8 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	p.parts = append(p.parts,
 		serve.Named{Name: "cloud.signals", Service: hub},
 		serve.Named{Name: "cloud", Service: s},
-		serve.Named{Name: "cloud.servers", Service: drainThenStop(hub, serve.GRPCOn(control, contract), serve.HTTPOn(web, log, handler))},
+		serve.Named{Name: "cloud.objects", Service: serve.Func(s.RunCollector)},
+		serve.Named{Name: "cloud.servers", Service: drainThenStop(hub, endStreams, serve.GRPCOn(control, contract), serve.HTTPOn(web, log, handler))},
 	)
 	return nil
 }

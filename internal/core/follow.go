@@ -1,0 +1,43 @@
+package core
+
+import (
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// WatchRun returns a channel that has a value after this process has committed a change that may
+// concern the run. The commits of other processes are found only by polling.
+func (s *Store) WatchRun(id workspace.RunID) (changed <-chan struct{}, stop func()) {
+	return s.wakers.subscribe(id)
+}
+
+// RunProgress is a run with some of its entries, from one transaction.
+type RunProgress struct {
+	Run     *workspace.Run
+	Entries []*workspace.Entry
+}
+
+// FollowRun returns a run and one page of the entries after the one numbered After.
+type FollowRun struct {
+	Run   workspace.RunID
+	After int64
+}
+
+func (FollowRun) access() access { return viewing }
+
+func (c FollowRun) run(ctx context.Context, t *txn) (RunProgress, error) {
+	r, err := GetRun{c.Run}.run(ctx, t)
+	switch {
+	case err != nil:
+		return RunProgress{}, err
+	case c.After >= r.Thread.Length:
+		return RunProgress{Run: r}, nil
+	}
+	entries, err := t.u.Entries(ctx, r, c.After, MaxUserPage)
+	if err == nil && len(entries) == 0 { // the follower would ask again without a pause
+		err = fault.New(fault.RecordDamaged, "entry %d of run %s is missing", c.After+1, r.ID)
+	}
+	return RunProgress{r, entries}, err
+}
