@@ -63,6 +63,7 @@ modules() {
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
+[ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 # A shallow clone cannot build the last release. The other tests can still run.
 [ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the last release, so test/compat/upgrade will fail"
 if [ "$level" = check ]; then
