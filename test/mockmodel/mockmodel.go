@@ -1,0 +1,133 @@
+// Package mockmodel is a scripted model server that real coding agents accept. It speaks OpenAI
+// Chat Completions, OpenAI Responses and Anthropic Messages, streamed or not.
+//
+// The last user message that contains steps is the script. Each tool result advances it:
+//
+//	@@write PATH@@    call the agent's file tool to write [Written]
+//	@@run COMMAND@@   call the agent's shell tool
+//	@@say TEXT@@      answer with TEXT
+//	@@hang@@          never answer
+//	@@fail STATUS@@   answer with that HTTP status
+//
+// After the last step, or without a script, the answer is "Done after N prompts."
+package mockmodel
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// The usage that every answer reports.
+const (
+	InputTokens  = 10
+	OutputTokens = 5
+)
+
+// Written is the content of a file that @@write@@ makes.
+const Written = "hello from the mock\n"
+
+// Request is a request that the server has received.
+type Request struct {
+	Method, Path string
+	Header       http.Header
+	Key          string // from x-api-key, or else the bearer token
+	Body         []byte
+	Model        string
+	Stream       bool
+}
+
+// Server is the model's HTTP handler.
+type Server struct {
+	// Script, if set before the first request, is followed when no user message has steps.
+	Script string
+
+	key      string
+	mu       sync.Mutex
+	requests []Request
+}
+
+// New returns a server that requires key, unless it is empty.
+func New(key string) *Server { return &Server{key: key} }
+
+// Requests returns all requests so far, including rejected and unanswered ones.
+func (s *Server) Requests() []Request {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.requests)
+}
+
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	raw, err := io.ReadAll(r.Body)
+	var body requestBody
+	if err == nil {
+		err = json.Unmarshal(raw, &body)
+	}
+	key := cmp.Or(r.Header.Get("X-Api-Key"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+	s.mu.Lock()
+	s.requests = append(s.requests, Request{Method: r.Method, Path: r.URL.Path, Header: r.Header.Clone(), Key: key, Body: raw, Model: body.Model, Stream: body.Stream})
+	id := len(s.requests)
+	s.mu.Unlock()
+
+	protocol := protocols[r.URL.Path]
+	switch {
+	case protocol == nil || r.Method != http.MethodPost:
+		refuse(w, http.StatusNotFound, "no such route")
+	case s.key != "" && key != s.key:
+		refuse(w, http.StatusUnauthorized, "wrong key")
+	case err != nil:
+		refuse(w, http.StatusBadRequest, err.Error())
+	default:
+		switch next := decide(body, s.Script); {
+		case next.hang:
+			<-r.Context().Done()
+		case next.fail != 0:
+			refuse(w, next.fail, "scripted failure")
+		case body.Stream:
+			_, events := protocol(body.Model, id, next)
+			stream(w, events)
+		default:
+			whole, _ := protocol(body.Model, id, next)
+			reply(w, http.StatusOK, whole)
+		}
+	}
+}
+
+func reply(w http.ResponseWriter, status int, body object) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, toJSON(body))
+}
+
+func refuse(w http.ResponseWriter, status int, message string) {
+	reply(w, status, object{"type": "error", "error": object{"type": "api_error", "message": message}})
+}
+
+// stream sends server-sent events. A nil event is the end marker of Chat Completions.
+func stream(w http.ResponseWriter, events []object) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, event := range events {
+		data := "[DONE]"
+		if event != nil {
+			data = toJSON(event)
+		}
+		if name, ok := event["type"]; ok {
+			_, _ = fmt.Fprintf(w, "event: %s\n", name)
+		}
+		_, _ = fmt.Fprintf(w, "data: %s\n\n", data)
+		_ = http.NewResponseController(w).Flush()
+	}
+}
+
+func toJSON(v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return string(text)
+}
