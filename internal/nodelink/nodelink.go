@@ -75,6 +75,12 @@ const (
 	CheckoutDir = WorkspaceDir + "/repo"
 )
 
+// The agent and all git commands run as this user, who owns the checkout and needs no passwd entry.
+const (
+	AgentUID = 1000
+	AgentGID = 1000
+)
+
 // Error is a failure with a fault code.
 type Error struct {
 	Code    string `json:"code"`
