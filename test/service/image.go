@@ -62,24 +62,32 @@ func ForeignIndex(tb testing.TB, registry, repository string, files ...File) (re
 
 func image(tb testing.TB, architecture string, files []File) v1.Image {
 	tb.Helper()
-	text, err := archive(files)
+	img, err := buildImage(architecture, files)
 	if err != nil {
 		tb.Fatal(err)
+	}
+	return img
+}
+
+func buildImage(architecture string, files []File) (v1.Image, error) {
+	text, err := archive(files)
+	if err != nil {
+		return nil, err
 	}
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(text)), nil
 	}, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 	if err != nil {
-		tb.Fatal(err)
+		return nil, err
 	}
 	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	img, err := mutate.AppendLayers(base, layer)
 	if err != nil {
-		tb.Fatal(err)
+		return nil, err
 	}
 	config, err := img.ConfigFile()
 	if err != nil {
-		tb.Fatal(err)
+		return nil, err
 	}
 	config = config.DeepCopy()
 	config.OS, config.Architecture = "linux", architecture
@@ -88,10 +96,7 @@ func image(tb testing.TB, architecture string, files []File) v1.Image {
 		Env:        []string{"PATH=/usr/local/bin:/usr/bin:/bin"},
 		WorkingDir: "/",
 	}
-	if img, err = mutate.ConfigFile(img, config); err != nil {
-		tb.Fatal(err)
-	}
-	return img
+	return mutate.ConfigFile(img, config)
 }
 
 func archive(files []File) ([]byte, error) {
