@@ -113,6 +113,8 @@ func (c *Cubelet) Stats(ctx context.Context, ids []string) (list []*hostpb.Sandb
 func (c *Cubelet) stat(ctx context.Context, s *Instance) *hostpb.SandboxStats {
 	c.mu.Lock()
 	e, reserved := s.entry(), s.reserved
+	// A start in progress changes these fields, so work on a copy.
+	s = &Instance{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{box: s.box, group: s.group}}
 	c.mu.Unlock()
 	m := &hostpb.SandboxStats{
 		SandboxId: e.ID, At: timestamppb.New(time.Now()), MemLimitBytes: e.Resources.MemBytes, MilliCpuLimit: e.Resources.MilliCPU, DiskLimitBytes: e.Writable,

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
@@ -218,5 +219,28 @@ func TestALongLogLosesItsBeginning(t *testing.T) {
 		if got := logText(t, path, 2); got != strings.Join(lines[len(lines)-2:], "\n")+"\n" {
 			t.Errorf("the last two lines: %q", got)
 		}
+	}
+}
+
+// The race detector fails this test if the statistics read what a start writes.
+func TestStatsDuringAStart(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).open().hold()
+	r := request()
+	ctx, stop := context.WithCancel(w.ctx())
+	var polling sync.WaitGroup
+	defer polling.Wait()
+	defer stop()
+	polling.Go(func() {
+		for ctx.Err() == nil {
+			if _, err := w.host.StatSandboxes(ctx, &hostpb.StatSandboxesRequest{}); err != nil && ctx.Err() == nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	w.create(r)
+	if w.stats(r.GetSandboxId()).GetMemLimitBytes() == 0 {
+		t.Error("the statistics have no memory limit")
 	}
 }
