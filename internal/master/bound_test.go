@@ -101,6 +101,7 @@ func TestAJobEndsWhoeverIsDead(t *testing.T) {
 // While a template centre is up somewhere, a public job that the one at the
 // master's address does not take waits for its turn; when none is, it ends.
 func TestAJobWaitsWhileACentreIsUp(t *testing.T) {
+	t.Parallel() // it mostly waits
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn, func(c *config.Config) { c.TemplateCenter.PendingStaleAfter = time.Second })
 		r.start()

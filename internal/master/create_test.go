@@ -348,6 +348,7 @@ func TestABrokenImageIsNotTriedOnEveryHost(t *testing.T) {
 
 // A host that hangs does not use up the time in which another can make it.
 func TestAHostThatHangsIsLeft(t *testing.T) {
+	t.Parallel() // it mostly waits
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	var first atomic.Bool
 	for _, h := range hosts {
@@ -457,6 +458,7 @@ func TestTheLedgerRefusesWithoutTheHost(t *testing.T) {
 }
 
 func TestADeleteWinsOverACreate(t *testing.T) {
+	t.Parallel() // it mostly waits
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		r.strict()
@@ -513,6 +515,7 @@ func TestASlowCreateIsLeftAlone(t *testing.T) {
 // A master that ends in the middle of a create leaves a row and perhaps a
 // sandbox; the next one ends both, long before the create's time would be up.
 func TestACreateSurvivesACrashAtEachStep(t *testing.T) {
+	t.Parallel() // it mostly waits
 	for _, step := range []string{"master.create.after_row", "master.create.after_charge", "master.create.after_host"} {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {

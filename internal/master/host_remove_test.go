@@ -20,6 +20,7 @@ import (
 // An operator takes a host that will not return out of the books: what waited
 // for it ends. Should it return after all, it is a new host with nothing.
 func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
+	t.Parallel() // it mostly waits
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, ending := one(t, dsn)
 		running, err := r.create("base")
@@ -97,6 +98,7 @@ func TestACordonedHostGetsNothingNew(t *testing.T) {
 // The message that ends a sandbox was given up; its host returns and has it
 // still.
 func TestASandboxWhoseDeleteWasGivenUpIsRemoved(t *testing.T) {
+	t.Parallel() // it mostly waits
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		h.away()
@@ -125,6 +127,7 @@ func TestASweepCanBeAskedFor(t *testing.T) {
 
 // A host that holds up one part of a sweep holds up no other.
 func TestASweepIsNotHeldUp(t *testing.T) {
+	t.Parallel() // it mostly waits
 	r, h, id := one(t, sqlite(t), func(c *config.Config) { c.Master.HostStaleAfter = time.Hour })
 	var asked atomic.Int64
 	h.set(func(h *fakeHost) {
@@ -210,6 +213,7 @@ func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
 
 // A host that goes off the network in the middle of a command is found out.
 func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
+	t.Parallel() // it mostly waits
 	tier.Integration(t)
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))

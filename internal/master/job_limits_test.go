@@ -215,6 +215,7 @@ func TestUploadsOfAgentsAreBounded(t *testing.T) {
 
 // A repeated create waits for the first as long as its probe may take.
 func TestARepeatedCreateWaitsForTheProbe(t *testing.T) {
+	t.Parallel() // it mostly waits
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.CreateTimeout = 4 * time.Second })
 	r.start(func(p *running) { p.Patient() })
 	h := r.host(0, plenty)

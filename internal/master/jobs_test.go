@@ -264,6 +264,7 @@ func TestACentreThatIsAwayIsAskedAgain(t *testing.T) {
 }
 
 func TestAJobEndsWhenTheCentreStaysAway(t *testing.T) {
+	t.Parallel() // it mostly waits
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.front.hide()

@@ -117,6 +117,7 @@ func TestWhatIsNotThereIsNotFound(t *testing.T) {
 
 // "Cannot tell" is never "gone".
 func TestADeleteOfAHostThatIsAwayGoesOnBehind(t *testing.T) {
+	t.Parallel() // it mostly waits
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		h.away()
@@ -133,6 +134,7 @@ func TestADeleteOfAHostThatIsAwayGoesOnBehind(t *testing.T) {
 }
 
 func TestADeleteSurvivesACrash(t *testing.T) {
+	t.Parallel() // it mostly waits
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		r.crash()

@@ -85,6 +85,7 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 // An answer that is lost, a master that ends and a request that comes again make
 // one snapshot.
 func TestASnapshotIsMadeOnce(t *testing.T) {
+	t.Parallel() // it mostly waits
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	lost := once(errLostAnswer)

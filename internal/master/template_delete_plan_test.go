@@ -305,6 +305,7 @@ func addDeleting(ctx context.Context, tx *store.Tx, i int) (template.ArtifactID,
 
 // A caller that has waited enough is answered although a host has not.
 func TestADeleteAnswersThoughAHostHangs(t *testing.T) {
+	t.Parallel() // it mostly waits
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)

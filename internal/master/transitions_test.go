@@ -181,6 +181,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 // Stuck 44, 46: a master that ends in the middle, at any step, is no matter: the
 // next one goes on; and what nobody tells of any more is taken up.
 func TestALifeGoesOnAfterTheMaster(t *testing.T) {
+	t.Parallel() // it mostly waits
 	for _, step := range []string{"master.life.after_commit", "master.life.after_host"} {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {

@@ -148,7 +148,7 @@ func TestTheFleetIsReadNoMoreThanItMustBe(t *testing.T) {
 }
 
 // A refusal stands only if the view that it came from was new enough, even when
-// somebody has read a newer one since.
+// another caller has read a newer one since.
 func TestARefusalIsJudgedByItsOwnView(t *testing.T) {
 	for name, c := range map[string]struct {
 		age       time.Duration // of the view
@@ -163,7 +163,7 @@ func TestARefusalIsJudgedByItsOwnView(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, tries := newCounted(t, time.Minute), 0
 				<-time.After(c.age)
-				f.refreshing <- struct{}{} // somebody else is about to read
+				f.refreshing <- struct{}{} // another caller is about to read
 				err := f.Decide(t.Context(), func() (scheduler.Decision, error) {
 					if tries++; tries == 1 {
 						<-time.After(time.Millisecond)
