@@ -58,7 +58,7 @@ type JobReport struct {
 	PullDoneLayers     int    `json:"pull_completed_layers,omitempty"`
 	PullBytesPerSecond int64  `json:"pull_speed_bps,omitempty"`
 
-	// The lease of whoever builds the job, and what it said since its last report.
+	// The builder's lease on the job, and its log lines since the last report.
 	// Others that report have neither.
 	Holder string     `json:"holder,omitempty"`
 	Epoch  int64      `json:"epoch,omitempty"`
@@ -162,7 +162,7 @@ func (c *CenterClient) UploadArtifact(ctx context.Context, id string, data, rece
 	return a, nil
 }
 
-// writeUpload writes the id first: whoever reads must know it before the bytes.
+// writeUpload writes the id first, because the receiver needs it before the data.
 func writeUpload(form *multipart.Writer, id string, data, receipt io.Reader) error {
 	if err := form.WriteField("artifact_id", id); err != nil {
 		return err

@@ -31,7 +31,7 @@ type held struct {
 // again, also at the same time.
 //
 // Refusals, also of reads: fault.LayerDigest, LayerDamaged (of the cache; opened
-// anew, it is fetched anew), ImageInvalid, RegistryUnavailable, RegistryRedirect,
+// again, it is fetched again), ImageInvalid, RegistryUnavailable, RegistryRedirect,
 // DiskFull.
 func (im *Image) Open(ctx context.Context, i int) (io.ReadCloser, error) {
 	r, err := im.open(ctx, i)
@@ -166,7 +166,7 @@ func (h *held) put(digest string, b *blobcache.Blob) (*blobcache.Blob, error) {
 	return b, nil
 }
 
-// drop lets a damaged layer go, so that it is fetched anew.
+// drop discards a damaged layer, so that it is fetched again.
 func (h *held) drop(digest string) error {
 	h.mu.Lock()
 	b := h.blobs[digest]
