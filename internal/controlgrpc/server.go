@@ -38,6 +38,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/supportpb"
 )
 
 const (
@@ -71,10 +72,11 @@ type server struct {
 	pb.UnsafeAgentRunServiceServer
 	pb.UnsafeRuntimeControlServiceServer
 	pb.UnsafeControlSignalServiceServer
+	supportpb.UnsafeSupportServiceServer
 }
 
-// New returns a server with the seven services. Drain the hub before stopping
-// it gracefully, or open Watch streams will hold up the stop.
+// New returns a server with the contract's seven services and SupportService. Drain the hub before
+// stopping it gracefully, or open Watch streams will hold up the stop.
 func New(o Options) *grpc.Server {
 	o.Identity, o.Log = cmp.Or(o.Identity, certs.DefaultIdentity), cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Metrics == nil {
@@ -97,6 +99,7 @@ func New(o Options) *grpc.Server {
 	pb.RegisterAgentRunServiceServer(g, s)
 	pb.RegisterRuntimeControlServiceServer(g, s)
 	pb.RegisterControlSignalServiceServer(g, s)
+	supportpb.RegisterSupportServiceServer(g, s)
 	return g
 }
 

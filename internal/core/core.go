@@ -56,6 +56,7 @@ type Publisher interface {
 type Store struct {
 	DB       *store.Store
 	Objects  ObjectStore   // nil: runs deliver no Revisions
+	Vault    *Vault        // nil: it stores no secrets
 	Signals  Publisher     // nil: nobody listens
 	LeaseTTL time.Duration // 0: DefaultLeaseTTL
 	CallTime time.Duration // of one transaction; 0: ten seconds

@@ -51,7 +51,7 @@ type rig struct {
 
 // tables hold the records, each before those that it refers to.
 var tables = strings.Fields(`thread_command thread_entry run force_stop receipt execution node effect operation workspace
-	project plugin_catalog tenant_member tenant`)
+	project model git_credential agent plugin_catalog tenant_member tenant`)
 
 func migrate(dsn string) error {
 	db, err := store.Open(context.Background(), store.Options{DSN: dsn, AutoMigrate: true})

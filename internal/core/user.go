@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -45,6 +46,9 @@ type Request[A any] interface {
 // fault.NotFound, as is the tenant itself to who is no active member.
 func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, error) {
 	var answer, none A
+	if err := s.checkUploads(ctx, by, req); err != nil {
+		return none, err
+	}
 	may := req.access()
 	serve := func(ctx context.Context, t *txn) (err error) {
 		if err := t.admit(ctx, by, may); err != nil {
@@ -57,7 +61,11 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 		if !workspace.ValidID(by.Key) {
 			return fault.New(fault.InvalidSubmission, "invalid idempotency key of %d bytes", len(by.Key))
 		}
-		return t.once(ctx, "workspace-api", by, []any{actionOf(req), req}, &answer, func() (err error) {
+		content := []any{actionOf(req), req}
+		if r, ok := req.(interface{ secret() config.Secret }); ok { // its JSON hides the secret
+			content = append(content, s.Vault.fingerprint(r.secret()))
+		}
+		return t.once(ctx, "workspace-api", by, content, &answer, func() (err error) {
 			if answer, err = req.run(ctx, t); err != nil {
 				return err
 			}
@@ -72,6 +80,23 @@ func Ask[A any](ctx context.Context, s *Store, by Caller, req Request[A]) (A, er
 		return none, err
 	}
 	return answer, nil
+}
+
+// checkUploads verifies that the uploaded files which a request names exist. It runs before the
+// request's transaction, because it asks the object store.
+func (s *Store) checkUploads(ctx context.Context, by Caller, req any) error {
+	r, ok := req.(interface{ urls() []string })
+	if !ok {
+		return nil
+	}
+	for _, url := range r.urls() {
+		if sha256, ok := workspace.UploadDigest(url); ok {
+			if _, err := s.CheckUpload(ctx, by, sha256); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // errNoMember does not tell a stranger whether the tenant exists.

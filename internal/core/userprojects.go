@@ -19,7 +19,7 @@ type Accepted struct {
 // project locks a Project that the caller may see.
 func (t *txn) project(ctx context.Context, id workspace.ProjectID) (*workspace.Project, error) {
 	p, err := workspacedb.Projects.Lock(ctx, t.u, id)
-	if err == nil && (p.Tenant != t.by.Tenant || p.State == workspace.ProjectDeleted) {
+	if err == nil && (p.Tenant != t.by.Tenant || p.State == workspace.ProjectDeleted || p.Hidden()) {
 		err = workspacedb.Projects.Missing(id)
 	}
 	return p, err
@@ -28,7 +28,8 @@ func (t *txn) project(ctx context.Context, id workspace.ProjectID) (*workspace.P
 // CreateProject adds a Project and begins to provision its main Workspace.
 type CreateProject struct{ workspace.ProjectSpec }
 
-func (CreateProject) access() access { return changing }
+func (CreateProject) access() access   { return changing }
+func (c CreateProject) urls() []string { return []string{c.Repository} }
 
 func (c CreateProject) run(ctx context.Context, t *txn) (Accepted, error) {
 	p, a, err := workspace.NewProject(t.Change, t.by, c.ProjectSpec)

@@ -51,6 +51,9 @@ func (c CreateRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	if a.W.Agent, err = t.addedAgent(ctx, tenant, c.Plugin); err != nil {
+		return nil, err
+	}
 	r, err := a.NewRun(tenant, c.RunSpec, c.Prompt, prior)
 	if err != nil {
 		return nil, err

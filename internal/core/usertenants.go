@@ -111,6 +111,13 @@ type PublishPlugin struct{ Plugin workspace.Plugin }
 
 func (PublishPlugin) access() access { return administering }
 
+func (c PublishPlugin) urls() []string {
+	if d := c.Plugin.Universal; d != nil {
+		return []string{d.URL}
+	}
+	return each(c.Plugin.Targets, func(d workspace.Download) string { return d.URL })
+}
+
 func (c PublishPlugin) run(ctx context.Context, t *txn) (*workspace.CatalogEntry, error) {
 	if err := c.Plugin.Check(); err != nil {
 		return nil, err

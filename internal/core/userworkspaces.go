@@ -21,7 +21,12 @@ func (t *txn) addWorkspace(ctx context.Context, id workspace.ProjectID, title, r
 	if err != nil {
 		return nil, err
 	}
-	live, err := t.u.LiveWorkspaces(ctx, id)
+	return t.addWorkspaceTo(ctx, p, title, ref)
+}
+
+// addWorkspaceTo needs the Project's lock.
+func (t *txn) addWorkspaceTo(ctx context.Context, p *workspace.Project, title, ref string) (*workspace.Aggregate, error) {
+	live, err := t.u.LiveWorkspaces(ctx, p.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -83,6 +83,12 @@ var (
 
 	RecordDamaged = code("record_damaged", ClassInternal, 0, "a stored record that the request needs cannot be decoded", "restore the row from a backup (the server's log has the table and id); until then, a controller should skip the item")
 
+	// Standalone runs and their secrets.
+	RunFailed              = code("run_failed", ClassConflict, 0, "the run failed, or its work was not saved", "see `paddock run logs RUN` and the controller's log")
+	RunTimedOut            = code("run_timed_out", ClassConflict, 0, "the run exceeded its timeout", "continue from its Revision with `paddock run --resume RUN` and a longer --timeout")
+	CredentialHostMismatch = code("credential_host_mismatch", ClassInvalid, 0, "the Git credential is for another host than the repository's", "omit --credential, or add one for that host with `paddock credential add`")
+	SecretUnreadable       = code("secret_unreadable", ClassConflict, 0, "a stored model key or Git credential cannot be decrypted with this server's encryption key", "restore secrets/encryption-key in the data directory, or set the same workspace_api.encryption_key on every Cloud process; if the key is lost, add the model or credential again")
+
 	// Tenants.
 	AdminRequired        = code("admin_required", ClassForbidden, 0, "this operation requires a tenant administrator", "ask an administrator of the tenant")
 	TenantForbidden      = code("tenant_forbidden", ClassForbidden, 0, "the credential belongs to another tenant", "use a credential for this tenant")

@@ -107,7 +107,7 @@ func (s *Scope) complete(a *Aggregate) error {
 func (s *Scope) finish() error {
 	conclude(OnOpFinished, "", s.Workspaces...)
 	for _, a := range s.Workspaces {
-		switch a.W.State {
+		switch a.W.Error = nil; a.W.State {
 		case Starting:
 			if !a.Node.ready(s.Now) {
 				return fault.New(fault.NodeNotReady, "cannot open workspace %s", a.W.ID)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/fsm"
@@ -156,8 +155,12 @@ func (s *Scope) Record(id EffectID, r EffectReport) (*Effect, error) {
 		return nil, err
 	}
 	e.ReconciledEpoch = s.Op.Epoch
-	if box := s.workspace(e.Workspace).W.Sandbox; box != nil && box.ID == SandboxID(e.ID) && e.State == EffectSucceeded {
+	a := s.workspace(e.Workspace)
+	if box := a.W.Sandbox; box != nil && box.ID == SandboxID(e.ID) && e.State == EffectSucceeded {
 		box.SubstrateID, box.NodeID = e.ExternalID, e.Evidence.NodeID
+		if a.Run != nil {
+			a.Run.SubstrateID = e.ExternalID
+		}
 	}
 	return e, s.Op.try(s.Change, OnOpRecorded, OperationFacts{})
 }
@@ -215,7 +218,7 @@ func (e *Effect) provenBy(v Evidence) error {
 }
 
 // clip bounds an explanation: its length is no reason to refuse the fact.
-func clip(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxText)], "") }
+func clip(text string) string { return truncate(text, maxText) }
 
 func (s *Scope) abandoned() error {
 	if s.Op.State != OpFailed || s.Op.ErrorCode != ReasonAbandoned {

@@ -187,6 +187,9 @@ func (a *Aggregate) DispatchWork(d Dispatch, epoch lease.Epoch) (*Execution, err
 		if s.ModelBinding != "" && !a.Node.ModelProxy {
 			return nil, fault.New(fault.ModelProxyRequired, "node %s", a.Node.ID)
 		}
+		if seconds := r.Options.TimeoutSeconds; seconds > 0 {
+			r.Deadline = a.Now.Add(time.Duration(seconds) * time.Second)
+		}
 		if r.Session, r.Epoch = e.ID, epoch; r.Thread.Commands > 0 {
 			a.Signal(ThreadCommandAvailable, string(r.ID), r.Thread.Commands)
 		}

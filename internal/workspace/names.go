@@ -90,8 +90,11 @@ func blank(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
 
 // CheckRepository refuses with fault.InvalidInput what is no https or ssh
 // address of a repository, holds a secret, or could pass for an option of ssh.
-// The error never repeats the address.
+// It also accepts the URL of an uploaded bundle. The error never repeats the address.
 func CheckRepository(address string) error {
+	if isUpload(address) {
+		return nil
+	}
 	refuse := func(why string) error { return fault.New(fault.InvalidInput, "the repository URL %s", why) }
 	u, err := url.Parse(address)
 	scheme, _, _ := strings.Cut(address, "://") // as written: Git takes "HTTPS" for the name of a helper program

@@ -118,6 +118,9 @@ func (a *Aggregate) Register(r Registration, known *Node) (*Node, error) {
 		ID: NodeInstanceID(a.NewID()), Workspace: w.ID, Sandbox: r.Sandbox, NodeIdentity: r.NodeIdentity,
 		State: Nodes.Initial(), ModelProxy: r.ModelProxy, Seen: a.Now, Version: 1,
 	})
+	if w.Control.State != ControlIdle { // its binding is listed from now on
+		a.Signal(RuntimeControlChanged, string(w.ID), w.Control.Version)
+	}
 	return a.Node, nil
 }
 

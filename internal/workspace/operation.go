@@ -123,6 +123,9 @@ const (
 	ReasonPluginUnavailable    Reason = "agent_plugin_unavailable"
 	ReasonNeverStarted         Reason = "session_not_started"
 	ReasonNeverEnded           Reason = "session_not_ended"
+	ReasonProvisioningFailed   Reason = "provisioning_failed"
+	ReasonSandboxLost          Reason = "sandbox_lost"
+	ReasonTimedOut             Reason = "timed_out"
 )
 
 // deferReasons are those of a controller, and whether each may be retried by

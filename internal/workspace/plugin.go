@@ -55,7 +55,8 @@ func (p Plugin) Check() error {
 	}
 	for _, d := range downloads {
 		u, err := url.Parse(d.URL)
-		if err != nil || len(d.URL) > 1024 || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || !sha256Form.MatchString(d.SHA256) {
+		remote := err == nil && len(d.URL) <= 1024 && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" && u.User == nil
+		if !remote && d.URL != UploadURL(d.SHA256) || !sha256Form.MatchString(d.SHA256) {
 			return fault.New(fault.InvalidInput, "each download of plugin %s must have an http(s) URL of at most 1024 bytes without credentials, and a SHA-256", p.ID)
 		}
 		if p.Universal == nil && !ValidID(d.Target) || p.Universal != nil && d.Target != "" {
@@ -67,6 +68,12 @@ func (p Plugin) Check() error {
 
 func (t *Tenant) plugin(id string) (at int, selected bool) {
 	return slices.BinarySearchFunc(t.Plugins, id, func(p Plugin, id string) int { return cmp.Compare(p.ID, id) })
+}
+
+// Selected reports whether the tenant has selected a plugin.
+func (t *Tenant) Selected(id string) bool {
+	_, selected := t.plugin(id)
+	return selected
 }
 
 // Select has p installed in the tenant's Workspaces, in place of another version.
@@ -104,8 +111,12 @@ type PluginInstance struct {
 // installsDue returns what w lacks of t's selection, or nil. What failed is
 // tried once for each selection, and again at each start.
 func (w *Workspace) installsDue(t *Tenant, starting bool) *Input {
+	wanted := t.Plugins
+	if w.Agent != nil {
+		wanted = []Plugin{*w.Agent}
+	}
 	var due []Plugin
-	for _, p := range t.Plugins {
+	for _, p := range wanted {
 		if has := w.Plugins[p.ID]; has.Version != p.Version || has.Failure != "" && (starting || has.Selection < t.Version) {
 			due = append(due, p)
 		}

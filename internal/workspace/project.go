@@ -59,9 +59,10 @@ type Project struct {
 	Tenant TenantID
 	Owner  UserID
 	ProjectSpec
-	State   ProjectState
-	Version int64
-	Created time.Time
+	Implicit bool // created for the standalone runs of its repository
+	State    ProjectState
+	Version  int64
+	Created  time.Time
 }
 
 // Credential returns the reference that a controller resolves, TENANT/NAME, or
@@ -101,7 +102,11 @@ func NewProject(c *Change, by Member, spec ProjectSpec) (*Project, *Aggregate, e
 // ones already. An empty ref is the default branch.
 func (p *Project) NewWorkspace(c *Change, by UserID, live int, title, ref string) (*Aggregate, error) {
 	ref = cmp.Or(ref, p.DefaultBranch)
-	switch err := cmp.Or(checkName("title", title), checkBranch("the base ref", ref)); {
+	err := checkName("title", title)
+	if ref != DefaultRef || !p.Implicit {
+		err = cmp.Or(err, checkBranch("the base ref", ref))
+	}
+	switch {
 	case err != nil:
 		return nil, err
 	case p.State != ProjectActive:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -18,6 +17,9 @@ const (
 	GrantLife = 15 * time.Minute
 
 	firstRedelivery, longestRedelivery = 10 * time.Second, 10 * time.Minute
+	// localAttempts is how often a StandaloneRun tries a delivery that fails inside its sandbox.
+	// Unlike an outage of the store, a full disk or a deleted checkout does not pass by itself.
+	localAttempts = 3
 )
 
 // StoredObject is an object in the store as its writer declares it.
@@ -106,6 +108,7 @@ type Delivery struct {
 	Attempts int
 	Failure  Reason // of the latest attempt
 	Revision *Revision
+	Error    *Failure `json:",omitzero"` // reported by the controller
 }
 
 // Verdict is what Cloud found when it looked for declared objects.
@@ -150,10 +153,10 @@ func (a *Aggregate) moveDelivery(on DeliveryEvent) {
 
 func (a *Aggregate) delivers() bool { return a.Delivers && (!a.OnDemand || a.Run.WantsDelivery) }
 
-// runsUploads reports whether t has selected an uploaded plugin, as adding an agent does.
+// runsUploads reports whether t has selected an uploaded plugin.
 func (t *Tenant) runsUploads() bool {
 	return slices.ContainsFunc(t.Plugins, func(p Plugin) bool {
-		return p.Universal != nil && strings.HasPrefix(p.Universal.URL, "paddock-upload://")
+		return p.Universal != nil && isUpload(p.Universal.URL)
 	})
 }
 
@@ -193,6 +196,11 @@ func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 	if res.Outcome == RevisionFailed || v == ObjectsDiffer {
 		r.Delivery.Failure = cmp.Or(res.Reason, VerificationFailed)
 		a.moveDelivery(OnDeliveryAttemptFailed)
+		local := res.Outcome == RevisionFailed && res.Reason != "upload_failed"
+		if r.Kind == StandaloneRun && local && r.Delivery.Attempts >= localAttempts {
+			a.release()
+			return nil
+		}
 		a.deliver()
 		return nil
 	}

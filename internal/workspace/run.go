@@ -69,6 +69,8 @@ type RunKind string
 const (
 	IssueRun    RunKind = "issue"
 	WorkflowRun RunKind = "workflow"
+	// StandaloneRun belongs to nothing. A controller sees it as an IssueRun.
+	StandaloneRun RunKind = "standalone"
 )
 
 // RunStatus is a run's state as its user thinks of it.
@@ -130,6 +132,15 @@ type Run struct {
 	Prompt []string // until the session's work has it
 	Prior  *PriorRevision
 
+	Options       RunOptions // of a StandaloneRun
+	Title         string     // the start of the prompt
+	PluginVersion string     // of an added agent
+	Resumes       RunID
+	SubstrateID   string // of its sandbox, also after that has ended
+	Usage         Usage
+	Error         *Failure  `json:",omitzero"` // reported by the controller; see Explanation
+	Deadline      time.Time // of its session; zero: none
+
 	State    RunState
 	Since    time.Time // in that state
 	Target   Target    // its Workspace; the rest once that is ready
@@ -149,14 +160,14 @@ type Run struct {
 	Version  int64
 	Created  time.Time
 
-	WantsDelivery bool      // it was created after an agent was added; see Change.OnDemand
+	WantsDelivery bool      // its agent was uploaded; see Change.OnDemand
 	DeletedAt     time.Time // zero if an older release deleted it, which retained its objects
 }
 
 // Status returns how r stands, or how it ended.
 func (r *Run) Status() RunStatus {
 	switch {
-	case r.Settled() && (r.End == UserEnded || r.End == IdleTimeout):
+	case r.Settled() && r.endedWell() && (r.Kind != StandaloneRun || r.Delivery.State != DeliveryFailed):
 		return StatusCompleted
 	case r.Settled() && r.End == Cancelled:
 		return StatusCancelled
@@ -169,6 +180,8 @@ func (r *Run) Status() RunStatus {
 	}
 	return StatusRunning
 }
+
+func (r *Run) endedWell() bool { return r.End == UserEnded || r.End == IdleTimeout }
 
 // Settled reports whether r's outcome stands, and at most its Workspace is left.
 func (r *Run) Settled() bool { return r.State == RunReleasing || r.State == RunDone }
@@ -204,20 +217,31 @@ func (r *Run) Listens() bool { return r.Session != "" && r.Thread.State != Threa
 // NewRun makes a new Workspace that of a run. prior is the run whose Revision it
 // resumes from, or nil.
 func (a *Aggregate) NewRun(t *Tenant, spec RunSpec, prompt []string, prior *Run) (*Run, error) {
-	w := a.W
-	spec.Ref = w.Ref
-	spec.Git = GitIdentity{Name: cmp.Or(spec.Git.Name, "Paddock agent"), Email: cmp.Or(spec.Git.Email, "agent@paddock.invalid")}
-	err := cmp.Or(checkName("the issue or workflow", spec.Subject), checkName("the Git name", spec.Git.Name),
-		checkName("the Git email", spec.Git.Email), checkReference("the model binding", spec.ModelBinding), checkContent(prompt))
-	switch _, selected := t.plugin(spec.Plugin); {
+	switch err := checkName("the issue or workflow", spec.Subject); {
 	case err != nil:
 		return nil, err
 	case spec.Kind != IssueRun && spec.Kind != WorkflowRun:
 		return nil, fault.New(fault.InvalidInput, "unknown run kind %.64q", spec.Kind)
-	case !selected:
+	case !t.Selected(spec.Plugin) && a.W.Agent == nil:
 		return nil, fault.New(fault.InvalidInput, "agent %.64q is not among the tenant's selected plugins", spec.Plugin)
-	case prior != nil && (prior.Project != w.Project || prior.Delivery.Revision == nil):
+	case prior != nil && (prior.Project != a.W.Project || prior.Delivery.Revision == nil):
 		return nil, fault.New(fault.StateConflict, "run %s has no Revision of this Project to resume from", prior.ID)
+	}
+	r, err := a.addRun(spec, prompt, prior)
+	if err == nil && t.runsUploads() {
+		r.WantsDelivery = true
+	}
+	return r, err
+}
+
+func (a *Aggregate) addRun(spec RunSpec, prompt []string, prior *Run) (*Run, error) {
+	w := a.W
+	spec.Ref = w.Ref
+	spec.Git = GitIdentity{Name: cmp.Or(spec.Git.Name, "Paddock agent"), Email: cmp.Or(spec.Git.Email, "agent@paddock.invalid")}
+	err := cmp.Or(checkName("the Git name", spec.Git.Name), checkName("the Git email", spec.Git.Email),
+		checkReference("the model binding", spec.ModelBinding), checkContent(prompt))
+	if err != nil {
+		return nil, err
 	}
 	r := &Run{
 		ID: RunID(a.NewID()), Tenant: w.Tenant, Project: w.Project, Actor: w.Creator, RunSpec: spec, Prompt: prompt,
@@ -225,10 +249,14 @@ func (a *Aggregate) NewRun(t *Tenant, spec RunSpec, prompt []string, prior *Run)
 		Thread: Thread{State: Threads.Initial(), Since: a.Now, FirstTurn: TurnID(a.NewID())},
 		Heard:  a.Now, TickAt: a.Now.Add(TickEvery), Version: 1, Created: a.Now,
 	}
-	r.WantsDelivery = t.runsUploads()
-	if prior != nil && prior.Delivery.Revision.Bundle.Key != "" {
-		from := prior.Delivery.Revision
-		r.Prior = &PriorRevision{ID: from.ID, FinalCommit: from.FinalCommit, Bundle: from.Bundle}
+	if r.Title = truncate(prompt[0], MaxID); w.Agent != nil {
+		r.PluginVersion, r.WantsDelivery = w.Agent.Version, true
+	}
+	if prior != nil {
+		r.Resumes = prior.ID
+		if from := prior.Delivery.Revision; from.Bundle.Key != "" {
+			r.Prior = &PriorRevision{ID: from.ID, FinalCommit: from.FinalCommit, Bundle: from.Bundle}
+		}
 	}
 	a.Run, w.Run = add(a.Change, r), r.ID
 	a.append(Entry{Source: FromSystem, Kind: KindMessage, Turn: r.Thread.FirstTurn, Content: prompt})
@@ -260,6 +288,7 @@ func (a *Aggregate) runProvisioned() {
 		return
 	}
 	a.moveRun(OnRunProvisioned)
+	r.Error = nil // a retry has overcome it
 	a.reserve(OwnerID(r.ID), r.Actor)
 	r.Target.Sandbox, r.Target.NodeID = w.Sandbox.ID, w.Sandbox.NodeID
 	a.offer(Input{Kind: AgentSession, Session: &SessionSpec{
@@ -407,6 +436,10 @@ func (a *Aggregate) AwaitController(l lease.Lease) {
 // Tick lets time act on the Workspace's run, if its TickAt has come.
 func (a *Aggregate) Tick() error {
 	r := a.Run
+	if r.timed() && !r.Deadline.After(a.Now) {
+		r.End = cmp.Or(r.End, ReasonTimedOut)
+		a.EndThread(Cancelled)
+	}
 	if r.TickAt.IsZero() || r.TickAt.After(a.Now) {
 		return nil
 	}

@@ -268,9 +268,9 @@ func CheckBatch(events []SessionEvent) error {
 // sequence that e has had, kept is its receipt, and nothing changes.
 func (a *Aggregate) TakeOverRecord(e *Execution, v SessionEvent, kept *Receipt) error {
 	receipt := Receipt{Execution: e.ID, Sequence: v.Sequence, Bytes: v.Record, Turn: v.Turn, Truncated: v.Truncated}
-	switch {
-	case e.Input.Kind != AgentSession:
-		return fault.New(fault.DispatchConflict, "execution %q is not an agent session", e.ID)
+	switch err := e.checkSession(); {
+	case err != nil:
+		return err
 	case v.Sequence <= e.Sequence:
 		return receipt.checkRepeat(kept)
 	case e.State != ExecutionPending:
@@ -301,6 +301,9 @@ func (a *Aggregate) project(v SessionEvent) {
 	case !t.open():
 	case kind == "turnEnded" && len(t.Queued) == 0:
 		a.moveThread(OnThreadTurnEnded)
+		if a.Run.Kind == StandaloneRun && !a.Run.Options.KeepOpen {
+			a.EndThread(UserEnded)
+		}
 	case kind == "update" || t.State == ThreadPending: // bookkeeping does not wake an idle thread
 		a.moveThread(OnThreadSpoke)
 	}

@@ -107,6 +107,10 @@ type Workspace struct {
 	Title   string
 	Ref     string // the branch to clone
 	Run     RunID  // its owner; such a Workspace is hidden from users
+	// Agent is its run's added agent, which it installs instead of the tenant's selection.
+	Agent *Plugin `json:",omitzero"`
+	// Error is the last failure that the controller reported, until an operation succeeds.
+	Error *Failure `json:",omitzero"`
 
 	Desired        DesiredState
 	State          State

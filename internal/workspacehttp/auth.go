@@ -34,8 +34,9 @@ const (
 
 // identity is who a credential stands for.
 type identity struct {
-	user   workspace.UserID
-	tenant workspace.TenantID // empty only behind a gateway: any that the user is a member of
+	user     workspace.UserID
+	tenant   workspace.TenantID // empty only behind a gateway: any that the user is a member of
+	operator bool               // the credential is auth.api_key, or auth.insecure_open makes it unnecessary
 }
 
 // authenticator admits nobody but those whom the configuration names.
@@ -53,7 +54,7 @@ func newAuthenticator(shared config.Auth, c config.WorkspaceAPI) (a *authenticat
 		jwt.WithValidMethods([]string{"EdDSA", "ES256", "ES384", "RS256", "PS256"}), jwt.WithAudience(c.JWT.Audience),
 		jwt.WithIssuer(c.JWT.Issuer), jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(clockSkew),
 	)}
-	operator := identity{workspace.UserID(c.User), core.TenantOf(c.Tenant)}
+	operator := identity{user: workspace.UserID(c.User), tenant: core.TenantOf(c.Tenant), operator: true}
 	if shared.APIKey != "" {
 		a.keys[sha256.Sum256([]byte(shared.APIKey.Reveal()))] = operator
 	}
@@ -83,7 +84,7 @@ func (a *authenticator) addKey(entry string) error {
 	if _, taken := a.keys[[sha256.Size]byte(digest)]; taken {
 		return errors.New("this key is already assigned to a user")
 	}
-	a.keys[[sha256.Size]byte(digest)] = identity{workspace.UserID(parts[2]), core.TenantOf(parts[1])}
+	a.keys[[sha256.Size]byte(digest)] = identity{user: workspace.UserID(parts[2]), tenant: core.TenantOf(parts[1])}
 	return nil
 }
 
@@ -175,7 +176,7 @@ func (a *authenticator) user(token, gateway string) (identity, error) {
 	case c.Caller != gateway:
 		err = errors.New("the caller claim does not match the sender")
 	case c.Tenant != "":
-		return identity{workspace.UserID(c.Subject), core.TenantOf(c.Tenant)}, nil
+		return identity{user: workspace.UserID(c.Subject), tenant: core.TenantOf(c.Tenant)}, nil
 	case gateway != "":
 		return identity{user: workspace.UserID(c.Subject)}, nil
 	default:

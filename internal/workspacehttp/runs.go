@@ -34,6 +34,11 @@ type Run struct {
 	Delivery     Delivery              `json:"delivery"`
 	Version      int64                 `json:"version"`
 	CreatedAt    string                `json:"createdAt"`
+	RunSettings
+	AgentVersion string   `json:"agentVersion,omitempty"`
+	SandboxID    string   `json:"sandboxId,omitempty"` // in the sandbox API; it stays after the sandbox has ended
+	Usage        Usage    `json:"usage"`
+	Error        *Failure `json:"error,omitempty"` // if the run or its delivery failed
 }
 
 // Delivery is how far the saving of a run's work has come.
@@ -70,6 +75,7 @@ func showRun(_ *request, r *workspace.Run) Run {
 		ID: r.ID, ProjectID: r.Project, Kind: r.Kind, SubjectID: r.Subject, ActorUserID: r.Actor, ExecutorType: executorAgent,
 		ExecutorID: r.Plugin, BaseRef: r.Ref, Status: r.Status(), Phase: r.State, ThreadState: r.Thread.State,
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
+		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
 		Delivery: Delivery{State: d.State, Attempts: d.Attempts, ErrorCode: d.Failure, Revision: showRevision(d.Revision)},
 	}
 }
@@ -89,7 +95,7 @@ func showRuns(r *request, l core.List[*workspace.Run]) RunList {
 	return RunList(showPage(r, l, showRun))
 }
 
-// CreateRunRequest gives a task to an agent, which is a selected plugin.
+// CreateRunRequest gives a task to an agent, which is a selected plugin or agent/NAME.
 type CreateRunRequest struct {
 	ExecutorType string   `json:"executorType" api:"required" enum:"agent"`
 	ExecutorID   string   `json:"executorId" api:"required"`

@@ -88,7 +88,8 @@ func Document() ([]byte, error) {
 			openapi.EnumOf(workspace.Operations.States()...), openapi.EnumOf(workspace.Controls.States()...), openapi.EnumOf(workspace.ForceStops.States()...),
 			openapi.EnumOf(workspace.Runs.States()...), openapi.EnumOf(workspace.Threads.States()...), openapi.EnumOf(workspace.Deliveries.States()...),
 			openapi.EnumOf(workspace.StatusQueued, workspace.StatusDispatched, workspace.StatusRunning, workspace.StatusCompleted, workspace.StatusFailed, workspace.StatusCancelled),
-			openapi.EnumOf(workspace.Main, workspace.Isolated), openapi.EnumOf(workspace.IssueRun, workspace.WorkflowRun),
+			openapi.EnumOf(workspace.Main, workspace.Isolated), openapi.EnumOf(workspace.IssueRun, workspace.WorkflowRun, workspace.StandaloneRun),
+			openapi.EnumOf(workspace.OpenAI, workspace.Anthropic),
 		},
 	}
 	for _, rt := range routes() {

@@ -1,6 +1,7 @@
 package workspacehttp
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -22,6 +23,8 @@ type Workspace struct {
 	RuntimeGeneration workspace.Generation   `json:"runtimeGeneration"`
 	AdmissionOpen     bool                   `json:"admissionOpen"`
 	OperationID       workspace.OperationID  `json:"operationId,omitempty"` // the unfinished one
+	SandboxID         string                 `json:"sandboxId,omitempty"`   // in the sandbox API
+	Error             *Failure               `json:"error,omitempty"`       // the last one reported, until an operation succeeds
 	Control           Control                `json:"control"`
 	Plugins           []PluginInstance       `json:"plugins"`
 	Version           int64                  `json:"version"`
@@ -42,6 +45,7 @@ func showWorkspace(r *request, w *workspace.Workspace) Workspace {
 	return Workspace{
 		ID: w.ID, ProjectID: w.Project, CreatorUserID: w.Creator, Kind: w.Kind, Title: w.Title, BaseRef: w.Ref, BaseCommitID: w.BaseCommit,
 		DesiredState: w.Desired, ObservedState: w.State, RuntimeGeneration: w.Generation, AdmissionOpen: w.AdmissionOpen(),
+		SandboxID: cmp.Or(w.Sandbox, &workspace.Sandbox{}).SubstrateID, Error: (*Failure)(w.Error),
 		OperationID: w.Operation, Control: showControl(r, w), Version: w.Version, CreatedAt: showTime(w.Created),
 		Plugins: each(slices.Sorted(maps.Keys(w.Plugins)), func(id string) PluginInstance {
 			return PluginInstance{Identifier: id, PluginVersion: w.Plugins[id].Version, ErrorCode: w.Plugins[id].Failure}

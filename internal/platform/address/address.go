@@ -3,7 +3,10 @@
 // name.
 package address
 
-import "net/netip"
+import (
+	"net/netip"
+	"slices"
+)
 
 // reserved are networks that are not the world's but that net/netip does not
 // count as private: of this host, of carriers, of tests, of the future, and
@@ -34,4 +37,19 @@ func Private(ip netip.Addr) bool {
 		}
 	}
 	return false
+}
+
+// local are the IPv4 networks that Private reports and reserved does not list.
+var local = []netip.Prefix{
+	netip.MustParsePrefix("10.0.0.0/8"),
+	netip.MustParsePrefix("127.0.0.0/8"),
+	netip.MustParsePrefix("169.254.0.0/16"),
+	netip.MustParsePrefix("172.16.0.0/12"),
+	netip.MustParsePrefix("192.168.0.0/16"),
+	netip.MustParsePrefix("224.0.0.0/4"),
+}
+
+// OverlapsPrivate reports whether the IPv4 network p contains an address that is Private.
+func OverlapsPrivate(p netip.Prefix) bool {
+	return slices.ContainsFunc(reserved, p.Overlaps) || slices.ContainsFunc(local, p.Overlaps)
 }

@@ -8,6 +8,8 @@ type WorkspaceAPI struct {
 	User   string   `yaml:"user" env:"PADDOCK_WORKSPACE_USER" doc:"user that auth.api_key belongs to, and the tenant's first administrator"`
 	Keys   []string `yaml:"keys" env:"PADDOCK_WORKSPACE_KEYS" doc:"additional API keys, each as DIGEST:TENANT:USER, where DIGEST is the key's SHA-256 in hex"`
 	JWT    JWT      `yaml:"jwt"`
+
+	EncryptionKey Secret `yaml:"encryption_key" env:"PADDOCK_ENCRYPTION_KEY" doc:"random text of at least 32 bytes that encrypts stored model keys and Git credentials; every Cloud process needs the same one; empty: generated in secrets/encryption-key in the data directory"`
 }
 
 // JWT says which JSON Web Tokens are trusted; none by default.
@@ -26,6 +28,7 @@ func defaultWorkspaceAPI() WorkspaceAPI {
 func (c WorkspaceAPI) check(k *checker) {
 	k.require(c.Tenant != "", "workspace_api.tenant", c.Tenant, "must be set")
 	k.require(c.User != "", "workspace_api.user", c.User, "must be set")
+	k.require(c.EncryptionKey == "" || len(c.EncryptionKey) >= 32, "workspace_api.encryption_key", c.EncryptionKey.String(), "must be at least 32 bytes long")
 	k.require(c.JWT.Audience != "", "workspace_api.jwt.audience", c.JWT.Audience, "must be set")
 	k.require(c.JWT.GatewayKeysFile == "" || c.JWT.UserKeysFile != "", "workspace_api.jwt.user_keys_file", "", "must be set when gateway_keys_file is set")
 	k.positive("workspace_api.jwt.max_lifetime", c.JWT.MaxLife)

@@ -173,6 +173,16 @@ func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 	return a, nil
 }
 
+// EncryptionKey returns the key that encrypts the cloud role's stored secrets, and generates it
+// if the directory has none.
+func (d *Dir) EncryptionKey() (config.Secret, error) {
+	v, err := d.secret("encryption-key", func() string { return id.Secret("", 32) })
+	if err != nil {
+		return "", fault.Wrap(fault.DataDirUnusable, err, "secret encryption-key")
+	}
+	return config.Secret(v), nil
+}
+
 func (d *Dir) secret(name string, make func() string) (string, error) {
 	dir := filepath.Join(d.Path, secretsName)
 	if err := private(dir); err != nil {

@@ -32,6 +32,10 @@ func (u *Unit) Writes(added []any) (writes []Write, _ error) {
 	}
 	size := 0
 	for _, r := range u.rows {
+		if r.removed {
+			writes = append(writes, Write{was: r})
+			continue
+		}
 		if u.cache != nil && r.stored != nil && reflect.DeepEqual(r.record, r.stored.record) { // cheaper than encoding it
 			continue
 		}
@@ -63,13 +67,18 @@ func Flush(ctx context.Context, tx *store.Tx, writes []Write, fence *lease.Fence
 		text, args := tx.Fence(*fence)
 		stands = statement{[]byte(text), args}
 	}
-	changed, added := map[string][]Write{}, map[string][]Write{}
+	removed, changed, added := map[string][]Write{}, map[string][]Write{}, map[string][]Write{}
 	for _, w := range writes {
 		to := changed
-		if w.was.rev == 0 {
+		if w.was.removed {
+			to = removed
+		} else if w.was.rev == 0 {
 			to = added
 		}
 		to[w.was.table] = append(to[w.was.table], w)
+	}
+	if err := execute(ctx, tx, removed, remove, stands); err != nil {
+		return err
 	}
 	// A row gives up its unique keys before its successor takes them.
 	if err := execute(ctx, tx, changed, update, stands); err != nil {
@@ -131,13 +140,24 @@ func update(tx *store.Tx, writes []Write, fence statement) (s statement) {
 			s.byRow(writes, func(w Write) any { return w.columns[i].value })
 		}
 	}
+	s.whereUnchanged(writes, fence)
+	return s
+}
+
+func remove(_ *store.Tx, writes []Write, fence statement) (s statement) {
+	s.add(`DELETE FROM ` + writes[0].was.table)
+	s.whereUnchanged(writes, fence)
+	return s
+}
+
+// whereUnchanged selects the rows of writes that still have the rev at which they were read.
+func (s *statement) whereUnchanged(writes []Write, fence statement) {
 	s.add(` WHERE id IN (` + store.Marks(len(writes)) + `) AND rev = `)
 	for _, w := range writes {
 		s.args = append(s.args, w.was.id)
 	}
 	s.byRow(writes, func(w Write) any { return w.was.rev })
 	s.add(` AND `+string(fence.text), fence.args...)
-	return s
 }
 
 // insert has the fence for the rev of its first row: 1, or a null that fails them all.

@@ -22,14 +22,19 @@ type List[T any] struct {
 
 // pageBy lists by a unique column. Rows in which it is null are left out, and so
 // are damaged ones: a page may be short and still have a next one.
-func (t *Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by, where string, args ...any) (page List[*T], _ error) {
+func (t *Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by, where string, args ...any) (List[*T], error) {
+	return t.ordered(ctx, u, p.Limit, by, where+` AND `+by+` > ? ORDER BY `+by, append(args, bounded(p.After))...)
+}
+
+// ordered reads a page of the rows that rest selects and orders by the column by.
+func (t *Table[I, T]) ordered(ctx context.Context, u *Unit, limit int, by, rest string, args ...any) (page List[*T], _ error) {
 	met := 0
 	cursors, err := store.Collect(ctx, u.tx, func(s store.Scanner) (cursor string, _ error) {
 		var got lookup
 		if err := s.Scan(&got.id, &got.rev, &got.value, &cursor); err != nil {
 			return "", err
 		}
-		if met++; met > p.Limit {
+		if met++; met > limit {
 			return cursor, nil
 		}
 		err := u.read(t, got.id, got.rev, got.value)
@@ -37,10 +42,9 @@ func (t *Table[I, T]) pageBy(ctx context.Context, u *Unit, p Page, by, where str
 			page.Items = append(page.Items, t.Loaded(u, I(got.id)))
 		}
 		return cursor, PassOver(err)
-	}, `SELECT id, rev, body, `+by+` FROM `+t.name+` t WHERE `+where+` AND `+by+` > ? ORDER BY `+by+` LIMIT ?`,
-		append(args, bounded(p.After), p.Limit+1)...)
-	if len(cursors) > p.Limit {
-		page.Next = cursors[p.Limit-1]
+	}, `SELECT id, rev, body, `+by+` FROM `+t.name+` t WHERE `+rest+` LIMIT ?`, append(args, limit+1)...)
+	if len(cursors) > limit {
+		page.Next = cursors[limit-1]
 	}
 	return page, err
 }
@@ -65,9 +69,9 @@ func (u *Unit) Catalog(ctx context.Context, t workspace.TenantID, p Page) (List[
 	return Catalog.page(ctx, u, p, `tenant_id = ?`, t)
 }
 
-// Projects lists a tenant's Projects that are not deleted.
+// Projects lists a tenant's Projects that are neither deleted nor hidden.
 func (u *Unit) Projects(ctx context.Context, t workspace.TenantID, p Page) (List[*workspace.Project], error) {
-	return Projects.page(ctx, u, p, `tenant_id = ? AND state <> ?`, t, workspace.ProjectDeleted)
+	return Projects.page(ctx, u, p, `tenant_id = ? AND state <> ? AND hidden = 0`, t, workspace.ProjectDeleted)
 }
 
 // VisibleWorkspaces lists a Project's live Workspaces but those of runs.
@@ -83,6 +87,12 @@ func (u *Unit) VisibleOperations(ctx context.Context, id workspace.ProjectID, p 
 // Runs lists the runs of an issue or a workflow that are not deleted.
 func (u *Unit) Runs(ctx context.Context, t workspace.TenantID, kind workspace.RunKind, subject string, p Page) (List[*workspace.Run], error) {
 	return Runs.page(ctx, u, p, `tenant_id = ? AND subject = ? AND kind = ? AND deleted = 0`, t, bounded(subject), kind)
+}
+
+// TenantRuns lists all of a tenant's runs that are not deleted, newest first.
+func (u *Unit) TenantRuns(ctx context.Context, t workspace.TenantID, p Page) (List[*workspace.Run], error) {
+	const afterEveryID = "g"
+	return Runs.ordered(ctx, u, p.Limit, "id", `tenant_id = ? AND deleted = 0 AND id < ? ORDER BY id DESC`, t, bounded(cmp.Or(p.After, afterEveryID)))
 }
 
 // entryBytes of stored entries end a page of a thread, which is in memory until its

@@ -78,6 +78,7 @@ func TestStoredShapes(t *testing.T) {
 	shapes := [][]string{
 		Tenants.shape(t), Members.shape(t), Catalog.shape(t), Projects.shape(t), Workspaces.shape(t), Operations.shape(t), Effects.shape(t),
 		Nodes.shape(t), Executions.shape(t), Receipts.shape(t), ForceStops.shape(t), Runs.shape(t), Entries.shape(t), Commands.shape(t),
+		Models.shape(t), Credentials.shape(t), Agents.shape(t),
 	}
 	if len(shapes) != len(tables) {
 		t.Fatalf("this test knows %d of %d tables", len(shapes), len(tables))

@@ -35,7 +35,12 @@ var (
 		name: "project",
 		id:   func(p *workspace.Project) workspace.ProjectID { return p.ID },
 		columns: func(p *workspace.Project) []column {
-			return []column{{"tenant_id", p.Tenant}, {"state", p.State}}
+			return []column{
+				{"tenant_id", p.Tenant},
+				{"state", p.State},
+				{"hidden", p.Hidden()},
+				{"repository_key", when(p.Implicit && p.State != workspace.ProjectDeleted, repositoryKey(p.Tenant, p.Repository))},
+			}
 		},
 	}
 	Workspaces = &Table[workspace.ID, workspace.Workspace]{
@@ -131,6 +136,7 @@ const ownerColumn = "workspace_id"
 // tables are in the order of writing: each after those that it refers to.
 var tables = []anyTable{
 	Tenants, Members, Catalog, Projects, Workspaces, Operations, Effects, Nodes, Executions, Receipts, ForceStops, Runs, Entries, Commands,
+	Models, Credentials, Agents,
 }
 
 func workspaceColumns(w *workspace.Workspace) []column {
@@ -167,7 +173,7 @@ func runColumns(r *workspace.Run) []column {
 		{"deleted", r.Deleted},
 		{"listens", r.Listens()},
 		{"work_us", micros(due)},
-		{"tick_us", micros(r.TickAt)},
+		{"tick_us", micros(r.NextTick())},
 	}
 }
 

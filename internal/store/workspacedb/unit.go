@@ -36,10 +36,11 @@ type key struct{ table, id string }
 // row is a record with what the database has of it.
 type row struct {
 	key
-	of     anyTable
-	record any
-	rev    int64    // 0: it is not stored yet
-	stored *decoded // nil then; its record is a second copy only in a unit with a Cache
+	of      anyTable
+	record  any
+	rev     int64    // 0: it is not stored yet
+	stored  *decoded // nil then; its record is a second copy only in a unit with a Cache
+	removed bool
 }
 
 type column struct {
@@ -245,6 +246,9 @@ func (t *Table[I, T]) Get(ctx context.Context, u *Unit, id I) (*T, error) {
 	}
 	return record, err
 }
+
+// Remove has the unit delete a record that it has read.
+func (t *Table[I, T]) Remove(u *Unit, id I) { u.byKey[t.Ref(id).key()].removed = true }
 
 // Missing is the error for an id that names nothing, or nothing that the caller
 // may know of.

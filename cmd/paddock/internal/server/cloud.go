@@ -40,6 +40,9 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	}
 	hub := signals.New(signals.Options{DB: db, Poll: c.PollInterval, Redis: p.cfg.Redis, Log: log, Metrics: p.metrics})
 	s := &core.Store{DB: db, Signals: hub, LeaseTTL: c.LeaseTime, Log: log}
+	if s.Vault, err = core.NewVault(p.cfg.WorkspaceAPI.EncryptionKey); err != nil {
+		return err
+	}
 	mux := http.NewServeMux()
 	if err := p.openObjects(s, mux, web); err != nil {
 		return err

@@ -111,6 +111,11 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
 		return err
 	}
+	if api := &cfg.WorkspaceAPI; api.EncryptionKey == "" && slices.Contains(roles, "cloud") {
+		if api.EncryptionKey, err = dir.EncryptionKey(); err != nil {
+			return err
+		}
+	}
 	p := &process{version: a.Version, cfg: cfg, keyConfigured: loaded.Config.Auth.APIKey != "", log: logs.New(a.Stderr, cfg.Log.Level, cfg.Log.Format), metrics: telemetry.NewRegistry()}
 	for _, n := range loaded.Notices {
 		p.log.WarnContext(ctx, "configuration", slog.String("notice", n))

@@ -1,0 +1,58 @@
+package workspacedb
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// The tables of what a tenant's administrators add by name.
+var (
+	Models      = registry("model", func(m *workspace.Model) workspace.Entered { return m.Entered })
+	Credentials = registry("git_credential", func(c *workspace.Credential) workspace.Entered { return c.Entered })
+	Agents      = registry("agent", func(a *workspace.Agent) workspace.Entered { return a.Entered })
+)
+
+// Registry is a table whose records are identified by tenant and name.
+type Registry[T any] struct{ *Table[Key, T] }
+
+func registry[T any](name string, entered func(*T) workspace.Entered) Registry[T] {
+	return Registry[T]{&Table[Key, T]{
+		name:    name,
+		id:      func(r *T) Key { return NameKey(entered(r).Tenant, entered(r).Name) },
+		columns: func(r *T) []column { return []column{{"tenant_id", entered(r).Tenant}} },
+	}}
+}
+
+// NameKey names a record of a Registry.
+func NameKey(t workspace.TenantID, name string) Key { return Key(string(t) + "/" + name) }
+
+// Page lists a tenant's records by name.
+func (r Registry[T]) Page(ctx context.Context, u *Unit, t workspace.TenantID, p Page) (List[*T], error) {
+	return r.page(ctx, u, p, `tenant_id = ?`, t)
+}
+
+// Of returns all of a tenant's records, by name.
+func (r Registry[T]) Of(ctx context.Context, u *Unit, t workspace.TenantID) ([]*T, error) {
+	return r.list(ctx, u, `WHERE tenant_id = ? ORDER BY id`, t)
+}
+
+// AgentsInUse reports whether any tenant has an agent or an unfinished standalone run.
+func (u *Unit) AgentsInUse(ctx context.Context) (used bool, err error) {
+	_, err = u.tx.Row(ctx, `SELECT EXISTS (SELECT 1 FROM agent) OR EXISTS (SELECT 1 FROM run WHERE tick_us > 0 AND kind = ?)`,
+		[]any{workspace.StandaloneRun}, &used)
+	return used, err
+}
+
+// LockImplicitProject locks the Project that holds a repository's standalone runs, or returns nil.
+func (u *Unit) LockImplicitProject(ctx context.Context, t workspace.TenantID, repository string) (*workspace.Project, error) {
+	// Locking by primary key takes the same locks, in the same order, as every other writer.
+	return Projects.first(ctx, u, `WHERE t.id = (SELECT id FROM project WHERE repository_key = ?)`+u.tx.ForUpdate(), repositoryKey(t, repository))
+}
+
+func repositoryKey(t workspace.TenantID, repository string) string {
+	sum := sha256.Sum256([]byte(string(t) + "/" + repository))
+	return hex.EncodeToString(sum[:])
+}

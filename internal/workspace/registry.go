@@ -1,0 +1,245 @@
+package workspace
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	// MaxRegistered is how many models, Git credentials and agents a tenant may have, of each kind.
+	MaxRegistered = 100
+	// AgentNamespace is the prefix of the plugin ID of an added agent.
+	AgentNamespace = "agent/"
+
+	maxSecret = 8 << 10 // bytes
+)
+
+// Protocol is the API that a model serves.
+type Protocol string
+
+// The model protocols.
+const (
+	OpenAI    Protocol = "openai"
+	Anthropic Protocol = "anthropic"
+)
+
+func (p Protocol) check() error {
+	if p != OpenAI && p != Anthropic {
+		return fault.New(fault.InvalidInput, "protocol %.64q must be %s or %s", p, OpenAI, Anthropic)
+	}
+	return nil
+}
+
+// Entered is what models, Git credentials and agents have in common.
+type Entered struct {
+	Tenant  TenantID
+	Name    string
+	Updated time.Time
+}
+
+// Sealed is an encrypted secret. The zero value means that there is none.
+type Sealed struct {
+	KeyID string // identifies the encryption key
+	Data  []byte
+}
+
+// ModelSpec describes a model endpoint.
+type ModelSpec struct {
+	Protocol    Protocol
+	URL         string // without /v1
+	Model       string
+	TokenBudget int64 // of each run; 0: unlimited
+}
+
+// Model is a model endpoint that a tenant's runs can use.
+type Model struct {
+	Entered
+	ModelSpec
+	Key           Sealed
+	OperatorAdded bool // it may be at a loopback or private address
+}
+
+// NewModel validates a model and normalizes its URL. The caller seals the key.
+func NewModel(e Entered, spec ModelSpec, key string) (*Model, error) {
+	err := cmp.Or(checkEntered("model", e.Name), spec.Protocol.check(), checkName("the model ID", spec.Model), checkAmount("tokenBudget", spec.TokenBudget))
+	if err != nil {
+		return nil, err
+	}
+	if len(key) > maxSecret || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return nil, fault.New(fault.InvalidInput, "the model key must be at most %d printable ASCII characters, without spaces", maxSecret)
+	}
+	u, err := url.Parse(spec.URL)
+	switch { // no message repeats the URL, which may contain a key by mistake
+	case err != nil || len(spec.URL) > maxText || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "":
+		return nil, fault.New(fault.InvalidInput, "the model URL must be an http:// or https:// URL")
+	case u.User != nil || strings.ContainsAny(spec.URL, `?#\`) || strings.ContainsFunc(spec.URL, blank):
+		return nil, fault.New(fault.InvalidInput, "the model URL must not contain credentials, a query, a fragment, a backslash or a space")
+	}
+	spec.URL = u.Scheme + "://" + u.Host + strings.TrimSuffix(strings.TrimRight(u.EscapedPath(), "/"), "/v1")
+	return &Model{Entered: e, ModelSpec: spec}, nil
+}
+
+// Budget returns the lower of the model's token budget and the given one. 0 means unlimited.
+func (m *Model) Budget(tokens int64) int64 {
+	return min(cmp.Or(tokens, m.TokenBudget), cmp.Or(m.TokenBudget, tokens))
+}
+
+// Credential is a Git credential for one host.
+type Credential struct {
+	Entered
+	Host     string // lowercase, with a port unless that is 443
+	Username string
+	Password Sealed
+}
+
+// NewCredential validates a Git credential and normalizes its host. The caller seals the password.
+func NewCredential(e Entered, host, username, password string) (*Credential, error) {
+	username = cmp.Or(username, "git")
+	u, badURL := url.Parse("https://" + host)
+	switch err := cmp.Or(checkEntered("credential", e.Name), checkName("the username", username)); {
+	case err != nil:
+		return nil, err
+	case badURL != nil || !ValidID(host) || u.Host != host || u.Hostname() == "" || strings.HasSuffix(host, ":"):
+		return nil, fault.New(fault.InvalidInput, "the host must be a name or an address with an optional port, such as github.com, and not a URL")
+	case strings.Contains(username, ":"):
+		return nil, fault.New(fault.InvalidInput, "the username must not contain a colon")
+	case password == "" || len(password) > maxSecret || !utf8.ValidString(password) || strings.ContainsFunc(password, unicode.IsControl):
+		return nil, fault.New(fault.InvalidInput, "the password must be one line of 1 to %d bytes", maxSecret)
+	}
+	return &Credential{Entered: e, Host: httpsHost(u.String()), Username: username}, nil
+}
+
+// httpsHost returns the normalized host of an https URL, and nothing for any other URL.
+func httpsHost(address string) string {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "https" {
+		return ""
+	}
+	return strings.TrimSuffix(strings.ToLower(u.Host), ":443")
+}
+
+// ChooseCredential returns the credential for a repository: the named one, which must be for the
+// repository's host, or else the only one for that host. It returns nil if there is none.
+func ChooseCredential(all []*Credential, name, repository string) (*Credential, error) {
+	host := httpsHost(repository)
+	if name == "" {
+		all = slices.DeleteFunc(slices.Clone(all), func(c *Credential) bool { return c.Host != host })
+	}
+	c, err := choose("credential", all, name, false)
+	if c != nil && c.Host != host {
+		return nil, fault.New(fault.CredentialHostMismatch, "credential %s is for https://%s, but the repository is %s", c.Name, c.Host, repository)
+	}
+	return c, err
+}
+
+// Agent is an uploaded agent package that a tenant's runs can use.
+type Agent struct {
+	Entered
+	Version   string
+	SHA256    string
+	Protocols []Protocol // that it can use; empty: any, and it needs no model
+}
+
+// NewAgent validates an agent.
+func NewAgent(e Entered, version, sha256 string, protocols []Protocol) (*Agent, error) {
+	switch {
+	case !pluginForm.MatchString(AgentNamespace + e.Name):
+		return nil, fault.New(fault.InvalidInput, "agent name %.64q must be 1 to 64 lowercase letters, digits and ._- and begin with a letter or digit", e.Name)
+	case !sha256Form.MatchString(sha256):
+		return nil, fault.New(fault.InvalidInput, "sha256 must be 64 lowercase hex digits")
+	}
+	err := checkName("the agent's version", version)
+	for _, p := range protocols {
+		err = cmp.Or(err, p.check())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Agent{Entered: e, Version: version, SHA256: sha256, Protocols: slices.Compact(slices.Sorted(slices.Values(protocols)))}, nil
+}
+
+// Plugin returns the agent as the plugin that a Node installs.
+func (a *Agent) Plugin() *Plugin {
+	return &Plugin{ID: AgentNamespace + a.Name, Version: a.Version, Universal: &Download{URL: UploadURL(a.SHA256), SHA256: a.SHA256}}
+}
+
+// ChooseAgent returns the named agent, or the only one.
+func ChooseAgent(all []*Agent, name string) (*Agent, error) { return choose("agent", all, name, true) }
+
+// ChooseModel returns the named model, which the agent must support, or else the only one that it
+// supports. It returns nil if there is none and the agent needs none.
+func (a *Agent) ChooseModel(all []*Model, name string) (*Model, error) {
+	unsupported := func(m *Model) bool { return len(a.Protocols) > 0 && !slices.Contains(a.Protocols, m.Protocol) }
+	if usable := slices.DeleteFunc(slices.Clone(all), unsupported); name == "" && len(all) > 0 {
+		if len(usable) == 0 {
+			name = all[0].Name // to report the mismatch
+		} else {
+			all = usable
+		}
+	}
+	m, err := choose("model", all, name, len(a.Protocols) > 0)
+	if m != nil && unsupported(m) {
+		return nil, &fault.Error{
+			Code:    fault.InvalidInput,
+			Message: fmt.Sprintf("agent %s does not support the %s protocol of model %s", a.Name, m.Protocol, m.Name),
+			Remedy:  fmt.Sprintf("choose another model with --model, or add one with `paddock model add NAME --protocol %s`", a.Protocols[0]),
+		}
+	}
+	return m, err
+}
+
+func (e Entered) entered() Entered { return e }
+
+// choose returns the named item, or without a name the only one.
+func choose[T interface{ entered() Entered }](kind string, all []T, name string, required bool) (none T, _ error) {
+	var names []string
+	for _, item := range all {
+		if names = append(names, item.entered().Name); item.entered().Name == name {
+			return item, nil
+		}
+	}
+	switch {
+	case name != "":
+		return none, NotRegistered(kind, name)
+	case len(all) == 1:
+		return all[0], nil
+	case len(all) > 1:
+		return none, &fault.Error{
+			Code: fault.InvalidInput, Message: fmt.Sprintf("no %s is named, and there are several: %.500s", kind, strings.Join(names, ", ")),
+			Remedy: fmt.Sprintf("choose one with --%s NAME", kind),
+		}
+	case required:
+		return none, &fault.Error{Code: fault.NotFound, Message: "no " + kind + " has been added", Remedy: "add one with `paddock " + kind + " add`"}
+	}
+	return none, nil
+}
+
+// NotRegistered is the error for an unknown model, credential or agent.
+func NotRegistered(kind, name string) error {
+	return &fault.Error{
+		Code: fault.NotFound, Message: fmt.Sprintf("%s %.64q", kind, name),
+		Remedy: fmt.Sprintf("see `paddock %s list`, or add it with `paddock %[1]s add`", kind),
+	}
+}
+
+func checkEntered(kind, name string) error {
+	return cmp.Or(checkName("the "+kind+" name", name), checkReference("the "+kind+" name", name))
+}
+
+// maxAmount keeps counters from overflowing, and exact in any JSON parser.
+const maxAmount = 1 << 50
+
+func checkAmount(field string, n int64) error {
+	if n < 0 || n > maxAmount {
+		return fault.New(fault.InvalidInput, "%s %d must be between 0 and %d", field, n, int64(maxAmount))
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package workspace
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	// DefaultRef stands for a repository's default branch. Only implicit Projects accept it.
+	DefaultRef = "HEAD"
+
+	uploadScheme = "paddock-upload://"
+	maxTimeout   = 30 * 24 * 60 * 60 // seconds
+)
+
+// UploadURL returns the URL of an uploaded file.
+func UploadURL(sha256 string) string { return uploadScheme + sha256 }
+
+// UploadDigest returns the SHA-256 in the URL of an uploaded file. ok is false for any other URL.
+func UploadDigest(address string) (sha256 string, ok bool) {
+	sha256, ok = strings.CutPrefix(address, uploadScheme)
+	return sha256, ok && sha256Form.MatchString(sha256)
+}
+
+func isUpload(address string) bool {
+	_, ok := UploadDigest(address)
+	return ok
+}
+
+// RunOptions are the settings of a standalone run. Zero values are defaults.
+type RunOptions struct {
+	Repository     string
+	Credential     string
+	Template       string
+	CPUMillis      int64
+	MemoryBytes    int64
+	Network        string // the sandbox API's network policy, as JSON
+	TokenBudget    int64
+	TimeoutSeconds int64 // from the dispatch of the session
+	KeepOpen       bool  // the session waits for messages after its turn
+}
+
+// Task is a request for a standalone run.
+type Task struct {
+	RunOptions
+	Ref, Agent, Model string
+	Git               GitIdentity
+	Prompt            string
+}
+
+// Inherit fills the task's unset fields, except KeepOpen, from the run that it resumes.
+// project is that run's Project.
+func (k *Task) Inherit(prior *Run, project *Project) error {
+	if prior.Delivery.Revision == nil {
+		remedy := "wait for it with `paddock run wait " + string(prior.ID) + "`"
+		if prior.Delivery.State != DeliveryPending {
+			remedy = "resume another run, or start without --resume"
+		}
+		return &fault.Error{Code: fault.StateConflict, Message: fmt.Sprintf("run %s has no Revision to resume from", prior.ID), Remedy: remedy}
+	}
+	was := prior.Options
+	switch k.Repository = cmp.Or(k.Repository, project.Repository); {
+	case k.Repository == project.Repository:
+		k.Ref, k.Credential = cmp.Or(k.Ref, prior.Ref), cmp.Or(k.Credential, was.Credential, project.CredentialRef)
+	case !isUpload(k.Repository) && !isUpload(project.Repository): // a bundle's URL does not identify its repository
+		return &fault.Error{
+			Code: fault.InvalidInput, Message: fmt.Sprintf("run %s worked on %s", prior.ID, project.Repository), Remedy: "resume it without --repo",
+		}
+	}
+	k.Agent, k.Model = cmp.Or(k.Agent, prior.AgentName()), cmp.Or(k.Model, prior.ModelBinding)
+	k.Git = GitIdentity{Name: cmp.Or(k.Git.Name, prior.Git.Name), Email: cmp.Or(k.Git.Email, prior.Git.Email)}
+	k.Template, k.Network = cmp.Or(k.Template, was.Template), cmp.Or(k.Network, was.Network)
+	k.CPUMillis, k.MemoryBytes = cmp.Or(k.CPUMillis, was.CPUMillis), cmp.Or(k.MemoryBytes, was.MemoryBytes)
+	k.TokenBudget, k.TimeoutSeconds = cmp.Or(k.TokenBudget, was.TokenBudget), cmp.Or(k.TimeoutSeconds, was.TimeoutSeconds)
+	return nil
+}
+
+// Check validates the options.
+func (o RunOptions) Check() error {
+	switch {
+	case o.Repository == "":
+		return &fault.Error{Code: fault.InvalidInput, Message: "the run has no repository", Remedy: "pass --repo URL_OR_PATH, or --resume RUN"}
+	case !strings.HasPrefix(o.Repository, "https://") && !isUpload(o.Repository):
+		return &fault.Error{
+			Code: fault.InvalidInput, Message: "the repository of a run must be an https:// URL or an uploaded bundle",
+			Remedy: "use the repository's https:// URL, or clone it and pass the directory to `paddock run --repo`",
+		}
+	case o.TimeoutSeconds < 0 || o.TimeoutSeconds > maxTimeout:
+		return fault.New(fault.InvalidInput, "timeoutSeconds %d must be between 0 and %d", o.TimeoutSeconds, maxTimeout)
+	}
+	return cmp.Or(CheckRepository(o.Repository), checkName("the template", cmp.Or(o.Template, "default")),
+		checkAmount("cpuMillis", o.CPUMillis), checkAmount("memoryBytes", o.MemoryBytes), checkAmount("tokenBudget", o.TokenBudget))
+}
+
+// NewImplicitProject adds the active Project for the standalone runs of a repository. Its main
+// Workspace is stopped. The Project of an uploaded bundle is hidden and has no main Workspace.
+func NewImplicitProject(c *Change, by Member, repository string) *Project {
+	name := cmp.Or(strings.TrimSuffix(path.Base(repository), ".git"), "repository")
+	p := add(c, &Project{
+		ID: ProjectID(c.NewID()), Tenant: by.Tenant, Owner: by.User, Implicit: true, State: ProjectActive, Version: 1, Created: c.Now,
+		ProjectSpec: ProjectSpec{Name: truncate(name, MaxID), Repository: repository, DefaultBranch: DefaultRef},
+	})
+	if !p.Hidden() {
+		w := p.addWorkspace(c, by.User, Main, p.Name, DefaultRef).W
+		w.State, w.Desired, w.Control.Version = Stopped, DesiredStopped, 1
+	}
+	return p
+}
+
+// Hidden reports whether users cannot see p. Every upload of a local repository has a new URL,
+// so listing those Projects would bury the others.
+func (p *Project) Hidden() bool { return p.Implicit && isUpload(p.Repository) }
+
+// NewStandaloneRun makes a new Workspace that of a standalone run. model and prior may be nil.
+func (a *Aggregate) NewStandaloneRun(k Task, agent *Agent, model *Model, prior *Run) (*Run, error) {
+	a.W.Agent = agent.Plugin()
+	spec := RunSpec{Kind: StandaloneRun, Plugin: a.W.Agent.ID, Git: k.Git}
+	if model != nil {
+		spec.ModelBinding, k.TokenBudget = model.Name, model.Budget(k.TokenBudget)
+	}
+	r, err := a.addRun(spec, []string{k.Prompt}, prior)
+	if err != nil {
+		return nil, err
+	}
+	r.Options = k.RunOptions
+	return r, nil
+}
+
+// AgentName returns the name of the run's agent, or its plugin ID if it is not an added agent.
+func (r *Run) AgentName() string { return strings.TrimPrefix(r.Plugin, AgentNamespace) }
+
+// NextTick returns when Tick next has work for r, or zero.
+func (r *Run) NextTick() time.Time {
+	if r.timed() && r.Deadline.Before(r.TickAt) {
+		return r.Deadline
+	}
+	return r.TickAt
+}
+
+func (r *Run) timed() bool { return !r.Deadline.IsZero() && r.Thread.open() }
+
+// Usage is what a run has used of its model.
+type Usage struct{ InputTokens, OutputTokens, Requests int64 }
+
+// Tokens returns the count that a budget limits.
+func (u Usage) Tokens() int64 { return u.InputTokens + u.OutputTokens }
+
+// RecordUsage counts one model request of session e, also after that has ended.
+func (a *Aggregate) RecordUsage(e *Execution, input, output int64) error {
+	if err := cmp.Or(e.checkSession(), checkAmount("input_tokens", input), checkAmount("output_tokens", output)); err != nil {
+		return err
+	}
+	r := a.Run
+	r.Usage = Usage{min(r.Usage.InputTokens+input, maxAmount), min(r.Usage.OutputTokens+output, maxAmount), r.Usage.Requests + 1}
+	return nil
+}
+
+func (e *Execution) checkSession() error {
+	if e.Input.Kind != AgentSession {
+		return fault.New(fault.DispatchConflict, "execution %q is not an agent session", e.ID)
+	}
+	return nil
+}
+
+// ModelOf returns the name of the model that session e may use now.
+func (a *Aggregate) ModelOf(e *Execution) (string, error) {
+	switch err := e.checkSession(); {
+	case err != nil:
+		return "", err
+	case e != a.Pending() || a.Run.Settled():
+		return "", fault.New(fault.ExecutionClosed, "session %q has ended", e.ID)
+	case a.Run.ModelBinding == "":
+		return "", &fault.Error{Code: fault.NotFound, Message: "the run has no model", Remedy: "add one with `paddock model add`, and start a new run"}
+	}
+	return a.Run.ModelBinding, nil
+}
+
+// truncate returns at most n bytes of text, as valid UTF-8.
+func truncate(text string, n int) string { return strings.ToValidUTF8(text[:min(len(text), n)], "") }

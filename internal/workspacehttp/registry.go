@@ -1,0 +1,132 @@
+package workspacehttp
+
+import (
+	"github.com/paddock-dev/paddock/internal/core"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Model is a model endpoint. Its key is never shown.
+type Model struct {
+	Name          string             `json:"name"`
+	Protocol      workspace.Protocol `json:"protocol"`
+	URL           string             `json:"url"` // without /v1
+	Model         string             `json:"model"`
+	HasKey        bool               `json:"hasKey"`
+	TokenBudget   int64              `json:"tokenBudget"`   // of each run; 0: unlimited
+	OperatorAdded bool               `json:"operatorAdded"` // it may be at a loopback or private address
+	UpdatedAt     string             `json:"updatedAt"`
+}
+
+// ModelList is a page of models.
+type ModelList page[Model]
+
+func showModel(_ *request, m *workspace.Model) Model {
+	return Model{
+		Name: m.Name, Protocol: m.Protocol, URL: m.URL, Model: m.Model, HasKey: m.Key.KeyID != "",
+		TokenBudget: m.TokenBudget, OperatorAdded: m.OperatorAdded, UpdatedAt: showTime(m.Updated),
+	}
+}
+
+func showModels(r *request, l core.List[*workspace.Model]) ModelList {
+	return ModelList(showPage(r, l, showModel))
+}
+
+// ModelRequest replaces a model, including its key.
+type ModelRequest struct {
+	Protocol    workspace.Protocol `json:"protocol" api:"required"`
+	URL         string             `json:"url" api:"required"` // with or without /v1
+	Model       string             `json:"model" api:"required"`
+	Key         string             `json:"key"`
+	TokenBudget int64              `json:"tokenBudget"`
+}
+
+func putModel(r *request, in ModelRequest) core.PutModel {
+	return core.PutModel{
+		Name: r.name(), Key: config.Secret(in.Key), Operator: r.who.operator,
+		ModelSpec: workspace.ModelSpec{Protocol: in.Protocol, URL: in.URL, Model: in.Model, TokenBudget: in.TokenBudget},
+	}
+}
+
+func (r *request) name() string { return r.PathValue("name") }
+
+func getModel(r *request) core.GetModel     { return core.GetModel{Name: r.name()} }
+func listModels(r *request) core.ListModels { return core.ListModels{Page: r.page()} }
+
+func deleteModel(r *request, _ EmptyRequest) core.DeleteModel {
+	return core.DeleteModel{Name: r.name()}
+}
+
+// Credential is a Git credential for one host. Its password is never shown.
+type Credential struct {
+	Name      string `json:"name"`
+	Host      string `json:"host"`
+	Username  string `json:"username"`
+	UpdatedAt string `json:"updatedAt"`
+}
+
+// CredentialList is a page of Git credentials.
+type CredentialList page[Credential]
+
+func showCredential(_ *request, c *workspace.Credential) Credential {
+	return Credential{Name: c.Name, Host: c.Host, Username: c.Username, UpdatedAt: showTime(c.Updated)}
+}
+
+func showCredentials(r *request, l core.List[*workspace.Credential]) CredentialList {
+	return CredentialList(showPage(r, l, showCredential))
+}
+
+// CredentialRequest replaces a Git credential.
+type CredentialRequest struct {
+	Host     string `json:"host" api:"required"` // with an optional port
+	Username string `json:"username"`            // empty: git
+	Password string `json:"password" api:"required"`
+}
+
+func putCredential(r *request, in CredentialRequest) core.PutCredential {
+	return core.PutCredential{Name: r.name(), Host: in.Host, Username: in.Username, Password: config.Secret(in.Password)}
+}
+
+func listCredentials(r *request) core.ListCredentials { return core.ListCredentials{Page: r.page()} }
+
+func deleteCredential(r *request, _ EmptyRequest) core.DeleteCredential {
+	return core.DeleteCredential{Name: r.name()}
+}
+
+// Agent is an uploaded agent package. Its plugin ID is agent/NAME.
+type Agent struct {
+	Name      string               `json:"name"`
+	Version   string               `json:"version"`
+	SHA256    string               `json:"sha256"`
+	Protocols []workspace.Protocol `json:"protocols"`
+	UpdatedAt string               `json:"updatedAt"`
+}
+
+// AgentList is a page of agents.
+type AgentList page[Agent]
+
+func showAgent(_ *request, a *workspace.Agent) Agent {
+	protocols := append([]workspace.Protocol{}, a.Protocols...)
+	return Agent{Name: a.Name, Version: a.Version, SHA256: a.SHA256, Protocols: protocols, UpdatedAt: showTime(a.Updated)}
+}
+
+func showAgents(r *request, l core.List[*workspace.Agent]) AgentList {
+	return AgentList(showPage(r, l, showAgent))
+}
+
+// AgentRequest replaces an agent by an uploaded package.
+type AgentRequest struct {
+	Version   string               `json:"version" api:"required"`
+	SHA256    string               `json:"sha256" api:"required"`
+	Protocols []workspace.Protocol `json:"protocols" max:"8"` // empty: any, and the agent needs no model
+}
+
+func putAgent(r *request, in AgentRequest) core.PutAgent {
+	return core.PutAgent{Name: r.name(), Version: in.Version, SHA256: in.SHA256, Protocols: in.Protocols}
+}
+
+func listAgents(r *request) core.ListAgents { return core.ListAgents{Page: r.page()} }
+
+func deleteAgent(r *request, _ EmptyRequest) core.DeleteAgent {
+	return core.DeleteAgent{Name: r.name()}
+}
