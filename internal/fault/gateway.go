@@ -7,7 +7,7 @@ var (
 	RepositoryNotFound    = code("repository_not_found", ClassNotFound, 0, "there is no Git repository at that URL", "check the URL; a private repository also needs a credential from `paddock credential add`")
 	RepositoryAuthFailed  = code("repository_auth_failed", ClassForbidden, 0, "the Git server requires a credential, or rejected the one that was sent", "check the URL, store a valid credential with `paddock credential add`, and pass it with --credential")
 	RepositoryUnreachable = code("repository_unreachable", ClassUnavailable, 0, "the Git server is unreachable or failed to respond", "check the URL, and that the controller can reach the server")
-	CertificateUntrusted  = code("certificate_untrusted", ClassInvalid, 0, "the server does not speak TLS or has a certificate that the controller does not trust", "check the URL; for a private CA, ask the operator to add it to controller.ca_file")
+	CertificateUntrusted  = code("certificate_untrusted", ClassInvalid, 0, "the server does not speak TLS or has a certificate that the controller does not trust", "check the URL; for a private CA, ask the operator to add it to controller.upstream_ca_file")
 	PackageUnavailable    = code("package_unavailable", ClassUnavailable, 0, "the plugin's package could not be downloaded", "check the plugin's download URL, or add the agent again")
 
 	ModelAuthFailed     = code("model_auth_failed", ClassForbidden, 0, "the model's server rejected the key", "store a valid key with `paddock model add`")

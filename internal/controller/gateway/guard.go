@@ -100,14 +100,14 @@ func loadRoots(file string) (*x509.CertPool, error) {
 	}
 	pem, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fault.Wrap(fault.BadConfig, err, "controller.ca_file")
+		return nil, fault.Wrap(fault.BadConfig, err, "controller.upstream_ca_file")
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fault.New(fault.BadConfig, "controller.ca_file: %s has no PEM certificate", file)
+		return nil, fault.New(fault.BadConfig, "controller.upstream_ca_file: %s has no PEM certificate", file)
 	}
 	return roots, nil
 }

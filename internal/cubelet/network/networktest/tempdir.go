@@ -21,7 +21,7 @@ const tagLocks = "/run/paddock-test-tags.lock"
 // A cubelet names its links, namespaces and cgroups after a 16-bit hash of its data
 // directory, the tag. Tests that run at the same time would share a tag now and then,
 // so TempDir chooses a name whose tags are free and reserves them.
-func TempDir(t *testing.T, dataDirs ...string) string {
+func TempDir(t testing.TB, dataDirs ...string) string {
 	t.Helper()
 	locks, err := os.OpenFile(tagLocks, os.O_CREATE|os.O_RDWR, 0o600)
 	must(t, err)

@@ -1,0 +1,164 @@
+// Package cluster runs the built programs for tests and benchmarks of agent runs: Paddock's roles
+// as real processes, with gVisor, a Git server, a scripted model and a scripted agent.
+//
+// A test package that uses it must call networktest.IsolateProcess. A benchmark can get a
+// testing.TB from testing.Benchmark.
+package cluster
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/test/mockmodel"
+	"github.com/paddock-dev/paddock/test/scriptagent"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// The names of what [New] adds.
+const (
+	Template    = "base"    // has git and a shell
+	Agent       = "script"  // test/scriptagent
+	Model       = "mock"    // test/mockmodel, with the OpenAI protocol
+	Credential  = "git"     // for PrivateRepo
+	Repo        = "app"     // a public repository on the Git server, with README.md on the branch main
+	PrivateRepo = "private" // the same, but it needs Credential
+)
+
+// SplitRoles are the roles of `paddock up` that runs need.
+var SplitRoles = []string{"master", "templatecenter", "cubelet", "cloud", "controller"}
+
+// Options configures a cluster.
+type Options struct {
+	// Roles are started as processes, each named after its role. The default is "up".
+	Roles []string
+	// Env has settings for all processes. They override the cluster's own.
+	Env []string
+}
+
+// Cluster is one data directory, the processes that use it, and the servers that runs talk to.
+// It is safe for concurrent use; a subtest calls [Cluster.For] first.
+type Cluster struct {
+	Dir      string // has the logs and DataDir
+	DataDir  string
+	Registry string
+	Git      *service.GitServer
+	Mock     *mockmodel.Server
+	ModelURL string
+	ModelKey string
+
+	APIKey   string
+	CloudURL string
+	API      *workspaces.Client
+	Master   *client.Client
+
+	tb        testing.TB
+	program   string
+	env       []string
+	processes *processes
+}
+
+var subnets atomic.Int32
+
+// New starts a cluster and adds a template, an agent, a model, a credential and two repositories.
+// When the test ends, it stops the processes and fails the test if they leave anything behind.
+func New(tb testing.TB, o Options) *Cluster {
+	tb.Helper()
+	c := Start(tb, o)
+	c.AddTemplate(Template, service.GitImage(tb, c.Registry))
+	c.Must("agent", "add", Agent, "--dir", scriptagent.Build(tb), "--", "scriptagent")
+	c.AddModel(Model, "openai", c.ModelURL, c.ModelKey)
+	_, err := c.API.PutCredential(tb.Context(), Credential, workspaces.CredentialRequest{Host: c.Git.Host, Username: c.Git.Username, Password: c.Git.Password})
+	c.check(err)
+	for _, name := range []string{Repo, PrivateRepo} {
+		c.Git.Create(tb, name, map[string]string{"README.md": "# App\n"})
+	}
+	return c
+}
+
+// Start is [New] without the additions.
+func Start(tb testing.TB, o Options) *Cluster {
+	tb.Helper()
+	c := &Cluster{
+		tb: tb, Registry: service.Registry(tb), Git: service.NewGitServer(tb), processes: &processes{},
+		ModelKey: "sk-" + rand.Text(), APIKey: "e2b_" + strings.Repeat("ab", 20),
+	}
+	var err error
+	c.program, err = filepath.Abs(filepath.Join(cmp.Or(os.Getenv("PADDOCK_BIN"), service.Tool("..", "bin")), "paddock"))
+	c.check(err)
+	if _, err := os.Stat(c.program); err != nil {
+		tb.Fatalf("%v: run `make build`", err)
+	}
+	c.Dir = networktest.TempDir(tb, "data")
+	c.DataDir = filepath.Join(c.Dir, "data")
+
+	c.Mock = mockmodel.New(c.ModelKey)
+	model := httptest.NewServer(c.Mock)
+	tb.Cleanup(model.Close)
+	c.ModelURL = model.URL
+
+	master, cloud, n := service.FreeAddr(tb), service.FreeAddr(tb), subnets.Add(1)
+	c.CloudURL = "http://" + cloud
+	c.API, c.Master = workspaces.New(c.CloudURL, c.APIKey, "default"), client.New("http://"+master, c.APIKey)
+	c.env = append(os.Environ(),
+		"PADDOCK_DATA_DIR="+c.DataDir, "PADDOCK_API_KEY="+c.APIKey, "PADDOCK_MASTER_LISTEN="+master, "CLOUD_CONTROL_HTTP_ADDR="+cloud,
+		fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.252.%d.0/22", n%64*4), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s",
+		// The sandboxes are mostly idle, so a small machine can admit many.
+		"PADDOCK_CPU_OVERCOMMIT=10", "PADDOCK_CONTROLLER_CPU_MILLIS=1000", "PADDOCK_CONTROLLER_MEMORY_MIB=256",
+		"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES="+c.Git.Host, "PADDOCK_CONTROLLER_UPSTREAM_CA_FILE="+c.Git.CAFile,
+		"GIT_CONFIG_GLOBAL=/dev/null", "GIT_SSL_CAINFO="+c.Git.CAFile)
+	for _, name := range []string{
+		"CUBE_TEMPLATE_CENTER_LISTEN", "PADDOCK_CUBELET_LISTEN", "PADDOCK_CUBELET_METRICS_LISTEN", "PADDOCK_PROXY_LISTEN",
+		"CLOUD_CONTROL_GRPC_ADDR", "PADDOCK_CONTROLLER_LISTEN",
+	} {
+		c.env = append(c.env, name+"="+service.FreeAddr(tb))
+	}
+	c.env = append(c.env, o.Env...)
+
+	tb.Cleanup(c.close)
+	if len(o.Roles) == 0 {
+		o.Roles = []string{"up"}
+	}
+	for _, role := range o.Roles {
+		c.Spawn(role, role)
+	}
+	c.WaitReady()
+	return c
+}
+
+// For returns the same cluster, but it reports failures to tb.
+func (c *Cluster) For(tb testing.TB) *Cluster {
+	bound := *c
+	bound.tb = tb
+	return &bound
+}
+
+// AddTemplate builds a template. The flags go to `paddock tpl create-from-image`.
+func (c *Cluster) AddTemplate(alias, image string, flags ...string) {
+	c.tb.Helper()
+	c.Must(append([]string{"tpl", "create-from-image", "--image", image, "--alias", alias}, flags...)...)
+}
+
+// AddModel adds a model as the operator. The flags go to `paddock model add`.
+func (c *Cluster) AddModel(name, protocol, url, key string, flags ...string) {
+	c.tb.Helper()
+	cmd := c.Command(append([]string{"model", "add", name, "--protocol", protocol, "--url", url, "--model", "scripted", "--key-stdin"}, flags...)...)
+	cmd.Stdin = strings.NewReader(key + "\n")
+	c.succeed(c.Exec(cmd))
+}
+
+func (c *Cluster) check(err error) {
+	c.tb.Helper()
+	if err != nil {
+		c.tb.Fatal(err)
+	}
+}

@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"context"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// Result is the outcome of a command.
+type Result struct {
+	Args           []string
+	Stdout, Stderr string
+	Code           int
+}
+
+// Command returns a `paddock` command that talks to the cluster. It is killed when the test ends,
+// or after [Patience].
+func (c *Cluster) Command(args ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(c.tb.Context(), Patience)
+	c.tb.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, c.program, args...)
+	cmd.Env = slices.Clone(c.env)
+	return cmd
+}
+
+// Exec runs a command to its end.
+func (c *Cluster) Exec(cmd *exec.Cmd) Result {
+	c.tb.Helper()
+	var stdout, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		c.tb.Fatal(err)
+	}
+	return Result{Args: cmd.Args[1:], Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode()}
+}
+
+// Try runs `paddock` with the arguments.
+func (c *Cluster) Try(args ...string) Result {
+	c.tb.Helper()
+	return c.Exec(c.Command(args...))
+}
+
+// Must is [Cluster.Try] for a command that must succeed. It returns the standard output.
+func (c *Cluster) Must(args ...string) string {
+	c.tb.Helper()
+	return c.MustIn("", args...)
+}
+
+// MustIn is [Cluster.Must] in a working directory.
+func (c *Cluster) MustIn(dir string, args ...string) string {
+	c.tb.Helper()
+	cmd := c.Command(args...)
+	cmd.Dir = dir
+	return c.succeed(c.Exec(cmd))
+}
+
+func (c *Cluster) succeed(r Result) string {
+	c.tb.Helper()
+	if r.Code != 0 {
+		c.tb.Fatalf("paddock %q: exit %d\n%s%s", r.Args, r.Code, r.Stdout, r.Stderr)
+	}
+	return r.Stdout
+}

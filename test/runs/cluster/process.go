@@ -1,0 +1,198 @@
+package cluster
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+)
+
+// Patience bounds every wait. It is long enough for an overloaded machine.
+const Patience = 3 * time.Minute
+
+// Process is one run of a role.
+type Process struct {
+	Name, Role string
+	PID        int
+	// Exited is closed when the process has ended, for example at a failpoint.
+	Exited <-chan struct{}
+
+	cmd *exec.Cmd
+}
+
+// Running reports whether the process has not ended yet.
+func (p *Process) Running() bool {
+	select {
+	case <-p.Exited:
+		return false
+	default:
+		return true
+	}
+}
+
+// Signal sends a signal unless the process has ended.
+func (p *Process) Signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
+
+// Kill sends SIGKILL and waits for the end of the process.
+func (p *Process) Kill() {
+	p.Signal(syscall.SIGKILL)
+	<-p.Exited
+}
+
+// processes holds the latest process of each name, in the order of their first start.
+type processes struct {
+	mu   sync.Mutex
+	list []*Process
+}
+
+func (ps *processes) all() []*Process {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.Clone(ps.list)
+}
+
+func (ps *processes) put(p *Process) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if i := slices.IndexFunc(ps.list, func(old *Process) bool { return old.Name == p.Name }); i >= 0 {
+		ps.list[i] = p
+	} else {
+		ps.list = append(ps.list, p)
+	}
+}
+
+// Process returns the latest process with that name, or nil.
+func (c *Cluster) Process(name string) *Process {
+	for _, p := range c.processes.all() {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// Spawn starts a role with additional settings, and does not wait until it is ready. If a process
+// with that name is running, Spawn kills it first. The output is appended to NAME.log in Dir.
+func (c *Cluster) Spawn(name, role string, env ...string) *Process {
+	c.tb.Helper()
+	if old := c.Process(name); old != nil {
+		old.Kill()
+	}
+	log, err := os.OpenFile(filepath.Join(c.Dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	c.check(err)
+	defer log.Close()
+	cmd := exec.Command(c.program, role)
+	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(c.env, env), log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	c.check(cmd.Start())
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // the status is in ProcessState
+	}()
+	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd}
+	c.processes.put(p)
+	return p
+}
+
+// Stop sends SIGTERM to a process, and fails the test unless it exits with status 0.
+func (c *Cluster) Stop(name string) {
+	c.tb.Helper()
+	p := c.Process(name)
+	p.Signal(syscall.SIGTERM)
+	p.Signal(syscall.SIGCONT)
+	late := time.AfterFunc(Patience, func() { p.Signal(syscall.SIGQUIT) })
+	defer late.Stop()
+	<-p.Exited
+	if !p.cmd.ProcessState.Success() {
+		c.tb.Errorf("%s did not stop cleanly: %s", name, p.cmd.ProcessState)
+	}
+}
+
+// WaitReady waits until the Workspace API responds and the master has a healthy host.
+func (c *Cluster) WaitReady() {
+	c.tb.Helper()
+	c.Eventually("a healthy host and the Workspace API", func() bool {
+		hosts, err := c.Master.ListHosts(c.tb.Context())
+		if err != nil || len(hosts) == 0 || hosts[0].Health != "healthy" {
+			return false
+		}
+		resp, err := http.Get(c.CloudURL + "/healthz")
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+	})
+}
+
+// Eventually polls until ok returns true, and ends the test after [Patience].
+func (c *Cluster) Eventually(what string, ok func() bool) {
+	c.tb.Helper()
+	if !c.poll(ok) {
+		c.tb.Fatalf("timed out waiting for %s", what)
+	}
+}
+
+func (c *Cluster) poll(ok func() bool) bool {
+	delays := backoff.New(10*time.Millisecond, 250*time.Millisecond)
+	for deadline := time.Now().Add(Patience); !ok(); time.Sleep(delays.Next()) {
+		if time.Now().After(deadline) {
+			return false
+		}
+	}
+	return true
+}
+
+// Logs returns the end of each process's output.
+func (c *Cluster) Logs() string {
+	var b strings.Builder
+	for _, p := range c.processes.all() {
+		text, _ := os.ReadFile(filepath.Join(c.Dir, p.Name+".log")) // a missing log shows as empty
+		fmt.Fprintf(&b, "--- %s\n%s\n", p.Name, text[max(0, len(text)-6000):])
+	}
+	return b.String()
+}
+
+// close stops all processes and checks that the machine is clean.
+func (c *Cluster) close() {
+	for _, p := range slices.Backward(c.processes.all()) {
+		if !p.Running() && (p.Role == "cubelet" || p.Role == "up") {
+			c.reclaim()
+		} else if p.Running() {
+			c.Stop(p.Name)
+		}
+	}
+	ofSandboxes, ofHost, err := leftovers.Find(c.DataDir)
+	if err != nil || len(ofSandboxes)+len(ofHost) > 0 {
+		c.tb.Errorf("left behind: %q %q (%v)", ofSandboxes, ofHost, err)
+	}
+	if c.tb.Failed() {
+		c.tb.Log(c.Logs())
+	}
+}
+
+// reclaim runs a cubelet once more, because only a cubelet removes the sandboxes of one that was killed.
+func (c *Cluster) reclaim() {
+	p := c.Spawn("reclaim", "cubelet")
+	c.poll(func() bool {
+		resp, err := http.Get("http://" + c.Getenv("PADDOCK_CUBELET_METRICS_LISTEN") + "/metrics")
+		return err == nil && resp.Body.Close() == nil || !p.Running()
+	})
+	c.Stop(p.Name)
+}
+
+// Getenv returns a setting of the cluster's processes, such as a listen address.
+func (c *Cluster) Getenv(name string) string {
+	for _, entry := range slices.Backward(c.env) {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
