@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,8 +43,9 @@ type execution struct {
 	buffered atomic.Int64
 	budget   budget
 
-	model   atomic.Pointer[supportpb.GetModelResponse]
-	gitBase atomic.Pointer[url.URL] // where the repository is after redirects
+	model       atomic.Pointer[supportpb.GetModelResponse]
+	modelServed atomic.Bool             // a model request has succeeded
+	gitBase     atomic.Pointer[url.URL] // where the repository is after redirects
 
 	mu       sync.Mutex
 	active   int
@@ -76,8 +78,8 @@ func (g *Gateway) execution(s Scope, id string) (*execution, error) {
 
 // Finish cuts an execution's requests and waits until their token usage is recorded. It returns the
 // last upstream failure that no later request recovered from, or nil. If the execution failed, that
-// is the likely cause. An exceeded budget fails the run in any case. Call Finish before the
-// execution's context ends, and before its result goes to the cloud role.
+// is the likely cause. Finish itself fails a run that exceeded its budget or whose model never
+// responded. Call it before the execution's context ends, and before its result goes to the cloud role.
 func (g *Gateway) Finish(id string) error {
 	var e *execution
 	g.mu.Lock()
@@ -97,10 +99,15 @@ func (g *Gateway) Finish(id string) error {
 	e.mu.Lock()
 	failure := e.failure
 	e.mu.Unlock()
-	if errors.Is(failure, fault.ModelBudgetExceeded) {
+	// Some agents print a model's error and end their turn as if it had succeeded.
+	if errors.Is(failure, fault.ModelBudgetExceeded) || isModelFailure(failure) && !e.modelServed.Load() {
 		g.failRun(e, failure)
 	}
 	return failure
+}
+
+func isModelFailure(err error) bool {
+	return err != nil && strings.HasPrefix(fault.Of(err).Name, "model_")
 }
 
 // failRun fails a session's run even if its agent ignored the error.
@@ -109,7 +116,7 @@ func (g *Gateway) failRun(e *execution, failure error) {
 		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: fault.Of(failure).Name, Message: failure.Error(), Permanent: true,
 	})
 	if err != nil {
-		g.log.Warn("failed to report an exceeded token budget", "execution_id", e.id, logs.Err(err))
+		g.log.Warn("failed to report a model failure", "execution_id", e.id, logs.Err(err))
 	}
 }
 

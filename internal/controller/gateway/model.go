@@ -89,6 +89,9 @@ func (g *Gateway) modelOf(ctx context.Context, e *execution) (*supportpb.GetMode
 		return nil, err
 	}
 	e.budget.raise(model.GetTokensUsed())
+	if model.GetTokensUsed() > 0 { // through an earlier controller
+		e.modelServed.Store(true)
+	}
 	e.model.Store(model)
 	return model, nil
 }
@@ -145,6 +148,7 @@ func (g *Gateway) forward(c *modelCall) error {
 		g.failed(c.request, c.start, fault.New(fault.ModelUnavailable, "%s: %q", c.what(), fault.Clip(c.meter.failure, maxQuote)))
 	} else {
 		c.exec.succeeded(c.start)
+		c.exec.modelServed.Store(true)
 	}
 	return nil
 }
