@@ -40,6 +40,9 @@ func main() {
 
 // run serves until ctx ends. What follows -- in args is started beside the API.
 func run(ctx context.Context, args []string, log *slog.Logger) error {
+	if len(args) == 1 && args[0] == nodeMode {
+		return runNode(ctx, log)
+	}
 	flags := flag.NewFlagSet("paddock-guest", flag.ContinueOnError)
 	port := flags.Int("port", guest.Port, "port to serve the API on")
 	user := flags.String("user", "", "default user of processes: a name or uid, optionally with :group (default root)")
@@ -66,6 +69,7 @@ func run(ctx context.Context, args []string, log *slog.Logger) error {
 		return fmt.Errorf("set the capability bounding set: %w", err)
 	}
 	deps := guest.Deps{Log: log, DefaultUser: *user, DefaultWorkdir: *workdir, Environ: guest.Environ(), Init: os.Getpid() == 1, Output: os.Stdout}
+	deps.NodeCommand = []string{"/proc/self/exe", nodeMode}
 	if *ownClock {
 		deps.SetClock = setClock
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/nodelink"
 )
 
 // Port is where the guest listens.
@@ -58,6 +59,8 @@ type Deps struct {
 	Output io.Writer
 	// SetClock sets the clock of the sandbox; nil: the clock is the host's.
 	SetClock func(time.Time) error
+	// NodeCommand starts the Node, with its listener as descriptor 3. If nil, there is no Node.
+	NodeCommand []string
 }
 
 // Guest is the agent. Make one with New; it is safe for concurrent use.
@@ -80,6 +83,7 @@ type Guest struct {
 
 	name         atomic.Pointer[string] // see hostname
 	startCommand startCommand
+	node         nodeProcess
 }
 
 // New returns a guest that has not begun anything.
@@ -105,6 +109,7 @@ func New(d Deps) (*Guest, error) {
 		root:     d.Root,
 		init:     d.Init,
 		setClock: d.SetClock,
+		node:     nodeProcess{command: d.NodeCommand},
 	}
 	if d.Output != nil {
 		g.record = newRecorder(d.Output)
@@ -218,6 +223,7 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("GET /envs", g.envs)
 	mux.HandleFunc("GET /metrics", g.metrics)
 	mux.HandleFunc("GET /loopback", g.loopback)
+	mux.HandleFunc("GET "+nodelink.PathUpgrade, g.bridgeNode)
 	return crossOrigin(g.life.within(g.admit(mux)))
 }
 

@@ -48,7 +48,7 @@ func (l *life) next() {
 
 // lasting are the calls that are of no life: they begin one, tell nothing, or
 // take over the connection and close it themselves.
-var lasting = map[string]bool{"/init": true, "/health": true, "/loopback": true}
+var lasting = map[string]bool{"/init": true, "/health": true, "/loopback": true, "/node": true}
 
 // within ends a call with the life that it was made in, also one that waits
 // for its caller to read or to send.

@@ -73,6 +73,8 @@ const (
 	WorkspaceDir = "/workspace"
 	// CheckoutDir is the checkout.
 	CheckoutDir = WorkspaceDir + "/repo"
+	// StateDir has the Node's socket and journal, and the agent's home directory.
+	StateDir = "/.paddock/node"
 )
 
 // The agent and all git commands run as this user, who owns the checkout and needs no passwd entry.

@@ -1,0 +1,180 @@
+package node
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/node/journal"
+	"github.com/paddock-dev/paddock/internal/nodelink"
+)
+
+// freezeTimeout bounds the snapshot and the bundle, which read files that the agent controlled.
+const freezeTimeout = 15 * time.Minute
+
+// frozenDelivery is what a delivery uploads. It is in the journal before the first upload, because
+// the store keeps the first object that it gets for a key.
+type frozenDelivery struct {
+	Commit  string           `json:"commit"`
+	Bundle  *nodelink.Object `json:"bundle,omitempty"`
+	History nodelink.Object  `json:"history"`
+	// Exclude is the commit whose history the bundle leaves out, if any.
+	Exclude string `json:"exclude,omitempty"`
+	// Streamed: the bundle did not fit on the disk, so git produces it again for each upload.
+	Streamed bool `json:"streamed,omitempty"`
+	// Summary is the last line of the history.
+	Summary string `json:"summary,omitempty"`
+}
+
+// delivery saves the work and the history of a session.
+type delivery struct {
+	nodelink.Deliver
+	frozenDelivery
+	node    *Node
+	session *execution
+	dir     string // scratch
+}
+
+func (n *Node) deliver(ctx context.Context, e, session *execution) nodelink.Result {
+	d := &delivery{Deliver: *e.input.Deliver, node: n, session: session, dir: n.dirs.scratch(e.id)}
+	reason, err := d.run(ctx, e)
+	if err != nil {
+		return nodelink.Result{Reason: reason, Error: explain(err, fault.DeliveryFailed, "deliver the Revision")}
+	}
+	return nodelink.Result{Commit: d.Commit, Bundle: d.Bundle, History: &d.History}
+}
+
+// run returns the contract's reason with an error.
+func (d *delivery) run(ctx context.Context, e *execution) (reason string, err error) {
+	unlock, err := d.lockAfterSession(ctx)
+	if err != nil {
+		return "session_not_settled", err
+	}
+	defer unlock()
+	if e.frozen != nil {
+		d.frozenDelivery = *e.frozen
+	} else if reason, err := d.freeze(ctx); err != nil {
+		return reason, err
+	} else if err := d.node.commit(e.file, journal.Encode(kindFrozen, d.frozenDelivery)); err != nil {
+		return "snapshot_failed", err
+	}
+	var uploads sync.WaitGroup
+	var bundleErr error
+	if d.Bundle != nil {
+		uploads.Go(func() {
+			bundleErr = d.node.gateway.upload(ctx, e.id, *d.Bundle, func(w io.Writer) error { return d.writeBundle(ctx, w) })
+		})
+	}
+	err = d.node.gateway.upload(ctx, e.id, d.History, d.writeHistory)
+	uploads.Wait()
+	return "upload_failed", errors.Join(bundleErr, err)
+}
+
+func (d *delivery) lockAfterSession(ctx context.Context) (unlock func(), err error) {
+	if d.session == nil || d.session.input.Session == nil || !d.session.progress().completed {
+		return nil, failure(fault.DeliveryFailed, "session %.128q has not ended on this Node", d.SessionID)
+	}
+	return d.node.lockCheckout(ctx)
+}
+
+// freeze takes the snapshot and measures the objects.
+func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
+	defer cancel()
+	if _, err := os.Stat(d.node.dirs.checkout()); err != nil {
+		return "checkout_unavailable", err
+	}
+	s, err := d.snapshot(ctx)
+	if err != nil {
+		return "snapshot_failed", err
+	}
+	d.Commit, d.Exclude = s.commit, s.base
+	changed := d.Commit != d.BaseCommit && (d.Prior == nil || d.Commit != d.Prior.FinalCommit)
+	var summary sync.WaitGroup
+	summary.Go(func() { d.Summary = d.summarize(ctx, s) })
+	if changed {
+		err = d.freezeBundle(ctx)
+	}
+	summary.Wait()
+	if err != nil {
+		return "bundle_failed", err
+	}
+	d.History, err = measure(d.HistoryKey, io.Discard, d.writeHistory)
+	return "history_unavailable", err
+}
+
+func (d *delivery) bundlePath() string { return filepath.Join(d.dir, "revision.bundle") }
+
+func (d *delivery) freezeBundle(ctx context.Context) error {
+	if err := d.scratchGit().run(ctx, "update-ref", d.Ref, d.Commit); err != nil {
+		return err
+	}
+	create := func(w io.Writer) error { return d.createBundle(ctx, w) }
+	var bundle nodelink.Object
+	file, err := os.OpenFile(d.bundlePath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err == nil {
+		bundle, err = measure(d.BundleKey, file, create)
+		err = errors.Join(err, file.Close())
+	}
+	if isDiskFull(err) {
+		d.node.removeAll(d.bundlePath())
+		d.Streamed = true
+		bundle, err = measure(d.BundleKey, io.Discard, create)
+	}
+	d.Bundle = &bundle
+	return err
+}
+
+func (d *delivery) createBundle(ctx context.Context, w io.Writer) error {
+	args := []string{"bundle", "create", "-", d.Ref}
+	if d.Exclude != "" {
+		args = append(args, "^"+d.Exclude)
+	}
+	// With one thread, git writes the same pack each time.
+	return d.scratchGit().withConfig("pack.threads=1").stream(ctx, nil, w, args...)
+}
+
+func (d *delivery) writeBundle(ctx context.Context, w io.Writer) error {
+	if d.Streamed {
+		return d.createBundle(ctx, w)
+	}
+	file, err := os.Open(d.bundlePath())
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = io.Copy(w, file)
+	return err
+}
+
+func (d *delivery) writeHistory(w io.Writer) error {
+	buffered := bufio.NewWriterSize(w, 64<<10)
+	if err := d.session.writeHistory(buffered); err != nil {
+		return err
+	}
+	_, _ = buffered.WriteString(d.Summary) // Flush reports a failure
+	return buffered.Flush()
+}
+
+// measure returns the size and digest of what write produces, and copies it to to.
+func measure(key string, to io.Writer, write func(io.Writer) error) (nodelink.Object, error) {
+	hash := sha256.New()
+	var size counter
+	err := write(io.MultiWriter(to, hash, &size))
+	return nodelink.Object{Key: key, Size: uint64(size), SHA256: hex.EncodeToString(hash.Sum(nil))}, err
+}
+
+type counter uint64
+
+func (c *counter) Write(p []byte) (int, error) {
+	*c += counter(len(p))
+	return len(p), nil
+}
