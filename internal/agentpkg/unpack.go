@@ -54,7 +54,7 @@ func unpackError(err error) error {
 	case errors.Is(err, fault.AgentPackageInvalid):
 		return err
 	case errors.Is(err, syscall.ENOSPC):
-		return fault.Wrap(fault.DiskFull, err, "unpack the agent package")
+		return fault.Wrap(fault.SandboxDiskFull, err, "unpack the agent package")
 	}
 	return fault.Wrap(fault.AgentPackageInvalid, err, "unpack the agent package")
 }

@@ -69,7 +69,7 @@ func gitFiles() ([]File, error) {
 		copies[match[1]] = match[1]
 		if dir, library := filepath.Split(match[1]); library == "libc.so.6" {
 			// The known agents need these as well.
-			for _, library := range strings.Fields("libm.so.6 libdl.so.2 libpthread.so.0 librt.so.1 libgcc_s.so.1 libssl.so.3 libcrypto.so.3 liblzma.so.5") {
+			for _, library := range strings.Fields("libm.so.6 libdl.so.2 libpthread.so.0 librt.so.1 libgcc_s.so.1 libssl.so.3 libcrypto.so.3") {
 				copies[dir+library] = dir + library
 			}
 		}

@@ -50,7 +50,7 @@ func limitFailure(format string, args ...any) *failure {
 func historyFailure(err error) *failure {
 	code := fault.Of(err)
 	if errors.Is(err, syscall.ENOSPC) {
-		code = fault.DiskFull
+		code = fault.SandboxDiskFull
 	}
 	return fail(detailHistory, code, "store the session's history: %v", err)
 }

@@ -39,11 +39,14 @@ func (e *rpcError) String() string {
 	var data struct{ Message, Details string }
 	var cause string
 	if json.Unmarshal(e.Data, &cause) != nil {
-		_ = json.Unmarshal(e.Data, &data) // other shapes are shown as JSON
-		cause = cmp.Or(data.Message, data.Details, string(e.Data))
+		_ = json.Unmarshal(e.Data, &data) // it may have any shape
+		cause = cmp.Or(data.Message, data.Details)
 	}
 	text := e.Message
-	if cause != "{}" && !strings.Contains(text, cause) {
+	if cause == "" && text == "Internal error" {
+		cause = string(e.Data)
+	}
+	if !strings.Contains(text, cause) {
 		text += ": " + cause
 	}
 	return fault.Clip(printable(fault.Clip(text, maxQuoted)), maxQuoted)
