@@ -53,69 +53,85 @@ func (s *Store) Collect(ctx context.Context) (failed error) {
 	var tenants []workspace.TenantID
 	err := scan(ctx, s, workspacedb.AllTenants(), func(t *workspace.Tenant) { tenants = append(tenants, t.ID) })
 	for _, t := range tenants {
-		if err := cmp.Or(s.collectRevisions(ctx, t), s.collectUploads(ctx, t)); err != nil {
+		if err := s.collect(ctx, t); err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("tenant %s: %w", t, err))
 		}
 	}
 	return cmp.Or(err, failed)
 }
 
-func (s *Store) collectRevisions(ctx context.Context, tenant workspace.TenantID) error {
+// references is what a tenant's records need of the object store.
+type references struct {
+	deleted map[workspace.RunID]bool // runs that need nothing
+	bundles map[string]bool          // keys of the Revisions that other runs resumed
+	urls    map[string]bool          // of repositories and plugins
+}
+
+func (r references) addPlugin(p *workspace.Plugin) {
+	if p == nil {
+		return
+	}
+	for _, d := range p.Targets {
+		r.urls[d.URL] = true
+	}
+	if p.Universal != nil {
+		r.urls[p.Universal.URL] = true
+	}
+}
+
+func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (references, error) {
+	refs := references{map[workspace.RunID]bool{}, map[string]bool{}, map[string]bool{}}
 	var deletedBefore time.Time
 	err := s.transact(ctx, false, func(_ context.Context, t *txn) error {
 		deletedBefore = t.Now.Add(-s.resumeWindow())
 		return nil
 	})
 	if err != nil {
+		return refs, err
+	}
+	return refs, cmp.Or(
+		scan(ctx, s, workspacedb.AllRuns(tenant), func(r *workspace.Run) {
+			if r.Discarded(deletedBefore) {
+				refs.deleted[r.ID] = true
+				return
+			}
+			if refs.urls[r.Options.Repository] = true; r.Prior != nil { // an unchanged Revision shares this bundle too
+				refs.bundles[r.Prior.Bundle.Key] = true
+			}
+		}),
+		scan(ctx, s, workspacedb.AllProjects(tenant), func(p *workspace.Project) {
+			if !p.Hidden() { // users cannot delete a hidden Project, so only its runs count
+				refs.urls[p.Repository] = true
+			}
+		}),
+		scan(ctx, s, workspacedb.AllPlugins(tenant), func(e *workspace.CatalogEntry) { refs.addPlugin(&e.Plugin) }),
+		scan(ctx, s, workspacedb.AllAgents(tenant), func(a *workspace.Agent) { refs.addPlugin(a.Plugin()) }),
+		// A run keeps its version of an agent that is replaced or deleted.
+		scan(ctx, s, workspacedb.AllWorkspaces(tenant), func(w *workspace.Workspace) { refs.addPlugin(w.Agent) }),
+	)
+}
+
+// collect reads the references before the modification times of uploads: whoever adds a reference
+// renews that time first.
+func (s *Store) collect(ctx context.Context, tenant workspace.TenantID) error {
+	refs, err := s.references(ctx, tenant)
+	if err != nil {
 		return err
 	}
-	dir := "revisions/" + string(tenant)
-	runOf := func(key string) workspace.RunID {
-		id, _, _ := strings.Cut(strings.TrimPrefix(key, dir+"/"), "/")
-		return workspace.RunID(id)
-	}
-	deleted, needed := map[workspace.RunID]bool{}, map[string]bool{}
-	err = scan(ctx, s, workspacedb.AllRuns(tenant), func(r *workspace.Run) {
-		switch {
-		case r.Discarded(deletedBefore):
-			deleted[r.ID] = true
-		case r.Prior != nil: // an unchanged Revision shares this bundle too
-			needed[r.Prior.Bundle.Key] = true
-		}
-	})
-	if err != nil || len(deleted) == 0 {
-		return err
-	}
-	return s.Files.Store.WalkObjects(ctx, dir, func(key string, _ time.Time) error {
-		if !deleted[runOf(key)] || needed[key] {
+	uploads, revisions := uploadsOf(tenant), "revisions/"+string(tenant)
+	err = s.Files.Store.WalkObjects(ctx, uploads, func(key string, modified time.Time) error {
+		url := workspace.UploadURL(strings.TrimPrefix(key, uploads+"/"))
+		if _, ours := workspace.UploadDigest(url); !ours || refs.urls[url] || time.Since(modified) <= s.Files.grace()+s.Files.touchAfter() {
 			return nil
 		}
 		return s.remove(ctx, key)
 	})
-}
-
-// collectUploads reads the references before the modification times: whoever adds a reference
-// renews the time first.
-func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID) error {
-	needed := map[string]bool{}
-	err := cmp.Or(
-		scan(ctx, s, workspacedb.AllProjects(tenant), func(p *workspace.Project) { needed[p.Repository] = true }),
-		scan(ctx, s, workspacedb.AllPlugins(tenant), func(e *workspace.CatalogEntry) {
-			for _, d := range e.Targets {
-				needed[d.URL] = true
-			}
-			if e.Universal != nil {
-				needed[e.Universal.URL] = true
-			}
-		}),
-	)
-	if err != nil {
+	if err != nil || len(refs.deleted) == 0 {
 		return err
 	}
-	dir := uploadsOf(tenant)
-	return s.Files.Store.WalkObjects(ctx, dir, func(key string, modified time.Time) error {
-		sha256 := strings.TrimPrefix(key, dir+"/")
-		if !digestForm.MatchString(sha256) || needed[uploadScheme+sha256] || time.Since(modified) <= s.Files.grace()+s.Files.touchAfter() {
+	return s.Files.Store.WalkObjects(ctx, revisions, func(key string, _ time.Time) error {
+		run, _, _ := strings.Cut(strings.TrimPrefix(key, revisions+"/"), "/")
+		if !refs.deleted[workspace.RunID(run)] || refs.bundles[key] {
 			return nil
 		}
 		return s.remove(ctx, key)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"regexp"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -36,15 +35,11 @@ func (f Files) grace() time.Duration { return cmp.Or(f.UploadGrace, 24*time.Hour
 // that time copies the object.
 func (f Files) touchAfter() time.Duration { return f.grace() / 4 }
 
-const uploadScheme = "paddock-upload://"
-
-var digestForm = regexp.MustCompile(`^[0-9a-f]{64}$`)
-
 func uploadsOf(t workspace.TenantID) string { return "uploads/" + string(t) }
 
 func (s *Store) uploadKey(t workspace.TenantID, sha256 string) (string, error) {
-	switch {
-	case !digestForm.MatchString(sha256):
+	switch _, valid := workspace.UploadDigest(workspace.UploadURL(sha256)); {
+	case !valid:
 		return "", fault.New(fault.InvalidInput, "upload %.80q: the name must be a SHA-256 in lowercase hex", sha256)
 	case s.Files.Store == nil:
 		return "", fault.New(fault.ObjectStoreUnconfigured, "upload %s", sha256)
@@ -83,7 +78,7 @@ func (s *Store) PutUpload(ctx context.Context, by Caller, sha256 string, size in
 	if err != nil && !errors.Is(err, fault.NotFound) {
 		return Upload{}, err
 	}
-	u := Upload{SHA256: sha256, URL: uploadScheme + sha256, Size: size, Existed: err == nil}
+	u := Upload{SHA256: sha256, URL: workspace.UploadURL(sha256), Size: size, Existed: err == nil}
 	return u, s.Files.Store.PutObject(ctx, workspace.StoredObject{Key: key, Size: uint64(size), SHA256: sha256}, body)
 }
 

@@ -55,6 +55,9 @@ func (c CreateRun) run(ctx context.Context, t *txn) (*workspace.Run, error) {
 		return nil, err
 	}
 	r, err := a.NewRun(tenant, c.RunSpec, c.Prompt, prior)
+	if err == nil && t.OnDemand && !r.WantsDelivery { // the built-in controller serves all runs once it is in demand
+		r.WantsDelivery, err = t.u.AgentsInUse(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -160,7 +160,7 @@ type Run struct {
 	Version  int64
 	Created  time.Time
 
-	WantsDelivery bool      // its agent was uploaded; see Change.OnDemand
+	WantsDelivery bool      // an agent had been added when it was created; see Change.OnDemand
 	DeletedAt     time.Time // zero if an older release deleted it, which retained its objects
 }
 

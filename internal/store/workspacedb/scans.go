@@ -34,3 +34,11 @@ func AllProjects(t workspace.TenantID) Scan[workspace.Project] {
 func AllPlugins(t workspace.TenantID) Scan[workspace.CatalogEntry] {
 	return Catalog.scan(`tenant_id = ?`, t)
 }
+
+// AllAgents scans a tenant's added agents.
+func AllAgents(t workspace.TenantID) Scan[workspace.Agent] { return Agents.scan(`tenant_id = ?`, t) }
+
+// AllWorkspaces scans a tenant's Workspaces that are not deleted, including those of runs.
+func AllWorkspaces(t workspace.TenantID) Scan[workspace.Workspace] {
+	return Workspaces.scan(`tenant_id = ? AND live_project_id IS NOT NULL`, t)
+}
