@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -25,6 +26,9 @@ const (
 	// The server sends a keep-alive every 15 seconds.
 	streamSilence = time.Minute
 )
+
+// NoEntries, as the position for [Client.Follow], selects only changes to the run.
+const NoEntries int64 = math.MaxInt64
 
 // Event is an item of a run's stream. Exactly one field is set.
 type Event struct {

@@ -3,7 +3,6 @@ package workspaces
 import (
 	"context"
 	"iter"
-	"math"
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
@@ -103,7 +102,7 @@ func (c *Client) Runs(ctx context.Context) iter.Seq2[Run, error] { return items[
 // WaitRun returns a run once it is settled. A run that failed is not an error;
 // see [Run.Succeeded].
 func (c *Client) WaitRun(ctx context.Context, id string) (Run, error) {
-	for event, err := range c.Follow(ctx, id, math.MaxInt64) {
+	for event, err := range c.Follow(ctx, id, NoEntries) {
 		if err != nil {
 			return Run{}, err
 		}

@@ -19,10 +19,11 @@ var layers = map[string][][]string{
 		{"hostgrpc", "leftovers"},
 	},
 	"cmd/paddock": {
-		{"internal/cli"},
+		{"internal/cli", "internal/gitrepo"},
 		{"internal/clitest", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/server"},
-		{"internal/templatecmd"},
+		{"internal/templatecmd", "internal/agentcmd"},
 		{"internal/sandboxcmd"},
+		{"internal/runcmd"},
 		{"."},
 	},
 	"internal/master": {

@@ -62,6 +62,7 @@ var (
 	ExecutionClosed         = code("execution_closed", ClassConflict, 0, "the Workspace, run or thread no longer accepts work", "check its state; do not send the work to the Node")
 	StaleExecution          = code("stale_execution", ClassConflict, 0, "the execution is not pending on this Node", "do not send it; read the dispatch")
 	ModelProxyRequired      = code("model_proxy_required", ClassConflict, 0, "the session has a model binding, but the Node has no model proxy", "use a template whose Node has a model proxy")
+	RevisionRejected        = code("revision_rejected", ClassInvalid, 0, "a Revision's bundle is malformed, does not match the Revision, or has an object that git fsck rejects", "do not import it by other means; read the run's thread to see what the agent did")
 	ObjectStoreUnconfigured = code("object_store_unconfigured", ClassConflict, 0, "this server has no object store for Revisions", "configure the same S3 store on every Cloud process")
 	ObjectStoreUnavailable  = code("object_store_unavailable", ClassUnavailable, 0, "the object store is unavailable", "do not acknowledge the event; send it again later")
 	ObjectTooLarge          = code("object_too_large", ClassInvalid, 0, "the file exceeds the server's size limit", "send a smaller file, or raise objects.max_upload_mib or objects.max_revision_mib").withStatus(413)

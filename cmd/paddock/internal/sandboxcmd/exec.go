@@ -101,6 +101,12 @@ func runDetached(ctx context.Context, a *cli.App, api *client.Client, r client.E
 	return err
 }
 
+// Attach runs a command with this process's streams, as `sandbox exec -i` does.
+func Attach(ctx context.Context, a *cli.App, r client.ExecRequest, onTerminal bool) error {
+	r.TimeoutMS = inputTimeout.Milliseconds()
+	return a.WithClient(func(api *client.Client) error { return runAttached(ctx, a, api, r, a.Stdin, onTerminal) })
+}
+
 // runAttached runs a command with this process's streams. stdin may be nil.
 func runAttached(outer context.Context, a *cli.App, api *client.Client, r client.ExecRequest, stdin io.Reader, onTerminal bool) (err error) {
 	if outer.Err() != nil {

@@ -1,0 +1,112 @@
+package agentcmd
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/agentpkg/source"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// AgentCommand returns `paddock agent`.
+func AgentCommand(a *cli.App) *cobra.Command {
+	return resource[workspaces.Agent]{
+		noun: "agent", short: "Manage the coding agents that runs use", add: addAgentCommand(a),
+		list: (*workspaces.Client).ListAgents, remove: (*workspaces.Client).DeleteAgent,
+		header: "NAME\tVERSION\tPROTOCOLS\tSHA256\tUPDATED_AT",
+		row: func(w io.Writer, g workspaces.Agent) {
+			cli.Printf(w, "%s\t%s\t%s\t%.12s\t%s\n", g.Name, g.Version, cli.JoinOrDash(g.Protocols), g.SHA256, g.UpdatedAt)
+		},
+	}.command(a)
+}
+
+// agentFlags say where the package of an agent comes from.
+type agentFlags struct {
+	custom source.CustomAgent
+	arch   string
+}
+
+func addAgentCommand(a *cli.App) *cobra.Command {
+	var flags agentFlags
+	c := &cobra.Command{
+		Use: "add NAME [--dir DIR -- COMMAND [ARG...]]", Short: "Add or replace an agent", Args: cli.Args(1, -1),
+		Long: `Add an agent, or replace the one with this name.
+
+A known agent is downloaded from npm at a pinned version, and its checksum is verified.
+The known agents are ` + strings.Join(source.Names(), ", ") + `.
+
+Any other program that speaks the Agent Client Protocol on its standard streams can be added with
+--dir. DIR is installed in the sandbox, and COMMAND is a file in it or a program of the template.
+The agent finds its files in PADDOCK_AGENT_DIR, and the model's base URL, without /v1, in
+PADDOCK_MODEL_URL. In ARG and --env, {{agent_dir}}, {{model_url}}, {{model_id}} and {{model_key}}
+are replaced. The key is a placeholder; the real one is added outside the sandbox.`,
+		Example: `  paddock agent add opencode
+  paddock agent add mine --dir ./dist -- bin/agent --acp
+  paddock agent add mine --dir ./src --protocol openai --env 'OPENAI_BASE_URL={{model_url}}/v1' -- python3 '{{agent_dir}}/main.py'`,
+		RunE: func(c *cobra.Command, args []string) error {
+			name := args[0]
+			flags.custom.Command = args[1:]
+			if err := flags.check(c, name); err != nil {
+				return err
+			}
+			return a.WithWorkspaces(func(api *workspaces.Client) error {
+				// A wrong address or key should not show only after a long download.
+				if _, err := api.ListAgents(c.Context()); err != nil {
+					return err
+				}
+				agent, err := flags.add(c.Context(), a, api, name)
+				if err != nil {
+					return err
+				}
+				return a.Show(agent, func(io.Writer) { cli.Printf(a.Stderr, "agent added: %s %s\n", agent.Name, agent.Version) })
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&flags.custom.Dir, "dir", "", "directory with the files of a custom agent")
+	f.StringArrayVarP(&flags.custom.Env, "env", "e", nil, "with --dir: environment variable NAME=VALUE of the agent; not for secrets, because it enters the sandbox")
+	f.StringSliceVar(&flags.custom.Protocols, "protocol", nil, "with --dir: model protocols that the agent speaks, openai or anthropic (default: any, and the model is optional)")
+	f.StringVar(&flags.arch, "arch", "", "for a known agent: CPU architecture of the hosts, amd64 or arm64 (default: this machine's)")
+	return c
+}
+
+func (f *agentFlags) check(c *cobra.Command, name string) error {
+	const customUsage = "`paddock agent add NAME --dir DIR -- COMMAND [ARG...]`"
+	custom := f.custom.Dir != "" || len(f.custom.Command)+len(f.custom.Env)+len(f.custom.Protocols) > 0
+	switch {
+	case !custom && !slices.Contains(source.Names(), name):
+		return &fault.Error{Code: fault.InvalidInput, Message: name + " is not a known agent", Remedy: "choose one of " + strings.Join(source.Names(), ", ") + ", or use " + customUsage}
+	case custom && (f.custom.Dir == "" || len(f.custom.Command) == 0 || c.ArgsLenAtDash() != 1):
+		return &fault.Error{Code: fault.InvalidInput, Message: "a custom agent needs a name, --dir, and a command after --", Remedy: "use " + customUsage}
+	case custom && f.arch != "":
+		return fault.New(fault.InvalidInput, "--arch cannot be combined with --dir")
+	}
+	return cli.RequireUTF8("the command, an argument or --env", slices.Concat(f.custom.Command, f.custom.Env)...)
+}
+
+// add builds the agent's package, uploads it and registers it.
+func (f *agentFlags) add(ctx context.Context, a *cli.App, api *workspaces.Client, name string) (_ workspaces.Agent, err error) {
+	var pkg *source.Package
+	if f.custom.Dir != "" {
+		pkg, err = source.Custom(f.custom)
+	} else {
+		pkg, err = source.Known(ctx, name, source.Options{Arch: f.arch, Progress: func(text string) { cli.Printf(a.Stderr, "%s\n", text) }})
+	}
+	if err != nil {
+		return workspaces.Agent{}, err
+	}
+	defer pkg.Close()
+	cli.Printf(a.Stderr, "uploading the package (%s)\n", sandbox.FormatBytes(pkg.Size))
+	upload, err := api.Upload(ctx, pkg, pkg.Size)
+	if err != nil {
+		return workspaces.Agent{}, err
+	}
+	return api.PutAgent(ctx, name, workspaces.AgentRequest{Version: pkg.Version, SHA256: upload.SHA256, Protocols: pkg.Protocols})
+}

@@ -1,0 +1,57 @@
+package agentcmd
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// CredentialCommand returns `paddock credential`.
+func CredentialCommand(a *cli.App) *cobra.Command {
+	return resource[workspaces.Credential]{
+		noun: "credential", short: "Manage logins for private Git repositories", add: addCredentialCommand(a),
+		list: (*workspaces.Client).ListCredentials, remove: (*workspaces.Client).DeleteCredential,
+		header: "NAME\tHOST\tUSERNAME\tUPDATED_AT",
+		row: func(w io.Writer, c workspaces.Credential) {
+			cli.Printf(w, "%s\t%s\t%s\t%s\n", c.Name, c.Host, c.Username, c.UpdatedAt)
+		},
+	}.command(a)
+}
+
+func addCredentialCommand(a *cli.App) *cobra.Command {
+	var r workspaces.CredentialRequest
+	var passwordOnStdin bool
+	c := &cobra.Command{
+		Use: "add NAME", Short: "Add or replace a Git credential", Args: cli.Args(1, 1),
+		Long: `Add a login for an https Git server, or replace the one with this name. The password is stored
+encrypted, is sent only to that host, and never enters a sandbox. Read access is enough.`,
+		Example: "  paddock credential add github --host github.com --password-stdin < token.txt",
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := requireFlags(c, "host"); err != nil {
+				return err
+			}
+			if !passwordOnStdin {
+				return &fault.Error{Code: fault.InvalidInput, Message: "--password-stdin is required", Remedy: "pass --password-stdin, and pipe the password or token to the command"}
+			}
+			return a.WithWorkspaces(func(api *workspaces.Client) (err error) {
+				if r.Password, err = readSecret(c.Context(), a, "password"); err != nil {
+					return err
+				}
+				credential, err := api.PutCredential(c.Context(), args[0], r)
+				if err != nil {
+					return err
+				}
+				return a.Show(credential, func(io.Writer) { cli.Printf(a.Stderr, "credential added: %s\n", credential.Name) })
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&r.Host, "host", "", "the Git server, as HOST or HOST:PORT")
+	f.StringVar(&r.Username, "username", "", "user name (default: git)")
+	f.BoolVar(&passwordOnStdin, "password-stdin", false, "read the password or access token from standard input")
+	return c
+}

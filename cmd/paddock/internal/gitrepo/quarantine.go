@@ -1,0 +1,93 @@
+package gitrepo
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Quarantine holds the verified objects of a Revision outside the repository.
+type Quarantine struct {
+	rev     Revision
+	target  Repo
+	view    Repo // target together with the quarantined objects
+	objects string
+}
+
+// Quarantine unpacks rev into dir, an empty directory that the caller removes. It checks every
+// object as git fsck does, and that the final commit is complete. r must have the commits that
+// rev builds on; see FetchBase.
+func (r Repo) Quarantine(ctx context.Context, rev Revision, dir string) (*Quarantine, error) {
+	objects, err := r.objectDir(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, err
+	}
+	q := &Quarantine{rev: rev, target: r, view: r.borrowing(objects).withEnv("GIT_OBJECT_DIRECTORY=" + dir), objects: dir}
+	if rev.pack == nil {
+		return q, nil
+	}
+	// Before version 2.46, git fetch ignores fetch.fsckObjects for a bundle.
+	err = q.view.run(ctx, io.NewSectionReader(rev.pack, 0, rev.pack.Size()), nil, "index-pack", "--stdin", "--fix-thin", "--strict")
+	if err == nil {
+		err = q.view.run(ctx, strings.NewReader(q.newCommits()), nil, "rev-list", "--objects", "--quiet", "--stdin")
+	}
+	switch {
+	case failed(err):
+		return nil, rejected(err)
+	case err != nil:
+		return nil, err
+	case q.view.commit(ctx, rev.Final) != rev.Final:
+		return nil, rejected(errors.New(rev.Final + " is not a commit"))
+	}
+	return q, nil
+}
+
+// newCommits returns the Revision's range as input for rev-list.
+func (q *Quarantine) newCommits() string {
+	return strings.Join(append([]string{q.rev.Final, q.rev.Base}, q.rev.prerequisites...), "\n^") + "\n"
+}
+
+// Accept copies the objects that the final commit needs to the repository, and no others.
+func (q *Quarantine) Accept(ctx context.Context) error {
+	if q.rev.pack == nil {
+		return nil
+	}
+	pack, err := os.Create(filepath.Join(q.objects, "accepted"))
+	if err != nil {
+		return err
+	}
+	defer pack.Close()
+	if err := q.view.run(ctx, strings.NewReader(q.newCommits()), pack, "pack-objects", "--quiet", "--revs", "--local", "--stdout"); err != nil {
+		return err
+	}
+	if _, err := pack.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return q.target.run(ctx, pack, nil, "index-pack", "--stdin")
+}
+
+// DiffFormat selects the output of Diff. Its value is git's option.
+type DiffFormat string
+
+// The formats of a diff.
+const (
+	Patch       DiffFormat = "--patch"
+	BinaryPatch DiffFormat = "--binary" // a patch from which git apply can also restore binary files
+	Stat        DiffFormat = "--stat"
+)
+
+// Diff writes what the Revision changed. It runs no diff driver or text conversion.
+func (q *Quarantine) Diff(ctx context.Context, w io.Writer, format DiffFormat) error {
+	// A resumed run continues from an older commit than its base.
+	from, err := q.view.output(ctx, "merge-base", q.rev.Base, q.rev.Final)
+	if err != nil {
+		from = q.rev.Base
+	}
+	return q.view.run(ctx, nil, w, "diff-tree", "-r", "--find-renames", "--no-ext-diff", "--no-textconv", "--no-color", string(format), from, q.rev.Final, "--")
+}

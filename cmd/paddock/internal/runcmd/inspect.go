@@ -1,0 +1,170 @@
+package runcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+func listCommand(a *cli.App) *cobra.Command {
+	var limit int
+	c := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List runs, newest first", Args: cli.Args(0, 0),
+		Example: `  paddock run list
+  paddock run list --limit 0 -o json`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if limit < 0 {
+				return fault.New(fault.InvalidInput, "--limit %d: must not be negative", limit)
+			}
+			return withSession(a, func(s session) error {
+				runs := []workspaces.Run{}
+				for run, err := range s.api.Runs(c.Context()) {
+					if err != nil {
+						return err
+					}
+					if limit > 0 && len(runs) == limit {
+						a.Warnf("only the newest %d runs are shown; --limit 0 lists all", limit)
+						break
+					}
+					runs = append(runs, run)
+				}
+				return a.Show(runs, func(w io.Writer) {
+					fmt.Fprintln(w, "RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tPROMPT")
+					for _, r := range runs {
+						cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.ID, formatStatus(r), r.Delivery.State, cmp.Or(r.Agent, r.ExecutorID),
+							r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, abbreviate(cli.OneLine(r.Prompt), 50))
+					}
+				})
+			})
+		},
+	}
+	c.Flags().IntVar(&limit, "limit", 100, "most runs to list; 0 lists all")
+	return c
+}
+
+// formatStatus refines the status "running" by what the run waits for.
+func formatStatus(r workspaces.Run) string {
+	switch {
+	case r.Phase == "delivering":
+		return r.Phase
+	case r.Status == "running" && (r.ThreadState == "idle" || r.ThreadState == "ending"):
+		return r.ThreadState
+	}
+	return r.Status
+}
+
+func infoCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "info RUN", Short: "Show a run's settings, state, token usage and Revision", Args: cli.Args(1, 1),
+		Example: "  paddock run info $id",
+		RunE: onRun(a, func(_ context.Context, _ session, run workspaces.Run) error {
+			return a.Show(run, func(w io.Writer) { printRun(w, run) })
+		}),
+	}
+}
+
+func printRun(w io.Writer, r workspaces.Run) {
+	row := func(name, value string) {
+		if value != "" {
+			cli.Printf(w, "%s:\t%s\n", name, value)
+		}
+	}
+	row("Run", r.ID)
+	row("Status", formatStatus(r))
+	row("Phase", r.Phase)
+	row("End reason", r.EndReason)
+	if e := r.Error; e != nil {
+		row("Error", e.Code+": "+e.Message)
+		row("Remedy", e.Remedy)
+	}
+	row("Prompt", cli.OneLine(r.Prompt))
+	row("Created", r.CreatedAt+" by "+r.ActorUserID)
+	row("Repository", r.Repository)
+	row("Branch", r.BaseRef)
+	row("Credential", r.Credential)
+	row("Resumes", r.Resume)
+	row("Agent", strings.TrimSpace(cmp.Or(r.Agent, r.ExecutorID)+" "+r.AgentVersion))
+	row("Model", r.Model)
+	row("Usage", formatUsage(r.Usage))
+	if r.TokenBudget > 0 {
+		row("Budget", count(r.TokenBudget, "token"))
+	}
+	if r.TimeoutSeconds > 0 {
+		row("Timeout", (time.Duration(r.TimeoutSeconds) * time.Second).String())
+	}
+	row("Template", r.Template)
+	if r.CPUMillis > 0 {
+		row("CPU", sandbox.FormatCPU(r.CPUMillis))
+	}
+	if r.MemoryBytes > 0 {
+		row("Memory", sandbox.FormatBytes(r.MemoryBytes))
+	}
+	if n := r.Network; n != nil {
+		if n.AllowInternetAccess != nil && *n.AllowInternetAccess {
+			row("Internet", "allowed")
+		}
+		row("Allow out", strings.Join(n.AllowOut, ", "))
+		row("Deny out", strings.Join(n.DenyOut, ", "))
+	}
+	row("Sandbox", r.SandboxID)
+	row("Revision", r.Delivery.State)
+	if v := r.Delivery.Revision; v != nil {
+		row("Base commit", v.BaseCommitID)
+		row("Final commit", v.FinalCommitID)
+	}
+}
+
+func logsCommand(a *cli.App) *cobra.Command {
+	var follow, verbose bool
+	c := &cobra.Command{
+		Use: "logs RUN", Short: "Show a run's messages and tool calls", Args: cli.Args(1, 1),
+		Long: `Show a run's thread. With -f, follow it until the run is over, also across restarts of the server,
+and then print the summary. The exit status does not depend on the run's outcome; see "paddock run wait".
+With -o json, each entry is printed on one line.`,
+		Example: `  paddock run logs -f $id
+  paddock run logs $id -o json`,
+		RunE: onRun(a, func(ctx context.Context, s session, run workspaces.Run) error {
+			f := s.newFollower(run, "", verbose)
+			if !follow {
+				return f.printThread(ctx)
+			}
+			if err := f.follow(ctx, 0, nil); ctx.Err() != nil {
+				return interrupted
+			} else if err != nil {
+				return err
+			}
+			err := s.summarize(ctx, f.run, "")
+			if e := f.run.Error; e != nil {
+				s.screen.statusf("The run failed with %s: %s\n", e.Code, e.Message)
+			}
+			return err
+		}),
+	}
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries until the run is over")
+	addVerboseFlag(c, &verbose)
+	return c
+}
+
+// printThread prints the entries that exist now.
+func (f *follower) printThread(ctx context.Context) error {
+	defer f.transcript.endMessage()
+	for entry, err := range f.api.Thread(ctx, f.run.ID) {
+		if err == nil {
+			err = f.printEntry(entry)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package runcmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/sandboxcmd"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/nodelink"
+)
+
+var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
+
+func shellCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "shell RUN [-- COMMAND [ARG...]]", Short: "Open a shell in a run's checkout", Args: cli.Args(1, -1),
+		Long: `Open a shell, or run a command, in the checkout of a run in progress, as the agent's user. Changes
+that you make there become part of the run's Revision. The command calls the master, so it needs
+the master's address and API key.`,
+		Example: `  paddock run shell $id
+  paddock run shell $id -- git status --short`,
+		RunE: func(c *cobra.Command, args []string) error {
+			command := args[1:]
+			if len(command) == 0 {
+				command = defaultShell
+			}
+			if err := cli.RequireUTF8("the command or an argument", command...); err != nil {
+				return err
+			}
+			return onRun(a, func(ctx context.Context, s session, run workspaces.Run) error {
+				// A resumed run's work is restored only when its session starts.
+				run, err := s.await(ctx, run, func(r workspaces.Run) bool { return r.Phase != "provisioning" && r.Phase != "starting" })
+				if err != nil {
+					return err
+				}
+				if run.Phase != "running" {
+					return &fault.Error{Code: fault.ExecutionClosed, Message: "run " + run.ID + " has ended", Remedy: "get its work with `paddock run fetch`, or start a run with --resume and --keep-open"}
+				}
+				request := client.ExecRequest{
+					SandboxID: run.SandboxID, Command: command, Cwd: nodelink.CheckoutDir,
+					User: fmt.Sprintf("%d:%d", nodelink.AgentUID, nodelink.AgentGID), Envs: map[string]string{"HOME": "/tmp"},
+				}
+				return sandboxcmd.Attach(ctx, a, request, isTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
+			})(c, args)
+		},
+	}
+}

@@ -1,0 +1,142 @@
+package runcmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/nodelink"
+)
+
+const summaryFiles = 20
+
+// changes is the last record of a Revision's history.
+type changes struct {
+	Type         string `json:"type"`
+	FilesChanged int    `json:"filesChanged"`
+	Insertions   int    `json:"insertions"`
+	Deletions    int    `json:"deletions"`
+	Files        []struct {
+		Path       string `json:"path"`
+		Insertions int    `json:"insertions"`
+		Deletions  int    `json:"deletions"`
+		Binary     bool   `json:"binary"`
+	} `json:"files"`
+}
+
+// summarize prints the outcome of a settled run, what it changed, and how to fetch that. It
+// prints nothing in the structured formats, whose output is only entries.
+func (s session) summarize(ctx context.Context, run workspaces.Run, label string) error {
+	if s.Output != "table" {
+		return nil
+	}
+	revision := run.Delivery.Revision
+	var changed changes
+	if revision != nil && revision.Bundle != nil {
+		var last lastLine
+		if err := s.api.DownloadHistory(ctx, run, &last); err != nil {
+			s.Warnf("no summary of the changes: %v", err)
+		} else if json.Unmarshal(last.line, &changed) != nil {
+			changed = changes{}
+		}
+	}
+	return s.showItem(nil, func(w io.Writer) {
+		cli.Printf(w, "\n%sRun %s %s", label, run.ID, run.Status)
+		if run.Usage.Requests > 0 {
+			cli.Printf(w, " (%s)", formatUsage(run.Usage))
+		}
+		switch {
+		case revision == nil:
+			fmt.Fprintln(w, "; no work was saved.")
+		case revision.Bundle == nil:
+			fmt.Fprintln(w, "; it changed nothing.")
+		default:
+			if !run.Succeeded() {
+				fmt.Fprint(w, "; its work so far is saved")
+			}
+			fmt.Fprintln(w, ".")
+			changed.print(w)
+			cli.Printf(w, "Review:  paddock run diff %[1]s\nFetch:   paddock run fetch %[1]s --branch %[2]s\n", run.ID, defaultBranch(run))
+		}
+	})
+}
+
+func (c changes) print(w io.Writer) {
+	if c.Type != "changes" { // another controller's Node does not write the record
+		return
+	}
+	shown := c.Files[:min(len(c.Files), summaryFiles)]
+	for _, f := range shown {
+		if path := abbreviate(f.Path, toolLineLength); f.Binary {
+			cli.Printf(w, "  %s\tbinary\n", path)
+		} else {
+			cli.Printf(w, "  %s\t+%d -%d\n", path, f.Insertions, f.Deletions)
+		}
+	}
+	if more := c.FilesChanged - len(shown); more > 0 {
+		cli.Printf(w, "  ... and %d more\n", more)
+	}
+	cli.Printf(w, "  %s changed, %s(+), %s(-)\n", count(c.FilesChanged, "file"), count(c.Insertions, "insertion"), count(c.Deletions, "deletion"))
+}
+
+func formatUsage(u workspaces.RunUsage) string {
+	return fmt.Sprintf("%d input and %d output tokens in %s", u.InputTokens, u.OutputTokens, count(u.Requests, "model request"))
+}
+
+func count[N int | int64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// lastLine is a writer that keeps the last line, cut to the size of a record.
+type lastLine struct {
+	line  []byte
+	ended bool
+}
+
+func (l *lastLine) Write(p []byte) (int, error) {
+	for part := range bytes.Lines(p) {
+		if l.ended {
+			l.line = l.line[:0]
+		}
+		l.line = append(l.line, part[:min(len(part), nodelink.MaxRecord-len(l.line))]...)
+		l.ended = part[len(part)-1] == '\n'
+	}
+	return len(p), nil
+}
+
+// failure returns the coded error of a settled run, or nil if it succeeded.
+func failure(run workspaces.Run) error {
+	if run.Succeeded() {
+		return nil
+	}
+	e := &fault.Error{Code: fault.StateConflict, Message: "run " + run.ID + " ended before it had any work to save", Remedy: "start a new run"}
+	switch {
+	case run.Error != nil:
+		e.Code, e.Remedy = codeNamed(run.Error.Code), run.Error.Remedy
+		e.Message = "run " + run.ID + " failed: " + strings.TrimSuffix(run.Error.Message, ": "+run.Error.Code)
+	case run.Status == "cancelled":
+		e.Code, e.Message = fault.Cancelled, "run "+run.ID+" was cancelled"
+	case run.Status == "failed":
+		e.Code, e.Message = codeNamed(cmp.Or(run.ErrorCode, run.EndReason)), "run "+run.ID+" failed"
+	}
+	if r := run.Delivery.Revision; r != nil && r.Bundle != nil {
+		saved := "`paddock run fetch " + run.ID + "` gets the work that it saved, and --resume continues from it"
+		if run.Error != nil && e.Remedy != "" {
+			saved = e.Remedy + "; " + saved
+		}
+		e.Remedy = saved
+	}
+	return e
+}
+
+func codeNamed(name string) *fault.Code { return fault.Of(fault.FromName(name, 0, "")) }
