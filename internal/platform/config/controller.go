@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"regexp"
+	"time"
 )
 
 // Values of [Controller.Lease].
@@ -14,25 +15,27 @@ const (
 
 // Controller configures the controller role, which runs Workspaces and agents in sandboxes.
 type Controller struct {
-	Lease            string   `yaml:"lease" env:"PADDOCK_CONTROLLER_LEASE" doc:"when to take the controller lease: always; never; or auto, which is after the first paddock agent add in paddock up, and always in paddock controller"`
-	Name             string   `yaml:"name" env:"PADDOCK_CONTROLLER_NAME" doc:"id under which the lease is held; a restart under the same id takes over at once, so give a standby another; empty: the hostname and the listen address"`
-	Listen           string   `yaml:"listen" env:"PADDOCK_CONTROLLER_LISTEN" doc:"listen address for /healthz and /metrics of a standalone controller; paddock up does not use it"`
-	CloudAddr        string   `yaml:"cloud_addr" env:"PADDOCK_CONTROLLER_CLOUD_ADDR" doc:"host:port of the cloud role's control API; empty: derived from control.grpc_addr"`
-	CertificateFile  string   `yaml:"certificate_file" env:"PADDOCK_CONTROLLER_CERTIFICATE_FILE" doc:"client certificate for the control API, read at each handshake; empty: the one in secrets/control in the data directory"`
-	PrivateKeyFile   string   `yaml:"private_key_file" env:"PADDOCK_CONTROLLER_PRIVATE_KEY_FILE" doc:"private key of the client certificate"`
-	CAFile           string   `yaml:"ca_file" env:"PADDOCK_CONTROLLER_CA_FILE" doc:"CA certificates used to verify the control API's certificate"`
-	Template         string   `yaml:"template" env:"PADDOCK_CONTROLLER_TEMPLATE" doc:"alias or id of the template for a Workspace or run that names none; it must contain git"`
-	CPUMillis        int      `yaml:"cpu_millis" env:"PADDOCK_CONTROLLER_CPU_MILLIS" doc:"CPU of a sandbox in thousandths of a core, unless the run or the template sets it"`
-	MemoryMiB        int      `yaml:"memory_mib" env:"PADDOCK_CONTROLLER_MEMORY_MIB" doc:"memory of a sandbox in MiB, unless the run or the template sets it"`
-	VolumeMiB        int      `yaml:"volume_mib" env:"PADDOCK_CONTROLLER_VOLUME_MIB" doc:"size in MiB of the volume that holds a Workspace's checkout; a run has no volume"`
-	AllowedAddresses []string `yaml:"allowed_addresses" env:"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES" doc:"loopback or private destinations that users' repository, plugin and model URLs may reach, each an IP address, CIDR block, host or host:port"`
-	MaxOperations    int      `yaml:"max_operations" env:"PADDOCK_CONTROLLER_MAX_OPERATIONS" doc:"maximum number of Workspace operations in progress; agent sessions do not count"`
+	Lease            string        `yaml:"lease" env:"PADDOCK_CONTROLLER_LEASE" doc:"when to take the controller lease: always; never; or auto, which is after the first paddock agent add in paddock up, and always in paddock controller"`
+	Name             string        `yaml:"name" env:"PADDOCK_CONTROLLER_NAME" doc:"id under which the lease is held; a restart under the same id takes over at once, so give a standby another; empty: the hostname and the listen address"`
+	Listen           string        `yaml:"listen" env:"PADDOCK_CONTROLLER_LISTEN" doc:"listen address for /healthz and /metrics of a standalone controller; paddock up does not use it"`
+	CloudAddr        string        `yaml:"cloud_addr" env:"PADDOCK_CONTROLLER_CLOUD_ADDR" doc:"host:port of the cloud role's control API; empty: derived from control.grpc_addr"`
+	CertificateFile  string        `yaml:"certificate_file" env:"PADDOCK_CONTROLLER_CERTIFICATE_FILE" doc:"client certificate for the control API, read at each handshake; empty: the one in secrets/control in the data directory"`
+	PrivateKeyFile   string        `yaml:"private_key_file" env:"PADDOCK_CONTROLLER_PRIVATE_KEY_FILE" doc:"private key of the client certificate"`
+	CAFile           string        `yaml:"ca_file" env:"PADDOCK_CONTROLLER_CA_FILE" doc:"CA certificates used to verify the control API's certificate"`
+	Template         string        `yaml:"template" env:"PADDOCK_CONTROLLER_TEMPLATE" doc:"alias or id of the template for a Workspace or run that names none; it must contain git"`
+	CPUMillis        int           `yaml:"cpu_millis" env:"PADDOCK_CONTROLLER_CPU_MILLIS" doc:"CPU of a sandbox in thousandths of a core, unless the run or the template sets it"`
+	MemoryMiB        int           `yaml:"memory_mib" env:"PADDOCK_CONTROLLER_MEMORY_MIB" doc:"memory of a sandbox in MiB, unless the run or the template sets it"`
+	VolumeMiB        int           `yaml:"volume_mib" env:"PADDOCK_CONTROLLER_VOLUME_MIB" doc:"size in MiB of the volume that holds a Workspace's checkout; a run has no volume"`
+	AllowedAddresses []string      `yaml:"allowed_addresses" env:"PADDOCK_CONTROLLER_ALLOWED_ADDRESSES" doc:"loopback or private destinations that users' repository, plugin and model URLs may reach, each an IP address, CIDR block, host or host:port"`
+	UpstreamCAFile   string        `yaml:"upstream_ca_file" env:"PADDOCK_CONTROLLER_UPSTREAM_CA_FILE" doc:"PEM file of CA certificates to trust, in addition to the system's, for Git, package, model and object store URLs"`
+	ModelTimeout     time.Duration `yaml:"model_timeout" env:"PADDOCK_CONTROLLER_MODEL_TIMEOUT" doc:"longest time that a model may send nothing before its request fails"`
+	MaxOperations    int           `yaml:"max_operations" env:"PADDOCK_CONTROLLER_MAX_OPERATIONS" doc:"maximum number of Workspace operations in progress; agent sessions do not count"`
 }
 
 func defaultController() Controller {
 	return Controller{
 		Lease: LeaseAuto, Listen: "127.0.0.1:8092", Template: "base",
-		CPUMillis: 1000, MemoryMiB: 2048, VolumeMiB: 4096, MaxOperations: 256,
+		CPUMillis: 1000, MemoryMiB: 2048, VolumeMiB: 4096, ModelTimeout: 5 * time.Minute, MaxOperations: 256,
 	}
 }
 
@@ -64,5 +67,9 @@ func (c Controller) check(k *checker) {
 	k.between("controller.cpu_millis", c.CPUMillis, 10, 1_000_000)
 	k.between("controller.memory_mib", c.MemoryMiB, 64, maxMiB)
 	k.between("controller.volume_mib", c.VolumeMiB, 16, 1<<20)
+	if c.UpstreamCAFile != "" {
+		k.path("controller.upstream_ca_file", c.UpstreamCAFile)
+	}
+	k.positive("controller.model_timeout", c.ModelTimeout)
 	k.between("controller.max_operations", c.MaxOperations, 1, 1000)
 }

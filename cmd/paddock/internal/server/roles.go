@@ -41,15 +41,16 @@ import (
 )
 
 // allRoles is in start order: each role may use the ones before it.
-var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud"}
+var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud", "controller"}
 
 // UpCommand returns `paddock up`.
 func UpCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "up", Short: "Run all roles in one process", Args: cli.Args(0, 0),
-		Long: `Run the master, template center, cubelet, proxy and cloud roles in one process. They still
-communicate over HTTP and gRPC. Sandboxes keep running when the process stops, and the next
-start adopts them; with cubelet.on_stop=kill they are deleted.`,
+		Long: `Run the master, template center, cubelet, proxy, cloud and controller roles in one process. They
+still communicate over HTTP and gRPC. Sandboxes keep running when the process stops, and the next
+start adopts them; with cubelet.on_stop=kill they are deleted. The controller takes the lease
+after the first ` + "`paddock agent add`" + `, unless controller.lease says otherwise.`,
 		Example: `  paddock up
   paddock up --data-dir /srv/paddock --config paddock.yaml`,
 		RunE: func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, "up", allRoles) },
@@ -65,6 +66,7 @@ func RoleCommands(a *cli.App) []*cobra.Command {
 		"cubelet":        "Run the cubelet, which manages this host's sandboxes",
 		"proxy":          "Run the proxy, which routes requests to sandbox ports",
 		"cloud":          "Run the server of the control contract and the Workspace API",
+		"controller":     "Run the controller, which runs Workspaces and agents in sandboxes",
 	} {
 		list = append(list, &cobra.Command{Use: role, Short: short, Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 			return runRoles(c.Context(), a, role, []string{role})
@@ -102,6 +104,9 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 		return err
 	}
 	for _, role := range roles {
+		if role == "controller" { // it stores nothing, and a standby may share the directory's secrets
+			continue
+		}
 		release, err := dir.Lock(role)
 		if err != nil {
 			return err
@@ -203,6 +208,8 @@ func (p *process) open(ctx context.Context, roles []string) error {
 			err = p.openProxy(listeners[role])
 		case "cloud":
 			err = p.openCloud(ctx, listeners["control"], listeners[role])
+		case "controller":
+			err = p.openController(ctx, len(roles) == 1)
 		}
 		if err != nil {
 			return err

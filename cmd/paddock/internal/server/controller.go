@@ -1,0 +1,118 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"os"
+	"time"
+
+	"google.golang.org/grpc"
+	grpcbackoff "google.golang.org/grpc/backoff"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/control/controlclient"
+	"github.com/paddock-dev/paddock/internal/controller"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/certs"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+)
+
+// openController builds the controller role. In `paddock up` it has no listener of its own, and by
+// default it leaves the lease to outside controllers until an agent has been added.
+func (p *process) openController(ctx context.Context, standalone bool) error {
+	c, log, address := p.cfg.Controller, p.log.With("role", "controller"), p.cfg.Control.GRPCAddr
+	switch {
+	case standalone:
+		if address = c.Listen; c.Lease == config.LeaseAuto {
+			c.Lease = config.LeaseAlways
+		}
+	case c.Lease == config.LeaseNever:
+		return nil
+	case c.Lease == config.LeaseAuto && c.CertificateFile == "" && p.cfg.Control.CertificateFile != "":
+		log.InfoContext(ctx, "the built-in controller is off, because the control API uses your own certificates and controller.certificate_file is not set")
+		return nil
+	}
+	conn, err := p.dialCloud(cmp.Or(c.Name, controllerName(address)))
+	if err != nil {
+		return err
+	}
+	role, err := controller.New(controller.Deps{
+		Config: c, LeaseTime: p.cfg.Control.LeaseTime, Cloud: conn, Log: log, Metrics: p.metrics,
+		Master: client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal()),
+	})
+	if err != nil {
+		return err
+	}
+	if standalone {
+		if err := p.openControllerHealth(ctx, role); err != nil {
+			return err
+		}
+	}
+	p.parts = append(p.parts, serve.Named{Name: "controller", Service: serve.Func(func(ctx context.Context) error {
+		defer conn.Close()
+		return role.Run(ctx)
+	})})
+	return nil
+}
+
+// controllerName returns a lease id that survives a restart, and differs between the processes of
+// a machine because only one can listen on address.
+func controllerName(address string) string {
+	host, _ := os.Hostname() // without it, the address alone is the name
+	return host + "/" + address
+}
+
+func (p *process) dialCloud(name string) (*controlclient.Client, error) {
+	c := p.cfg.Controller
+	files := certs.Files{Cert: c.CertificateFile, Key: c.PrivateKeyFile, CA: c.CAFile}
+	if c.CertificateFile == "" {
+		files = cli.CertsDir(p.cfg).Controller("")
+	}
+	mutual, err := files.ClientTLS()
+	if err != nil {
+		return nil, &fault.Error{
+			Code: fault.BadConfig, Message: "load the controller's certificate", Cause: err,
+			Remedy: "use the cloud role's --data-dir after its first start, or set controller.certificate_file, private_key_file and ca_file to the files from `paddock certs issue`",
+		}
+	}
+	first := mutual.Certificates[0]
+	mutual.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if renewed, err := files.ClientTLS(); err == nil { // a renewal may be half done
+			return &renewed.Certificates[0], nil
+		}
+		return &first, nil
+	}
+	reconnect := grpc.WithConnectParams(grpc.ConnectParams{
+		Backoff: grpcbackoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: time.Second}, MinConnectTimeout: 20 * time.Second,
+	})
+	return controlclient.New(controlclient.Options{Address: p.cfg.ControllerDialAddr(), TLS: mutual, Controller: name, Instance: id.New("")}, reconnect)
+}
+
+// openControllerHealth serves health and metrics. A standby is healthy if it can reach the cloud role.
+func (p *process) openControllerHealth(ctx context.Context, role *controller.Controller) error {
+	l, err := serve.Listen(ctx, "controller.listen", p.cfg.Controller.Listen)
+	if err != nil {
+		return err
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) {
+		state, err := role.Health()
+		if err != nil || state == "" { // the endpoint is unauthenticated, so only the log has the cause
+			serve.WriteError(w, r, fault.New(fault.PeerUnavailable, "cloud role"))
+			return
+		}
+		serve.WriteJSON(w, http.StatusOK, map[string]string{"status": "ok", "state": state})
+	})
+	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
+	h := serve.NewMiddleware("controller", p.log, p.metrics).Wrap(mux)
+	p.parts = append(p.parts, serve.Named{Name: "controller.http", Service: serve.HTTPOn(l, p.log, h)})
+	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", "controller", l.Addr()))
+	return nil
+}
