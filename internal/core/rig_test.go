@@ -144,7 +144,7 @@ func (w *world) found() rig {
 func (w *world) restart() {
 	was := w.cloud
 	w.ok(was.DB.Close())
-	w.serve(&core.Store{Objects: was.Objects, Signals: was.Signals, LeaseTTL: was.LeaseTTL, CallTime: was.CallTime})
+	w.serve(&core.Store{Objects: was.Objects, Signals: was.Signals, Vault: was.Vault, Files: was.Files, LeaseTTL: was.LeaseTTL, CallTime: was.CallTime})
 }
 
 // pass moves the database's clock by whole seconds.

@@ -59,9 +59,11 @@ func (p place) nodeID() ws.NodeID        { return ws.NodeID("workspace-" + p.id)
 func (p place) control() ws.Control      { return ask(p.rig, core.GetWorkspace{Workspace: p.id}).Control }
 
 func (p place) registration(incarnation ws.Incarnation) core.RegisterNode {
-	box := p.workspace().Sandbox
+	w := p.workspace()
+	box := w.Sandbox
 	return core.RegisterNode{Registration: ws.Registration{
 		Sandbox: box.ID, Generation: box.Generation, Protocol: 1, NodeIdentity: ws.NodeIdentity{NodeID: p.nodeID(), Incarnation: incarnation},
+		ModelProxy: w.Agent != nil,
 	}}
 }
 
@@ -219,6 +221,9 @@ func (w *worker) advance() {
 
 func (w *worker) dispatch() core.RecordDispatch {
 	in := ws.Input{Kind: ws.Clone, Clone: &ws.CloneSpec{Repository: repository, Branch: "main"}}
+	if p := stored(w.rig, workspacedb.Projects, w.project); p.Implicit {
+		in.Clone = &ws.CloneSpec{Repository: p.Repository, Branch: w.workspace().Ref}
+	}
 	if w.op.Step == ws.StepPlugin {
 		in = *w.op.PluginInput
 	}

@@ -137,6 +137,7 @@ type Run struct {
 	PluginVersion string     // of an added agent
 	Resumes       RunID
 	SubstrateID   string // of its sandbox, also after that has ended
+	Budget        int64  // in tokens: the lower of its own and its model's when it was created
 	Usage         Usage
 	Error         *Failure  `json:",omitzero"` // reported by the controller; see Explanation
 	Deadline      time.Time // of its session; zero: none
@@ -256,6 +257,8 @@ func (a *Aggregate) addRun(spec RunSpec, prompt []string, prior *Run) (*Run, err
 		r.Resumes = prior.ID
 		if from := prior.Delivery.Revision; from.Bundle.Key != "" {
 			r.Prior = &PriorRevision{ID: from.ID, FinalCommit: from.FinalCommit, Bundle: from.Bundle}
+		} else if !prior.endedWell() { // it may have ended before it restored the work that it resumed
+			r.Prior = prior.Prior
 		}
 	}
 	a.Run, w.Run = add(a.Change, r), r.ID

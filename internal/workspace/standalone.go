@@ -59,7 +59,10 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 	if prior.Delivery.Revision == nil {
 		remedy := "wait for it with `paddock run wait " + string(prior.ID) + "`"
 		if prior.Delivery.State != DeliveryPending {
-			remedy = "resume another run, or start without --resume"
+			remedy = "start without --resume"
+			if prior.Resumes != "" {
+				remedy = "resume the run before it with --resume " + string(prior.Resumes)
+			}
 		}
 		return &fault.Error{Code: fault.StateConflict, Message: fmt.Sprintf("run %s has no Revision to resume from", prior.ID), Remedy: remedy}
 	}
@@ -80,9 +83,12 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 	return nil
 }
 
-// Check validates the options.
-func (o RunOptions) Check() error {
+// Check validates the task's prompt and options.
+func (k *Task) Check() error {
+	o := k.RunOptions
 	switch {
+	case strings.TrimSpace(k.Prompt) == "":
+		return fault.New(fault.InvalidInput, "the prompt is empty")
 	case o.Repository == "":
 		return &fault.Error{Code: fault.InvalidInput, Message: "the run has no repository", Remedy: "pass --repo URL_OR_PATH, or --resume RUN"}
 	case !strings.HasPrefix(o.Repository, "https://") && !isUpload(o.Repository):
@@ -121,13 +127,15 @@ func (a *Aggregate) NewStandaloneRun(k Task, agent *Agent, model *Model, prior *
 	a.W.Agent = agent.Plugin()
 	spec := RunSpec{Kind: StandaloneRun, Plugin: a.W.Agent.ID, Git: k.Git}
 	if model != nil {
-		spec.ModelBinding, k.TokenBudget = model.Name, model.Budget(k.TokenBudget)
+		spec.ModelBinding = model.Name
 	}
 	r, err := a.addRun(spec, []string{k.Prompt}, prior)
 	if err != nil {
 		return nil, err
 	}
-	r.Options = k.RunOptions
+	if r.Options = k.RunOptions; model != nil {
+		r.Budget = model.Budget(k.TokenBudget)
+	}
 	return r, nil
 }
 

@@ -286,6 +286,7 @@ func (w *world) checkChange(before, after any) {
 	case *Run:
 		was := before.(*Run)
 		w.holds(!was.Settled() || is.Status() == was.Status() && is.Delivery == was.Delivery, "a settled run's account stands")
+		w.holds(is.Status() != StatusFailed || is.Explanation() != nil, "a failed run says why")
 		w.holds(was.Session == "" || is.Session == was.Session, "a run has one session")
 	}
 }

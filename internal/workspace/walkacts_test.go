@@ -66,6 +66,14 @@ var acts = map[string]act{
 	"new workspace": {visible, func(x *attempt, _ *Aggregate) error { return refusalOf(x.newWorkspace(2)) }},
 	"new issue run": {visible, func(x *attempt, _ *Aggregate) error { return x.newRun(IssueRun) }},
 	"new workflow":  {visible, func(x *attempt, _ *Aggregate) error { return x.newRun(WorkflowRun) }},
+	"new standalone run": {visible, func(x *attempt, _ *Aggregate) error {
+		a, err := x.newWorkspace(3)
+		if err != nil {
+			return err
+		}
+		k := Task{Prompt: "go", RunOptions: RunOptions{KeepOpen: anyOf(x.world, true, false), TimeoutSeconds: anyOf[int64](x.world, 0, 1, 3600)}}
+		return refusalOf(a.NewStandaloneRun(k, &Agent{Version: "1"}, nil, stored[Run](x.world, x.prior)))
+	}},
 	"delete project": {visible, func(x *attempt, _ *Aggregate) error {
 		var all []*Aggregate
 		for _, id := range x.live {
@@ -178,6 +186,14 @@ var acts = map[string]act{
 			return refusalOf(s.RecordLateEffect(s.Effects[0].ID, x.report(s.Effects[0])))
 		}
 		return errNoSubject
+	}},
+	"report failure": {always, func(x *attempt, a *Aggregate) error {
+		k := FailureReport{Failure: Failure{Code: anyOf(x.world, "model_timeout", "tool_missing")}, Permanent: anyOf(x.world, true, false)}
+		if a.W.Sandbox != nil {
+			k.LostSandbox = vary(x, "", a.W.Sandbox.ID)
+		}
+		a.ReportFailure(k)
+		return nil
 	}},
 	"permits": {always, (*attempt).permits},
 }

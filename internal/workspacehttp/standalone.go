@@ -41,7 +41,7 @@ func showSettings(r *workspace.Run) RunSettings {
 	o := r.Options
 	out := RunSettings{
 		Prompt: r.Title, Repository: o.Repository, Ref: r.Ref, Credential: o.Credential, Agent: r.AgentName(), Model: r.ModelBinding,
-		Template: o.Template, CPUMillis: o.CPUMillis, MemoryBytes: o.MemoryBytes, TokenBudget: o.TokenBudget, Resume: r.Resumes,
+		Template: o.Template, CPUMillis: o.CPUMillis, MemoryBytes: o.MemoryBytes, TokenBudget: r.Budget, Resume: r.Resumes,
 		KeepOpen: o.KeepOpen || r.Kind != workspace.StandaloneRun, TimeoutSeconds: o.TimeoutSeconds, GitName: r.Git.Name, GitEmail: r.Git.Email,
 	}
 	_ = json.Unmarshal([]byte(o.Network), &out.Network) // encodeNetwork wrote it; an empty one stays nil
