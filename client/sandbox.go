@@ -159,10 +159,9 @@ type SandboxRevokeRequest struct {
 	CreateRequestID string `json:"create_request_id" api:"required"`
 }
 
-// DeleteSandboxByRequestID revokes the RequestID of a [Client.CreateSandbox] for
-// good, whether or not that create has arrived, and terminates its sandbox if
-// there is one. A later create with that ID fails with "request_revoked", as does
-// one in progress.
+// DeleteSandboxByRequestID revokes the RequestID of a create or a batch for good,
+// whether or not that request has arrived, and terminates its sandboxes. A later
+// create with that ID fails with "request_revoked", as does one in progress.
 //
 // A nil result means that no sandbox of the request exists or ever will: every
 // host that was asked to create one has confirmed its removal. After an error,

@@ -17,8 +17,8 @@ const (
 // with the first sandbox that mounts it, and later sandboxes run on that host.
 type NamedVolume struct {
 	Name      string `json:"name"`
-	VolumeID  string `json:"volume_id"` // differs from that of a deleted volume with the same name
-	Status    string `json:"status"`    // such as VolumeAvailable
+	VolumeID  string `json:"volume_id,omitempty"` // names its data on the host; empty without a host
+	Status    string `json:"status"`              // such as VolumeAvailable
 	SizeBytes int64  `json:"size_bytes"`
 	HostID    string `json:"host_id,omitempty"`    // empty until a sandbox has mounted it
 	SandboxID string `json:"sandbox_id,omitempty"` // the sandbox that holds it
@@ -38,7 +38,7 @@ type VolumeCreateRequest struct {
 	// Name has 1 to 128 letters, digits, dots, underscores and hyphens, and starts
 	// with a letter or a digit.
 	Name      string `json:"name" api:"required"`
-	SizeBytes int64  `json:"size_bytes" api:"required"` // 16 MiB to 1 TiB
+	SizeBytes int64  `json:"size_bytes" api:"required"` // 16 MiB to 512 GiB
 }
 
 // VolumeResponse contains one volume.

@@ -13,6 +13,7 @@ var layers = map[string][][]string{
 	"internal/cubelet": {
 		{"child", "durable", "runtime", "guestclient", "sysstat"},
 		{"cgroup", "images", "layer", "mount", "network", "readiness", "sandboxlog", "savedstate"},
+		{"volume"},
 		{"hostpolicy", "microvm", "oci", "probe", "runsc", "runtime/runtimetest"},
 		{"journal", "rootdir"},
 		{"."},
@@ -30,7 +31,7 @@ var layers = map[string][][]string{
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "hostconn", "outbox", "retention"},
 		{"placement", "routing"},
-		{"lifecycle", "templates"},
+		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
 		{"."},
 	},

@@ -62,6 +62,9 @@ const (
 	PathSandboxRollback  = "/cube/sandbox/rollback"
 	PathSandboxClone     = "/cube/sandbox/clone"
 	PathSandboxCommit    = "/cube/sandbox/commit"
+	PathSandboxRevoke    = "/cube/sandbox/revoke"
+	PathVolume           = "/cube/volume"
+	PathVolumes          = "/cube/volumes"
 	PathSnapshots        = "/cube/snapshots"
 	PathSnapshot         = "/cube/snapshot" // GET ?snapshot_id=, DELETE
 	PathSnapshotRoot     = "/cube/snapshot/root"

@@ -21,6 +21,7 @@ type HostRegisterRequest struct {
 	InstanceType  string            `json:"instance_type" api:"required"`
 	Drivers       []string          `json:"drivers,omitempty"`        // runtimes that it offers; none: runsc
 	DefaultDriver string            `json:"default_driver,omitempty"` // of sandboxes that name none
+	VolumeDrivers []string          `json:"volume_drivers,omitempty"` // those of Drivers that can mount volumes
 	ClusterLabel  string            `json:"cluster_label,omitempty"`
 	Zone          string            `json:"zone,omitempty"`
 	Labels        map[string]string `json:"labels,omitempty"`

@@ -22,6 +22,9 @@ import (
 func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.tombstones.has(e.ID) {
+		return nil, false, fault.Wrap(fault.SandboxNotReady, errDeleted, "sandbox %s", e.ID)
+	}
 	if s, ok := c.sandboxes[e.ID]; ok {
 		if !sameRequest(s.entry(), e) {
 			return nil, false, fault.New(fault.AlreadyExists, "sandbox %s was created by a different request", e.ID)
@@ -35,7 +38,13 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 	if err := c.checkDriver(e); err != nil {
 		return nil, false, err
 	}
-	if err := c.checkAdmissionLocked(e, host.Resources{}); err != nil {
+	newBytes, err := c.checkVolumesLocked(e)
+	if err != nil {
+		return nil, false, err
+	}
+	withVolumes := e
+	withVolumes.Resources.DiskBytes += newBytes
+	if err := c.checkAdmissionLocked(withVolumes, host.Resources{}); err != nil {
 		return nil, false, err
 	}
 	if _, err := os.Stat(c.images.Path(e.ArtifactID)); err != nil {
@@ -66,6 +75,7 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 		c.recordDemandLocked(e)
 	}
 	c.sandboxes[e.ID] = s
+	c.reserveVolumesLocked(e)
 	c.evictForCapacityLocked(time.Now())
 	c.bumpRevisionLocked()
 	c.metrics.sandboxes.Set(float64(len(c.sandboxes)))
@@ -78,7 +88,8 @@ func sameRequest(a, b journal.Entry) bool {
 		a.Hostname == b.Hostname && a.User == b.User && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
-		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm
+		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm &&
+		slices.Equal(a.Volumes, b.Volumes)
 }
 
 // admitNextLocked admits the next generation of s, which has saved state, and returns its new
@@ -163,6 +174,9 @@ func (c *Cubelet) usedLocked() host.Resources {
 	}
 	for _, k := range c.snapshots {
 		used.DiskBytes += k.Bytes
+	}
+	for _, size := range c.volumeSizes {
+		used.DiskBytes += size
 	}
 	return used
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/rootdir"
 	"github.com/paddock-dev/paddock/internal/cubelet/sysstat"
+	"github.com/paddock-dev/paddock/internal/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -72,6 +73,7 @@ type Cubelet struct {
 	nets    *network.Pool
 	journal journal.Journal
 	images  *images.Store
+	volumes volume.Store
 	metrics metrics
 
 	baseCtx      context.Context // parent of background work; canceled at shutdown
@@ -88,6 +90,8 @@ type Cubelet struct {
 	starts             startCache
 	transitions        map[string]*transition
 	snapshots          map[string]*snapshot
+	volumeSizes        map[string]int64 // by ID, including those that a create has reserved
+	tombstones         tombstones
 	defaultAllocatable host.Resources // from the machine and the configuration
 	quota              host.Quota     // the operator's override
 	allocatable        host.Resources // in effect: defaultAllocatable with quota applied
@@ -107,6 +111,7 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 		cfg: d.Config, log: d.Log, version: d.Version, port: d.GRPCPort, dir: dir, runDir: "/run/paddock-" + tag,
 		mounts:       mount.New(filepath.Join(dir, "mounts")),
 		journal:      journal.Journal{Dir: filepath.Join(dir, "sandboxes")},
+		volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
 		metrics:      newMetrics(d.Metrics),
 		heartbeatNow: make(chan struct{}, 1), reported: make(chan struct{}),
 		sandboxes: map[string]*Instance{},
@@ -134,6 +139,9 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 	var err error
 	if c.revision, err = openRevisionCounter(filepath.Join(dir, "revision")); err != nil {
 		return nil, err
+	}
+	if c.volumeSizes, err = c.volumes.Open(); err != nil {
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "volumes")
 	}
 	if err := c.openDrivers(); err != nil {
 		return nil, err
@@ -165,10 +173,18 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	if c.cgroups, err = cgroup.Open("paddock-" + tag); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "cgroups")
 	}
-	if _, c.defaultAllocatable, err = sysstat.Capacity(c.dir, c.cfg.Cubelet); err != nil {
+	if _, c.defaultAllocatable, err = c.capacity(); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "host capacity")
 	}
 	return c.openQuota()
+}
+
+// capacity measures the machine. The space that volumes occupy counts as capacity, because their
+// whole size counts as allocated.
+func (c *Cubelet) capacity() (physical, allocatable host.Resources, err error) {
+	physical, allocatable, err = sysstat.Capacity(c.dir, c.cfg.Cubelet)
+	volumes := host.Resources{DiskBytes: c.volumes.Written()}
+	return physical.Add(volumes), allocatable.Add(volumes), err
 }
 
 // Config returns the cubelet's settings.

@@ -35,6 +35,9 @@ func (c *Cubelet) Describe(s *Instance) *hostpb.Sandbox {
 		Resources: protoResources(s.spec.Resources), CreatedAt: timestamppb.New(s.spec.CreatedAt), Generation: s.status.Generation, Warm: s.status.Box != "",
 		NetworkRevision: s.status.NetworkRevision, Driver: s.spec.Driver,
 	}
+	for _, v := range s.spec.Volumes {
+		m.VolumeIds = append(m.VolumeIds, v.ID)
+	}
 	if k := s.status.Saved; k != nil {
 		m.KeptBytes, m.WithMemory = k.Bytes, k.WithMemory
 		if !s.reserved {

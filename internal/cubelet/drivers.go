@@ -40,6 +40,8 @@ type driverKind struct {
 	warm bool
 	// ownCgroup is set if the runtime creates a cgroup below the sandbox's and exposes it inside.
 	ownCgroup bool
+	// volumes is set if the runtime can mount volumes.
+	volumes bool
 	// check, if set, rejects a sandbox that the driver cannot run, before anything is created.
 	check func(journal.Entry) error
 }
@@ -48,11 +50,11 @@ type driverKind struct {
 var driverKinds = map[string]driverKind{
 	host.DriverRunsc: {
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return runsc.Open(cfg.Runsc, dir) },
-		setting: "cubelet.runsc", state: "*", warm: true,
+		setting: "cubelet.runsc", state: "*", warm: true, volumes: true,
 	},
 	host.DriverOCI: {
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return oci.Open(cfg.Runc, dir) },
-		setting: "cubelet.runc", state: "*/*", warm: true, ownCgroup: true,
+		setting: "cubelet.runc", state: "*/*", warm: true, ownCgroup: true, volumes: true,
 	},
 	host.DriverMicroVM: {
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return microvm.Open(cfg.MicroVM, dir) },
@@ -101,6 +103,9 @@ func (c *Cubelet) openDrivers() error {
 func (c *Cubelet) checkDriver(e journal.Entry) error {
 	l := c.cfg.Cubelet
 	if slices.Contains(l.Drivers, e.Driver) {
+		if len(e.Volumes) > 0 && !driverKinds[e.Driver].volumes {
+			return fault.New(fault.Unsupported, "sandbox %s: driver %s cannot mount volumes: use another driver", e.ID, e.Driver)
+		}
 		if check := driverKinds[e.Driver].check; check != nil {
 			return check(e)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -87,7 +88,7 @@ func (c *Cubelet) heartbeat(ctx context.Context, client *cubeapi.HostClient, reg
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	if !*registered {
-		physical, _, err := sysstat.Capacity(c.dir, c.cfg.Cubelet)
+		physical, _, err := c.capacity()
 		if err != nil {
 			return err
 		}
@@ -123,6 +124,7 @@ func (c *Cubelet) registration(physical host.Resources) cubeapi.HostRegisterRequ
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
 		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver,
+		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !driverKinds[name].volumes }),
 	}
 }
 

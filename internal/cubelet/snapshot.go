@@ -89,6 +89,8 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 		err = fault.New(fault.SandboxGone, "sandbox %s is %s: %s", s.id, s.state, s.reason)
 	case s.state != running && s.state != paused:
 		err = fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.id, s.state)
+	case len(s.spec.Volumes) > 0:
+		err = fault.New(fault.Unsupported, "sandbox %s mounts a volume, whose data a snapshot cannot include", s.id)
 	case s.state == paused && withMemory && !s.status.Saved.WithMemory:
 		err = fault.New(fault.Unsupported, "sandbox %s was paused without its memory", s.id)
 	default:

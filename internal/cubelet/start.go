@@ -116,6 +116,9 @@ func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
 	if err := c.roots.Bind(&s.box, s.spec.HostMounts); err != nil {
 		return err
 	}
+	if err := c.attachVolumes(ctx, s); err != nil {
+		return err
+	}
 	if err := c.roots.Compose(&s.box); err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func shapeOf(e journal.Spec) shape {
 // warmEligible reports whether a warm sandbox could serve e. Warm sandboxes have default privileges
 // and no host mounts, and not every driver supports them.
 func warmEligible(e journal.Spec) bool {
-	return e.Privileges == nil && len(e.HostMounts) == 0 && driverKinds[e.Driver].warm
+	return e.Privileges == nil && len(e.HostMounts) == 0 && len(e.Volumes) == 0 && driverKinds[e.Driver].warm
 }
 
 // demand tracks the create rate of one shape.

@@ -47,6 +47,7 @@ type Registration struct {
 	Labels        map[string]string
 	Drivers       []string // see OfferedDrivers
 	DefaultDriver string   // of requests that name none
+	VolumeDrivers []string `json:",omitempty"` // those of Drivers that can mount volumes; none on an older cubelet
 	Capacity      Resources
 	Allocatable   Resources
 	Version       string // of the cubelet

@@ -35,6 +35,7 @@ const (
 	HostService_CreateSnapshot_FullMethodName  = "/paddock.host.v1.HostService/CreateSnapshot"
 	HostService_DeleteSnapshot_FullMethodName  = "/paddock.host.v1.HostService/DeleteSnapshot"
 	HostService_ListSnapshots_FullMethodName   = "/paddock.host.v1.HostService/ListSnapshots"
+	HostService_DeleteVolume_FullMethodName    = "/paddock.host.v1.HostService/DeleteVolume"
 	HostService_RollbackSandbox_FullMethodName = "/paddock.host.v1.HostService/RollbackSandbox"
 	HostService_ExportRoot_FullMethodName      = "/paddock.host.v1.HostService/ExportRoot"
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
@@ -97,6 +98,10 @@ type HostServiceClient interface {
 	DeleteSnapshot(ctx context.Context, in *DeleteSnapshotRequest, opts ...grpc.CallOption) (*DeleteSnapshotResponse, error)
 	// ListSnapshots tells all snapshots of the host: its truth.
 	ListSnapshots(ctx context.Context, in *ListSnapshotsRequest, opts ...grpc.CallOption) (*ListSnapshotsResponse, error)
+	// DeleteVolume removes a volume and its data, and rejects creates of it that
+	// are still in flight. Absent is success; held by a sandbox is
+	// FAILED_PRECONDITION. No other call removes a volume.
+	DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*DeleteVolumeResponse, error)
 	// RollbackSandbox gives a sandbox the state of one of its snapshots, under the
 	// same id, in a new generation. A rollback that fails before the old state was
 	// given up leaves that; one that fails after it ends the sandbox.
@@ -286,6 +291,16 @@ func (c *hostServiceClient) ListSnapshots(ctx context.Context, in *ListSnapshots
 	return out, nil
 }
 
+func (c *hostServiceClient) DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*DeleteVolumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteVolumeResponse)
+	err := c.cc.Invoke(ctx, HostService_DeleteVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostServiceClient) RollbackSandbox(ctx context.Context, in *RollbackSandboxRequest, opts ...grpc.CallOption) (*RollbackSandboxResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RollbackSandboxResponse)
@@ -463,6 +478,10 @@ type HostServiceServer interface {
 	DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotResponse, error)
 	// ListSnapshots tells all snapshots of the host: its truth.
 	ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error)
+	// DeleteVolume removes a volume and its data, and rejects creates of it that
+	// are still in flight. Absent is success; held by a sandbox is
+	// FAILED_PRECONDITION. No other call removes a volume.
+	DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error)
 	// RollbackSandbox gives a sandbox the state of one of its snapshots, under the
 	// same id, in a new generation. A rollback that fails before the old state was
 	// given up leaves that; one that fails after it ends the sandbox.
@@ -544,6 +563,9 @@ func (UnimplementedHostServiceServer) DeleteSnapshot(context.Context, *DeleteSna
 }
 func (UnimplementedHostServiceServer) ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSnapshots not implemented")
+}
+func (UnimplementedHostServiceServer) DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteVolume not implemented")
 }
 func (UnimplementedHostServiceServer) RollbackSandbox(context.Context, *RollbackSandboxRequest) (*RollbackSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RollbackSandbox not implemented")
@@ -838,6 +860,24 @@ func _HostService_ListSnapshots_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostService_DeleteVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).DeleteVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_DeleteVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).DeleteVolume(ctx, req.(*DeleteVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostService_RollbackSandbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RollbackSandboxRequest)
 	if err := dec(in); err != nil {
@@ -1004,6 +1044,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListSnapshots",
 			Handler:    _HostService_ListSnapshots_Handler,
+		},
+		{
+			MethodName: "DeleteVolume",
+			Handler:    _HostService_DeleteVolume_Handler,
 		},
 		{
 			MethodName: "RollbackSandbox",

@@ -53,6 +53,10 @@ type fakeHost struct {
 	most      host.Resources // the most that it ever held at once
 	ensured   []*hostpb.EnsureArtifactRequest
 
+	volumeDrivers []string
+	volumes       map[string]int64 // sizes by ID; nil on a host that predates volumes
+	fenced        []string         // sandboxes whose creates it rejects
+
 	// Knobs.
 	ensure  func(ctx context.Context) error    // before an artifact is fetched
 	fetched func()                             // after it
@@ -226,7 +230,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, cubeapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", Revision: h.count64(),
-		Drivers: h.drivers,
+		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers,
 	})
 }
 
@@ -407,6 +411,9 @@ func (h *fakeHost) admit(q *hostpb.CreateSandboxRequest) (*hostpb.Sandbox, *host
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.created = append(h.created, q)
+	if slices.Contains(h.fenced, q.GetSandboxId()) {
+		return nil, nil, fault.New(fault.SandboxNotReady, "sandbox %s was deleted", q.GetSandboxId())
+	}
 	if b, ok := h.boxes[q.GetSandboxId()]; ok {
 		return proto.CloneOf(b), h.truth(), nil
 	}
@@ -429,6 +436,9 @@ func (h *fakeHost) admit(q *hostpb.CreateSandboxRequest) (*hostpb.Sandbox, *host
 		}
 		h.life.notes[q.GetSandboxId()] = h.life.noted[k]
 	}
+	if err := h.mountVolumes(q, b); err != nil {
+		return nil, nil, err
+	}
 	h.boxes[q.GetSandboxId()] = b
 	h.revision++
 	u := h.used()
@@ -445,6 +455,9 @@ func (h *fakeHost) DeleteSandbox(_ context.Context, q *hostpb.DeleteSandboxReque
 		if err := h.removal(); err != nil {
 			return nil, serve.GRPCError(err)
 		}
+	}
+	if q.GetFence() && h.volumes != nil {
+		h.fenced = append(h.fenced, q.GetSandboxId())
 	}
 	_, existed := h.boxes[q.GetSandboxId()]
 	delete(h.boxes, q.GetSandboxId())

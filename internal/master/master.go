@@ -34,6 +34,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -65,6 +66,7 @@ type Master struct {
 	placer      *placement.Placer
 	routing     *routing.Publisher
 	lifecycle   *lifecycle.Service
+	volumes     *volumes.Service
 	expirer     *lifecycle.Expirer
 	create      *create.Service
 	access      *access.Service
@@ -123,6 +125,7 @@ func (m *Master) sweepSteps() []sweep.Step {
 		m.create.SweepSteps(),
 		m.expirer.SweepSteps(),
 		m.lifecycle.SweepSteps(),
+		m.volumes.SweepSteps(),
 		m.drainer.SweepSteps(),
 		m.gc.SweepSteps(),
 		m.cleaner.SweepSteps(),

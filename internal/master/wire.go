@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/progress"
 )
 
@@ -57,6 +58,7 @@ func (m *Master) wire(d Deps) (err error) {
 		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
 		TransitionTimeout: c.Master.LifeTimeout, PauseAttempts: c.Master.PauseAttempts,
 	})
+	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet})
 	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle}
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,

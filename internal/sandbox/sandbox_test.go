@@ -10,6 +10,7 @@ import (
 func TestDiagram(t *testing.T) {
 	fsmtest.Diagram(t, sandbox.Machine, "../../docs/machines/sandbox.md")
 	fsmtest.Diagram(t, sandbox.SnapshotMachine, "../../docs/machines/snapshot.md")
+	fsmtest.Diagram(t, sandbox.VolumeMachine, "../../docs/machines/volume.md")
 }
 
 // Delete always wins: every state that lives leads to terminating.

@@ -33,6 +33,7 @@ type cycle struct {
 
 	// Sets of lanes; empty words mean nobody is named.
 	scope, excluded, barred words
+	pinned                  words // valid only if the request has a Pin
 	direct                  [1]host.ID
 	selected                words // where a term of the affinity holds
 	scarce                  words // who has something scarce that was not asked for
@@ -84,7 +85,9 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 	}
 	c.holders, _ = v.tags.get(tag{kind: tagArtifact, value: string(r.Artifact)})
 	c.kind, _ = v.tags.get(tag{kind: tagType, value: r.InstanceType})
-	if c.driver = nil; r.Driver != "" {
+	if c.driver = nil; r.Volumes {
+		c.driver, _ = v.tags.get(tag{kind: tagVolumes, value: r.Driver})
+	} else if r.Driver != "" {
 		c.driver, _ = v.tags.get(tag{kind: tagDriver, value: r.Driver})
 	}
 	c.direct[0] = r.Direct
@@ -92,6 +95,9 @@ func (c *cycle) begin(s *Scheduler, v *View, l *Ledger, r *Request, now time.Tim
 		c.scope = c.named(c.scope, c.direct[:], false)
 	} else {
 		c.scope = c.named(c.scope, r.Scope, true)
+	}
+	if r.Pin != "" {
+		c.pinned = c.named(c.pinned, []host.ID{r.Pin}, false)
 	}
 	c.excluded = c.named(c.excluded, r.Exclude, false)
 	c.barred = r.Breakers.barred(v, now)

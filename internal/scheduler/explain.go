@@ -96,6 +96,10 @@ func (c *cycle) parts(n int32) []Part {
 // refusal tells apart a fleet that may not be used from one that is full: the
 // first needs an operator, the second only time or another host.
 func (c *cycle) refusal(d *Decision) error {
+	if c.req.Volumes && c.driver == nil && c.view.Len() > 0 {
+		return fault.New(fault.Unsupported, "place sandbox %s: none of %d hosts can mount volumes with %s: use driver runsc or oci, and upgrade older cubelets",
+			c.req.Sandbox, c.view.Len(), driverName(c.req.Driver))
+	}
 	if c.req.Driver != "" && c.driver == nil && c.view.Len() > 0 {
 		return fault.New(fault.DriverMissing, "place sandbox %s: none of %d hosts offers driver %s", c.req.Sandbox, c.view.Len(), c.req.Driver)
 	}
@@ -121,6 +125,9 @@ func (c *cycle) refusal(d *Decision) error {
 		if d.Nearest = c.nearest(); d.Nearest != nil {
 			reasons += "; it " + d.Nearest.String()
 		}
+	}
+	if c.req.Pin != "" {
+		reasons += "; its volumes are on host " + string(c.req.Pin)
 	}
 	return fault.New(code, "place sandbox %s: %d hosts considered, %s", c.req.Sandbox, d.Considered, reasons)
 }

@@ -50,12 +50,20 @@ var filters = map[string]filter{
 	"scope": {
 		direct: true,
 		pass: func(c *cycle, m uint64) uint64 {
+			if c.req.Pin != "" {
+				m &= c.pinned.at(c.k)
+			}
 			if len(c.req.Scope) == 0 && c.req.Direct == "" {
 				return m
 			}
 			return m & c.scope.at(c.k)
 		},
-		why: constant("not in the requested scope"),
+		why: func(c *cycle, i int) string {
+			if c.req.Pin != "" && c.req.Pin != c.p.facts[i].ID {
+				return "the sandbox's volumes are on host " + string(c.req.Pin)
+			}
+			return "not in the requested scope"
+		},
 	},
 	"instance_type": {
 		pass: func(c *cycle, m uint64) uint64 {
@@ -71,12 +79,17 @@ var filters = map[string]filter{
 	"driver": {
 		direct: true,
 		pass: func(c *cycle, m uint64) uint64 {
-			if c.req.Driver == "" {
+			if c.req.Driver == "" && !c.req.Volumes {
 				return m
 			}
 			return m & c.driver.word(c.k)
 		},
-		why: func(c *cycle, _ int) string { return "does not offer driver " + c.req.Driver },
+		why: func(c *cycle, _ int) string {
+			if c.req.Volumes {
+				return "cannot mount volumes with " + driverName(c.req.Driver)
+			}
+			return "does not offer driver " + c.req.Driver
+		},
 	},
 	"affinity": {
 		pass: func(c *cycle, m uint64) uint64 {
@@ -124,6 +137,13 @@ var filters = map[string]filter{
 	"realtime_create_num": {capacity: true, soft: true, pass: createsBelow, why: func(c *cycle, i int) string {
 		return fmt.Sprintf("%d creates in progress on the host, %d from this master, the limit is %d", c.p.creating[i], c.h.creating[i], c.createLimit(i))
 	}},
+}
+
+func driverName(requested string) string {
+	if requested == "" {
+		return "its default driver"
+	}
+	return "driver " + requested
 }
 
 // each returns those of m for which ok holds.

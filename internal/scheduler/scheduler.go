@@ -38,6 +38,8 @@ type Request struct {
 	Resources    host.Resources
 	Affinity     *Affinity
 	Scope        []host.ID // hosts, or zones by name; empty: the whole fleet
+	Volumes      bool      // the driver must be able to mount volumes on the host
+	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts of failed attempts of this same request
 	Breakers     *Breakers // nil: no host is shut out
 	// External are scores of the hosts that Best returned, 0..100, made by

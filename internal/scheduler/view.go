@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"math/bits"
@@ -43,8 +44,9 @@ const (
 	tagType tagKind = iota
 	tagDriver
 	tagArtifact
-	tagLabel // key and value
-	tagKey   // has the label, whatever its value
+	tagLabel   // key and value
+	tagKey     // has the label, whatever its value
+	tagVolumes // can mount volumes with this driver; empty: with its default driver
 )
 
 // tag is something that hosts have in common.
@@ -312,6 +314,12 @@ func tagsOf(h *host.Facts) []tag {
 	for _, d := range h.OfferedDrivers() {
 		tags = append(tags, tag{kind: tagDriver, value: d})
 	}
+	for _, d := range h.VolumeDrivers {
+		tags = append(tags, tag{kind: tagVolumes, value: d})
+		if d == cmp.Or(h.DefaultDriver, host.DriverRunsc) {
+			tags = append(tags, tag{kind: tagVolumes})
+		}
+	}
 	label := func(key, value string) {
 		tags = append(tags, tag{tagLabel, key, value}, tag{kind: tagKey, key: key})
 	}
@@ -341,7 +349,8 @@ func tagsOf(h *host.Facts) []tag {
 func sameTags(a, b *host.Facts) bool {
 	return a.InstanceType == b.InstanceType && a.Zone == b.Zone && a.ClusterLabel == b.ClusterLabel && a.Usage.CPUType == b.Usage.CPUType &&
 		a.Allocatable.MemBytes == b.Allocatable.MemBytes && a.Allocatable.MilliCPU == b.Allocatable.MilliCPU &&
-		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers)
+		maps.Equal(a.Labels, b.Labels) && slices.Equal(a.Artifacts, b.Artifacts) && slices.Equal(a.Drivers, b.Drivers) &&
+		a.DefaultDriver == b.DefaultDriver && slices.Equal(a.VolumeDrivers, b.VolumeDrivers)
 }
 
 // Len returns how many hosts are in the view.

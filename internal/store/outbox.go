@@ -55,6 +55,13 @@ func (tx *Tx) Waits(ctx context.Context, topic, key string) (bool, error) {
 	return n > 0, err
 }
 
+// Undelivered returns the messages of a topic whose key starts with prefix, including dead ones.
+// Keys must be text.
+func (tx *Tx) Undelivered(ctx context.Context, topic, prefix string) ([]Message, error) {
+	return Collect(ctx, tx, scanMessage, `SELECT id, topic, message_key, payload, trace, attempts, last_error FROM outbox WHERE topic = ? AND message_key >= ? AND message_key < ?`,
+		topic, []byte(prefix), []byte(prefix+"\xff"))
+}
+
 // Deliver hands due messages of topic to handle, at most batch, and returns how
 // many were done. A message whose handle fails is tried again after a growing
 // pause; one that failed for long stays as a dead row for an operator to see.

@@ -44,6 +44,7 @@ func TestSchemaListsTheStates(t *testing.T) {
 		fsmtest.Check(t, template.Artifacts, schema, "artifact")
 		fsmtest.Check(t, template.Replicas, schema, "replica")
 		fsmtest.Check(t, sandbox.Machine, schema, "sandbox")
+		fsmtest.Check(t, sandbox.VolumeMachine, schema, "volume")
 		fsmtest.Check(t, workspace.Projects, schema, "project")
 		fsmtest.Check(t, workspace.Workspaces, schema, "workspace")
 		fsmtest.Check(t, workspace.Operations, schema, "operation")

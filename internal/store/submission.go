@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -78,10 +79,38 @@ func (tx *Tx) Keep(ctx context.Context, answers ...Answer) error {
 func (tx *Tx) submission(ctx context.Context, s Submission) ([]byte, bool, error) {
 	var fingerprint, answer []byte
 	found, err := tx.Row(ctx, `SELECT fingerprint, answer FROM submission WHERE holder = ? AND id = ?`, []any{[]byte(s.Holder), []byte(s.ID)}, &fingerprint, &answer)
-	if err == nil && found && !bytes.Equal(fingerprint, s.Fingerprint) {
+	switch {
+	case err != nil || !found:
+	case string(fingerprint) == tombstone:
+		err = fault.New(fault.RequestRevoked, "request id %q was revoked", s.ID)
+	case !bytes.Equal(fingerprint, s.Fingerprint):
 		err = fmt.Errorf("submission %s: %w", s.ID, fault.SubmissionConflict)
 	}
 	return answer, found, err
+}
+
+// tombstone is the fingerprint of a revoked submission. Real ones are hashes.
+const tombstone = "revoked"
+
+// Revoke replaces the stored response of a submission, if there is one, with a tombstone that never
+// expires. Once then fails with fault.RequestRevoked, and a transaction that is past that check
+// cannot store its response. first is false if the submission was revoked before.
+func (tx *Tx) Revoke(ctx context.Context, holder, id string) (first bool, err error) {
+	if revoked, err := tx.Revoked(ctx, holder, id); err != nil || revoked {
+		return false, err
+	}
+	args := []any{[]byte(tombstone), []byte{}, int64(math.MaxInt64), []byte(holder), []byte(id)}
+	n, err := tx.Exec(ctx, `UPDATE submission SET fingerprint = ?, answer = ?, created_us = ? WHERE holder = ? AND id = ?`, args...)
+	if err == nil && n == 0 {
+		err = tx.Insert(ctx, ErrLostRace, `INSERT INTO submission (fingerprint, answer, created_us, holder, id) VALUES (?, ?, ?, ?, ?)`, args...)
+	}
+	return err == nil, err
+}
+
+// Revoked reports whether a submission has a tombstone.
+func (tx *Tx) Revoked(ctx context.Context, holder, id string) (bool, error) {
+	var one int
+	return tx.Row(ctx, `SELECT 1 FROM submission WHERE holder = ? AND id = ? AND fingerprint = ?`, []any{[]byte(holder), []byte(id), []byte(tombstone)}, &one)
 }
 
 // Forget drops one answer of a submission: the next under its id is the first
@@ -94,15 +123,17 @@ func (tx *Tx) Forget(ctx context.Context, holder, id string, answer []byte) erro
 
 // ForgetSubmissions drops answers older than SubmissionKept, at most limit.
 func (tx *Tx) ForgetSubmissions(ctx context.Context, limit int) (int64, error) {
+	before := tx.Now.Add(-SubmissionKept).UnixMicro()
 	old, err := Collect(ctx, tx, func(r Scanner) (s [2][]byte, err error) {
 		return s, r.Scan(&s[0], &s[1])
-	}, `SELECT holder, id FROM submission WHERE created_us < ? ORDER BY created_us LIMIT ?`, tx.Now.Add(-SubmissionKept).UnixMicro(), limit)
+	}, `SELECT holder, id FROM submission WHERE created_us < ? ORDER BY created_us LIMIT ?`, before, limit)
 	if err != nil {
 		return 0, err
 	}
 	var n int64
 	for _, s := range old {
-		k, err := tx.Exec(ctx, `DELETE FROM submission WHERE holder = ? AND id = ?`, s[0], s[1])
+		// The row may have become a tombstone since it was listed.
+		k, err := tx.Exec(ctx, `DELETE FROM submission WHERE holder = ? AND id = ? AND created_us < ?`, s[0], s[1], before)
 		if err != nil {
 			return n, err
 		}

@@ -52,10 +52,17 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
+	volumes, err := hostpolicy.ParseVolumes(r.GetVolumes(), mounts)
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	if len(volumes) > 0 && r.GetSnapshotId() != "" {
+		return nil, serve.GRPCError(fault.New(fault.Unsupported, "sandbox %s: a sandbox that starts from a snapshot cannot mount volumes", r.GetSandboxId()))
+	}
 	i, err := s.c.Create(ctx, journal.Entry{
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(),
-			Driver: cmp.Or(r.GetDriver(), cfg.DefaultDriver), Privileges: privileges, HostMounts: mounts, Resolver: resolver,
+			Driver: cmp.Or(r.GetDriver(), cfg.DefaultDriver), Privileges: privileges, HostMounts: mounts, Volumes: volumes, Resolver: resolver,
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), Probe: probe,
@@ -71,6 +78,9 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 
 // DeleteSandbox removes a sandbox. It succeeds if the sandbox does not exist.
 func (s *Server) DeleteSandbox(ctx context.Context, r *hostpb.DeleteSandboxRequest) (*hostpb.DeleteSandboxResponse, error) {
+	if r.GetFence() && sandbox.CheckID(r.GetSandboxId()) == nil {
+		s.c.Fence(r.GetSandboxId())
+	}
 	existed, err := s.c.Delete(ctx, r.GetSandboxId(), r.GetReason())
 	return &hostpb.DeleteSandboxResponse{Existed: existed, Truth: s.c.Usage()}, serve.GRPCError(err)
 }
@@ -148,4 +158,13 @@ func (s *Server) DeleteSnapshot(ctx context.Context, r *hostpb.DeleteSnapshotReq
 // ListSnapshots returns all snapshots of the host.
 func (s *Server) ListSnapshots(context.Context, *hostpb.ListSnapshotsRequest) (*hostpb.ListSnapshotsResponse, error) {
 	return &hostpb.ListSnapshotsResponse{Snapshots: s.c.Snapshots()}, nil
+}
+
+// DeleteVolume removes a volume and its data. It succeeds if the volume does not exist.
+func (s *Server) DeleteVolume(_ context.Context, r *hostpb.DeleteVolumeRequest) (*hostpb.DeleteVolumeResponse, error) {
+	err := sandbox.CheckVolumeID(r.GetVolumeId())
+	if err == nil {
+		err = s.c.DeleteVolume(r.GetVolumeId())
+	}
+	return &hostpb.DeleteVolumeResponse{Truth: s.c.Usage()}, serve.GRPCError(err)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -45,6 +46,7 @@ type Spec struct {
 	Resolver   *hostpolicy.Resolver   `json:"resolver,omitempty"`
 	Privileges *hostpolicy.Privileges `json:"privileges,omitempty"` // nil: the defaults
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
+	Volumes    []volume.Mount         `json:"volumes,omitempty"`
 }
 
 // Status is the part of an Entry that changes.

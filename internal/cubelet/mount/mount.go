@@ -1,6 +1,7 @@
 // Package mount shows the ext4 images of templates to the sandboxes of a host:
-// each is mounted read-only once, however many use it. It must never mount
-// anything for writing, and never touch a mount outside its directory.
+// each is mounted read-only once, however many use it. It also mounts writable
+// layers and volumes. A Table must never mount anything for writing, and never
+// touch a mount outside its directory.
 package mount
 
 import (

@@ -3,6 +3,7 @@
 package rootdir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/cubelet/volume"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
@@ -45,6 +47,15 @@ func (r Mounts) Bind(box *runtime.Sandbox, mounts []hostpolicy.HostMount) error 
 		box.Mounts = append(box.Mounts, bound)
 	}
 	return nil
+}
+
+// AttachVolume mounts a volume and adds it to box.Mounts. Call it after Bind.
+func (r Mounts) AttachVolume(ctx context.Context, box *runtime.Sandbox, from volume.Store, m volume.Mount) error {
+	source, err := from.Attach(ctx, m.ID, filepath.Join(r.path(box.ID), m.ID))
+	if err == nil {
+		box.Mounts = append(box.Mounts, runtime.Mount{Source: source, Target: m.Target})
+	}
+	return err
 }
 
 func (r Mounts) bindOne(m hostpolicy.HostMount, at string) (err error) {
@@ -95,7 +106,7 @@ func restrict(m hostpolicy.HostMount, at string) (runtime.Mount, error) {
 	return bound, errors.Join(unix.Mount("", at, "", unix.MS_PRIVATE, ""), unix.Mount("", at, "", flags, ""))
 }
 
-// Unmount undoes Bind and Compose for a box. It removes only empty directories, so that a mount
+// Unmount undoes Bind, AttachVolume and Compose for a box. It removes only empty directories, so that a mount
 // that is still attached cannot lose files.
 func (r Mounts) Unmount(box string) error {
 	dir := r.path(box)

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -54,6 +55,9 @@ const (
 	ActionSandboxCommit   = "sandbox.commit"
 	ActionSnapshotCreate  = "snapshot.create"
 	ActionSnapshotDelete  = "snapshot.delete"
+	ActionRequestRevoke   = "request.revoke"
+	ActionVolumeCreate    = "volume.create"
+	ActionVolumeDelete    = "volume.delete"
 	ActionOrphanRemove    = "orphan.remove"
 )
 
@@ -117,7 +121,12 @@ func auditEntry(ctx context.Context, action, subject string, detail ...string) (
 
 // RecordCreate records the creation of a sandbox.
 func RecordCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
-	return Record(ctx, tx, ActionSandboxCreate, string(s.ID), "template", string(s.TemplateID), "snapshot", string(s.Life.Snapshot), "secure", strconv.FormatBool(s.Life.AccessToken != ""))
+	var volumes []string
+	for _, m := range spec.NamedVolumes(s) {
+		volumes = append(volumes, m.Name)
+	}
+	return Record(ctx, tx, ActionSandboxCreate, string(s.ID), "template", string(s.TemplateID), "snapshot", string(s.Life.Snapshot), "secure", strconv.FormatBool(s.Life.AccessToken != ""),
+		"volumes", strings.Join(volumes, ","))
 }
 
 func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {

@@ -40,6 +40,9 @@ type attempts struct {
 	last    error // of the last attempt, if any
 }
 
+// oneHost reports whether the request or its volumes name the only host that may be used.
+func (t *attempts) oneHost() bool { return t.request.Direct != "" || t.request.Pin != "" }
+
 // unplaced is the error of a create for which no host was found.
 type unplaced struct {
 	error
@@ -114,7 +117,10 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Fac
 			if f, unschedulable, err = recheckHost(ctx, tx, c.Decision.Host); err != nil || unschedulable != "" && !t.request.Force {
 				return err
 			}
-			row, err = assignHost(ctx, tx, p.row, c)
+			if row, err = assignHost(ctx, tx, p.row, c); err != nil {
+				return err
+			}
+			p.volumeMounts, err = p.volumes().Place(ctx, tx, row.HostID)
 			return err
 		})
 		switch {
@@ -128,7 +134,7 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Fac
 		svc.Fleet.Invalidate()
 		svc.Placer.CountRejected(1)
 		t.last = fault.New(fault.NoHost, "host %s: %s", c.Decision.Host, unschedulable)
-		if t.request.Direct != "" {
+		if t.oneHost() {
 			return f, t.last
 		}
 		t.request.Exclude = append(t.request.Exclude, c.Decision.Host)
@@ -165,7 +171,7 @@ func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Facts, t *
 			return created, scheduler.Verdict{}, err
 		}
 		v := t.after(ctx, err)
-		if v.Again && t.request.Direct != "" {
+		if v.Again && t.oneHost() {
 			v.SameHost, v.Again = true, tries < directTries
 			v.Reason = fmt.Sprintf("a named host is tried at most %d times", directTries)
 		}
@@ -221,6 +227,8 @@ func (svc *Service) callCreate(ctx context.Context, p *plan, f host.Facts) (*hos
 	defer cancel()
 	resp, err := client.CreateSandbox(bounded, p.hostRequest())
 	switch {
+	case err == nil && len(resp.GetSandbox().GetVolumeIds()) != len(p.volumeMounts): // an older cubelet skips fields that it does not know
+		return nil, fault.New(fault.Unsupported, "host %s did not mount the volumes of sandbox %s: upgrade its cubelet", f.ID, p.row.ID)
 	case err == nil:
 		return resp, nil
 	case ctx.Err() == nil && (bounded.Err() != nil || status.Code(err) == codes.DeadlineExceeded || errors.Is(serve.FromGRPC(err), fault.DeadlineExceeded)): // the host may see the deadline first

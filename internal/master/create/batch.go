@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,6 +74,7 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	var members []*member
 	if err == nil {
 		members, err = svc.createBatch(r.Context(), tenant, &req)
+		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
 	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), unknown, err)
@@ -121,6 +123,8 @@ func (svc *Service) newBatch(req *client.SandboxBatchRequest) (*batch, error) {
 		return nil, fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, client.BatchAll, client.BatchBestEffort)
 	case req.Count != 0 && len(req.Requests) > 0:
 		return nil, fault.New(fault.InvalidInput, "count and requests cannot both be set")
+	case hasVolumes(req.SandboxCreateRequest) || slices.ContainsFunc(req.Requests, hasVolumes):
+		return nil, fault.New(fault.Unsupported, "a batch cannot mount volumes: create each sandbox with a request of its own")
 	case n < 1 || n > client.MaxBatch || req.Count < 0:
 		return nil, fault.New(fault.InvalidInput, "batch of %d sandboxes: the size must be 1 to %d", n, client.MaxBatch)
 	}
@@ -348,6 +352,9 @@ func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (uns
 			row.ExpiresAt = tx.Now.Add(time.Duration(*t) * time.Second)
 		}
 		if row, err = sandboxdb.AddSandbox(ctx, tx, row); err != nil {
+			return nil, err
+		}
+		if err := sandboxdb.LinkRequest(ctx, tx, row.ID, b.sub.ID); err != nil {
 			return nil, err
 		}
 		if err := audit.RecordCreate(ctx, tx, row); err != nil {

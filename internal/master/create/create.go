@@ -38,6 +38,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	}
 	if err == nil {
 		s, f, created, err = svc.create(r.Context(), tenant, req)
+		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
 	if err != nil {
@@ -130,7 +131,7 @@ func (svc *Service) create(parent context.Context, tenant string, req client.San
 			return p.row, f, nil, err
 		}
 		p.row.IP, p.row.Life.Driver = created.GetSandbox().GetIp(), created.GetSandbox().GetDriver()
-		err = svc.markRunning(ctx, &p.row)
+		err = svc.markRunning(ctx, p)
 	}
 	if err != nil {
 		svc.abandon(ctx, p, err)
@@ -170,10 +171,14 @@ func wrapTimeout(ctx context.Context, limit time.Duration, err error) error {
 }
 
 // markRunning records that a sandbox runs. It fails if the sandbox was deleted first.
-func (svc *Service) markRunning(ctx context.Context, s *sandbox.Sandbox) error {
+func (svc *Service) markRunning(ctx context.Context, p *plan) error {
+	s := &p.row
 	var next sandbox.Sandbox
 	err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
 		if next, err = sandboxdb.MoveSandbox(ctx, tx, *s, sandbox.OnStarted); err != nil {
+			return err
+		}
+		if err := p.volumes().Confirm(ctx, tx, s.ID); err != nil {
 			return err
 		}
 		return svc.Routing.Enqueue(ctx, tx, s.ID)
@@ -213,6 +218,9 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 	s := p.row
 	before, err := sandboxdb.GetSandbox(ctx, tx, s.ID)
 	if err != nil {
+		return err
+	}
+	if err := p.volumes().Abandon(ctx, tx, s.ID); err != nil {
 		return err
 	}
 	if before.State == sandbox.Terminating || before.State == sandbox.Terminated {

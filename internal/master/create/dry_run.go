@@ -41,7 +41,11 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 			return err
 		}
 		p.row.Life.AccessToken, p.row.Life.TrafficToken = "", ""
-		p.request, err = p.schedulerRequest() // rejects what a create would reject
+		if p.request, err = p.schedulerRequest(); err != nil { // rejects what a create would reject
+			return err
+		}
+		needs, err := p.volumes().Check(ctx, tx)
+		p.require(needs)
 		return err
 	})
 }

@@ -58,8 +58,9 @@ type plan struct {
 
 	openGuest bool // no guest token unless the request asks for one
 
-	privileges *hostpb.Privileges // nil for the defaults
-	mounts     []*hostpb.HostMount
+	privileges   *hostpb.Privileges // nil for the defaults
+	mounts       []*hostpb.HostMount
+	volumeMounts []*hostpb.VolumeMount // set when a host is chosen
 }
 
 // hostRequest returns the call that creates the sandbox on a host.
@@ -68,7 +69,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	return &hostpb.CreateSandboxRequest{
 		SandboxId: string(p.row.ID), TemplateId: string(p.template.ID), ArtifactId: string(p.artifact.ID), WritableBytes: p.writable, Envs: p.envs, Command: p.command, Metadata: p.row.Metadata,
 		WorkingDir: p.workingDir, User: p.user, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: spec.ProbeProto(p.probe),
-		Privileges: p.privileges, Mounts: p.mounts, ShmBytes: p.shmBytes,
+		Privileges: p.privileges, Mounts: p.mounts, Volumes: p.volumeMounts, ShmBytes: p.shmBytes,
 		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Life.AccessToken, Generation: int64(p.row.Life.Generation), NetworkRevision: p.row.Life.Revision,
 		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
 	}
@@ -121,6 +122,8 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 		return fault.New(fault.InvalidInput, "%d containers: a sandbox has exactly one", len(r.Containers))
 	case r.SnapshotID != "" && (r.TemplateID != "" || r.Annotations[client.AnnotationTemplate] != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id and template_id cannot both be set")
+	case r.SnapshotID != "" && hasVolumes(*r):
+		return fault.New(fault.Unsupported, "a sandbox that starts from a snapshot cannot mount volumes: commit the snapshot to a template first")
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
@@ -199,6 +202,9 @@ func (p *plan) merge() error {
 		return err
 	}
 	p.mounts = spec.Mounts(t.Overrides, p.req.Containers)
+	if err := spec.CheckNamedVolumes(p.req.NamedVolumes, p.mounts); err != nil {
+		return err
+	}
 	for _, c := range p.req.Containers {
 		requested, run, p.workingDir = c.Resources, run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, p.workingDir)
 		add(c.Envs)

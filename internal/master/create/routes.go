@@ -18,6 +18,10 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveBatch,
 		},
 		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxRevoke, Tag: "sandboxes", Summary: "Revoke the request ID of a create for good, delete its sandboxes, and wait until their hosts confirm.", In: openapi.JSON(client.SandboxRevokeRequest{}), Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
+			Handler:   svc.serveRevoke,
+		},
+		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxPreview, Tag: "sandboxes", Summary: "Preview a create request merged with its template.", In: openapi.JSON(client.SandboxCreateRequest{}), Out: openapi.JSON(client.PreviewResponse{}), Security: httpapi.AuthAPIKey},
 			Handler:   svc.servePreview,
 		},

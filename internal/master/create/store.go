@@ -89,6 +89,14 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
 		return err
 	}
+	if err := sandboxdb.LinkRequest(ctx, tx, p.row.ID, p.req.RequestID); err != nil {
+		return err
+	}
+	needs, err := p.volumes().Acquire(ctx, tx, p.row.ID)
+	if err != nil {
+		return err
+	}
+	p.require(needs)
 	return audit.RecordCreate(ctx, tx, p.row)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -21,10 +22,14 @@ func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
 	}
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
+			if err := volumes.HostRegistered(r.Context(), tx, host.ID(req.NodeID)); err != nil {
+				return err
+			}
 			return sandboxdb.PutHost(r.Context(), tx, host.Registration{
 				ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 				Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
 				Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
+				VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))),
 			})
 		})
 	}

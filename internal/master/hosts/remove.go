@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -50,6 +51,10 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Fac
 	if err != nil {
 		return err
 	}
+	stored, err := sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{HostID: f.ID})
+	if err != nil {
+		return err
+	}
 	if !stale { // orphans count too
 		left = max(left, f.Sandboxes)
 	}
@@ -58,6 +63,8 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Fac
 		return fault.New(fault.StateConflict, "host %s has %d sandboxes: drain it (`paddock host drain`), or use --force to give them up if the host will not return", f.ID, left)
 	case snapshots > 0:
 		return fault.New(fault.StateConflict, "host %s has %d snapshots: delete them (`paddock snapshot delete`), or use --force to give them up if the host will not return", f.ID, snapshots)
+	case len(stored) > 0:
+		return fault.New(fault.StateConflict, "host %s has %d volumes: delete them (`paddock volume delete`), or use --force to give them up if the host will not return", f.ID, len(stored))
 	case !f.Cordoned:
 		return fault.New(fault.StateConflict, "host %s has 0 sandboxes but is schedulable: cordon it first (`paddock host cordon`)", f.ID)
 	}
@@ -65,7 +72,7 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Fac
 }
 
 // removeHost deregisters a host, with its sandboxes, snapshots and replicas. If it returns, it
-// registers again and its contents are removed as orphans.
+// registers again and its contents are removed as orphans, except for its volumes.
 func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) error {
 	var ended []sandbox.Sandbox
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -85,6 +92,9 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) erro
 			}
 		}
 		if err := svc.markSnapshotsLost(ctx, tx, id); err != nil {
+			return err
+		}
+		if err := volumes.HostRemoved(ctx, tx, id); err != nil {
 			return err
 		}
 		if err := templatedb.ForgetHost(ctx, tx, id); err != nil {

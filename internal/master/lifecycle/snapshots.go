@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -94,6 +95,13 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 	}
 	if s.State != sandbox.Running && s.State != sandbox.Paused {
 		return n, StateError(s)
+	}
+	if mounts := spec.NamedVolumes(s); len(mounts) > 0 {
+		return n, &fault.Error{
+			Code:    fault.Unsupported,
+			Message: fmt.Sprintf("sandbox %s mounts volume %s, whose data a snapshot, clone or commit cannot include", s.ID, mounts[0].Name),
+			Remedy:  "use a sandbox without volumes, or copy the files out with `paddock sandbox cp`",
+		}
 	}
 	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
 	if err != nil {

@@ -121,7 +121,7 @@ func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID
 	}
 	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
 	defer cancel()
-	resp, err := client.DeleteSandbox(bounded, &hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason})
+	resp, err := client.DeleteSandbox(bounded, &hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason, Fence: !sandbox.Trial(string(id))})
 	svc.Fleet.ObserveUsage(h, resp.GetTruth())
 	return hostconn.Error(ctx, err, h)
 }
@@ -187,6 +187,49 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 		return err
 	}
 	return svc.markTerminated(ctx, id)
+}
+
+// DeleteTx is TerminateTx for a user's request that goes on to call ConfirmRemoval.
+func (svc *Service) DeleteTx(ctx context.Context, tx *store.Tx, id sandbox.ID) error {
+	s, err := sandboxdb.GetSandbox(ctx, tx, id)
+	if err != nil || s.State == sandbox.Terminating || s.State == sandbox.Terminated {
+		return err
+	}
+	if _, err := svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {
+		return err
+	}
+	return audit.Record(ctx, tx, audit.ActionSandboxDelete, string(id))
+}
+
+// ConfirmRemoval finishes a termination that has started. It returns nil when every host that may
+// have the sandbox has confirmed its removal, including hosts on which its create failed.
+func (svc *Service) ConfirmRemoval(ctx context.Context, id sandbox.ID) error {
+	var s sandbox.Sandbox
+	var pending []store.Message
+	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
+		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
+			return err
+		}
+		pending, err = tx.Undelivered(ctx, outbox.TopicSandboxDelete, string(id)+"@")
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if s.State == sandbox.Terminating {
+		if err := svc.RemoveFromHost(ctx, id, s.HostID, s.Reason); err != nil {
+			return err
+		}
+		if err := svc.markTerminated(ctx, id); err != nil {
+			return err
+		}
+	}
+	for _, msg := range pending {
+		if err := svc.handleRemoval(ctx, msg); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // MaxCreateDuration is the time after which an unfinished create counts as abandoned.

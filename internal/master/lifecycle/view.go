@@ -35,6 +35,7 @@ func sandboxView(s sandbox.Sandbox) client.Sandbox {
 		EndAt: end, SandboxID: string(s.ID), Status: cubeapi.SandboxStatus.Word(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
+	view.NamedVolumes = spec.NamedVolumes(s)
 	if l.Timeout > 0 {
 		view.Timeout = int64(l.Timeout / time.Second)
 	}

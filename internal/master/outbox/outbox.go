@@ -22,6 +22,7 @@ const (
 	TopicTransition     = "life"
 	TopicNetwork        = "network"
 	TopicSnapshot       = "snapshot"
+	TopicVolumeDelete   = "volume_delete"
 )
 
 const deliverBatch = 16

@@ -33,6 +33,7 @@
 //	aligned to 512 KiB directories, in the order of their inodes
 //	then               long symlink targets, large xattr values, xattr blocks, extent nodes
 //	aligned to 512 KiB inode tables of all groups, one after another
+//	                   the journal, if asked for
 //	                   (bitmaps follow here when the first 512 KiB are too small)
 //	                   spare blocks, if asked for; end at a multiple of 2 MiB
 //
@@ -53,8 +54,8 @@
 // flex_bg; large_file, huge_file, dir_nlink, extra_isize, metadata_csum. And
 // where a tree needs it: ea_inode (a value that no xattr block can hold),
 // large_dir (a directory of more than 258,570 blocks); metadata_csum_seed when
-// the caller gives Options.ChecksumSeed. There is no journal: templates are
-// mounted read-only, and a writable mount works without one.
+// the caller gives Options.ChecksumSeed. There is a journal only with
+// Options.JournalBytes: templates are mounted read-only.
 //
 // Inodes have 256 bytes, times with nanoseconds from 1901 to 2446, and keep up
 // to 92 bytes of xattrs in their body. Directories of more than one block have

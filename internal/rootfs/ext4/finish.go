@@ -33,6 +33,9 @@ func (w *Writer) Finish() (Layout, error) {
 	if err != nil {
 		return Layout{}, err
 	}
+	if err := w.writeJournal(); err != nil {
+		return Layout{}, err
+	}
 	if err := w.writeGroups(dirs); err != nil {
 		return Layout{}, err
 	}
@@ -262,5 +265,6 @@ func (w *Writer) putSuper(b []byte, freeBlocks int64) {
 		le.PutUint32(b[0x270:], w.fsSeed)
 	}
 	b[0x274], b[0x276], b[0x277] = byte(made>>32), byte(made>>32), byte(made>>32)
+	w.putJournal(b)
 	le.PutUint32(b[0x3FC:], crc(^uint32(0), b[:0x3FC]))
 }

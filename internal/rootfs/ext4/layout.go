@@ -24,7 +24,7 @@ type layout struct {
 	descBlocks                   int64
 	blockBitmaps, inodeBitmaps   int64
 	slow, large, xattrs, extents int64 // first block of each region
-	inodeTables                  int64
+	inodeTables, journal         int64
 	metaEnd                      int64           // of the regions before the inode tables
 	end                          int64           // of what is used
 	nodeBlocks                   map[Node]uint32 // first extent node of files with more than four extents
@@ -88,6 +88,9 @@ func (w *Writer) plan() (*layout, error) {
 	}}
 	if w.opts.ChecksumSeed != nil {
 		l.features.incompat |= incompatCsumSeed
+	}
+	if w.opts.JournalBytes != 0 {
+		l.features.compat |= compatJournal
 	}
 	w.data.align()
 	end, err := w.planDirs(l, int64(w.data.next))
@@ -205,7 +208,8 @@ func (w *Writer) planGroups(l *layout) error {
 			return tooLarge()
 		}
 		l.inodeTables = roundUp(l.metaEnd, alignBlocks)
-		l.end = l.inodeTables + groups*l.groupInodes/inodesPerBlk
+		l.journal = l.inodeTables + groups*l.groupInodes/inodesPerBlk
+		l.end = l.journal + blocksFor(w.opts.JournalBytes)
 		l.blockBitmaps = 1 + l.descBlocks
 		if l.blockBitmaps+2*groups > headBlocks {
 			l.blockBitmaps = l.end

@@ -41,6 +41,9 @@ type Options struct {
 	// SpareBytes and SpareInodes are room for a writable mount.
 	SpareBytes  int64
 	SpareInodes int64
+	// JournalBytes is the size of the journal, from MinJournalBytes to
+	// MaxJournalBytes, or 0 for none.
+	JournalBytes int64
 }
 
 // Writer makes one image. Allot, Align, Drop, Add, SetRoot, Link, Layout and
@@ -65,6 +68,9 @@ type Writer struct {
 func New(file File, o Options) (*Writer, error) {
 	if len(o.Label) > 16 || o.SpareBytes < 0 || o.SpareBytes > maxBlocks*blockSize || o.SpareInodes < 0 || o.SpareInodes > maxNodes {
 		return nil, fault.New(fault.InvalidInput, "ext4 options: the label must be at most 16 bytes, and spare space must be 0 to 1 TiB")
+	}
+	if o.JournalBytes != 0 && (o.JournalBytes < MinJournalBytes || o.JournalBytes > MaxJournalBytes) {
+		return nil, fault.New(fault.InvalidInput, "ext4 options: a journal must have %d to %d MiB", MinJournalBytes>>20, MaxJournalBytes>>20)
 	}
 	if o.Time.IsZero() {
 		o.Time = time.Unix(0, 0)

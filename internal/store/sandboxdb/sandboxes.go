@@ -338,6 +338,9 @@ func ForgetSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit 
 		if _, err := tx.Exec(ctx, `DELETE FROM sandbox WHERE id = ? AND state = ?`, string(s.ID), string(sandbox.Terminated)); err != nil {
 			return 0, err
 		}
+		if _, err := tx.Exec(ctx, `DELETE FROM sandbox_request WHERE sandbox_id = ?`, string(s.ID)); err != nil {
+			return 0, err
+		}
 		if _, err := tx.Exec(ctx, `DELETE FROM decision WHERE sandbox_id = ?`, string(s.ID)); err != nil {
 			return 0, err
 		}

@@ -21,6 +21,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	var batch batchFlags
 	var timeout cli.TimeoutFlag
 	var secure bool
+	var volumes []string
 	c := &cobra.Command{
 		Use: "create TEMPLATE|SNAPSHOT", Short: "Create a sandbox from a template or snapshot", Args: cli.Args(1, 1),
 		Long: "Create a sandbox from a template (by ID or alias) or a snapshot, and print its ID.",
@@ -46,6 +47,10 @@ func createCommand(a *cli.App) *cobra.Command {
 				r.Containers = []client.Container{{Resources: &res}}
 			}
 			if err := privileges.apply(&r); err != nil {
+				return err
+			}
+			var err error
+			if r.NamedVolumes, err = parseVolumeFlags(volumes); err != nil {
 				return err
 			}
 			if c.Flags().Changed("count") {
@@ -85,6 +90,7 @@ func createCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&r.Driver, "driver", "", "runtime: runsc, oci or microvm (default: the template's, else the host's)")
 	f.BoolVar(&secure, "secure", true, "require the sandbox's token (shown by -o json) for its guest API; --secure=false lets anyone who knows the id use it")
 	f.StringVar(&r.RequestID, "request-id", "", "idempotency key: repeating a request with the same ID returns the same sandboxes")
+	f.StringArrayVar(&volumes, "volume", nil, "mount a volume, as NAME:/path; may be repeated")
 	network.AddTo(c)
 	privileges.addTo(c)
 	return c

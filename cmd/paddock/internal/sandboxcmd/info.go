@@ -29,6 +29,9 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	if len(s.Labels) > 0 {
 		cli.Printf(w, "labels:\t%s\n", cli.FormatLabels(s.Labels))
 	}
+	for _, v := range s.NamedVolumes {
+		cli.Printf(w, "volume:\t%s:%s\n", v.Name, v.Path)
+	}
 	printNetwork(w, s.Network)
 	if len(s.Ports) > 0 {
 		cli.Printf(w, "exposed_ports:\t%s\n", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))

@@ -1,0 +1,123 @@
+package sandboxcmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// VolumeCommand returns `paddock volume`.
+func VolumeCommand(a *cli.App) *cobra.Command {
+	c := &cobra.Command{Use: "volume", Short: "Manage disks that outlive sandboxes"}
+	c.AddCommand(volumeCreateCommand(a), volumeListCommand(a), volumeInfoCommand(a), volumeDeleteCommand(a))
+	return c
+}
+
+func volumeCreateCommand(a *cli.App) *cobra.Command {
+	var size string
+	c := &cobra.Command{
+		Use: "create NAME", Short: "Create a volume", Args: cli.Args(1, 1),
+		Long: "Create a volume and print its name. It is placed on a host with the first sandbox that mounts it.\nRepeating the command with the same size changes nothing.",
+		Example: `  paddock volume create data --size 10Gi
+  paddock sandbox create app --volume data:/data`,
+		RunE: func(c *cobra.Command, args []string) error {
+			n, err := sandbox.Bytes(size, "Gi")
+			if err != nil {
+				return fmt.Errorf("--size: %w", err)
+			}
+			return a.WithClient(func(api *client.Client) error {
+				v, err := api.CreateVolume(c.Context(), client.VolumeCreateRequest{Name: args[0], SizeBytes: n})
+				if err != nil {
+					return err
+				}
+				return a.Show(v, func(w io.Writer) { cli.Printf(w, "%s\n", v.Name) })
+			})
+		},
+	}
+	c.Flags().StringVar(&size, "size", "1Gi", "size limit, from 16Mi to 512Gi; the default unit is Gi")
+	return c
+}
+
+func volumeListCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List volumes", Args: cli.Args(0, 0),
+		Example: "  paddock volume list",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithClient(func(api *client.Client) error {
+				list, err := api.ListVolumes(c.Context())
+				if err != nil {
+					return err
+				}
+				return a.Show(list, func(w io.Writer) {
+					fmt.Fprintln(w, "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT")
+					for _, v := range list {
+						cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
+					}
+				})
+			})
+		},
+	}
+}
+
+func volumeInfoCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "info NAME", Short: "Show a volume's details", Args: cli.Args(1, 1),
+		Example: "  paddock volume info data",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *client.Client) error {
+				v, err := api.GetVolume(c.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				return a.Show(v, func(w io.Writer) {
+					cli.Printf(w, "name:\t%s\nstatus:\t%s\nsize:\t%d MiB\nhost:\t%s\nvolume_id:\t%s\nsandbox_id:\t%s\ncreated_at:\t%s\n",
+						v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.VolumeID), cli.OrDash(v.SandboxID), v.CreatedAt)
+				})
+			})
+		},
+	}
+}
+
+func volumeDeleteCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete NAME...", Aliases: []string{"rm"}, Short: "Delete volumes and their data", Args: cli.Args(1, -1),
+		Long:    "Delete volumes and their data. A volume that a sandbox holds cannot be deleted.",
+		Example: "  paddock volume delete data",
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *client.Client) error {
+				return cli.ForEach(args, func(name string) error {
+					err := api.DeleteVolume(c.Context(), name)
+					if err == nil {
+						cli.Printf(a.Stderr, "volume deleted: %s\n", name)
+					}
+					return err
+				})
+			})
+		},
+	}
+}
+
+// parseVolumeFlags parses the values of --volume.
+func parseVolumeFlags(values []string) (list []client.NamedVolumeMount, err error) {
+	if err := cli.RequireUTF8("--volume", values...); err != nil {
+		return nil, err
+	}
+	for _, v := range values {
+		name, path, ok := strings.Cut(v, ":")
+		switch {
+		case strings.Contains(name, "/") || strings.HasPrefix(name, "."):
+			return nil, fault.New(fault.InvalidInput, "--volume %.200q: give a volume's name; to mount a host directory, use --mount", v)
+		case !ok || strings.Contains(path, ":"):
+			return nil, fault.New(fault.InvalidInput, "--volume %.200q: write it as NAME:/path, without options", v)
+		}
+		list = append(list, client.NamedVolumeMount{Name: name, Path: path})
+	}
+	return list, nil
+}

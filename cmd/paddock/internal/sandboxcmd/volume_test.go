@@ -1,0 +1,22 @@
+package sandboxcmd
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+func TestVolumeFlag(t *testing.T) {
+	got, err := parseVolumeFlags([]string{"data:/data", "b.1:/a,b"})
+	if want := []client.NamedVolumeMount{{Name: "data", Path: "/data"}, {Name: "b.1", Path: "/a,b"}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	for _, value := range []string{"", "data", "data:/data:ro", "/srv:/data", ".:/data", "data:/\xff"} {
+		if _, err := parseVolumeFlags([]string{value}); !errors.Is(err, fault.InvalidInput) {
+			t.Errorf("%q: %v", value, err)
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package cubelet
+
+import "time"
+
+// tombstoneRetention exceeds the time that a create can spend between a master and this host.
+const tombstoneRetention = 15 * time.Minute
+
+// tombstones holds the IDs of recently deleted sandboxes and volumes, so that a create which its
+// own delete has overtaken makes nothing. They need not survive the process, because calls in
+// flight do not. Cubelet.mu guards them.
+type tombstones struct {
+	current, previous map[string]bool
+	rotatedAt         time.Time
+}
+
+func (t *tombstones) add(id string) {
+	if time.Since(t.rotatedAt) > tombstoneRetention {
+		t.current, t.previous, t.rotatedAt = map[string]bool{}, t.current, time.Now()
+	}
+	t.current[id] = true
+}
+
+func (t *tombstones) has(id string) bool { return t.current[id] || t.previous[id] }
+
+// Fence makes the host reject further creates of a sandbox.
+func (c *Cubelet) Fence(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tombstones.add(id)
+}

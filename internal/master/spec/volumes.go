@@ -1,0 +1,48 @@
+package spec
+
+import (
+	"bytes"
+	"encoding/json"
+	"path"
+	"slices"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// CheckNamedVolumes validates the volumes of a create request, which must not overlap each other
+// or the sandbox's host mounts.
+func CheckNamedVolumes(list []client.NamedVolumeMount, hostMounts []*hostpb.HostMount) error {
+	var taken []string
+	for _, m := range hostMounts {
+		taken = append(taken, m.GetTarget())
+	}
+	for i, m := range list {
+		if err := sandbox.CheckVolumeName(m.Name); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(list[:i], func(o client.NamedVolumeMount) bool { return o.Name == m.Name }) {
+			return fault.New(fault.InvalidInput, "named_volumes lists volume %s twice", m.Name)
+		}
+		at := path.Clean(m.Path)
+		if err := sandbox.CheckVolumePath(at, taken); err != nil {
+			return err
+		}
+		taken = append(taken, at)
+	}
+	return nil
+}
+
+// NamedVolumes returns the volumes that a sandbox was created with.
+func NamedVolumes(s sandbox.Sandbox) []client.NamedVolumeMount {
+	var r struct {
+		List []client.NamedVolumeMount `json:"named_volumes"`
+	}
+	// Lists call this for every row, and most requests need no decoding.
+	if !bytes.Contains(s.Request, []byte(`"named_volumes"`)) || json.Unmarshal(s.Request, &r) != nil {
+		return nil
+	}
+	return r.List
+}

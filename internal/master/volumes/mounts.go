@@ -1,0 +1,131 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"path"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// The data of an abandoned placement gets a row of its own until its host has removed it. The
+// row's name starts with discardedPrefix, and so sorts before every valid name.
+const (
+	discardedPrefix = "."
+	afterDiscarded  = "/"
+)
+
+// Mounts are the volumes of one create. Each method runs in a transaction of that create, and does
+// nothing if there are none.
+type Mounts []client.NamedVolumeMount
+
+// Needs is what a sandbox's volumes require of its host.
+type Needs struct {
+	Host     host.ID // that has their data; empty: any
+	NewBytes int64   // of the volumes that the host must create
+}
+
+// Check returns what the volumes require, or why a new sandbox cannot mount them.
+func (ms Mounts) Check(ctx context.Context, tx *store.Tx) (Needs, error) {
+	return ms.resolve(ctx, tx, func(sandbox.Volume) error { return nil })
+}
+
+// Acquire is Check, and makes a new sandbox the holder of the volumes.
+func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID) (Needs, error) {
+	return ms.resolve(ctx, tx, func(v sandbox.Volume) error { return sandboxdb.HoldVolume(ctx, tx, v, holder) })
+}
+
+func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(sandbox.Volume) error) (n Needs, err error) {
+	for _, m := range ms {
+		v, err := sandboxdb.GetVolume(ctx, tx, m.Name)
+		if err == nil {
+			err = v.CheckMountable()
+		}
+		switch {
+		case err != nil:
+			return n, err
+		case !v.Placed():
+			n.NewBytes += v.Bytes
+		case n.Host != "" && n.Host != v.HostID:
+			return n, fault.New(fault.InvalidInput, "volume %s is on host %s, but another volume of the sandbox is on host %s", v.Name, v.HostID, n.Host)
+		default:
+			n.Host = v.HostID
+		}
+		if err := take(v); err != nil {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+// Place assigns the volumes that have no data yet to the host that was chosen for their holder,
+// and returns the mounts to send there.
+func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*hostpb.VolumeMount, err error) {
+	for _, m := range ms {
+		v, err := sandboxdb.GetVolume(ctx, tx, m.Name)
+		if err == nil && v.State == sandbox.VolumeCreating {
+			v, err = abandon(ctx, tx, v)
+		}
+		if err == nil && v.State == sandbox.VolumeUnplaced {
+			v.ID, v.HostID = sandbox.VolumeID(id.New(sandbox.VolumePrefix)), at
+			v, err = sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumePlaced)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if v.HostID != at {
+			return nil, fault.New(fault.NoHost, "volume %s is on host %s, not on %s", v.Name, v.HostID, at)
+		}
+		list = append(list, &hostpb.VolumeMount{VolumeId: string(v.ID), Target: path.Clean(m.Path), SizeBytes: v.Bytes, Create: !v.Placed()})
+	}
+	return list, nil
+}
+
+// Confirm binds the new volumes to their host, in the transaction that marks their holder as
+// running.
+func (ms Mounts) Confirm(ctx context.Context, tx *store.Tx, holder sandbox.ID) error {
+	return ms.eachCreating(ctx, tx, holder, func(v sandbox.Volume) (sandbox.Volume, error) {
+		return sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeCreated)
+	})
+}
+
+// Abandon undoes the placement of the new volumes, in the transaction that terminates a holder
+// whose create failed.
+func (ms Mounts) Abandon(ctx context.Context, tx *store.Tx, holder sandbox.ID) error {
+	return ms.eachCreating(ctx, tx, holder, func(v sandbox.Volume) (sandbox.Volume, error) { return abandon(ctx, tx, v) })
+}
+
+func (ms Mounts) eachCreating(ctx context.Context, tx *store.Tx, holder sandbox.ID, do func(sandbox.Volume) (sandbox.Volume, error)) error {
+	for _, m := range ms {
+		v, err := sandboxdb.GetVolume(ctx, tx, m.Name)
+		if err == nil && v.State == sandbox.VolumeCreating && v.Holder == holder {
+			_, err = do(v)
+		}
+		if err != nil && !errors.Is(err, fault.VolumeNotFound) { // deleted after the holder terminated
+			return err
+		}
+	}
+	return nil
+}
+
+// abandon makes v unplaced again and enqueues the removal of whatever its host has created.
+func abandon(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
+	discarded := sandbox.Volume{Name: discardedPrefix + string(v.ID), ID: v.ID, HostID: v.HostID, Bytes: v.Bytes}
+	v.ID, v.HostID = "", ""
+	v, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeAbandoned)
+	if err != nil {
+		return v, err
+	}
+	if discarded, err = sandboxdb.AddVolume(ctx, tx, discarded); err != nil {
+		return v, err
+	}
+	_, err = beginRemoval(ctx, tx, discarded, 0)
+	return v, err
+}

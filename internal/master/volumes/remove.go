@@ -1,0 +1,133 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// outboxDelay gives a request time to call the host itself before the outbox takes over.
+const outboxDelay = 2 * time.Second
+
+// delete returns when the volume's data is gone. If the host does not respond, it returns that
+// error and the outbox continues the removal.
+func (svc *Service) delete(ctx context.Context, name string) error {
+	var v sandbox.Volume
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if v, err = sandboxdb.GetVolume(ctx, tx, name); err != nil || v.State == sandbox.VolumeDeleting {
+			return err
+		}
+		if err := v.CheckFree(); err != nil {
+			return err
+		}
+		if v, err = beginRemoval(ctx, tx, v, outboxDelay); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionVolumeDelete, name, "volume_id", string(v.ID), "host", string(v.HostID))
+	})
+	if err != nil {
+		return err
+	}
+	if err := svc.Failpoint("master.volume_delete.after_commit"); err != nil {
+		return err
+	}
+	return svc.finishRemoval(ctx, v)
+}
+
+func beginRemoval(ctx context.Context, tx *store.Tx, v sandbox.Volume, after time.Duration) (sandbox.Volume, error) {
+	v, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeDeleteRequested)
+	if err != nil {
+		return v, err
+	}
+	return v, outbox.Enqueue(ctx, tx, outbox.TopicVolumeDelete, v.Name, after)
+}
+
+func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error {
+	v, err := svc.get(ctx, msg.Key)
+	switch {
+	case errors.Is(err, fault.VolumeNotFound):
+		return nil // the delete request finished first
+	case err != nil:
+		return err
+	case v.State != sandbox.VolumeDeleting:
+		return nil // a new volume has the name
+	}
+	return svc.finishRemoval(ctx, v)
+}
+
+// finishRemoval removes the data of a volume that is being deleted, and then its row.
+func (svc *Service) finishRemoval(ctx context.Context, v sandbox.Volume) error {
+	if err := svc.removeFromHost(ctx, v); err != nil {
+		return err
+	}
+	if err := svc.Failpoint("master.volume_delete.after_host"); err != nil {
+		return err
+	}
+	err := svc.DB.Update(ctx, func(tx *store.Tx) error {
+		_, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeRemoved)
+		return err
+	})
+	if errors.Is(err, fault.VersionConflict) {
+		return nil // a concurrent removal deleted the row; nothing else changes it in this state
+	}
+	return err
+}
+
+// removeFromHost returns nil if the host confirms the removal, or if the volume has no registered
+// host.
+func (svc *Service) removeFromHost(ctx context.Context, v sandbox.Volume) error {
+	if v.HostID == "" {
+		return nil
+	}
+	client, err := svc.Hosts.ClientByID(ctx, v.HostID)
+	if errors.Is(err, fault.HostUnknown) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
+	defer cancel()
+	resp, err := client.DeleteVolume(bounded, &hostpb.DeleteVolumeRequest{VolumeId: string(v.ID)})
+	svc.Fleet.ObserveUsage(v.HostID, resp.GetTruth())
+	return hostconn.Error(ctx, err, v.HostID)
+}
+
+// sweep abandons the placements whose first sandbox terminated before it ran, and enqueues again
+// the removals that the outbox has given up on.
+func (svc *Service) sweep(ctx context.Context) error {
+	var creating, deleting []sandbox.Volume
+	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
+		if creating, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{State: sandbox.VolumeCreating}); err != nil {
+			return err
+		}
+		deleting, err = sandboxdb.ListVolumes(ctx, tx, sandboxdb.VolumeFilter{State: sandbox.VolumeDeleting})
+		return err
+	})
+	errs := []error{err}
+	for _, v := range creating {
+		if v.Holder != "" {
+			continue
+		}
+		err := svc.DB.Update(ctx, func(tx *store.Tx) error {
+			_, err := abandon(ctx, tx, v)
+			return err
+		})
+		if !errors.Is(err, fault.VersionConflict) { // a create or a delete has taken the volume
+			errs = append(errs, err)
+		}
+	}
+	for _, v := range deleting {
+		errs = append(errs, svc.DB.Update(ctx, func(tx *store.Tx) error { return outbox.EnqueueOnce(ctx, tx, outbox.TopicVolumeDelete, v.Name) }))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,26 @@
+package sandboxdb
+
+import (
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// LinkRequest records the request ID that created a sandbox, if there is one. Unlike the request's
+// stored response, the link lasts as long as the sandbox's row, and covers failed attempts.
+func LinkRequest(ctx context.Context, tx *store.Tx, id sandbox.ID, requestID string) error {
+	if requestID == "" {
+		return nil
+	}
+	_, err := tx.Exec(ctx, `INSERT INTO sandbox_request (sandbox_id, request_id) VALUES (?, ?)`, string(id), []byte(requestID))
+	return err
+}
+
+// SandboxesOfRequest returns the sandboxes that were created with a request ID.
+func SandboxesOfRequest(ctx context.Context, tx *store.Tx, requestID string) ([]sandbox.ID, error) {
+	return store.Collect(ctx, tx, func(r store.Scanner) (id sandbox.ID, err error) {
+		err = r.Scan(&id)
+		return id, err
+	}, `SELECT s.id FROM sandbox_request r JOIN sandbox s ON s.id = r.sandbox_id WHERE r.request_id = ? ORDER BY s.id`, []byte(requestID))
+}

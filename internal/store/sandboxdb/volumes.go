@@ -1,0 +1,108 @@
+package sandboxdb
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/fsm"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// selectVolumes derives the holder from the state of the volume's last sandbox. Every confirmed
+// termination therefore frees the volume, and nothing else can.
+const selectVolumes = `SELECT v.name, v.id, v.host_id, v.size_bytes, v.state, v.version, COALESCE(s.id, ''), v.created_us
+	FROM volume v LEFT JOIN sandbox s ON s.id = v.sandbox_id AND s.state <> '` + string(sandbox.Terminated) + `'`
+
+func scanVolume(r store.Scanner) (v sandbox.Volume, err error) {
+	var created int64
+	err = r.Scan(&v.Name, &v.ID, &v.HostID, &v.Bytes, &v.State, &v.Version, &v.Holder, &created)
+	v.CreatedAt = time.UnixMicro(created)
+	return v, err
+}
+
+// AddVolume stores a new volume in its first state. If the name is taken, it returns
+// store.ErrLostRace, so the caller looks the name up first.
+func AddVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
+	v.State, v.Version, v.Holder, v.CreatedAt = sandbox.VolumeMachine.Initial(), 1, "", tx.Now
+	return v, tx.Insert(ctx, store.ErrLostRace,
+		`INSERT INTO volume (name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, '', ?)`,
+		[]byte(v.Name), string(v.ID), []byte(v.HostID), v.Bytes, string(v.State), v.Version, v.CreatedAt.UnixMicro())
+}
+
+// GetVolume returns a volume, or fault.VolumeNotFound.
+func GetVolume(ctx context.Context, tx *store.Tx, name string) (sandbox.Volume, error) {
+	v, ok, err := store.First(ctx, tx, scanVolume, selectVolumes+` WHERE v.name = ?`, []byte(name))
+	if err == nil && !ok {
+		err = fault.New(fault.VolumeNotFound, "volume %.128q", name)
+	}
+	return v, err
+}
+
+// VolumeFilter narrows ListVolumes; zero fields do not.
+type VolumeFilter struct {
+	State  sandbox.VolumeState
+	HostID host.ID
+	After  string // list the names that sort after this one
+	Limit  int    // 0: all
+}
+
+// ListVolumes returns volumes in the order of their names.
+func ListVolumes(ctx context.Context, tx *store.Tx, f VolumeFilter) ([]sandbox.Volume, error) {
+	where, args := []string{"1 = 1"}, []any{}
+	if f.State != "" {
+		where, args = append(where, "v.state = ?"), append(args, string(f.State))
+	}
+	if f.HostID != "" {
+		where, args = append(where, "v.host_id = ?"), append(args, []byte(f.HostID))
+	}
+	if f.After != "" {
+		where, args = append(where, "v.name > ?"), append(args, []byte(f.After))
+	}
+	return store.Collect(ctx, tx, scanVolume, selectVolumes+` WHERE `+strings.Join(where, " AND ")+` ORDER BY v.name LIMIT ?`, append(args, cmp.Or(f.Limit, 1<<31-1))...)
+}
+
+// sameVolume matches a row that has not changed since it was read. The time of creation tells it
+// from a later volume with the same name and version.
+const sameVolume = ` WHERE name = ? AND version = ? AND created_us = ?`
+
+// MoveVolume is the only function that changes a volume's state. It also writes the ID and the
+// host, and deletes the row in the final state. A row that has changed is fault.VersionConflict.
+func MoveVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, on sandbox.VolumeEvent) (sandbox.Volume, error) {
+	to, err := sandbox.VolumeMachine.Step(v.State, on, fsm.None{})
+	if err != nil {
+		return v, fmt.Errorf("volume %s: %w", v.Name, err)
+	}
+	if sandbox.VolumeMachine.Final(to) {
+		err = writeVolume(ctx, tx, v, `DELETE FROM volume`)
+	} else {
+		err = writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey()+` SET version = version + 1, state = ?, id = ?, host_id = ?`, string(to), string(v.ID), []byte(v.HostID))
+	}
+	if err != nil {
+		return v, err
+	}
+	tx.Moved("volume", v.Name, string(on), string(v.State), string(to))
+	v.State, v.Version = to, v.Version+1
+	return v, nil
+}
+
+// HoldVolume makes a sandbox the holder of v. A row that has changed is fault.VersionConflict.
+func HoldVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sandbox.ID) error {
+	return writeVolume(ctx, tx, v, `UPDATE volume`+tx.ByKey()+` SET version = version + 1, sandbox_id = ?`, string(holder))
+}
+
+func writeVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, statement string, args ...any) error {
+	n, err := tx.Exec(ctx, statement+sameVolume, append(args, []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
+	if err == nil && n == 0 {
+		err = fault.VersionConflict
+	}
+	if err != nil {
+		return fmt.Errorf("volume %s: %w", v.Name, err)
+	}
+	return nil
+}
