@@ -61,7 +61,7 @@ func (*GetDemandRequest) Descriptor() ([]byte, []int) {
 
 type GetDemandResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An agent has been added with `paddock agent add`.
+	// A tenant has an agent from `paddock agent add`, or an unfinished standalone run.
 	AgentAdded    bool `protobuf:"varint,1,opt,name=agent_added,json=agentAdded,proto3" json:"agent_added,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -755,8 +755,8 @@ type ReportFailureRequest struct {
 	// A fault code.
 	Code    string `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	// Retrying cannot help. A run that is still being created fails at once, and its Workspace is removed.
-	// A run with a session is asked to end, delivers its work, and fails.
+	// Retrying cannot help. The Workspace's run fails at once without a delivery, and the Workspace is removed.
+	// If the code starts with "model_", the session is asked to end instead, and its work is delivered.
 	Permanent bool `protobuf:"varint,5,opt,name=permanent,proto3" json:"permanent,omitempty"`
 	// The sandbox_instance_id of a sandbox that the Substrate confirms is gone. If it is the Workspace's
 	// current sandbox, its run fails at once and the Workspace is force stopped.

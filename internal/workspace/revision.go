@@ -3,7 +3,6 @@ package workspace
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -152,13 +151,6 @@ func (a *Aggregate) moveDelivery(on DeliveryEvent) {
 }
 
 func (a *Aggregate) delivers() bool { return a.Delivers && (!a.OnDemand || a.Run.WantsDelivery) }
-
-// runsUploads reports whether t has selected an uploaded plugin.
-func (t *Tenant) runsUploads() bool {
-	return slices.ContainsFunc(t.Plugins, func(p Plugin) bool {
-		return p.Universal != nil && isUpload(p.Universal.URL)
-	})
-}
 
 // Discarded reports whether r was deleted before the given time and has no more use for its objects.
 func (r *Run) Discarded(before time.Time) bool {

@@ -228,11 +228,7 @@ func (a *Aggregate) NewRun(t *Tenant, spec RunSpec, prompt []string, prior *Run)
 	case prior != nil && (prior.Project != a.W.Project || prior.Delivery.Revision == nil):
 		return nil, fault.New(fault.StateConflict, "run %s has no Revision of this Project to resume from", prior.ID)
 	}
-	r, err := a.addRun(spec, prompt, prior)
-	if err == nil && t.runsUploads() {
-		r.WantsDelivery = true
-	}
-	return r, err
+	return a.addRun(spec, prompt, prior)
 }
 
 func (a *Aggregate) addRun(spec RunSpec, prompt []string, prior *Run) (*Run, error) {

@@ -46,6 +46,7 @@ func TestEveryRoute(t *testing.T) {
 		tourWorkspace(r, project)
 		tourForceStop(r, main)
 		tourRuns(r, project)
+		tourStandalone(r)
 
 		u.send("DELETE", space+"/plugins", object{"identifier": "acme/agent", "version": 2}).is(200)
 		u.get(space+"/plugins").is(200, "items.#=0", "version=3")

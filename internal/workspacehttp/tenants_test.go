@@ -62,6 +62,7 @@ func TestLastAdminGuard(t *testing.T) {
 func TestTenantIsolation(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	r.selectAgent()
+	r.addAgent()
 	project, w := r.readyProject()
 	run := r.admin.post("/issues/1/runs", aRun(project)).is(202).text("id")
 	r.eve.in("").post("", object{"name": "Third", "slug": "third"}).is(403, "code=tenant_forbidden")
@@ -77,7 +78,7 @@ func TestTenantIsolation(t *testing.T) {
 			continue
 		}
 		at, body := ids.Replace(below), bodies[path.Base(below)]
-		if body == nil {
+		if body == nil || below == "/runs" {
 			body = ""
 		}
 		r.eve.in("default").send(rt.Method, at, body).is(403, "code=tenant_forbidden")
@@ -87,7 +88,7 @@ func TestTenantIsolation(t *testing.T) {
 		}
 	}
 	r.eve.post("/issues/1/runs", aRun(project)).is(404)
-	for _, list := range []string{"/projects", "/issues/1/runs", "/spaces/other/plugins", "/spaces/other/plugins/catalog"} {
+	for _, list := range []string{"/projects", "/runs", "/models", "/agents", "/issues/1/runs", "/spaces/other/plugins", "/spaces/other/plugins/catalog"} {
 		r.eve.get(list).is(200, "items.#=0")
 	}
 }
