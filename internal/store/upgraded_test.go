@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/storetest"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
@@ -18,13 +19,14 @@ func TestOnlyAnOlderDatabaseCountsAsUpgraded(t *testing.T) {
 			}
 		}
 		expect(false)
-		err := open(t, dsn).Update(t.Context(), func(tx *store.Tx) error {
+		s := open(t, dsn)
+		err := s.Update(t.Context(), func(tx *store.Tx) error {
 			for _, backToStep10 := range []string{`DELETE FROM goose_db_version WHERE version_id > 10`, `DELETE FROM schema_step WHERE name > '0011'`} {
 				if _, err := tx.Exec(t.Context(), backToStep10); err != nil {
 					return err
 				}
 			}
-			return nil
+			return storetest.DropColumnsAfter(t.Context(), s, tx, 10)
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -271,7 +271,7 @@ func TestClientSettings(t *testing.T) {
 	if _, err := datadir.ReadClient(d.Path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("before: %v", err)
 	}
-	for _, want := range []datadir.Client{{"http://a:1", "k1"}, {"http://b:2", "k2"}} {
+	for _, want := range []datadir.Client{{Address: "http://a:1", APIKey: "k1"}, {Address: "http://b:2", APIKey: "k2"}} {
 		if err := d.WriteClient(want); err != nil {
 			t.Fatal(err)
 		}
@@ -289,5 +289,15 @@ func TestClientSettings(t *testing.T) {
 	}
 	if _, err := datadir.ReadClient(d.Path); !errors.Is(err, fault.DataDirUnusable) {
 		t.Errorf("broken: %v", err)
+	}
+}
+
+func TestEncryptionKeyIsGeneratedOnce(t *testing.T) {
+	path := t.TempDir()
+	first, errFirst := open(t, path).EncryptionKey()
+	again, errAgain := open(t, path).EncryptionKey()
+	other, errOther := open(t, t.TempDir()).EncryptionKey()
+	if err := errors.Join(errFirst, errAgain, errOther); err != nil || len(first) < 32 || again != first || other == first {
+		t.Errorf("%d bytes, stable: %t, unique: %t, error: %v", len(first), again == first, other != first, err)
 	}
 }

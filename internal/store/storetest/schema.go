@@ -28,6 +28,27 @@ func migrationsTakeTurns(t *testing.T, fresh Fresh) {
 	}
 }
 
+// DropColumnsAfter lets a test repeat the migrations after a step. SQLite has no conditional
+// ADD COLUMN, and needs none: it commits a step together with its record.
+func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step int) error {
+	for _, undo := range []struct {
+		step      int
+		statement string
+	}{
+		{8, `ALTER TABLE workspace DROP COLUMN control_version`},
+		{12, `DROP INDEX project_one_per_repository`},
+		{12, `ALTER TABLE project DROP COLUMN repository_key`},
+		{12, `ALTER TABLE project DROP COLUMN hidden`},
+	} {
+		if s.Dialect() == "sqlite" && undo.step > step {
+			if _, err := tx.Exec(ctx, undo.statement); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // migrationsCanRunTwice forgets that they ran, as a crash between a step and
 // its record does: MySQL commits a schema change at once.
 func migrationsCanRunTwice(t *testing.T, fresh Fresh) {
@@ -37,12 +58,8 @@ func migrationsCanRunTwice(t *testing.T, fresh Fresh) {
 		if _, err := sandboxes.add(ctx, tx, 1); err != nil {
 			return err
 		}
-		// SQLite has no conditional ADD COLUMN, and needs none: it commits a step
-		// together with its record, so a crash that loses one loses both.
-		if s.Dialect() == "sqlite" {
-			if _, err := tx.Exec(ctx, `ALTER TABLE workspace DROP COLUMN control_version`); err != nil {
-				return err
-			}
+		if err := DropColumnsAfter(ctx, s, tx, 0); err != nil {
+			return err
 		}
 		_, err1 := tx.Exec(ctx, `DELETE FROM schema_step`)
 		_, err2 := tx.Exec(ctx, `DELETE FROM goose_db_version WHERE version_id > 0`)
