@@ -19,7 +19,7 @@ import (
 
 const module = "github.com/paddock-dev/paddock"
 
-var public = []string{module + "/client", module + "/control/controlclient", module + "/control/controlpb"}
+var public = []string{module + "/client", module + "/client/workspaces", module + "/control/controlclient", module + "/control/controlpb"}
 
 // goCommand runs the go command offline in dir and returns its output.
 func goCommand(t *testing.T, dir string, args ...string) string {
@@ -45,6 +45,9 @@ func TestDependencies(t *testing.T) {
 	for pkg, allowed := range map[string][]string{
 		"client": {
 			module + "/client", module + "/internal/apicall", module + "/internal/fault",
+		},
+		"client/workspaces": {
+			module + "/client", module + "/internal/apicall", module + "/internal/fault", module + "/internal/platform/backoff",
 		},
 		"control/controlclient": {
 			module + "/control/", module + "/internal/fault",

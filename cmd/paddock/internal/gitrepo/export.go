@@ -22,8 +22,8 @@ type Source struct {
 	repo Repo
 }
 
-// Source finds a branch, locally or else among origin's. An empty name or HEAD means
-// what is checked out.
+// Source finds a local branch, or else a branch of origin or a tag. An empty name or HEAD
+// means what is checked out.
 func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 	refuse := func(code *fault.Code, remedy, format string, args ...any) (Source, error) {
 		return Source{}, &fault.Error{Code: code, Message: fmt.Sprintf(format, args...), Remedy: remedy}
@@ -41,8 +41,12 @@ func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 		current = s.Branch
 	} else if err := r.checkBranchName(ctx, branch); err != nil {
 		return Source{}, err
-	} else if s.Commit = r.commit(ctx, branchPrefix+branch); s.Commit == "" {
-		s.Commit = r.commit(ctx, "refs/remotes/origin/"+branch)
+	} else {
+		for _, prefix := range []string{branchPrefix, "refs/remotes/origin/", "refs/tags/"} {
+			if s.Commit = r.commit(ctx, prefix+branch); s.Commit != "" {
+				break
+			}
+		}
 	}
 	if s.Commit == "" {
 		if newest, err := r.output(ctx, "rev-list", "--max-count=1", "--all"); err == nil && newest == "" {

@@ -121,13 +121,15 @@ func (s session) await(ctx context.Context, run workspaces.Run, reached func(wor
 
 // reportOutcome prints a run that was waited for, and returns its failure.
 func (s session) reportOutcome(ctx context.Context, run workspaces.Run) error {
-	var err error
 	if s.Output != "table" {
-		err = s.showItem(run, nil)
-	} else if run.Settled() {
-		err = s.summarize(ctx, run, "")
+		if err := s.showItem(run, nil); err != nil {
+			return err
+		}
 	}
-	if err != nil || !run.Settled() {
+	if !run.Settled() {
+		return nil
+	}
+	if err := s.summarize(ctx, run, ""); err != nil {
 		return err
 	}
 	return failure(run)

@@ -61,7 +61,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
 	}
 	f, r := c.Flags(), &flags.request
 	f.StringVar(&r.Repository, "repo", "", "https URL or local path of the repository (default: the current directory's)")
-	f.StringVar(&r.Ref, "ref", "", "branch to start from (default: the one that is checked out, or a URL's default branch)")
+	f.StringVar(&r.Ref, "ref", "", "branch or tag to start from (default: the one that is checked out, or a URL's default branch)")
 	f.StringVar(&r.Agent, "agent", "", "agent from \"paddock agent list\" (default: the only one)")
 	f.StringVar(&r.Model, "model", "", "model from \"paddock model list\" (default: the only one that suits the agent)")
 	f.StringVar(&r.Credential, "credential", "", "Git login from \"paddock credential list\" (default: the only one for the URL's host)")

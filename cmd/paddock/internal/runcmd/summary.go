@@ -1,10 +1,8 @@
 package runcmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -12,41 +10,18 @@ import (
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/nodelink"
 )
 
 const summaryFiles = 20
 
-// changes is the last record of a Revision's history.
-type changes struct {
-	Type         string `json:"type"`
-	FilesChanged int    `json:"filesChanged"`
-	Insertions   int    `json:"insertions"`
-	Deletions    int    `json:"deletions"`
-	Files        []struct {
-		Path       string `json:"path"`
-		Insertions int    `json:"insertions"`
-		Deletions  int    `json:"deletions"`
-		Binary     bool   `json:"binary"`
-	} `json:"files"`
-}
-
-// summarize prints the outcome of a settled run, what it changed, and how to fetch that. It
-// prints nothing in the structured formats, whose output is only entries.
+// summarize prints the outcome of a settled run, what it changed, and how to fetch that. In the
+// structured formats it prints only warnings.
 func (s session) summarize(ctx context.Context, run workspaces.Run, label string) error {
+	changes := s.getChanges(ctx, run)
 	if s.Output != "table" {
 		return nil
 	}
 	revision := run.Delivery.Revision
-	var changed changes
-	if revision != nil && revision.Bundle != nil {
-		var last lastLine
-		if err := s.api.DownloadHistory(ctx, run, &last); err != nil {
-			s.Warnf("no summary of the changes: %v", err)
-		} else if json.Unmarshal(last.line, &changed) != nil {
-			changed = changes{}
-		}
-	}
 	return s.showItem(nil, func(w io.Writer) {
 		cli.Printf(w, "\n%sRun %s %s", label, run.ID, run.Status)
 		if run.Usage.Requests > 0 {
@@ -62,14 +37,25 @@ func (s session) summarize(ctx context.Context, run workspaces.Run, label string
 				fmt.Fprint(w, "; its work so far is saved")
 			}
 			fmt.Fprintln(w, ".")
-			changed.print(w)
+			printChanges(w, changes)
 			cli.Printf(w, "Review:  paddock run diff %[1]s\nFetch:   paddock run fetch %[1]s --branch %[2]s\n", run.ID, defaultBranch(run))
 		}
 	})
 }
 
-func (c changes) print(w io.Writer) {
-	if c.Type != "changes" { // another controller's Node does not write the record
+// getChanges returns the summary of a run's changes, and warns if some work could not be saved.
+func (s session) getChanges(ctx context.Context, run workspaces.Run) workspaces.Changes {
+	changes, err := s.api.GetChanges(ctx, run)
+	if err != nil {
+		s.Warnf("run %s: no summary of the changes: %v", run.ID, err)
+	} else if changes.Warning != "" {
+		s.Warnf("run %s: %s", run.ID, changes.Warning)
+	}
+	return changes
+}
+
+func printChanges(w io.Writer, c workspaces.Changes) {
+	if c.FilesChanged == 0 {
 		return
 	}
 	shown := c.Files[:min(len(c.Files), summaryFiles)]
@@ -95,23 +81,6 @@ func count[N int | int64](n N, noun string) string {
 		noun += "s"
 	}
 	return fmt.Sprintf("%d %s", n, noun)
-}
-
-// lastLine is a writer that keeps the last line, cut to the size of a record.
-type lastLine struct {
-	line  []byte
-	ended bool
-}
-
-func (l *lastLine) Write(p []byte) (int, error) {
-	for part := range bytes.Lines(p) {
-		if l.ended {
-			l.line = l.line[:0]
-		}
-		l.line = append(l.line, part[:min(len(part), nodelink.MaxRecord-len(l.line))]...)
-		l.ended = part[len(part)-1] == '\n'
-	}
-	return len(p), nil
 }
 
 // failure returns the coded error of a settled run, or nil if it succeeded.
