@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 )
@@ -117,7 +118,7 @@ func (c *Cubelet) stat(ctx context.Context, s *Instance) *hostpb.SandboxStats {
 	c.mu.Lock()
 	e, reserved := s.entry(), s.reserved
 	// A start in progress changes these fields, so work on a copy.
-	s = &Instance{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{box: s.box, group: s.group}}
+	s = &Instance{immutable: s.immutable, guarded: guarded{status: s.status}, startup: startup{box: runtime.Sandbox{ID: s.box.ID, Dir: s.box.Dir}, group: s.group}}
 	c.mu.Unlock()
 	m := &hostpb.SandboxStats{
 		SandboxId: e.ID, At: timestamppb.New(time.Now()), MemLimitBytes: e.Resources.MemBytes, MilliCpuLimit: e.Resources.MilliCPU, DiskLimitBytes: e.Writable,
