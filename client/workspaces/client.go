@@ -97,12 +97,18 @@ func apiPath(segments ...string) string {
 	return b.String()
 }
 
+// tenantsPath is the only path of a call that is not relative to the tenant.
+const tenantsPath = "/api/v1/tenants"
+
 // do sends one request and returns a successful response, whose body the caller
 // must close. path is relative to the tenant. prepare may be nil.
 func (c *Client) do(ctx context.Context, method, path string, body io.Reader, prepare func(*http.Request)) (*http.Response, error) {
 	caller := c.caller
 	caller.Prepare = prepare
-	resp, err := caller.Do(ctx, method, "/api/v1/tenants"+apiPath(c.tenant)+path, body, "")
+	if path != tenantsPath {
+		path = tenantsPath + apiPath(c.tenant) + path
+	}
+	resp, err := caller.Do(ctx, method, path, body, "")
 	if _, answered := errors.AsType[*apicall.StatusError](err); answered || err == nil {
 		c.reached.Store(true)
 	}

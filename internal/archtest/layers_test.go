@@ -24,7 +24,7 @@ var layers = map[string][][]string{
 		{"internal/clitest", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/server"},
 		{"internal/templatecmd", "internal/agentcmd"},
 		{"internal/sandboxcmd"},
-		{"internal/runcmd"},
+		{"internal/runcmd", "internal/workspacecmd"},
 		{"."},
 	},
 	"internal/master": {

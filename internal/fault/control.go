@@ -12,6 +12,7 @@ var (
 	InvalidLimit            = code("invalid_limit", ClassInvalid, 0, "the limit or page size is out of range", "send a number in the range that the message names")
 	WatchUnavailable        = code("watch_unavailable", ClassUnavailable, 0, "the server is shutting down or has too many signal streams, or the client stopped reading this stream", "watch again later or on another server, and close unused streams")
 	OperationInProgress     = code("operation_in_progress", ClassConflict, 0, "the Workspace has an unfinished operation", "wait for it, retry it if it is blocked, or force stop the Workspace")
+	OperationFailed         = code("operation_failed", ClassConflict, 0, "the operation failed or is blocked", "fix the cause, which the controller's log may explain")
 	InvalidStep             = code("invalid_step", ClassConflict, 0, "the operation's current step has no effect of this kind", "plan the effect that belongs to the current step")
 	ReconcileRequired       = code("reconcile_required", ClassConflict, 0, "an effect was last recorded by an earlier lease holder", "look up each effect in the Substrate and record its current state")
 	EffectIncomplete        = code("effect_incomplete", ClassConflict, 0, "the step's effect has not succeeded", "plan the effect, execute it and record its result")
