@@ -65,9 +65,8 @@ func localError(err error, doing string) error {
 
 // CustomAgent is an ACP agent in a directory.
 type CustomAgent struct {
-	Dir string
-	// Command is the program and its arguments. Without one, Dir must contain a manifest.
-	Command   []string
+	Dir       string
+	Command   []string // the program and its arguments
 	Env       []string // NAME=TEMPLATE
 	Protocols []string
 }
@@ -91,17 +90,16 @@ func Custom(agent CustomAgent) (*Package, error) {
 }
 
 func (a CustomAgent) manifest() (*agentpkg.Manifest, error) {
+	if len(a.Command) == 0 {
+		return nil, fault.New(fault.InvalidInput, "the agent has no command")
+	}
 	m := &agentpkg.Manifest{Format: agentpkg.Format}
 	if _, err := os.Stat(filepath.Join(a.Dir, agentpkg.ManifestName)); !errors.Is(err, fs.ErrNotExist) {
 		if m, err = agentpkg.Load(a.Dir); err != nil {
 			return nil, localError(err, "read the agent's manifest")
 		}
-	} else if len(a.Command) == 0 {
-		return nil, fault.New(fault.InvalidInput, "the agent has no command: give one after --, or in %s", filepath.Join(a.Dir, agentpkg.ManifestName))
 	}
-	if len(a.Command) > 0 {
-		m.Command, m.Args = a.Command[0], a.Command[1:]
-	}
+	m.Command, m.Args = a.Command[0], a.Command[1:]
 	if len(a.Protocols) > 0 {
 		m.Protocols = a.Protocols
 	}

@@ -174,8 +174,8 @@ func TestCustom(t *testing.T) {
 		wantError(t, err, fault.InvalidInput, want)
 	}
 
-	must(t, os.WriteFile(filepath.Join(dir, agentpkg.ManifestName), []byte(`{"format":1,"command":"sh","env":{"A":"1","B":"1"}}`), 0o600))
-	p, err := Custom(CustomAgent{Dir: dir, Env: []string{"B=x={{model_url}}"}, Protocols: []string{"anthropic"}})
+	must(t, os.WriteFile(filepath.Join(dir, agentpkg.ManifestName), []byte(`{"format":1,"command":"other","env":{"A":"1","B":"1"}}`), 0o600))
+	p, err := Custom(CustomAgent{Dir: dir, Command: []string{"sh"}, Env: []string{"B=x={{model_url}}"}, Protocols: []string{"anthropic"}})
 	must(t, err)
 	if _, m := unpack(t, p); m.Command != "sh" || len(p.Protocols) != 1 || !maps.Equal(m.Env, map[string]string{"A": "1", "B": "x={{model_url}}"}) {
 		t.Errorf("package %+v with manifest %+v", p, m)

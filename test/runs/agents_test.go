@@ -1,0 +1,55 @@
+package runs
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/mockmodel"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
+)
+
+// TestKnownAgents runs the real OpenCode and Codex in gVisor, against the scripted model.
+func TestKnownAgents(t *testing.T) {
+	tier.Slice(t)
+	c := cluster.New(t, cluster.Options{Env: []string{"XDG_CACHE_HOME=" + service.AgentCache(t), "PADDOCK_CONTROLLER_MEMORY_MIB=2048"}})
+	c.AddModel("messages", "anthropic", c.ModelURL, c.ModelKey)
+	c.Must("agent", "add", "opencode")
+	c.Must("agent", "add", "codex")
+
+	const script = "@@write new.txt@@ @@run git add new.txt && git commit -qm Add && rg -c mock new.txt > uncommitted.txt@@ @@say All set.@@"
+	for _, run := range []struct{ agent, model, path string }{
+		{"opencode", cluster.Model, "/v1/chat/completions"},
+		{"opencode", "messages", "/v1/messages"},
+		{"codex", cluster.Model, "/v1/responses"},
+	} {
+		t.Run(run.agent+run.path, func(t *testing.T) {
+			c := c.For(t)
+			id := c.Detach(script, "--agent", run.agent, "--model", run.model)
+			result := c.WaitDone(id)
+			if !result.Succeeded() {
+				t.Fatalf("run %+v, error %+v\n%s", result, result.Error, c.Output(id))
+			}
+			logs := c.Must("run", "logs", id)
+			for _, want := range []string{"new.txt", "git commit", "All set."} {
+				if !strings.Contains(logs, want) {
+					t.Errorf("the thread lacks %q:\n%s", want, logs)
+				}
+			}
+			for path, want := range map[string]string{"new.txt": mockmodel.Written, "uncommitted.txt": "1"} {
+				if got := c.Delivered(id, cluster.Repo, path); strings.TrimSpace(got) != strings.TrimSpace(want) {
+					t.Errorf("%s contains %q, want %q", path, got, want)
+				}
+			}
+			if result.Usage.InputTokens < 3*mockmodel.InputTokens || result.Usage.OutputTokens < 3*mockmodel.OutputTokens {
+				t.Errorf("usage %+v is less than that of three requests", result.Usage)
+			}
+			if !slices.ContainsFunc(c.Mock.Requests(), func(r mockmodel.Request) bool { return r.Path == run.path && r.Key == c.ModelKey }) {
+				t.Errorf("the model got no request to %s with its key", run.path)
+			}
+		})
+	}
+	c.CheckReleased()
+}
