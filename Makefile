@@ -18,8 +18,9 @@ build: ## Build paddock, the guest agent and the runtime into bin/
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-guest ./cmd/paddock-guest
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-vminit ./cmd/paddock-vminit
 	@$(GO_BUILD) -o bin/pushimage ./test/pushimage
+	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockmodel ./test/mockmodel/cmd/mockmodel
 
-demo: build ## Build a template from an image and run a sandbox [IMAGE=ref] [ROLES=split]
+demo: build ## Build a template, run a sandbox, and let an agent change a repository [IMAGE=ref] [ROLES=split]
 	@IMAGE="$(IMAGE)" ROLES="$(ROLES)" scripts/demo.sh
 
 up: build ## Run all roles in one process until Ctrl-C

@@ -1,7 +1,15 @@
 #!/usr/bin/env bash
-# A real image becomes a running sandbox, and nothing is left of it.
-# IMAGE=reference uses that image; ROLES=split runs three processes.
+# Turns an image into a running sandbox, lets OpenCode change a repository in another, and
+# checks that nothing is left behind.
+# IMAGE=reference uses that image; ROLES=split runs each role as a process.
+# DEMO_MODEL_KEY, DEMO_MODEL_URL, DEMO_MODEL and DEMO_MODEL_PROTOCOL select a real model.
 . "$(dirname "$0")/lib.sh"
+
+# The demo talks only to its own roles, and no child inherits the model's key.
+unset PADDOCK_ADDRESS PADDOCK_CLOUD_ADDRESS PADDOCK_TENANT
+model_key=${DEMO_MODEL_KEY:-}
+unset DEMO_MODEL_KEY
+[ -z "$model_key" ] || [[ ${DEMO_MODEL_URL:-} && ${DEMO_MODEL:-} ]] || die "DEMO_MODEL_KEY also needs DEMO_MODEL_URL and DEMO_MODEL"
 
 work=$(mktemp -d /tmp/paddock-demo-XXXXXX)
 data=$work/data
@@ -31,7 +39,7 @@ start() {
 start_roles() {
 	local role
 	if [ "${ROLES:-up}" = split ]; then
-		for role in master templatecenter cubelet proxy; do start $role paddock $role; done
+		for role in master templatecenter cubelet proxy cloud controller; do start $role paddock $role; done
 	else
 		start up paddock up
 	fi
@@ -46,6 +54,23 @@ sandboxes_gone() {
 	# shellcheck disable=SC2086 # ids are words
 	timeout 30 paddock sandbox delete $ids
 	return 1
+}
+
+no_sandboxes() {
+	local list
+	list=$(timeout 10 paddock sandbox list -o json) && [[ $list != *'"sandbox_id"'* ]]
+}
+
+# run_gone cancels the demo's run, and succeeds once it has ended and its sandbox is gone.
+run_gone() {
+	local list id
+	list=$(timeout 10 paddock run list -o json) || return 1
+	id=$(sed -n 's/^ *"id": "\(.*\)",$/\1/p' <<<"$list" | head -n 1)
+	if [ -n "$id" ] && [[ $list != *'"phase": "done"'* ]]; then
+		timeout 10 paddock run cancel --force "$id"
+		return 1
+	fi
+	no_sandboxes
 }
 
 # leftovers prints what the roles have left on this machine.
@@ -78,6 +103,7 @@ interrupted() {
 			kill -0 "$pid" 2>/dev/null || { stop; start_roles; break; }
 		done
 		(await "the deletion of the sandbox" 60 sandboxes_gone)
+		[ -z "${run_sent:-}" ] || (await "the end of the agent's run" 60 run_gone)
 	fi
 	stop
 	left=$(leftovers)
@@ -108,7 +134,7 @@ fi
 
 master=127.0.0.1:$(free_port) centre=127.0.0.1:$(free_port)
 export PADDOCK_MASTER_LISTEN=$master CUBE_TEMPLATE_CENTER_LISTEN=$centre PADDOCK_CUBELET_LISTEN=127.0.0.1:$(free_port) PADDOCK_CUBELET_METRICS_LISTEN=127.0.0.1:$(free_port) PADDOCK_PROXY_LISTEN=127.0.0.1:$(free_port)
-export CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:$(free_port) CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:$(free_port)
+export CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:$(free_port) CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:$(free_port) PADDOCK_CONTROLLER_LISTEN=127.0.0.1:$(free_port)
 export CUBE_TEMPLATE_CENTER_ADDR=http://$centre PADDOCK_DATA_DIR=$data
 start_roles
 await "the master" 20 test -s "$data/cli.json"
@@ -146,7 +172,48 @@ printf '\n%-22s %s\n' phase time
 sed -n 's/^\(pulling\|unpacking\|building_ext4\|storing\|distributing\|registering\): *\(.*\)$/\1 \2/p' "$work/job.txt" | while read -r p t; do printf '%-22s %s\n' "$p" "$t"; done
 printf '%-22s %s ms\n%-22s %s ms\n%-22s %s ms\n\n' 'create to usable' "$create" 'exec shell (whole CLI)' "$shell" 'exec python (whole CLI)' "$python"
 
+agent_run() {
+	local repo=$work/site cache run began
+	cache=$("$ROOT/scripts/agents.sh")
+	demo_git() { GIT_CONFIG_GLOBAL=/dev/null git -C "$repo" --no-pager -c user.name=Demo -c user.email=demo@localhost "$@"; }
+	mkdir "$repo"
+	printf '<h1>Paddock</h1>\n<p>Sandboxes for agents.</p>\n<footer>Copyrihgt 2026</footer>\n' >"$repo/index.html"
+	demo_git init -q -b main
+	demo_git add index.html
+	demo_git commit -qm "Add the home page"
+
+	await "the Workspace API" 20 paddock agent list
+	if [ -z "$model_key" ]; then
+		say "DEMO_MODEL_KEY is not set, so the model is a scripted server; OpenCode, its tools and the sandbox are real"
+		port=$(free_port)
+		model_key=demo-$RANDOM$RANDOM DEMO_MODEL_URL=http://127.0.0.1:$port DEMO_MODEL=scripted DEMO_MODEL_PROTOCOL=openai
+		MOCK_KEY=$model_key start model "$ROOT/bin/mockmodel" -listen "127.0.0.1:$port" -script \
+			"@@run grep -n footer index.html@@ @@run sed -i s/Copyrihgt/Copyright/ index.html && git commit -qam 'Fix the footer'@@ @@say I fixed the typo and committed it.@@"
+		await "the scripted model" 10 bash -c "exec 3<>/dev/tcp/127.0.0.1/$port"
+	fi
+	printf '%s\n' "$model_key" | paddock model add demo --protocol "${DEMO_MODEL_PROTOCOL:-openai}" --url "$DEMO_MODEL_URL" --model "$DEMO_MODEL" --key-stdin
+	XDG_CACHE_HOME=$cache paddock agent add opencode
+
+	say "running OpenCode on a Git repository"
+	run_sent=1 began=$SECONDS
+	run=$(paddock run --repo "$repo" --agent opencode --model demo --template demo --timeout 10m --detach "Fix the typo in the footer, and commit")
+	paddock run logs -f "$run"
+	paddock run wait "$run" >/dev/null
+	say "the run took $((SECONDS - began)) s; fetching its branch"
+	env -C "$repo" paddock run fetch "$run" --branch fix
+	demo_git diff main fix
+	[[ $(demo_git show fix:index.html) = *Copyright* ]] || die "the fetched branch does not fix the typo"
+	await "the deletion of the run's sandbox" 60 no_sandboxes
+}
+
+runs_agents=$(paddock sandbox exec "$id" -- sh -c 'if command -v git >/dev/null && getconf GNU_LIBC_VERSION >/dev/null 2>&1; then echo yes; fi')
 paddock sandbox delete "$id"
+if [ -n "$runs_agents" ]; then
+	agent_run
+else
+	[ -n "${IMAGE:-}" ] || die "the demo's image has no git or no glibc"
+	say "skipping the agent run: OpenCode needs an image with git and glibc"
+fi
 paddock tpl delete demo
 # The bytes go after the answer, by the outbox.
 # A directory of artifacts keeps its name.

@@ -21,9 +21,9 @@ install_missing() {
 # provide_programs run|microvm|test: tools are installed. Servers, and packages
 # that conflict with common ones, are only unpacked.
 provide_programs() {
-	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap)
+	local tools=(/etc/ssl/certs/ca-certificates.crt=ca-certificates ip=iproute2 nft=nftables mke2fs=e2fsprogs mmdebstrap=mmdebstrap git=git)
 	[ "$1" = run ] || tools+=(qemu-system-x86_64=qemu-system-x86 depmod=kmod xz=xz-utils)
-	[ "$1" != test ] || tools+=(gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl git=git ps=procps node=nodejs npm=npm)
+	[ "$1" != test ] || tools+=(gcc=gcc /usr/include/stdio.h=libc6-dev runc=runc iptables-legacy=iptables umoci=umoci zstd=zstd curl=curl jq=jq openssl=openssl ps=procps node=nodejs npm=npm)
 	install_missing "${tools[@]}"
 
 	if ! has docker-registry; then
