@@ -118,6 +118,7 @@ func (a *agentSession) run() nodelink.Result {
 	if err := a.prepare(params); err != nil {
 		return a.failed("agent_start_failed", fault.AgentStartFailed, "prepare the agent", err)
 	}
+	n.reserve.grow(reserveSize)
 	return a.session.Run(n.ctx)
 }
 

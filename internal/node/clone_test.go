@@ -65,7 +65,7 @@ func TestCloneWithoutGit(t *testing.T) {
 }
 
 func TestCloneOnAFullDisk(t *testing.T) {
-	r := newRig(t, options{diskSize: "17m"})
+	r := newRig(t, options{diskSize: "2m"})
 	noise := make([]byte, 1<<20)
 	rand.Read(noise)
 	r.gateway.commit(t, "large", string(noise))

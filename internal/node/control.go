@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -11,21 +12,21 @@ import (
 	"github.com/paddock-dev/paddock/internal/nodelink"
 )
 
-func (n *Node) controlHandler() http.Handler {
+func (n *Node) controlHandler(link context.Context) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("POST "+nodelink.PathHello, handle(n, n.hello))
-	mux.Handle("POST "+nodelink.PathStatus, handle(n, func(struct{}) (nodelink.Status, error) { return n.status(), nil }))
-	mux.Handle("POST "+nodelink.PathBind, handle(n, n.bind))
-	mux.Handle("POST "+nodelink.PathStart, handle(n, n.start))
-	mux.Handle("POST "+nodelink.PathCommand, handle(n, n.command))
-	mux.Handle("POST "+nodelink.PathAck, handle(n, n.ack))
+	mux.Handle("POST "+nodelink.PathHello, handle(link, n, n.hello))
+	mux.Handle("POST "+nodelink.PathStatus, handle(link, n, func(struct{}) (nodelink.Status, error) { return n.status(), nil }))
+	mux.Handle("POST "+nodelink.PathBind, handle(link, n, n.bind))
+	mux.Handle("POST "+nodelink.PathStart, handle(link, n, n.start))
+	mux.Handle("POST "+nodelink.PathCommand, handle(link, n, n.command))
+	mux.Handle("POST "+nodelink.PathAck, handle(link, n, n.ack))
 	mux.HandleFunc("POST "+nodelink.PathEvents, n.streamEvents)
 	return mux
 }
 
 // handle serves one call, which runs with n.mu held. A link is replaced under the same lock, so a
 // call of a replaced link changes nothing.
-func handle[In, Out any](n *Node, call func(In) (Out, error)) http.HandlerFunc {
+func handle[In, Out any](link context.Context, n *Node, call func(In) (Out, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		if err := json.NewDecoder(io.LimitReader(r.Body, nodelink.MaxMessage)).Decode(&in); err != nil && !errors.Is(err, io.EOF) {
@@ -33,7 +34,7 @@ func handle[In, Out any](n *Node, call func(In) (Out, error)) http.HandlerFunc {
 			return
 		}
 		n.mu.Lock()
-		if r.Context().Err() != nil || n.ctx.Err() != nil {
+		if link.Err() != nil || n.ctx.Err() != nil {
 			n.mu.Unlock()
 			panic(http.ErrAbortHandler)
 		}

@@ -89,7 +89,7 @@ func (d *delivery) lockAfterSession(ctx context.Context) (unlock func(), err err
 func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
-	if _, err := os.Stat(d.node.dirs.checkout()); err != nil {
+	if err := os.Chmod(d.node.dirs.checkout(), 0o755); err != nil { // the agent may have locked itself out
 		return "checkout_unavailable", err
 	}
 	s, err := d.snapshot(ctx)
@@ -114,7 +114,7 @@ func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
 func (d *delivery) bundlePath() string { return filepath.Join(d.dir, "revision.bundle") }
 
 func (d *delivery) freezeBundle(ctx context.Context) error {
-	if err := d.scratchGit().run(ctx, "update-ref", d.Ref, d.Commit); err != nil {
+	if err := d.node.reserve.retry(keepForResults, func() error { return d.setRef(d.Commit) }); err != nil {
 		return err
 	}
 	create := func(w io.Writer) error { return d.createBundle(ctx, w) }

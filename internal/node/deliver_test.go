@@ -51,6 +51,7 @@ func TestDeliveryAfterTheAgentMisusedGit(t *testing.T) {
 		"ignored files":   {"echo a >.gitignore && echo b >.git/info/exclude && touch a b", ".gitignore README"},
 		"nested":          {"git init -q a && git init -q a/b && touch a/x a/b/y && git -C a/b add y && git -C a/b commit -qm x", "README a/b/y a/x"},
 		"unreadable":      {"touch new secret && chmod 0 secret && mkfifo pipe", "README new"},
+		"closed checkout": {"rm old; touch new; chmod 0 .", "README new"},
 		"hostile filter":  {"echo '* filter=f' >.gitattributes && git config filter.f.clean false && git config filter.f.required true", ".gitattributes README"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,8 +68,8 @@ func TestDeliveryOnAFullDisk(t *testing.T) {
 	for name, c := range map[string]struct{ disk, script, files, warning string }{
 		"by other files":       {"17m", "touch new; cat /dev/zero >.git/filler", "README new", ""},
 		"by uncommitted files": {"34m", "echo 1 >new; cat /dev/urandom >noise", "README new", `1 uncommitted files were not saved. The largest is \"noise\"`},
-		// This disk is too small for a reserve, and has no room for a third copy of the file.
-		"by commits": {"4m", "head -c 1500000 /dev/urandom >noise; git add noise; git commit -qm x", "README noise", ""},
+		// This disk is too small for the reserve, and has no room for a third copy of the file.
+		"by commits": {"5m", "head -c 1500000 /dev/urandom >noise; git add noise; git commit -qm x", "README noise", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, options{diskSize: c.disk})

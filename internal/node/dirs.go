@@ -61,7 +61,7 @@ func (d dirs) syncVolume() error {
 
 // The reserve is released in parts, so that an earlier need leaves enough for a later one.
 const (
-	reserveSize     = 16 << 20
+	reserveSize     = 16 << 20 // during a session
 	keepForDelivery = 12 << 20 // thread records may use the rest
 	keepForResults  = 1 << 20  // a delivery may use the rest
 	reserveStep     = 256 << 10
@@ -83,8 +83,8 @@ func newReserve(path string) *reserve {
 	return r
 }
 
-// fill allocates the reserve. On a disk that is too small for it, the Node works without one.
-func (r *reserve) fill() {
+// grow enlarges the reserve to size, if the disk has room for that.
+func (r *reserve) grow(size int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f, err := os.OpenFile(r.path, os.O_WRONLY|os.O_CREATE, 0o600)
@@ -92,8 +92,8 @@ func (r *reserve) fill() {
 		return
 	}
 	defer f.Close()
-	if unix.Fallocate(int(f.Fd()), 0, 0, reserveSize) == nil {
-		r.size = reserveSize
+	if unix.Fallocate(int(f.Fd()), 0, 0, size) == nil {
+		r.size = max(r.size, size)
 	} else {
 		_ = f.Truncate(r.size) // give back a partial allocation
 	}

@@ -33,7 +33,7 @@ func (n *Node) upgrade(w http.ResponseWriter, r *http.Request) {
 	}
 	conn := nodelink.Resume(raw, buffered.Reader)
 	if kind == nodelink.LinkControl {
-		nodelink.Serve(ctx, conn, n.controlHandler())
+		nodelink.Serve(ctx, conn, n.controlHandler(ctx))
 	} else {
 		n.gateway.serve(ctx, conn)
 	}

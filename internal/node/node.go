@@ -99,8 +99,8 @@ func (n *Node) open() error {
 	if err := n.recoverExecutions(); err != nil {
 		return err
 	}
-	if len(n.executions) == 0 { // later, the journal may need the space that it was given
-		n.reserve.fill()
+	if len(n.executions) == 0 { // after a restart, a delivery may need the space that it was given
+		n.reserve.grow(keepForResults)
 	}
 	return nil
 }

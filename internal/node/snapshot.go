@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,7 +37,7 @@ func (d *delivery) scratchGit() git {
 	theirs := filepath.Join(checkout, ".git")
 	identity := d.session.input.Session
 	g := d.node.git(checkout).withIdentity(identity.GitName, identity.GitEmail).with(
-		"GIT_DIR="+d.scratchRepository(), "GIT_WORK_TREE="+checkout,
+		"GIT_DIR="+d.scratchRepository(), "GIT_WORK_TREE="+checkout, "GIT_INDEX_FILE="+filepath.Join(d.scratchRepository(), "work", "index"),
 		"GIT_ALTERNATE_OBJECT_DIRECTORIES="+filepath.Join(theirs, "objects"), "GIT_SHALLOW_FILE="+filepath.Join(theirs, "shallow"),
 	)
 	if exclude := filepath.Join(theirs, "info", "exclude"); isRegular(exclude) {
@@ -66,7 +67,7 @@ func (d *delivery) snapshot(ctx context.Context) (snapshot, error) {
 }
 
 func (d *delivery) commitWorkTree(ctx context.Context, onlySmallFiles bool) (s snapshot, err error) {
-	if err := d.createScratchRepository(ctx); err != nil {
+	if err := d.createScratchRepository(); err != nil {
 		return s, err
 	}
 	g := d.scratchGit()
@@ -104,15 +105,26 @@ func (d *delivery) commitWorkTree(ctx context.Context, onlySmallFiles bool) (s s
 	return s, err
 }
 
-func (d *delivery) createScratchRepository(ctx context.Context) error {
-	if err := d.node.user.mkdir(d.scratchRepository()); err != nil {
-		return err
-	}
-	args := []string{"init", "--quiet", "--bare", "--template="}
+// createScratchRepository writes the few files of an empty repository. Starting a program is
+// expensive under gVisor, and every run waits for its delivery.
+func (d *delivery) createScratchRepository() error {
+	dir := d.scratchRepository()
+	config := "[core]\nrepositoryformatversion = 0\n"
 	if len(d.BaseCommit) == 64 {
-		args = append(args, "--object-format=sha256")
+		config = "[core]\nrepositoryformatversion = 1\n[extensions]\nobjectformat = sha256\n"
 	}
-	return d.node.git(d.scratchRepository()).run(ctx, args...)
+	return errors.Join(
+		d.node.user.mkdir(filepath.Join(dir, "objects")),
+		d.node.user.mkdir(filepath.Join(dir, "work")),
+		os.MkdirAll(filepath.Join(dir, "refs"), 0o755),
+		os.WriteFile(filepath.Join(dir, "HEAD"), []byte("ref: refs/heads/unborn\n"), 0o644),
+		os.WriteFile(filepath.Join(dir, "config"), []byte(config), 0o644),
+	)
+}
+
+// setRef points the Revision's ref in the scratch repository at commit.
+func (d *delivery) setRef(commit string) error {
+	return os.WriteFile(filepath.Join(d.scratchRepository(), "packed-refs"), []byte(commit+" "+d.Ref+"\n"), 0o644)
 }
 
 // findHead returns the commit that the work tree's changes go on top of, and sets s.base. Without a

@@ -51,24 +51,28 @@ func (n *Node) start(s nodelink.Start) (nodelink.Execution, error) {
 
 // launch runs an execution in the background. The caller holds n.mu.
 func (n *Node) launch(e *execution) {
+	var task string
 	var run func() nodelink.Result
 	switch in := e.input; {
 	case in.Clone != nil:
-		run = func() nodelink.Result { return n.clone(n.ctx, e.id, *in.Clone) }
+		task, run = "clone", func() nodelink.Result { return n.clone(n.ctx, e.id, *in.Clone) }
 	case len(in.Install) > 0:
-		run = func() nodelink.Result { return n.installPlugins(n.ctx, e.id, in.Install) }
+		task, run = "install", func() nodelink.Result { return n.installPlugins(n.ctx, e.id, in.Install) }
 	case len(in.Remove) > 0:
-		run = func() nodelink.Result { return n.removePlugins(in.Remove) }
+		task, run = "remove", func() nodelink.Result { return n.removePlugins(in.Remove) }
 	case in.Session != nil:
 		e.agent = n.newAgentSession(e)
-		run = e.agent.run
+		task, run = "session", e.agent.run
 	case in.Deliver != nil:
 		session := n.executions[in.Deliver.SessionID]
-		run = func() nodelink.Result { return n.deliver(n.ctx, e, session) }
+		task, run = "deliver", func() nodelink.Result { return n.deliver(n.ctx, e, session) }
 	}
 	n.work.Go(func() {
+		started := time.Now()
 		if result := run(); n.ctx.Err() == nil {
 			n.complete(e, result)
+			n.log.Info("execution ended", slog.String("execution", e.id), slog.String("task", task),
+				slog.String("reason", result.Reason), slog.String("duration", time.Since(started).Round(time.Millisecond).String()))
 		}
 	})
 }
@@ -82,6 +86,7 @@ func (n *Node) complete(e *execution, result nodelink.Result) {
 			break
 		}
 		n.log.Error("failed to store a result", slog.String("execution", e.id), slog.String("error", err.Error()))
+		n.removeAll(n.dirs.scratch(e.id)) // it may be what fills the disk
 		if delay.Wait(n.ctx) != nil {
 			return
 		}
@@ -114,7 +119,9 @@ func (n *Node) recoverExecutions() error {
 			continue
 		}
 		n.executions[id] = e
-		if !e.p.completed {
+		if e.p.completed {
+			n.removeAll(n.dirs.scratch(id))
+		} else {
 			running = append(running, e)
 		}
 	}

@@ -112,15 +112,18 @@ func onlyHTTP2() *http.Protocols {
 }
 
 // Serve serves h on a link until the link fails or ctx ends, and then closes conn. The contexts of
-// requests derive from ctx and end with the link. Serve does not wait for handlers to return.
+// requests have the values of ctx and end after the link is closed, so the peer sees a lost link and
+// not failed requests. Serve does not wait for handlers to return.
 func Serve(ctx context.Context, conn net.Conn, h http.Handler) {
+	requests, cancelRequests := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelRequests()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer conn.Close()
 	server := &http.Server{
 		Handler: h, Protocols: onlyHTTP2(), MaxHeaderBytes: 64 << 10,
 		ErrorLog:    log.New(io.Discard, "", 0), // the peer must not be able to fill a log
-		BaseContext: func(net.Listener) context.Context { return ctx },
+		BaseContext: func(net.Listener) context.Context { return requests },
 		ConnState: func(_ net.Conn, state http.ConnState) {
 			if state == http.StateClosed {
 				cancel()
