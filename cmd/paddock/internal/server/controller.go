@@ -3,14 +3,15 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"time"
 
 	"google.golang.org/grpc"
 	grpcbackoff "google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
@@ -73,26 +74,32 @@ func (p *process) dialCloud(name string) (*controlclient.Client, error) {
 	c := p.cfg.Controller
 	files := certs.Files{Cert: c.CertificateFile, Key: c.PrivateKeyFile, CA: c.CAFile}
 	if c.CertificateFile == "" {
-		files = cli.CertsDir(p.cfg).Controller("")
-	}
-	mutual, err := files.ClientTLS()
-	if err != nil {
-		return nil, &fault.Error{
-			Code: fault.BadConfig, Message: "load the controller's certificate", Cause: err,
-			Remedy: "use the cloud role's --data-dir after its first start, or set controller.certificate_file, private_key_file and ca_file to the files from `paddock certs issue`",
-		}
-	}
-	first := mutual.Certificates[0]
-	mutual.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if renewed, err := files.ClientTLS(); err == nil { // a renewal may be half done
-			return &renewed.Certificates[0], nil
-		}
-		return &first, nil
+		files = cli.CertsDir(p.cfg).Controller("") // the cloud role may not have written them yet
+	} else if _, err := files.ClientTLS(); err != nil {
+		return nil, err
 	}
 	reconnect := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: grpcbackoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: time.Second}, MinConnectTimeout: 20 * time.Second,
 	})
-	return controlclient.New(controlclient.Options{Address: p.cfg.ControllerDialAddr(), TLS: mutual, Controller: name, Instance: id.New("")}, reconnect)
+	return controlclient.New(controlclient.Options{Address: p.cfg.ControllerDialAddr(), Controller: name, Instance: id.New("")},
+		reconnect, grpc.WithTransportCredentials(fileCredentials{credentials.NewTLS(nil), files}))
+}
+
+// fileCredentials reads its files at each handshake, so that a renewal needs no restart.
+type fileCredentials struct {
+	credentials.TransportCredentials
+	files certs.Files
+}
+
+func (c fileCredentials) Clone() credentials.TransportCredentials { return c }
+
+func (c fileCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	mutual, err := c.files.ClientTLS()
+	if err != nil {
+		return nil, nil, fmt.Errorf("load the controller's certificate (use the cloud role's --data-dir, or set controller.certificate_file, "+
+			"private_key_file and ca_file to the files from `paddock certs issue`): %w", err)
+	}
+	return credentials.NewTLS(mutual).ClientHandshake(ctx, authority, conn)
 }
 
 // openControllerHealth serves health and metrics. A standby is healthy if it can reach the cloud role.
