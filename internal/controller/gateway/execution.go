@@ -112,8 +112,9 @@ func isModelFailure(err error) bool {
 
 // failRun fails a session's run even if its agent ignored the error.
 func (g *Gateway) failRun(e *execution, failure error) {
+	code := fault.Of(failure).Name
 	_, err := call(context.WithoutCancel(e.ctx), g.support.ReportFailure, &supportpb.ReportFailureRequest{
-		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: fault.Of(failure).Name, Message: failure.Error(), Permanent: true,
+		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: code, Message: strings.Replace(failure.Error(), ": "+code, "", 1), Permanent: true,
 	})
 	if err != nil {
 		g.log.Warn("failed to report a model failure", "execution_id", e.id, logs.Err(err))

@@ -64,7 +64,7 @@ func (l allowList) check(host string, to netip.AddrPort) error {
 		return nil
 	}
 	// The resolved address is left out: it would map the operator's network for the user.
-	return fault.New(fault.AddressForbidden, "connect to %.300q", net.JoinHostPort(host, port))
+	return fault.New(fault.AddressForbidden, "%.300q is a loopback or private address", net.JoinHostPort(host, port))
 }
 
 // guard is the transport for URLs that users choose. It checks each address just before it

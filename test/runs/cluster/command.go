@@ -20,7 +20,7 @@ func (c *Cluster) Command(args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(c.tb.Context(), Patience)
 	c.tb.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, c.program, args...)
-	cmd.Env = slices.Clone(c.env)
+	cmd.Env, cmd.Dir = slices.Clone(c.env), c.Dir
 	return cmd
 }
 
@@ -44,7 +44,7 @@ func (c *Cluster) Try(args ...string) Result {
 // Must is [Cluster.Try] for a command that must succeed. It returns the standard output.
 func (c *Cluster) Must(args ...string) string {
 	c.tb.Helper()
-	return c.MustIn("", args...)
+	return c.MustIn(c.Dir, args...)
 }
 
 // MustIn is [Cluster.Must] in a working directory.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -149,11 +150,14 @@ func (c *Cluster) poll(ok func() bool) bool {
 	return true
 }
 
-// Logs returns the end of each process's output.
+var debugLine = regexp.MustCompile(`(?m)^\S+ level=DEBUG .*\n`)
+
+// Logs returns the end of each process's output, without debug messages.
 func (c *Cluster) Logs() string {
 	var b strings.Builder
 	for _, p := range c.processes.all() {
 		text, _ := os.ReadFile(filepath.Join(c.Dir, p.Name+".log")) // a missing log shows as empty
+		text = debugLine.ReplaceAll(text, nil)
 		fmt.Fprintf(&b, "--- %s\n%s\n", p.Name, text[max(0, len(text)-6000):])
 	}
 	return b.String()

@@ -50,7 +50,7 @@ func (r Repo) Source(ctx context.Context, branch string) (Source, error) {
 	}
 	if s.Commit == "" {
 		if newest, err := r.output(ctx, "rev-list", "--max-count=1", "--all"); err == nil && newest == "" {
-			return refuse(fault.InvalidInput, "make a first commit", "the repository in %s is empty: it has no commits", r.dir)
+			return refuse(fault.RepositoryEmpty, "make a first commit", "the repository in %s is empty: it has no commits", r.dir)
 		}
 		return refuse(fault.NotFound, "pass one of the branches that `git branch` lists with --ref", "the repository in %s has no branch %s", r.dir, s.Branch)
 	}

@@ -63,7 +63,7 @@ func TestUnusableSources(t *testing.T) {
 
 	f := newFixture(t)
 	_, err = f.Source(ctx, "")
-	wantError(t, err, fault.InvalidInput, "is empty")
+	wantError(t, err, fault.RepositoryEmpty, "is empty")
 
 	f.commitFile("a", "1")
 	f.commitFile("a", "2")
