@@ -3,6 +3,7 @@ package master_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
@@ -107,6 +108,30 @@ func TestRevoke(t *testing.T) {
 			if left := h.live(); len(left) != 0 || createErr != nil && fault.Of(createErr) != fault.RequestRevoked {
 				t.Fatalf("the host has %v; the create: %v", left, createErr)
 			}
+		}
+	})
+}
+
+// The migration that adds the links between requests and sandboxes fills them in.
+func TestRevokeFindsSandboxesFromBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r := newRig(t, dsn, patientCreates)
+		r.start()
+		h := r.host(0, plenty)
+		r.template(alias("base"))
+		_, err := r.createAs("old")
+		must(t, err)
+		r.update(func(ctx context.Context, tx *store.Tx) error {
+			if _, err := tx.Exec(ctx, `DELETE FROM sandbox_request`); err != nil {
+				return err
+			}
+			_, err := tx.Exec(ctx, regexp.MustCompile(`INSERT .* INTO sandbox_request [^;]*`).FindString(store.Schema(r.db.Dialect())))
+			return err
+		})
+		must(t, r.api.DeleteSandboxByRequestID(t.Context(), "old"))
+		if left := h.live(); len(left) != 0 {
+			t.Errorf("the host has %v", left)
 		}
 	})
 }

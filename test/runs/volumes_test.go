@@ -1,0 +1,51 @@
+package runs
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+func TestVolumeCommands(t *testing.T) {
+	t.Parallel()
+	c := cluster.Start(t, cluster.Options{})
+	c.AddTemplate(cluster.Template, service.GitImage(t, c.Registry))
+	create := []string{"sandbox", "create", cluster.Template, "--cpu", "1", "--memory", "128Mi", "--volume", "data:/data"}
+	sh := func(id, user, script string) string {
+		t.Helper()
+		return strings.TrimSpace(c.Must("sandbox", "exec", "--user", user, id, "--", "sh", "-c", script))
+	}
+	c.Must("volume", "create", "data", "--size", "256Mi")
+	first := strings.TrimSpace(c.Must(create...))
+	if list := c.Must("volume", "list"); !strings.Contains(list, "IN_USE") || !strings.Contains(list, first) {
+		t.Errorf("volume list:\n%s", list)
+	}
+	if r := c.Try("volume", "delete", "data"); !strings.Contains(r.Stderr, "is held by sandbox "+first) {
+		t.Errorf("deleting a held volume: %+v", r)
+	}
+
+	// The volume is larger than the sandbox's memory, which filling it must not exhaust.
+	if got := sh(first, "0", "dd if=/dev/zero of=/data/big bs=1M 2>&1; rm /data/big"); !strings.Contains(got, "No space left") {
+		t.Errorf("filling the volume: %s", got)
+	}
+	sh(first, "1000:1000", "git init -q /data/repo && echo hello > /data/repo/note")
+	c.Must("sandbox", "pause", first)
+	c.Must("sandbox", "resume", first)
+	c.Must("sandbox", "delete", first)
+
+	second := strings.TrimSpace(c.Must(create...))
+	if got := sh(second, "1000:1000", "cd /data/repo && git status --short && cat note"); got != "?? note\nhello" {
+		t.Errorf("in the next sandbox: %q", got)
+	}
+	c.Must("sandbox", "delete", second)
+	if info := c.Must("volume", "info", "data"); !strings.Contains(info, "AVAILABLE") {
+		t.Errorf("volume info:\n%s", info)
+	}
+	c.Must("volume", "delete", "data")
+	if left, err := filepath.Glob(filepath.Join(c.DataDir, "cubelet", "volumes", "*")); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
