@@ -99,8 +99,10 @@ func TestEventsFollowTheWindowAcrossLinks(t *testing.T) {
 	}
 
 	turn := nodelink.Command{CommandID: "c", ExecutionID: "session", Turn: &nodelink.Turn{ID: "turn-2", Text: []string{"second"}}}
-	if !r.command(turn) || !r.command(turn) {
-		t.Fatal("the turn was rejected")
+	for range 2 {
+		if !r.command(turn) {
+			t.Fatal("the turn was rejected")
+		}
 	}
 	r.command(nodelink.Command{CommandID: "d", ExecutionID: "session", Turn: &nodelink.Turn{ID: "turn-3", Text: []string{"third"}}})
 	if e := r.until("session", "echo: third"); e.TurnID != "turn-3" {
