@@ -131,20 +131,16 @@ func (d *ObjectDir) OpenObject(_ context.Context, key string) (io.ReadSeekCloser
 	return f, nil
 }
 
-// TouchObject returns an object's size, or fault.NotFound. If the object was last modified more
-// than maxAge ago, it sets that time to now.
-func (d *ObjectDir) TouchObject(_ context.Context, key string, maxAge time.Duration) (int64, error) {
+// StatObject returns an object's size and modification time, or fault.NotFound.
+func (d *ObjectDir) StatObject(_ context.Context, key string) (size int64, modified time.Time, _ error) {
 	if err := checkGrantKey(key); err != nil {
-		return 0, err
+		return 0, modified, err
 	}
 	info, err := os.Stat(d.file(key))
 	if err != nil {
-		return 0, d.failure(err, key)
+		return 0, modified, d.failure(err, key)
 	}
-	if time.Since(info.ModTime()) > maxAge {
-		err = os.Chtimes(d.file(key), time.Time{}, time.Now())
-	}
-	return info.Size(), d.failure(err, key)
+	return info.Size(), info.ModTime(), nil
 }
 
 // RemoveObject removes an object if it exists.

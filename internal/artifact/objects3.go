@@ -47,9 +47,10 @@ func (s *S3) objectFailure(err error, key string) error {
 	return fault.Wrap(fault.ObjectStoreUnavailable, err, "object %s in bucket %s", key, s.bucket)
 }
 
-func (s *S3) statObject(ctx context.Context, key string) (minio.ObjectInfo, error) {
+// StatObject returns an object's size and modification time, or fault.NotFound.
+func (s *S3) StatObject(ctx context.Context, key string) (size int64, modified time.Time, _ error) {
 	if err := checkGrantKey(key); err != nil {
-		return minio.ObjectInfo{}, err
+		return 0, modified, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -59,12 +60,12 @@ func (s *S3) statObject(ctx context.Context, key string) (minio.ObjectInfo, erro
 			err = orNoBucket(failed)
 		}
 	}
-	return info, s.objectFailure(err, key)
+	return info.Size, info.LastModified, s.objectFailure(err, key)
 }
 
 // OpenObject returns an object's content, or fault.NotFound.
 func (s *S3) OpenObject(ctx context.Context, key string) (io.ReadSeekCloser, error) {
-	if _, err := s.statObject(ctx, key); err != nil {
+	if _, _, err := s.StatObject(ctx, key); err != nil {
 		return nil, err
 	}
 	content, err := s.client.GetObject(ctx, s.bucket, s.Location(key), minio.GetObjectOptions{})
@@ -72,19 +73,6 @@ func (s *S3) OpenObject(ctx context.Context, key string) (io.ReadSeekCloser, err
 		return nil, s.objectFailure(err, key)
 	}
 	return content, nil
-}
-
-// TouchObject returns an object's size, or fault.NotFound. If the object was last modified more
-// than maxAge ago, it sets that time to now by copying the object onto itself.
-func (s *S3) TouchObject(ctx context.Context, key string, maxAge time.Duration) (int64, error) {
-	info, err := s.statObject(ctx, key)
-	if err != nil || time.Since(info.LastModified) <= maxAge {
-		return info.Size, err
-	}
-	metadata := map[string]string{"x-amz-metadata-directive": "REPLACE", "x-amz-meta-used": time.Now().UTC().Format(time.RFC3339)}
-	_, err = minio.Core{Client: s.client}.CopyObject(ctx, s.bucket, s.Location(key), s.bucket, s.Location(key), metadata,
-		minio.CopySrcOptions{}, minio.PutObjectOptions{})
-	return info.Size, s.objectFailure(err, key)
 }
 
 // RemoveObject removes an object if it exists.

@@ -81,9 +81,9 @@ func (r references) addPlugin(p *workspace.Plugin) {
 
 func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (references, error) {
 	refs := references{map[workspace.RunID]bool{}, map[string]bool{}, map[string]bool{}}
-	var deletedBefore time.Time
+	var deletedBy time.Time
 	err := s.transact(ctx, false, func(_ context.Context, t *txn) error {
-		deletedBefore = t.Now.Add(-s.resumeWindow())
+		deletedBy = t.Now.Add(-s.resumeWindow())
 		return nil
 	})
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (refe
 	}
 	return refs, cmp.Or(
 		scan(ctx, s, workspacedb.AllRuns(tenant), func(r *workspace.Run) {
-			if r.Discarded(deletedBefore) {
+			if r.Discarded(deletedBy) {
 				refs.deleted[r.ID] = true
 				return
 			}
@@ -111,26 +111,38 @@ func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (refe
 	)
 }
 
-// collect reads the references before the modification times of uploads: whoever adds a reference
-// renews that time first.
 func (s *Store) collect(ctx context.Context, tenant workspace.TenantID) error {
 	refs, err := s.references(ctx, tenant)
 	if err != nil {
 		return err
 	}
-	uploads, revisions := uploadsOf(tenant), "revisions/"+string(tenant)
-	err = s.Files.Store.WalkObjects(ctx, uploads, func(key string, modified time.Time) error {
-		url := workspace.UploadURL(strings.TrimPrefix(key, uploads+"/"))
-		if _, ours := workspace.UploadDigest(url); !ours || refs.urls[url] || time.Since(modified) <= s.Files.grace()+s.Files.touchAfter() {
+	return cmp.Or(s.collectUploads(ctx, tenant, refs), s.collectRevisions(ctx, tenant, refs))
+}
+
+// collectUploads reads an upload's last use after refs: whoever adds a reference records a use first.
+func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID, refs references) error {
+	dir := uploadsOf(tenant)
+	recent := func(t time.Time) bool { return time.Since(t) <= s.Files.grace()+s.Files.markAfter() }
+	return s.Files.Store.WalkObjects(ctx, dir, func(key string, modified time.Time) error {
+		upload := strings.TrimSuffix(key, usedSuffix) // a marker shares the fate of its upload
+		url := workspace.UploadURL(strings.TrimPrefix(upload, dir+"/"))
+		if _, ours := workspace.UploadDigest(url); !ours || refs.urls[url] || recent(modified) {
 			return nil
+		}
+		if used, err := s.Files.lastUse(ctx, upload, modified); err != nil || recent(used) {
+			return err
 		}
 		return s.remove(ctx, key)
 	})
-	if err != nil || len(refs.deleted) == 0 {
-		return err
+}
+
+func (s *Store) collectRevisions(ctx context.Context, tenant workspace.TenantID, refs references) error {
+	if len(refs.deleted) == 0 {
+		return nil
 	}
-	return s.Files.Store.WalkObjects(ctx, revisions, func(key string, _ time.Time) error {
-		run, _, _ := strings.Cut(strings.TrimPrefix(key, revisions+"/"), "/")
+	dir := "revisions/" + string(tenant)
+	return s.Files.Store.WalkObjects(ctx, dir, func(key string, _ time.Time) error {
+		run, _, _ := strings.Cut(strings.TrimPrefix(key, dir+"/"), "/")
 		if !refs.deleted[workspace.RunID(run)] || refs.bundles[key] {
 			return nil
 		}

@@ -3,8 +3,11 @@ package core
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -16,8 +19,7 @@ type FileStore interface {
 	// PutObject stores body if it has o's size and digest.
 	PutObject(ctx context.Context, o workspace.StoredObject, body io.Reader) error
 	OpenObject(ctx context.Context, key string) (io.ReadSeekCloser, error)
-	// TouchObject returns an object's size, and renews a modification time that is older than maxAge.
-	TouchObject(ctx context.Context, key string, maxAge time.Duration) (int64, error)
+	StatObject(ctx context.Context, key string) (size int64, modified time.Time, _ error)
 	RemoveObject(ctx context.Context, key string) error
 	WalkObjects(ctx context.Context, dir string, each func(key string, modified time.Time) error) error
 }
@@ -31,20 +33,44 @@ type Files struct {
 
 func (f Files) grace() time.Duration { return cmp.Or(f.UploadGrace, 24*time.Hour) }
 
-// touchAfter is how far an upload's modification time may lag behind its last use. In S3, renewing
-// that time copies the object.
-func (f Files) touchAfter() time.Duration { return f.grace() / 4 }
+// markAfter is how far an upload's recorded use may lag behind its last one, which saves writes.
+func (f Files) markAfter() time.Duration { return f.grace() / 4 }
+
+// usedSuffix names the marker whose modification time is an upload's last use. S3 cannot renew the
+// modification time of the upload itself.
+const usedSuffix = ".used"
+
+// lastUse returns when the upload at key, modified at the given time, was last used.
+func (f Files) lastUse(ctx context.Context, key string, modified time.Time) (time.Time, error) {
+	_, used, err := f.Store.StatObject(ctx, key+usedSuffix)
+	if errors.Is(err, fault.NotFound) || err == nil && used.Before(modified) {
+		return modified, nil
+	}
+	return used, err
+}
+
+// markUsed records a use of the upload at key.
+func (f Files) markUsed(ctx context.Context, key string, modified time.Time) error {
+	used, err := f.lastUse(ctx, key, modified)
+	if err != nil || time.Since(used) <= f.markAfter() {
+		return err
+	}
+	const content = "\n"
+	sum := sha256.Sum256([]byte(content))
+	marker := workspace.StoredObject{Key: key + usedSuffix, Size: uint64(len(content)), SHA256: hex.EncodeToString(sum[:])}
+	return f.Store.PutObject(ctx, marker, strings.NewReader(content))
+}
 
 func uploadsOf(t workspace.TenantID) string { return "uploads/" + string(t) }
 
-func (s *Store) uploadKey(t workspace.TenantID, sha256 string) (string, error) {
-	switch _, valid := workspace.UploadDigest(workspace.UploadURL(sha256)); {
+func (s *Store) uploadKey(t workspace.TenantID, digest string) (string, error) {
+	switch _, valid := workspace.UploadDigest(workspace.UploadURL(digest)); {
 	case !valid:
-		return "", fault.New(fault.InvalidInput, "upload %.80q: the name must be a SHA-256 in lowercase hex", sha256)
+		return "", fault.New(fault.InvalidInput, "upload %.80q: the name must be a SHA-256 in lowercase hex", digest)
 	case s.Files.Store == nil:
-		return "", fault.New(fault.ObjectStoreUnconfigured, "upload %s", sha256)
+		return "", fault.New(fault.ObjectStoreUnconfigured, "upload %s", digest)
 	}
-	return uploadsOf(t) + "/" + sha256, nil
+	return uploadsOf(t) + "/" + digest, nil
 }
 
 // checkMember is a request that only needs the caller to be a member.
@@ -61,64 +87,75 @@ type Upload struct {
 }
 
 // PutUpload stores a file of the caller's tenant under its digest.
-func (s *Store) PutUpload(ctx context.Context, by Caller, sha256 string, size int64, body io.Reader) (Upload, error) {
+func (s *Store) PutUpload(ctx context.Context, by Caller, digest string, size int64, body io.Reader) (Upload, error) {
 	if _, err := Ask(ctx, s, by, checkMember{}); err != nil {
 		return Upload{}, err
 	}
-	key, err := s.uploadKey(by.Tenant, sha256)
+	key, err := s.uploadKey(by.Tenant, digest)
 	switch limit := cmp.Or(s.Files.MaxUpload, 2<<30); {
 	case err != nil:
 		return Upload{}, err
 	case size <= 0:
-		return Upload{}, fault.New(fault.InvalidInput, "upload %s: the request must have a body and a Content-Length", sha256)
+		return Upload{}, fault.New(fault.InvalidInput, "upload %s: the request must have a body and a Content-Length", digest)
 	case size > limit:
-		return Upload{}, fault.New(fault.ObjectTooLarge, "upload %s has %d bytes, and objects.max_upload_mib allows %d", sha256, size, limit)
+		return Upload{}, fault.New(fault.ObjectTooLarge, "upload %s has %d bytes, and objects.max_upload_mib allows %d", digest, size, limit)
 	}
-	_, err = s.touchUpload(ctx, by.Tenant, sha256)
+	_, err = s.findUpload(ctx, by.Tenant, digest)
 	if err != nil && !errors.Is(err, fault.NotFound) {
 		return Upload{}, err
 	}
-	u := Upload{SHA256: sha256, URL: workspace.UploadURL(sha256), Size: size, Existed: err == nil}
-	return u, s.Files.Store.PutObject(ctx, workspace.StoredObject{Key: key, Size: uint64(size), SHA256: sha256}, body)
+	u := Upload{SHA256: digest, URL: workspace.UploadURL(digest), Size: size, Existed: err == nil}
+	return u, s.Files.Store.PutObject(ctx, workspace.StoredObject{Key: key, Size: uint64(size), SHA256: digest}, body)
 }
 
 // CheckUpload returns the size of a file of the caller's tenant, or fault.NotFound. It renews the
 // file's grace period, so call it before the transaction that stores a reference to the file.
-func (s *Store) CheckUpload(ctx context.Context, by Caller, sha256 string) (size int64, _ error) {
+func (s *Store) CheckUpload(ctx context.Context, by Caller, digest string) (size int64, _ error) {
 	if _, err := Ask(ctx, s, by, checkMember{}); err != nil {
 		return 0, err
 	}
-	return s.touchUpload(ctx, by.Tenant, sha256)
-}
-
-func (s *Store) touchUpload(ctx context.Context, t workspace.TenantID, sha256 string) (int64, error) {
-	key, err := s.uploadKey(t, sha256)
+	u, err := s.findUpload(ctx, by.Tenant, digest)
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, objectTime)
-	defer cancel()
-	size, err := s.Files.Store.TouchObject(ctx, key, s.Files.touchAfter())
-	if errors.Is(err, fault.NotFound) {
-		err = &fault.Error{Code: fault.NotFound, Message: "the tenant has no upload " + sha256, Remedy: "upload the file with PUT /uploads/{sha256}"}
+	return u.size, s.Files.markUsed(ctx, u.key, u.modified)
+}
+
+type storedUpload struct {
+	key      string
+	size     int64
+	modified time.Time
+}
+
+func (s *Store) findUpload(ctx context.Context, t workspace.TenantID, digest string) (u storedUpload, err error) {
+	if u.key, err = s.uploadKey(t, digest); err != nil {
+		return u, err
 	}
-	return size, err
+	if u.size, u.modified, err = s.Files.Store.StatObject(ctx, u.key); errors.Is(err, fault.NotFound) {
+		err = &fault.Error{Code: fault.NotFound, Message: "the tenant has no upload " + digest, Remedy: "upload the file with PUT /uploads/{sha256}"}
+	}
+	return u, err
 }
 
 // OpenUpload returns the content of a file of the caller's tenant.
-func (s *Store) OpenUpload(ctx context.Context, by Caller, sha256 string) (io.ReadSeekCloser, error) {
-	if _, err := s.CheckUpload(ctx, by, sha256); err != nil {
+func (s *Store) OpenUpload(ctx context.Context, by Caller, digest string) (io.ReadSeekCloser, error) {
+	if _, err := Ask(ctx, s, by, checkMember{}); err != nil {
 		return nil, err
 	}
-	return s.Files.Store.OpenObject(ctx, uploadsOf(by.Tenant)+"/"+sha256)
+	u, err := s.findUpload(ctx, by.Tenant, digest)
+	if err != nil {
+		return nil, err
+	}
+	return s.Files.Store.OpenObject(ctx, u.key)
 }
 
 // GrantUploadedFile signs the download of a tenant's file, or fails with fault.NotFound.
-func (s *Store) GrantUploadedFile(ctx context.Context, t workspace.TenantID, sha256 string) (workspace.Grant, error) {
-	if _, err := s.touchUpload(ctx, t, sha256); err != nil {
+func (s *Store) GrantUploadedFile(ctx context.Context, t workspace.TenantID, digest string) (workspace.Grant, error) {
+	u, err := s.findUpload(ctx, t, digest)
+	if err != nil {
 		return workspace.Grant{}, err
 	}
-	g := Grants{download: workspace.StoredObject{Key: uploadsOf(t) + "/" + sha256}}
+	g := Grants{download: workspace.StoredObject{Key: u.key}}
 	if err := s.sign(ctx, &g); err != nil {
 		return workspace.Grant{}, err
 	}

@@ -152,9 +152,9 @@ func (a *Aggregate) moveDelivery(on DeliveryEvent) {
 
 func (a *Aggregate) delivers() bool { return a.Delivers && (!a.OnDemand || a.Run.WantsDelivery) }
 
-// Discarded reports whether r was deleted before the given time and has no more use for its objects.
-func (r *Run) Discarded(before time.Time) bool {
-	return r.Settled() && !r.DeletedAt.IsZero() && r.DeletedAt.Before(before)
+// Discarded reports whether r was deleted by the given time and has no more use for its objects.
+func (r *Run) Discarded(by time.Time) bool {
+	return r.Settled() && !r.DeletedAt.IsZero() && !r.DeletedAt.After(by)
 }
 
 // deliver offers the next attempt, later with each one that failed.

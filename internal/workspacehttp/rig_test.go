@@ -44,7 +44,8 @@ type rig struct {
 	t       *testing.T
 	store   *core.Store
 	handler http.Handler
-	served  sync.Map // each pattern with each status that it answered
+	plain   http.Handler // for a real server
+	served  sync.Map     // each pattern with each status that it answered
 
 	admin, bob user // of tenant default, which bob has not joined
 	eve        user // of tenant other, which does not exist
@@ -86,6 +87,7 @@ func newRig(t *testing.T, dsn string, adjust ...func(*Options)) *rig {
 		documented.ExactRefusals = true
 	})
 	h := documented.Watch(t, serve.NewMiddleware("cloud", slog.New(slog.DiscardHandler), prometheus.NewRegistry()).Wrap(mux))
+	r.plain = h
 	r.handler = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		h.ServeHTTP(w, req)
 		_, pattern := mux.Handler(req)

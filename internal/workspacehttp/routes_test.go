@@ -47,6 +47,7 @@ func TestEveryRoute(t *testing.T) {
 		tourForceStop(r, main)
 		tourRuns(r, project)
 		tourStandalone(r)
+		tourFiles(r, project)
 
 		u.send("DELETE", space+"/plugins", object{"identifier": "acme/agent", "version": 2}).is(200)
 		u.get(space+"/plugins").is(200, "items.#=0", "version=3")
