@@ -153,6 +153,22 @@ func TestExamplesParse(t *testing.T) {
 	}
 }
 
+func TestRunsGuideParses(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/guides/runs.md")
+	check(t, err)
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	if len(blocks) == 0 {
+		t.Fatal("the guide has no commands")
+	}
+	for _, block := range blocks {
+		for line := range strings.Lines(strings.ReplaceAll(block[1], `"`, "'")) {
+			if err := checkExample(strings.TrimSpace(line)); err != nil {
+				t.Errorf("%q: %v", line, err)
+			}
+		}
+	}
+}
+
 func TestRootHelpGroupsCommands(t *testing.T) {
 	root := tree()
 	for _, c := range root.Commands() {

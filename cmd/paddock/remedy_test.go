@@ -28,7 +28,9 @@ func TestRemediesNameWhatExists(t *testing.T) {
 		}
 		for _, m := range quoted.FindAllStringSubmatch(c.Remedy, -1) {
 			found, rest, err := root.Find(strings.Fields(m[1]))
-			if err != nil || found == root || found.HasSubCommands() || len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
+			onlyGroups := found.HasSubCommands() && found.Use == found.Name()
+			// A flag or a placeholder such as RUN may follow the command.
+			if err != nil || onlyGroups || len(rest) > 0 && !strings.HasPrefix(rest[0], "-") && rest[0] != strings.ToUpper(rest[0]) {
 				t.Errorf("%s: there is no `paddock %s`", c.Name, m[1])
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -80,7 +81,7 @@ func (r Repo) run(ctx context.Context, stdin io.Reader, stdout io.Writer, args .
 	var stderr headBuffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &stderr
 	err := cmd.Run()
-	_, exited := errors.AsType[*exec.ExitError](err)
+	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
 		return nil
@@ -90,10 +91,17 @@ func (r Repo) run(ctx context.Context, stdin io.Reader, stdout io.Writer, args .
 		return &fault.Error{Code: fault.ToolMissing, Message: "git is not installed", Remedy: "install git 2.31 or later"}
 	case !exited:
 		return fmt.Errorf("run git: %w", err)
+	case brokenPipe(exit):
+		return syscall.EPIPE
 	case len(stderr) == 0:
 		return &gitError{err.Error()}
 	}
 	return &gitError{strings.Join(strings.Fields(string(stderr)), " ")}
+}
+
+func brokenPipe(exit *exec.ExitError) bool {
+	status, ok := exit.Sys().(syscall.WaitStatus)
+	return ok && status.Signal() == syscall.SIGPIPE
 }
 
 // output runs git and returns its output without the final line break.

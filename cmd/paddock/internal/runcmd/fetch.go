@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -98,7 +99,11 @@ For a URL, that uses your own Git credentials.`,
 			} else if cli.IsTerminal(a.Stdout) {
 				format = gitrepo.Patch
 			}
-			return s.diff(ctx, run, format)
+			err := s.diff(ctx, run, format)
+			if errors.Is(err, syscall.EPIPE) { // as after `| head`
+				return cli.ExitStatus(128 + syscall.SIGPIPE)
+			}
+			return err
 		}),
 	}
 	c.Flags().BoolVar(&stat, "stat", false, "show only the files and their numbers of changed lines")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +16,9 @@ import (
 
 // interrupted is the exit status after Ctrl-C, as in a shell.
 const interrupted = cli.ExitStatus(130)
+
+// slowStart is how long a run may be provisioning before the wait is explained.
+const slowStart = 30 * time.Second
 
 func addVerboseFlag(c *cobra.Command, verbose *bool) {
 	c.Flags().BoolVarP(verbose, "verbose", "v", false, "also show the agent's thoughts and the whole output of its tools")
@@ -47,7 +51,14 @@ func (f *follower) printEntry(e workspaces.Entry) error {
 // sees each entry after it is printed, and can stop early by returning false.
 func (f *follower) follow(ctx context.Context, after int64, visit func(workspaces.Entry) bool) error {
 	defer f.transcript.endMessage()
+	slow := time.AfterFunc(slowStart, func() {
+		f.screen.statusf("%sStill preparing the sandbox; a large repository takes time, and a run also waits for a controller and for room on a host\n", f.transcript.label)
+	})
+	defer slow.Stop()
 	for event, err := range f.api.Follow(ctx, f.run.ID, after) {
+		if f.run.Phase != "provisioning" || event.Run != nil && event.Run.Phase != "provisioning" {
+			slow.Stop()
+		}
 		switch {
 		case err != nil:
 			return err
@@ -65,7 +76,7 @@ func (f *follower) follow(ctx context.Context, after int64, visit func(workspace
 	return nil
 }
 
-// reportProgress explains the waits that have no entries.
+// reportProgress reports a failed attempt to deliver, which has no entry.
 func (f *follower) reportProgress(now workspaces.Run) {
 	if d := now.Delivery; d.State == "pending" && d.ErrorCode != "" && d.Attempts != f.run.Delivery.Attempts {
 		f.screen.statusf("%sSaving the work failed (%s); it will be tried again\n", f.transcript.label, d.ErrorCode)

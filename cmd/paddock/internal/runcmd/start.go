@@ -145,12 +145,9 @@ func (s session) chooseSource(ctx context.Context, r *workspaces.RunRequest) err
 			return err
 		}
 		r.Resume = prior.ID
-		// The work builds on the prior run's repository, and a local one may have changed since.
-		if r.Repository != "" && !isURL(r.Repository) {
-			s.Warnf("--repo is ignored: a resumed run uses the repository of run %s", prior.ID)
-			r.Repository = ""
-		}
-	} else if !isURL(r.Repository) {
+	}
+	// Without --repo, a resumed run inherits its repository.
+	if !isURL(r.Repository) && (r.Repository != "" || r.Resume == "") {
 		var err error
 		if dir, err = localPath(r.Repository); err != nil {
 			return err

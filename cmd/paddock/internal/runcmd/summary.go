@@ -99,7 +99,10 @@ func failure(run workspaces.Run) error {
 		e.Code, e.Message = codeNamed(cmp.Or(run.ErrorCode, run.EndReason)), "run "+run.ID+" failed"
 	}
 	if r := run.Delivery.Revision; r != nil && r.Bundle != nil {
-		saved := "`paddock run fetch " + run.ID + "` gets the work that it saved, and --resume continues from it"
+		saved := "`paddock run fetch " + run.ID + "` gets the work that it saved"
+		if !strings.Contains(e.Remedy, "--resume") {
+			saved += ", and --resume continues from it"
+		}
 		if run.Error != nil && e.Remedy != "" {
 			saved = e.Remedy + "; " + saved
 		}
