@@ -38,6 +38,9 @@ type update struct {
 	Input      struct {
 		Command any `json:"command"` // a string or a list
 	} `json:"rawInput"`
+	Output struct {
+		Text string `json:"aggregated_output"` // Codex puts a command's output only here
+	} `json:"rawOutput"`
 	Locations []struct {
 		Path string `json:"path"`
 	} `json:"locations"`
@@ -65,8 +68,8 @@ type transcript struct {
 
 // toolCall is what has been printed of a call. The thread repeats a call whenever it changes.
 type toolCall struct {
-	summary  string
-	finished bool
+	summary, subject string
+	finished         bool
 }
 
 func (t *transcript) print(e workspaces.Entry) {
@@ -137,44 +140,50 @@ func (t *transcript) printTool(u update) {
 		call = &toolCall{}
 		t.tools[u.ToolCallID] = call
 	}
-	detail := toolDetail(u)
-	if call.finished || u.Status == "pending" && detail == "" && !strings.Contains(u.Title, " ") {
+	summary, subject := describeTool(u)
+	if call.finished || u.Status == "pending" && subject == "" && !strings.Contains(summary, " ") {
 		return // a pending call with only a tool's name is repeated once its input is known
 	}
-	summary := cmp.Or(u.Title, u.ToolKind, call.summary, "unnamed call")
-	if !strings.Contains(summary, detail) {
-		summary += ": " + detail
-	}
-	summary = t.clip(summary)
-	// A title is often reworded when the call ends. Repeat the call only if it says more, or if
-	// its output would otherwise appear under something else.
+	summary = t.clip(cmp.Or(summary, call.summary, "unnamed call"))
 	call.finished = u.Status == "completed" || u.Status == "failed"
 	output := ""
 	if call.finished {
 		output = t.toolOutput(u)
 	}
+	// A title is often reworded when the call ends. Repeat the call only if its subject is new,
+	// or if its output would otherwise appear under something else.
 	position := "tool " + u.ToolCallID
-	if call.summary == "" || !strings.Contains(call.summary, t.clip(detail)) || output != "" && t.message != position {
+	if call.summary == "" || subject != "" && t.clip(subject) != call.subject || output != "" && t.message != position {
 		t.say("tool", summary)
-		call.summary, t.message = summary, position
+		call.summary, call.subject, t.message = summary, t.clip(subject), position
 	}
 	if output != "" {
 		t.screen.text(t, t.margin("")+"| ", t.margin("")+"| ", output+"\n")
 	}
 }
 
-// toolDetail returns the command or the file of a call, if it is known.
-func toolDetail(u update) string {
+// describeTool returns a line about a call, and the call's command or file if that is known.
+func describeTool(u update) (summary, subject string) {
 	switch command := u.Input.Command.(type) {
 	case string:
-		return command
+		subject = command
 	case []any:
-		return strings.TrimSpace(fmt.Sprintln(command...))
+		if len(command) == 3 && (command[1] == "-c" || command[1] == "-lc") { // a shell and its script
+			command = command[2:]
+		}
+		subject = strings.TrimSpace(fmt.Sprintln(command...))
 	}
-	if len(u.Locations) > 0 {
-		return strings.TrimPrefix(u.Locations[0].Path, nodelink.CheckoutDir+"/")
+	if subject != "" {
+		return "$ " + subject, subject
 	}
-	return ""
+	summary = cmp.Or(u.Title, u.ToolKind)
+	if len(u.Locations) == 0 || u.ToolKind == "execute" { // a command's location is only its directory
+		return summary, ""
+	}
+	if subject = strings.TrimPrefix(u.Locations[0].Path, nodelink.CheckoutDir+"/"); !strings.Contains(summary, subject) {
+		summary = strings.TrimSpace(summary + " " + subject)
+	}
+	return summary, subject
 }
 
 // toolOutput returns what to show of a finished call. The output of a successful read or edit is noise.
@@ -193,7 +202,7 @@ func (t *transcript) toolOutput(u update) string {
 			parts = append(parts, text)
 		}
 	}
-	output := t.clip(strings.Join(parts, "\n"))
+	output := t.clip(cmp.Or(strings.Join(parts, "\n"), strings.Trim(u.Output.Text, "\r\n")))
 	if failed {
 		output = strings.TrimPrefix(output+"\n(failed)", "\n")
 	}

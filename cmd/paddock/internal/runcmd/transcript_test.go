@@ -44,15 +44,19 @@ func TestTranscript(t *testing.T) {
 		},
 		"a call is shown once": {
 			entries: []workspaces.Entry{
-				tool("1", "pending", `"kind":"execute","title":"bash"`), tool("1", "in_progress", bash), tool("1", "in_progress", bash),
+				tool("1", "pending", `"kind":"execute","title":"bash","locations":[{"path":"/workspace/repo"}]`), tool("1", "in_progress", bash), tool("1", "in_progress", bash),
 				tool("1", "completed", `"kind":"execute","title":"Runs the tests","rawInput":{"command":"make test"},`+toolText("1\n2\n3\n4\n5\n6\n7\n")),
 				tool("2", "completed", `"kind":"read","title":"read","locations":[{"path":"/workspace/repo/a.go"}],`+toolText("package a")),
 			},
-			want: "tool   bash: make test\n       | 1\n       | 2\n       | 3\n       | 4\n       | 5\n       | ... (7 lines in all)\ntool   read: a.go\n",
+			want: "tool   $ make test\n       | 1\n       | 2\n       | 3\n       | 4\n       | 5\n       | ... (7 lines in all)\ntool   read a.go\n",
 		},
 		"output follows its call": {
 			entries: []workspaces.Entry{tool("1", "in_progress", bash), chunk("1", "Waiting"), tool("1", "failed", bash+","+toolText("no rule"))},
-			want:    "tool   bash: make test\nagent  Waiting\ntool   bash: make test\n       | no rule\n       | (failed)\n",
+			want:    "tool   $ make test\nagent  Waiting\ntool   $ make test\n       | no rule\n       | (failed)\n",
+		},
+		"a command as a list": {
+			entries: []workspaces.Entry{tool("1", "completed", `"kind":"execute","rawInput":{"command":["bash","-lc","ls"]},"rawOutput":{"aggregated_output":"a.go\n"}`)},
+			want:    "tool   $ ls\n       | a.go\n",
 		},
 		"verbose": {
 			entries: []workspaces.Entry{thought, tool("1", "completed", `"kind":"read","title":"read",`+toolText("package a"))}, verbose: true,
@@ -74,7 +78,7 @@ func TestTranscript(t *testing.T) {
 				{Kind: "opaque", RecordBase64: []byte{0xff}}, {Kind: "update", Record: json.RawMessage(`{"update":7}`)}, {Kind: "update", Truncated: true},
 				tool("1", "completed", `"title":"run","rawInput":"text","locations":{},"content":5`), tool("2", "in_progress", `"rawInput":{"command":["ls","-l"]}`),
 			},
-			want: "note   a record is too long to show; the run's history has all of it\ntool   run\ntool   unnamed call: ls -l\n",
+			want: "note   a record is too long to show; the run's history has all of it\ntool   run\ntool   $ ls -l\n",
 		},
 	} {
 		var out strings.Builder
