@@ -127,7 +127,11 @@ func testInteractive(t *testing.T, c *cluster.Cluster) {
 	// Piped lines are sent one turn at a time, and the first is the prompt.
 	piped := c.Command(c.RunArgs("-", "-i")...)
 	piped.Stdin = strings.NewReader("say first\n\nwrite a.txt second\nsay third")
-	wantInOrder(t, startLive(t, piped).finish(0),
+	r := c.Exec(piped)
+	if r.Code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	wantInOrder(t, r.Stdout,
 		"user   say first\nagent  first\nuser   write a.txt second\ntool   ", "user   say third\nagent  third\n", "completed", "a.txt  +1 -0")
 
 	typed := startOnTerminal(t, c.Command(c.RunArgs("say ready", "-i")...))

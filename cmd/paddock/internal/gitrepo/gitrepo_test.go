@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/tier"
 )
+
+func init() { tier.IntegrationPackage() }
 
 func TestMain(m *testing.M) {
 	for name, value := range map[string]string{
