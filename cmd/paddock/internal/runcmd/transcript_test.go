@@ -36,7 +36,9 @@ func TestTranscript(t *testing.T) {
 	}{
 		"messages": {
 			entries: []workspaces.Entry{
-				{Kind: "message", Content: []workspaces.ContentBlock{{Text: "Fix\nit"}}}, {Kind: "meta"}, thought,
+				{Kind: "message", Content: []workspaces.ContentBlock{{Text: "Fix\nit"}}},
+				{Kind: "meta"},
+				thought,
 				chunk("1", "One "), chunk("1", "line\r\n\n"), chunk("1", "More"), chunk("2", ""), chunk("2", "Next"),
 				{Kind: "turnEnded", Record: json.RawMessage(`{"stop_reason":"max_tokens"}`)},
 			},
@@ -75,7 +77,9 @@ func TestTranscript(t *testing.T) {
 		},
 		"unusual records": {
 			entries: []workspaces.Entry{
-				{Kind: "opaque", RecordBase64: []byte{0xff}}, {Kind: "update", Record: json.RawMessage(`{"update":7}`)}, {Kind: "update", Truncated: true},
+				{Kind: "opaque", RecordBase64: []byte{0xff}},
+				{Kind: "update", Record: json.RawMessage(`{"update":7}`)},
+				{Kind: "update", Truncated: true},
 				tool("1", "completed", `"title":"run","rawInput":"text","locations":{},"content":5`), tool("2", "in_progress", `"rawInput":{"command":["ls","-l"]}`),
 			},
 			want: "note   a record is too long to show; the run's history has all of it\ntool   run\ntool   $ ls -l\n",

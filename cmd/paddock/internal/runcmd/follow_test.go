@@ -1,0 +1,86 @@
+package runcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/paddock-dev/paddock/client/workspaces"
+)
+
+// instantAgent serves one run whose agent answers each message at once, so the run's state never
+// shows a turn. The message "fail" ends the run.
+type instantAgent struct {
+	mu     sync.Mutex
+	seq    int64
+	ended  bool
+	events chan string
+}
+
+func (a *instantAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		w.Header().Set("Content-Type", "text/event-stream")
+		for event := range a.events {
+			fmt.Fprint(w, event)
+			_ = http.NewResponseController(w).Flush() // the client reports a failure
+		}
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var in struct {
+		Prompt string
+		workspaces.Entry
+	}
+	_ = json.NewDecoder(r.Body).Decode(&in) // the transcript shows a mistake
+	text := in.Prompt + in.Text()
+	if strings.HasSuffix(r.URL.Path, "/end") {
+		a.end(`"status":"completed","delivery":{"revision":{}}`)
+	} else if text == "fail" {
+		a.end(`"status":"failed","error":{"code":"agent_exited"}`)
+	}
+	fmt.Fprintf(w, `{"id":"r","keepOpen":true,"items":[{"seq":%d}]}`, a.seq+1)
+	if a.ended {
+		return
+	}
+	for _, e := range []workspaces.Entry{{Kind: "message", Content: []workspaces.ContentBlock{{Text: text}}}, chunk("", "re: "+text), {Kind: "turnEnded"}} {
+		a.seq++
+		e.Seq, e.TurnID = a.seq, text
+		data, _ := json.Marshal(e) // an entry always marshals
+		a.events <- fmt.Sprintf("event: entry\ndata: %s\n\n", data)
+	}
+}
+
+func (a *instantAgent) end(fields string) {
+	if !a.ended {
+		a.ended = true
+		a.events <- `event: run` + "\n" + `data: {"id":"r","phase":"done",` + fields + "}\n\n"
+		close(a.events)
+	}
+}
+
+func TestInteractiveRun(t *testing.T) {
+	converse := func(stdin io.Reader) (int, string) {
+		server := httptest.NewServer(&instantAgent{events: make(chan string, 100)})
+		defer server.Close()
+		var stdout strings.Builder
+		args := []string{"run", "--cloud-address", server.URL, "--data-dir", t.TempDir(), "-o", "table", "--repo", repoURL, "-i"}
+		return paddock.Exec(t.Context(), args, stdin, &stdout, io.Discard), stdout.String()
+	}
+	want := "user   one\nagent  re: one\nuser   two\nagent  re: two\nuser   three\nagent  re: three\n\nRun r completed; it changed nothing.\n"
+	if exit, got := converse(strings.NewReader("one\n \ntwo\r\n\xff\nthree")); exit != 0 || got != want {
+		t.Errorf("exit status %d:\n%s", exit, got)
+	}
+
+	// A run that fails ends the command although the input stays open.
+	open, w := io.Pipe()
+	defer w.Close()
+	if exit, got := converse(io.MultiReader(strings.NewReader("one\nfail\n"), open)); exit == 0 || !strings.Contains(got, "Run r failed") {
+		t.Errorf("exit status %d:\n%s", exit, got)
+	}
+}
