@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -66,6 +67,8 @@ func TestCloneWithoutGit(t *testing.T) {
 
 func TestCloneOnAFullDisk(t *testing.T) {
 	r := newRig(t, options{diskSize: "2m"})
+	r.gateway.commit(t, "large", strings.Repeat("x", 2<<20)) // small as an object
+	r.failed(r.run("checkout", clone("HEAD")), "operation_failed", "sandbox_disk_full")
 	noise := make([]byte, 1<<20)
 	rand.Read(noise)
 	r.gateway.commit(t, "large", string(noise))

@@ -73,10 +73,12 @@ func (e *gitError) Error() string {
 	return fmt.Sprintf("git %s: %s", e.command, cmp.Or(e.stderr, fmt.Sprint("exit status ", e.status)))
 }
 
+// diskFullMessages are how git reports a full disk. For a file of the work tree it names no cause.
+var diskFullMessages = []string{"No space left on device", "Out of diskspace", "uota exceeded", "error: unable to write file "}
+
 // Is reports a full disk as the system's error.
 func (e *gitError) Is(target error) bool {
-	return target == syscall.ENOSPC && slices.ContainsFunc([]string{"No space left on device", "Out of diskspace", "uota exceeded"},
-		func(text string) bool { return strings.Contains(e.stderr, text) })
+	return target == syscall.ENOSPC && slices.ContainsFunc(diskFullMessages, func(text string) bool { return strings.Contains(e.stderr, text) })
 }
 
 // stream runs a command with the given input and output, either of which may be nil.
