@@ -49,6 +49,9 @@ func TestRuns(t *testing.T) {
 		"bad model":      badModels,
 		"bad agent":      badAgents,
 		"full disk":      fullDisk,
+		"unprivileged":   agentIsUnprivileged,
+		"killed node":    killedNodeDelivers,
+		"pause":          sessionSurvivesAPause,
 	}.runOn(t, c)
 	checkNoSecretOnServer(t, c)
 }

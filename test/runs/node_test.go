@@ -1,0 +1,46 @@
+package runs
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/nodelink"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+)
+
+// The tests of internal/node run on the host's kernel. These repeat what depends on the sandbox's.
+
+// restlessDaemon is a step that leaves a process in a group of its own, which keeps changing a file.
+const restlessDaemon = `run bash -c 'set -m; while :; do echo >>busy; sleep 0.05; done </dev/null >/dev/null 2>&1 & echo $! >/tmp/daemon'`
+
+func agentIsUnprivileged(t *testing.T, c *cluster.Cluster) {
+	id := c.Detach(strings.Join([]string{
+		`run echo "ids=$(id -u):$(id -G):" $(grep CapEff /proc/self/status) >/dev/stderr`,
+		`run for p in "$PADDOCK_AGENT_DIR" /workspace /workspace/.paddock ` + nodelink.StateDir + `; do test -w "$p" && w="$w $p"; done; echo "writable=[$w]"`,
+		`run cd ` + nodelink.StateDir + `; for p in journal link; do test -d $p && ! ls $p && n=$((n+1)); done; echo closed=$n`,
+		`run bash -c 'exec 3<>/dev/tcp/127.0.0.1/49983; printf "GET /node HTTP/1.0\r\n\r\n" >&3; head -1 <&3'`,
+		restlessDaemon,
+	}, "\n"))
+	c.Must("run", "wait", id)
+	wantContains(t, c.Output(id), "ids=1000:1000:", "CapEff: 0000000000000000", "writable=[]", "closed=2", "401 Unauthorized")
+	c.WaitDone(id)
+}
+
+func killedNodeDelivers(t *testing.T, c *cluster.Cluster) {
+	id := c.Detach("write draft unfinished\n" + restlessDaemon + "\nrun while read -r k v; do test $k = PPid: && echo $v >/tmp/node; done </proc/$PPID/status\nsay ready\nstall")
+	run := c.WaitOutput(id, `"ready`)
+	c.Try("sandbox", "exec", run.SandboxID, "-u", "0", "--", "bash", "-c", "kill -9 $(cat /tmp/node)") // the sandbox may be gone before it returns
+	wantFailure(t, c, id, "node_restarted")
+	wantContains(t, c.Delivered(id, cluster.Repo, "draft"), "unfinished")
+}
+
+func sessionSurvivesAPause(t *testing.T, c *cluster.Cluster) {
+	id := c.Detach("say ready\nawait /tmp/continue\nmodel hello\nwrite after pause")
+	run := c.WaitOutput(id, `"ready`)
+	c.Must("sandbox", "pause", run.SandboxID)
+	c.Must("sandbox", "resume", run.SandboxID)
+	c.Must("sandbox", "exec", run.SandboxID, "--", "sh", "-c", ": >/tmp/continue")
+	c.Must("run", "wait", id)
+	wantContains(t, c.Delivered(id, cluster.Repo, "after"), "pause")
+	c.WaitDone(id)
+}
