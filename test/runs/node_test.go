@@ -26,7 +26,7 @@ func agentIsUnprivileged(t *testing.T, c *cluster.Cluster) {
 	c.WaitDone(id)
 }
 
-func killedNodeDelivers(t *testing.T, c *cluster.Cluster) {
+func nodeCrashWithDaemon(t *testing.T, c *cluster.Cluster) {
 	id := c.Detach("write draft unfinished\n" + restlessDaemon + "\nrun while read -r k v; do test $k = PPid: && echo $v >/tmp/node; done </proc/$PPID/status\nsay ready\nstall")
 	run := c.WaitOutput(id, `"ready`)
 	c.Try("sandbox", "exec", run.SandboxID, "-u", "0", "--", "bash", "-c", "kill -9 $(cat /tmp/node)") // the sandbox may be gone before it returns

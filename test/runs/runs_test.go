@@ -50,7 +50,7 @@ func TestRuns(t *testing.T) {
 		"bad agent":      badAgents,
 		"full disk":      fullDisk,
 		"unprivileged":   agentIsUnprivileged,
-		"killed node":    killedNodeDelivers,
+		"killed node":    nodeCrashWithDaemon,
 		"pause":          sessionSurvivesAPause,
 	}.runOn(t, c)
 	checkNoSecretOnServer(t, c)
