@@ -197,7 +197,7 @@ agent_run() {
 	say "running OpenCode on a Git repository"
 	run_sent=1 began=$SECONDS
 	run=$(paddock run --repo "$repo" --agent opencode --model demo --template demo --timeout 10m --detach "Fix the typo in the footer, and commit")
-	paddock run logs -f "$run"
+	timeout --foreground 660 paddock run logs -f "$run" || die "the run did not complete"
 	paddock run wait "$run" >/dev/null
 	say "the run took $((SECONDS - began)) s; fetching its branch"
 	env -C "$repo" paddock run fetch "$run" --branch fix

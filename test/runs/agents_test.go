@@ -51,5 +51,19 @@ func TestKnownAgents(t *testing.T) {
 			}
 		})
 	}
+	for _, agent := range []string{"codex", "opencode"}[:tier.Size(1, 1, 2)] {
+		t.Run(agent+"/cancel", func(t *testing.T) {
+			c := c.For(t)
+			id := c.Detach("@@run echo kept > partial.txt@@ @@run sleep 1000@@ @@hang@@", "--agent", agent)
+			c.WaitOutput(id, "sleep 1000")
+			c.Must("run", "cancel", id)
+			if result := c.WaitDone(id); result.Status != "cancelled" {
+				t.Errorf("run %+v, error %+v", result, result.Error)
+			}
+			if got := c.Delivered(id, cluster.Repo, "partial.txt"); strings.TrimSpace(got) != "kept" {
+				t.Errorf("partial.txt contains %q", got)
+			}
+		})
+	}
 	c.CheckReleased()
 }
