@@ -61,6 +61,7 @@ modules() {
 
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || modules test/control control
+[ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"

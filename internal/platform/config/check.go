@@ -54,6 +54,7 @@ func (c *Config) check() []error {
 	c.checkAuth(k)
 	c.checkStore(k)
 	c.checkMaster(k)
+	c.CubeMaster.check(k)
 	c.checkCenter(k)
 	c.checkCubelet(k)
 	c.checkProxy(k)

@@ -19,6 +19,7 @@ type Config struct {
 	Auth           Auth           `yaml:"auth"`
 	ArtifactStore  ArtifactStore  `yaml:"artifact_store"`
 	Master         Master         `yaml:"master"`
+	CubeMaster     CubeMaster     `yaml:"cubemaster"`
 	TemplateCenter TemplateCenter `yaml:"templatecenter"`
 	Cubelet        Cubelet        `yaml:"cubelet"`
 	Proxy          Proxy          `yaml:"proxy"`
