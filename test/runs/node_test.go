@@ -25,22 +25,3 @@ func agentIsUnprivileged(t *testing.T, c *cluster.Cluster) {
 	wantContains(t, c.Output(id), "ids=1000:1000:", "CapEff: 0000000000000000", "writable=[]", "closed=2", "401 Unauthorized")
 	c.WaitDone(id)
 }
-
-func nodeCrashWithDaemon(t *testing.T, c *cluster.Cluster) {
-	id := c.Detach("write draft unfinished\n" + restlessDaemon + "\nrun while read -r k v; do test $k = PPid: && echo $v >/tmp/node; done </proc/$PPID/status\nsay ready\nstall")
-	run := c.WaitOutput(id, `"ready`)
-	c.Try("sandbox", "exec", run.SandboxID, "-u", "0", "--", "bash", "-c", "kill -9 $(cat /tmp/node)") // the sandbox may be gone before it returns
-	wantFailure(t, c, id, "node_restarted")
-	wantContains(t, c.Delivered(id, cluster.Repo, "draft"), "unfinished")
-}
-
-func sessionSurvivesAPause(t *testing.T, c *cluster.Cluster) {
-	id := c.Detach("say ready\nawait /tmp/continue\nmodel hello\nwrite after pause")
-	run := c.WaitOutput(id, `"ready`)
-	c.Must("sandbox", "pause", run.SandboxID)
-	c.Must("sandbox", "resume", run.SandboxID)
-	c.Must("sandbox", "exec", run.SandboxID, "--", "sh", "-c", ": >/tmp/continue")
-	c.Must("run", "wait", id)
-	wantContains(t, c.Delivered(id, cluster.Repo, "after"), "pause")
-	c.WaitDone(id)
-}

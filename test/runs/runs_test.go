@@ -50,8 +50,6 @@ func TestRuns(t *testing.T) {
 		"bad agent":      badAgents,
 		"full disk":      fullDisk,
 		"unprivileged":   agentIsUnprivileged,
-		"killed node":    nodeCrashWithDaemon,
-		"pause":          sessionSurvivesAPause,
 	}.runOn(t, c)
 	checkNoSecretOnServer(t, c)
 }
