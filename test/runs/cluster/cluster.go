@@ -1,8 +1,8 @@
 // Package cluster runs the built programs for tests and benchmarks of agent runs: Paddock's roles
 // as real processes, with gVisor, a Git server, a scripted model and a scripted agent.
 //
-// A test package that uses it must call networktest.IsolateProcess. A benchmark can get a
-// testing.TB from testing.Benchmark.
+// A test package that uses it must call networktest.IsolateProcess. A benchmark gets its
+// testing.TB from [Standalone].
 package cluster
 
 import (

@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -47,6 +49,12 @@ func (p *Process) Signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
 func (p *Process) Kill() {
 	p.Signal(syscall.SIGKILL)
 	<-p.Exited
+}
+
+// Killed reports whether SIGKILL ended the process, which must have exited.
+func (p *Process) Killed() bool {
+	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	return ok && status.Signaled() && status.Signal() == syscall.SIGKILL
 }
 
 // processes holds the latest process of each name, in the order of their first start.
@@ -199,4 +207,19 @@ func (c *Cluster) Getenv(name string) string {
 		}
 	}
 	return ""
+}
+
+// Metric returns the value of a series at a role's listen address, or 0 if the role is down or
+// does not have the series.
+func (c *Cluster) Metric(address, series string) float64 {
+	resp, err := http.Get("http://" + address + "/metrics")
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	page, _ := io.ReadAll(resp.Body)
+	_, rest, _ := strings.Cut(string(page), "\n"+series+" ")
+	number, _, _ := strings.Cut(rest, "\n")
+	value, _ := strconv.ParseFloat(number, 64)
+	return value
 }

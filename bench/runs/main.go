@@ -1,0 +1,72 @@
+// Command runs measures agent runs on one host, through the real binaries and gVisor, with a
+// trivial ACP agent. It needs root and `make build`.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+)
+
+type options struct{ rounds, concurrent, records int }
+
+// family is figures that are measured on one cluster.
+type family struct {
+	name    string
+	measure func(*rig)
+}
+
+var families = []family{{"direct", measureDirect}, {"events", measureEvents}, {"concurrent", measureConcurrent}, {"thread", measureThread}}
+
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "bench/runs:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	var o options
+	flags := flag.NewFlagSet("runs", flag.ExitOnError) // the default set gets the flags of package testing
+	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
+	only := flags.String("only", "direct,events,concurrent,thread", "families of figures, with commas")
+	flags.IntVar(&o.rounds, "n", 11, "direct, events: rounds")
+	flags.IntVar(&o.concurrent, "concurrent", 50, "concurrent: runs at once")
+	flags.IntVar(&o.records, "records", 100_000, "thread: records of the long thread; the short one has a tenth")
+	_ = flags.Parse(os.Args[1:]) // it exits on an error
+	if o.rounds < 1 || o.concurrent < 1 || o.records < 10 {
+		return errors.New("-n and -concurrent must be positive, and -records at least 10")
+	}
+	var chosen []family
+	for name := range strings.SplitSeq(*only, ",") {
+		i := slices.IndexFunc(families, func(f family) bool { return f.name == name })
+		if i < 0 {
+			return fmt.Errorf("-only: unknown family %q; use some of %s", name, flags.Lookup("only").DefValue)
+		}
+		chosen = append(chosen, families[i])
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	var figures []bench.Figure
+	for _, f := range chosen {
+		err := cluster.Standalone(ctx, func(tb cluster.TB) {
+			r := newRig(tb, o, &figures)
+			f.measure(r)
+			r.CheckReleased()
+		})
+		if err != nil {
+			return errors.Join(fmt.Errorf("%s: %w", f.name, err), bench.Print(os.Stdout, *asJSON, figures...))
+		}
+	}
+	return bench.Print(os.Stdout, *asJSON, figures...)
+}

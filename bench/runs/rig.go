@@ -1,0 +1,108 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// poolSize is the number of warm sandboxes.
+const poolSize = 2
+
+// rig is a cluster with one process for each role, and a repository that is uploaded as a bundle.
+type rig struct {
+	*cluster.Cluster
+	options
+	tb         cluster.TB
+	figures    *[]bench.Figure
+	bundle     []byte
+	repository string
+	cpuMillis  int64 // of each run; 0 is the default of one core
+}
+
+func newRig(tb cluster.TB, o options, figures *[]bench.Figure) *rig {
+	r := &rig{options: o, tb: tb, figures: figures}
+	r.Cluster = cluster.New(tb, cluster.Options{Roles: cluster.SplitRoles, Env: []string{
+		fmt.Sprintf("PADDOCK_WARM_TEMPLATES=%s=%d", cluster.Template, poolSize), "PADDOCK_WARM_MAX_PER_TEMPLATE=1",
+		"PADDOCK_HEARTBEAT_INTERVAL=2s",
+	}})
+	path := filepath.Join(r.Dir, "repository.bundle")
+	service.Git(tb, r.Git.Dir(cluster.Repo), "bundle", "create", path, "main")
+	var err error
+	r.bundle, err = os.ReadFile(path)
+	r.check(err)
+	upload, err := r.API.Upload(tb.Context(), bytes.NewReader(r.bundle), int64(len(r.bundle)))
+	r.check(err)
+	r.repository = upload.URL
+	return r
+}
+
+func (r *rig) check(err error) {
+	if err != nil {
+		r.tb.Fatal(err)
+	}
+}
+
+func (r *rig) submit(script string, keepOpen bool) (id string) {
+	run, err := r.API.CreateRun(r.tb.Context(), workspaces.RunRequest{
+		Repository: r.repository, Ref: "main", Agent: cluster.Agent, Model: cluster.Model, Template: cluster.Template,
+		Prompt: script, KeepOpen: keepOpen, CPUMillis: r.cpuMillis,
+	})
+	r.check(err)
+	return run.ID
+}
+
+// awaitRevision returns when the run has delivered a bundle.
+func (r *rig) awaitRevision(id string) workspaces.Run {
+	run, err := r.API.WaitRun(r.tb.Context(), id)
+	r.check(err)
+	if !run.Succeeded() || run.Delivery.Revision.Bundle == nil {
+		r.tb.Fatalf("run %s delivered no bundle: %+v, error %+v", id, run, run.Error)
+	}
+	return run
+}
+
+func (r *rig) awaitIdle(id string) {
+	r.WaitRun(id, "the end of its turn", func(run workspaces.Run) bool { return run.ThreadState == "idle" })
+}
+
+func (r *rig) end(id string) {
+	_, err := r.API.EndRun(r.tb.Context(), id)
+	r.check(err)
+}
+
+func (r *rig) cubeletMetric(series string) float64 {
+	return r.Metric(r.Getenv("PADDOCK_CUBELET_METRICS_LISTEN"), series)
+}
+
+func (r *rig) awaitPool() {
+	r.Eventually("a full warm pool", func() bool {
+		return r.cubeletMetric("paddock_warm_ready_sandboxes") == poolSize && r.cubeletMetric("paddock_warm_sandboxes") == poolSize
+	})
+}
+
+func (r *rig) report(name string, value float64, unit string, n int, note string) {
+	*r.figures = append(*r.figures, bench.Figure{Name: name, Value: value, Unit: unit, N: n, Note: note})
+}
+
+func (r *rig) median(name string, all []time.Duration, note string) {
+	r.report(name, bench.P50(all), "ms", len(all), bench.Range(all)+"; "+note)
+}
+
+// peakMB returns the most resident memory that a process has had, or 0 if it has exited.
+func peakMB(pid int) float64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	number, _, _ := strings.Cut(rest, "kB")
+	kib, _ := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	return kib * 1024 / 1e6
+}
