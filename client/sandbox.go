@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"time"
 )
 
 // Values of [Sandbox.Status].
@@ -54,6 +55,8 @@ type Sandbox struct {
 	ShmBytes int64 `json:"shm_bytes,omitempty"`
 	// StartExit is set by Client.GetSandbox after the start command has exited.
 	StartExit *StartExit `json:"start_exit,omitempty"`
+	// E2B holds the options of its create. Only Client.GetSandbox sets it.
+	E2B *E2BOptions `json:"e2b,omitempty"`
 }
 
 // StartExit is the result of a sandbox's start command.
@@ -102,6 +105,9 @@ type SandboxQuery struct {
 	Labels     map[string]string // all must match
 	Limit      int               // page size; 0 lets the server choose
 	Cursor     string            // Next of the previous page
+
+	CreatedSince time.Time // inclusive
+	OldestFirst  bool      // the default is newest first
 }
 
 // SandboxListResponse contains a page of sandboxes.
@@ -135,6 +141,12 @@ func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (Sandbox
 	params := query{"state": q.States}.set("host_id", q.HostID).set("template_id", q.TemplateID).set("cursor", q.Cursor).limit(max(q.Limit, 0))
 	if q.All {
 		params.set("all", "true")
+	}
+	if !q.CreatedSince.IsZero() {
+		params.set("created_since", q.CreatedSince.UTC().Format(time.RFC3339Nano))
+	}
+	if q.OldestFirst {
+		params.set("order", "asc")
 	}
 	for key, value := range q.Labels {
 		params["label"] = append(params["label"], key+"="+value)

@@ -42,6 +42,27 @@ type SandboxCreateRequest struct {
 	// the template's value, and the lists are concatenated.
 	Network       *NetworkConfig `json:"cube_network_config,omitempty"`
 	LegacyNetwork *NetworkConfig `json:"cubevs_context,omitempty"` // legacy name of Network
+	// E2B, if not nil, makes the sandbox behave as E2B's clients expect.
+	E2B *E2BOptions `json:"e2b,omitempty"`
+}
+
+// E2BOptions give a sandbox the behavior of E2B's:
+//
+//   - Its timeout is a deadline, which activity does not postpone. Traffic resumes
+//     it for at least five minutes.
+//   - Commands and files default to the user "user" if the image has one, unless a
+//     security context names a user. The start command keeps the image's user.
+//   - The proxy reaches servers on its loopback interface, and answers 502 while it
+//     is paused or after it has terminated.
+type E2BOptions struct {
+	// InternetByDefault allows internet access unless the request or the template
+	// sets AllowInternetAccess.
+	InternetByDefault bool `json:"internet_by_default,omitempty"`
+	// PauseFilesOnly saves no memory when the timeout pauses the sandbox.
+	PauseFilesOnly bool `json:"pause_files_only,omitempty"`
+	// HTTPSPorts are the ports to which the proxy speaks TLS, without verifying
+	// their certificates.
+	HTTPSPorts []int32 `json:"https_ports,omitempty" max:"64"`
 }
 
 // Annotations of a [SandboxCreateRequest].

@@ -70,6 +70,20 @@ func (c *Client) ListSnapshots(ctx context.Context, sandboxID string) ([]Snapsho
 	}
 }
 
+// SnapshotQuery filters a list of snapshots. Zero fields match all snapshots.
+type SnapshotQuery struct {
+	SandboxID  string
+	NamePrefix string
+	Limit      int    // page size; 0 lets the server choose
+	Cursor     string // Next of the previous page
+}
+
+// ListSnapshotsPage returns one page of the snapshots that match q.
+func (c *Client) ListSnapshotsPage(ctx context.Context, q SnapshotQuery) (SnapshotListResponse, error) {
+	params := query{}.set("sandbox_id", q.SandboxID).set("name_prefix", q.NamePrefix).set("cursor", q.Cursor).limit(max(q.Limit, 0))
+	return callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.on("/cube/snapshots"), nil)
+}
+
 // SnapshotDeleteRequest deletes a snapshot.
 type SnapshotDeleteRequest struct {
 	RequestID  string `json:"requestID"`
@@ -98,8 +112,10 @@ func (c *Client) RollbackSandbox(ctx context.Context, r RollbackRequest) (*Sandb
 type CloneRequest struct {
 	RequestID string `json:"requestID"`
 	SandboxID string `json:"sandbox_id" api:"required"`
-	Count     int    `json:"count,omitempty"`  // 0 means 1
-	Memory    *bool  `json:"memory,omitempty"` // see PauseRequest.Memory
+	Count     int    `json:"count,omitempty"`   // 0 means 1
+	Memory    *bool  `json:"memory,omitempty"`  // see PauseRequest.Memory
+	Timeout   *int64 `json:"timeout,omitempty"` // of the copies, in seconds; nil means the one that the sandbox was created with
+	Mode      string `json:"mode,omitempty"`    // BatchAll, the default, or BatchBestEffort
 }
 
 // CloneSandbox creates sandboxes from the current state of another.

@@ -40,6 +40,9 @@ type Route struct {
 	// MaskHost is what a sandbox gets for the host that a request names; empty:
 	// that. It may have the port in it, as ${PORT}.
 	MaskHost string `json:"mask_request_host,omitempty"`
+	// E2B is set for a sandbox that was created with client.E2BOptions.
+	E2B        bool    `json:"e2b,omitempty"`
+	HTTPSPorts []int32 `json:"https_ports,omitempty"` // ports that speak TLS
 }
 
 // RouteAnswer carries one route.

@@ -85,7 +85,7 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 // sameRequest reports whether two create requests describe the same sandbox.
 func sameRequest(a, b journal.Entry) bool {
 	return a.TemplateID == b.TemplateID && a.ArtifactID == b.ArtifactID && a.Resources == b.Resources && a.Writable == b.Writable &&
-		a.Hostname == b.Hostname && a.User == b.User && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
+		a.Hostname == b.Hostname && a.User == b.User && a.PreferredUser == b.PreferredUser && a.WorkingDir == b.WorkingDir && reflect.DeepEqual(a.Command, b.Command) && reflect.DeepEqual(a.Probe, b.Probe) &&
 		maps.Equal(a.Envs, b.Envs) && maps.Equal(a.Metadata, b.Metadata) &&
 		reflect.DeepEqual(a.Egress, b.Egress) && reflect.DeepEqual(a.Resolver, b.Resolver) && a.OpenFiles == b.OpenFiles && a.AccessToken == b.AccessToken && a.Snapshot == b.Snapshot &&
 		reflect.DeepEqual(a.Privileges, b.Privileges) && slices.Equal(a.HostMounts, b.HostMounts) && a.Driver == b.Driver && a.Shm == b.Shm &&

@@ -209,7 +209,7 @@ func (c *Cubelet) initGuest(ctx context.Context, s *Instance) error {
 }
 
 func guestSettings(e journal.Spec) guestclient.Settings {
-	return guestclient.Settings{EnvVars: e.Envs, AccessToken: e.AccessToken, DefaultUser: e.User, DefaultWorkdir: e.WorkingDir}
+	return guestclient.Settings{EnvVars: e.Envs, AccessToken: e.AccessToken, DefaultUser: e.User, PreferredUser: e.PreferredUser, DefaultWorkdir: e.WorkingDir}
 }
 
 // activate runs the start command and the readiness probe, unless a memory restore left the command

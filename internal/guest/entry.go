@@ -28,13 +28,14 @@ func entryAt(path string, n names) (*envdpb.EntryInfo, error) {
 		return nil, ofFile(path, err)
 	}
 	var target *string
-	if info.Mode()&fs.ModeSymlink != 0 {
+	isSymlink := info.Mode()&fs.ModeSymlink != 0
+	if isSymlink {
 		info, target = follow(path, info)
 	}
 	e := &envdpb.EntryInfo{
 		Name: clean(filepath.Base(path)), Path: clean(path), Type: typeOf(info.Mode()), Size: info.Size(),
 		Mode: uint32(info.Mode().Perm()), Permissions: info.Mode().String(), ModifiedTime: timestamppb.New(info.ModTime()),
-		SymlinkTarget: target, Metadata: metadataOf(path),
+		IsSymlink: isSymlink, SymlinkTarget: target, Metadata: metadataOf(path),
 	}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		e.Owner, e.Group = clean(nameIn(n.users, st.Uid)), clean(nameIn(n.groups, st.Gid))

@@ -10,6 +10,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -234,10 +235,8 @@ func (g *Guest) health(w http.ResponseWriter, _ *http.Request) {
 
 // owner returns the account that a request names, or the default one.
 func (g *Guest) owner(name string) (account, error) {
-	if name == "" {
-		name = g.settings.current().user
-	}
-	return g.users.find(name)
+	v := g.settings.current()
+	return g.users.find(cmp.Or(name, v.preferred, v.user))
 }
 
 // Environ is os.Environ with a PATH when there is none.

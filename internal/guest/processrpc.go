@@ -64,7 +64,11 @@ func (a *processAPI) List(context.Context, *connect.Request[envdpb.ListRequest])
 // Start runs a process and follows it. The call's own deadline ends the
 // process; a caller that only goes away leaves it running.
 func (a *processAPI) Start(ctx context.Context, r *connect.Request[envdpb.StartRequest], stream *connect.ServerStream[envdpb.StartResponse]) error {
-	user, err := a.g.owner(basicUser(r.Header()))
+	name := basicUser(r.Header())
+	if name == "" && r.Msg.GetTag() == StartTag {
+		name = a.g.settings.current().user
+	}
+	user, err := a.g.owner(name)
 	if err != nil {
 		return err
 	}

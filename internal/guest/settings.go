@@ -40,6 +40,8 @@ type values struct {
 	token   string
 	user    string
 	workdir string
+	// preferred, if set, replaces user for everything but the start command.
+	preferred string
 }
 
 func newSettings(d Deps) *settings {
@@ -72,6 +74,8 @@ type initRequest struct {
 	Hostname *string `json:"hostname"`
 	Resolver *string `json:"resolvConf"` // the whole /etc/resolv.conf
 	NewLife  string  `json:"newLife"`    // names the life that begins; as before: it goes on
+	// PreferredUser replaces DefaultUser, except for the start command, if the image has it.
+	PreferredUser string `json:"preferredUser"`
 	// Interim is the hostname of a sandbox in a warm pool, which will be named once more.
 	Interim *string `json:"interimHostname"`
 }
@@ -159,7 +163,7 @@ func (g *Guest) apply(m initRequest, shown string) error {
 			*f.to = *f.from
 		}
 	}
-	s.now = next
+	s.now = g.prefer(next, m.PreferredUser)
 	if m.Resolver != nil {
 		if err := g.resolveBy(*m.Resolver); err != nil {
 			return err
@@ -169,6 +173,21 @@ func (g *Guest) apply(m initRequest, shown string) error {
 		return nil
 	}
 	return g.rename(*name, m.Hostname != nil)
+}
+
+// prefer makes user the default if the image has it. The working directory "/", which images
+// have when their author chose none, then gives way to the user's home.
+func (g *Guest) prefer(v values, user string) values {
+	if user == "" {
+		return v
+	}
+	if _, err := g.users.find(user); err != nil {
+		return v
+	}
+	if v.preferred = user; v.workdir == "/" {
+		v.workdir = ""
+	}
+	return v
 }
 
 // correct sets a clock that stood still while the sandbox's memory was stored.

@@ -670,7 +670,9 @@ type CreateSandboxRequest struct {
 	// The size of /dev/shm in bytes; 0: 64 MiB.
 	ShmBytes int64 `protobuf:"varint,28,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	// Sent only to a host that registered with volume_drivers.
-	Volumes       []*VolumeMount `protobuf:"bytes,29,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []*VolumeMount `protobuf:"bytes,29,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// If the image has this user, it replaces user for everything but the start command.
+	PreferredUser string `protobuf:"bytes,30,opt,name=preferred_user,json=preferredUser,proto3" json:"preferred_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -878,6 +880,13 @@ func (x *CreateSandboxRequest) GetVolumes() []*VolumeMount {
 		return x.Volumes
 	}
 	return nil
+}
+
+func (x *CreateSandboxRequest) GetPreferredUser() string {
+	if x != nil {
+		return x.PreferredUser
+	}
+	return ""
 }
 
 type VolumeMount struct {
@@ -5029,7 +5038,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\x96\t\n" +
+	"\x16RemoveArtifactResponse\"\xbd\t\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -5066,7 +5075,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\x12)\n" +
 	"\x10network_revision\x18\x1b \x01(\x03R\x0fnetworkRevision\x12\x1b\n" +
 	"\tshm_bytes\x18\x1c \x01(\x03R\bshmBytes\x126\n" +
-	"\avolumes\x18\x1d \x03(\v2\x1c.paddock.host.v1.VolumeMountR\avolumes\x1a7\n" +
+	"\avolumes\x18\x1d \x03(\v2\x1c.paddock.host.v1.VolumeMountR\avolumes\x12%\n" +
+	"\x0epreferred_user\x18\x1e \x01(\tR\rpreferredUser\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +

@@ -105,6 +105,7 @@ func (m *Master) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { m.outbox.Run(ctx) })
 	loops.Go(func() { m.sweeper.Run(ctx, m.sweepSteps()) })
+	loops.Go(func() { m.expirer.Run(ctx) })
 	loops.Go(func() { m.repairer.Run(ctx) })
 	loops.Go(func() { m.placer.Run(ctx) })
 	loops.Go(func() { m.audit.Run(ctx) })

@@ -18,6 +18,17 @@ type refusal struct {
 	code   *fault.Code
 }
 
+const (
+	messageNotFound = "The sandbox was not found" // E2B's clients match this text
+	messagePaused   = "The sandbox is paused"
+	messagePausing  = "The sandbox is pausing"
+)
+
+// absent reports whether E2B's proxy would not find the sandbox.
+func (no refusal) absent() bool {
+	return no.status == http.StatusNotFound || no.status == http.StatusGone || no.words == messagePaused || no.words == messagePausing
+}
+
 // headerCode carries the code of a refusal, to tell it from an answer of a
 // sandbox.
 const headerCode = "X-Paddock-Code"
@@ -29,21 +40,23 @@ type problem struct {
 	Port      int    `json:"port,omitempty"`
 	Code      int    `json:"code"`
 	Reason    string `json:"reason"`
+	Detail    string `json:"detail,omitempty"` // the actual state, if Message is E2B's
 }
 
 var page = template.Must(template.New("refusal").Parse(`<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>{{.Code}}</title></head>
-<body><h1>{{.Message}}</h1><p>{{.SandboxID}}{{with .Port}}, port {{.}}{{end}}</p><p>{{.Reason}}</p></body></html>
+<body><h1>{{.Message}}</h1><p>{{.SandboxID}}{{with .Port}}, port {{.}}{{end}}</p><p>{{.Reason}}{{with .Detail}}: {{.}}{{end}}</p></body></html>
 `))
 
 // refuse answers a request that goes nowhere, as its caller reads it: a page
-// for people, else JSON. Callers that route by E2B's headers are told of a
-// sandbox that cannot be reached as E2B's own proxy tells it, by 502.
+// for people, else JSON. For an E2B sandbox, and for callers that route by E2B's
+// headers, a paused or terminated sandbox is E2B's 502.
 func refuse(w http.ResponseWriter, r *http.Request, t target, no refusal) {
-	status := no.status
-	if r.Header.Get(headerSandbox) != "" && (status == http.StatusNotFound || status == http.StatusGone) {
-		status = http.StatusBadGateway
+	p := problem{SandboxID: t.id, Message: no.words, Port: t.port, Code: no.status, Reason: no.code.Name}
+	if (t.e2b || r.Header.Get(headerSandbox) != "") && no.absent() {
+		p.Code, p.Message, p.Detail = http.StatusBadGateway, messageNotFound, no.words
 	}
+	status := p.Code
 	h := w.Header()
 	h.Set(headerCode, no.code.Name)
 	h.Set("Cache-Control", "no-store")
@@ -51,7 +64,6 @@ func refuse(w http.ResponseWriter, r *http.Request, t target, no refusal) {
 	if no.after > 0 {
 		h.Set("Retry-After", strconv.Itoa(no.after))
 	}
-	p := problem{SandboxID: t.id, Message: no.words, Port: t.port, Code: status, Reason: no.code.Name}
 	if strings.Contains(r.Header.Get("Accept"), "text/html") {
 		h.Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(status)

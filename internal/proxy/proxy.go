@@ -8,6 +8,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,11 +33,12 @@ import (
 )
 
 const (
-	guestPort = 49983
-	maxHeader = 128 << 10 // bytes of a sandbox's response header, which is held in memory
-	dialTime  = 3 * time.Second
-	idleTime  = 60 * time.Second // of a connection to a sandbox that nobody uses
-	soon      = 1                // seconds after which a sandbox on its way may be there
+	guestPort     = 49983
+	maxHeader     = 128 << 10 // bytes of a sandbox's response header, which is held in memory
+	dialTime      = 3 * time.Second
+	handshakeTime = 10 * time.Second
+	idleTime      = 60 * time.Second // of a connection to a sandbox that nobody uses
+	soon          = 1                // seconds after which a sandbox on its way may be there
 )
 
 // Deps are what a proxy needs.
@@ -45,6 +47,7 @@ type Deps struct {
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 	Source  Source
+	API     http.Handler // serves api.DOMAIN; nil: nothing does
 }
 
 // Proxy is safe for concurrent use. Make one with New; Run must follow.
@@ -53,6 +56,7 @@ type Proxy struct {
 	apiKey  config.Secret // only to keep it out of sandboxes; the master checks keys
 	log     *slog.Logger
 	source  Source
+	api     http.Handler
 	routes  *routes
 	streams *streams
 	waking  singleflight.Group
@@ -70,7 +74,7 @@ type Proxy struct {
 // New returns a proxy that routes by what the source says.
 func New(d Deps) *Proxy {
 	p := &Proxy{
-		cfg: d.Config.Proxy, log: d.Log, source: d.Source, routes: newRoutes(d.Source, d.Log), streams: newStreams(d.Config.Proxy.MaxRequests, d.Config.Proxy.MaxPerSandbox),
+		cfg: d.Config.Proxy, log: d.Log, source: d.Source, api: d.API, routes: newRoutes(d.Source, d.Log), streams: newStreams(d.Config.Proxy.MaxRequests, d.Config.Proxy.MaxPerSandbox),
 		apiKey:   d.Config.Auth.APIKey,
 		hosts:    newHosts(d.Config.Auth.HostToken),
 		changes:  make(chan string, 1024),
@@ -81,6 +85,8 @@ func New(d Deps) *Proxy {
 	p.routes.changed = p.heard
 	p.plain = &http.Transport{DialContext: p.dial, MaxIdleConnsPerHost: 32, MaxIdleConns: 4096, IdleConnTimeout: idleTime, DisableCompression: true}
 	p.plain.MaxResponseHeaderBytes = maxHeader
+	// The route identifies the sandbox. Its certificate is its own, usually self-signed.
+	p.plain.TLSClientConfig, p.plain.TLSHandshakeTimeout = &tls.Config{InsecureSkipVerify: true}, handshakeTime //nolint:gosec // see above
 	p.framed = p.plain.Clone()
 	p.framed.Protocols = new(http.Protocols)
 	p.framed.Protocols.SetUnencryptedHTTP2(true)
@@ -118,6 +124,10 @@ func hopOf(ctx context.Context) *hop {
 
 // ServeHTTP brings one request to its sandbox.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if p.api != nil && hostOf(r) == "api."+p.cfg.Domain {
+		p.api.ServeHTTP(w, r)
+		return
+	}
 	t, err := targetOf(r, p.cfg.Domain)
 	if err != nil {
 		p.refuse(w, r, target{}, refusal{http.StatusBadRequest, err.Error(), 0, fault.InvalidInput})
@@ -125,6 +135,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	asked := p.routes.version(t.id)
 	route, no := p.find(r, t)
+	t.e2b = route.E2B
 	switch {
 	case no != nil && (no.code == fault.TrafficTokenRejected || no.code == fault.Unauthenticated) && isPreflight(r):
 		p.count.WithLabelValues("preflight").Inc()
@@ -161,6 +172,10 @@ func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, t target, no refu
 func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 	ctx := r.Context()
 	route, err := p.routes.of(ctx, t.id)
+	if err == nil && route.E2B && route.Status != "RUNNING" && route.Status != "TERMINATED" {
+		// E2B's clients call right after a resume and do not retry, so the news may not be here yet.
+		route, err = p.refresh(ctx, t.id)
+	}
 	if err == nil && t.port == guestPort {
 		err = p.exchangeAPIKey(r, route)
 	}
@@ -174,21 +189,15 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 	case errors.Is(err, fault.Unauthenticated):
 		return route, &refusal{http.StatusUnauthorized, "The guest API needs the sandbox's token in header " + headerGuestToken + ", or a valid API key in header " + cubeapi.HeaderAPIKey, 0, fault.Unauthenticated}
 	case errors.Is(err, fault.SandboxNotFound):
-		return route, &refusal{http.StatusNotFound, "The sandbox was not found", 0, fault.SandboxNotFound}
+		return route, &refusal{http.StatusNotFound, messageNotFound, 0, fault.SandboxNotFound}
 	case errors.Is(err, fault.SandboxGone):
 		return route, &refusal{http.StatusGone, "The sandbox has ended", 0, fault.SandboxGone}
 	case err != nil:
 		p.log.WarnContext(ctx, "no route", slog.String("sandbox_id", t.id), slog.String("error", err.Error()))
 		return route, &refusal{http.StatusServiceUnavailable, "The sandbox cannot be reached now", soon, fault.Of(err)}
 	}
-	switch route.Status {
-	case "RUNNING":
-	case "TERMINATING", "TERMINATED":
-		return route, &refusal{http.StatusGone, "The sandbox has ended: " + route.Reason, 0, fault.SandboxGone}
-	case "PAUSED":
-		return route, &refusal{http.StatusServiceUnavailable, "The sandbox is paused", 0, fault.SandboxNotReady}
-	default:
-		return route, &refusal{http.StatusServiceUnavailable, "The sandbox is " + strings.ToLower(route.Status), soon, fault.SandboxNotReady}
+	if no := notRunning(route); no != nil {
+		return route, no
 	}
 	if len(route.Ports) > 0 && t.port != guestPort && !slices.Contains(route.Ports, int32(t.port)) { //nolint:gosec // checked: 1 to 65535
 		return route, &refusal{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", t.port), 0, fault.PortNotOpen}
@@ -197,6 +206,27 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 		return route, &refusal{http.StatusServiceUnavailable, "The host " + route.HostID + " of the sandbox is not known", soon, fault.HostUnreachable}
 	}
 	return route, nil
+}
+
+// notRunning returns the refusal for a sandbox that is not running, or nil.
+func notRunning(route cubeapi.Route) *refusal {
+	switch route.Status {
+	case "RUNNING":
+		return nil
+	case "TERMINATING", "TERMINATED":
+		return &refusal{http.StatusGone, "The sandbox has ended: " + route.Reason, 0, fault.SandboxGone}
+	case "PAUSED":
+		return &refusal{http.StatusServiceUnavailable, messagePaused, 0, fault.SandboxNotReady}
+	case "PAUSING":
+		return &refusal{http.StatusServiceUnavailable, messagePausing, soon, fault.SandboxNotReady}
+	}
+	return &refusal{http.StatusServiceUnavailable, "The sandbox is " + strings.ToLower(route.Status), soon, fault.SandboxNotReady}
+}
+
+// refresh returns a route from the master instead of the cache.
+func (p *Proxy) refresh(ctx context.Context, id string) (cubeapi.Route, error) {
+	p.routes.forget([]string{id}, false)
+	return p.routes.of(ctx, id)
 }
 
 // wake has a sandbox resumed, once for all who wait for it.
@@ -240,6 +270,9 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	h := hopOf(r.In.Context())
 	// Connections are kept for one life of a sandbox: the name is theirs.
 	r.Out.URL = &url.URL{Scheme: "http", Host: fmt.Sprintf("%s-%d:%d", h.id, h.route.Generation, h.port), Path: r.In.URL.Path, RawPath: r.In.URL.RawPath, RawQuery: r.In.URL.RawQuery}
+	if slices.Contains(h.route.HTTPSPorts, int32(h.port)) { //nolint:gosec // checked: 1 to 65535
+		r.Out.URL.Scheme = "https"
+	}
 	r.Out.Host = r.In.Host
 	r.SetXForwarded()
 	if h.port != guestPort && h.route.MaskHost != "" {
@@ -257,7 +290,7 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 // RoundTrip sends a request on: gRPC by HTTP/2, the rest by HTTP/1.1.
 func (p *Proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	t := p.plain
-	if strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
+	if r.URL.Scheme == "http" && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
 		t = p.framed
 	}
 	answer, err := t.RoundTrip(r)
@@ -297,8 +330,16 @@ var errOver = errors.New("the sandbox was paused, restored or terminated")
 // failed answers a request whose sandbox did not.
 func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 	h := hopOf(r.Context())
+	cut := errors.Is(context.Cause(r.Context()), errOver)
+	if h.e2b && (cut || r.Context().Err() == nil) {
+		// E2B's clients choose their error by whether the sandbox still runs.
+		if route, err := p.refresh(context.WithoutCancel(r.Context()), h.id); err == nil && notRunning(route) != nil {
+			p.refuse(w, r, h.target, *notRunning(route))
+			return
+		}
+	}
 	switch {
-	case errors.Is(context.Cause(r.Context()), errOver):
+	case cut:
 		p.refuse(w, r, h.target, refusal{http.StatusServiceUnavailable, "The sandbox was paused, restored or terminated during the request", soon, fault.SandboxNotReady})
 	case r.Context().Err() != nil:
 		p.count.WithLabelValues(fault.Cancelled.Name).Inc()

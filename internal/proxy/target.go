@@ -23,6 +23,7 @@ const (
 type target struct {
 	id   string
 	port int
+	e2b  bool // the sandbox's route says that it behaves as E2B's do
 }
 
 // named is the first label of a host name: port, sandbox, and what older
@@ -33,11 +34,7 @@ var named = regexp.MustCompile(`^([0-9]{1,5})-([a-z0-9]+)(-[a-z0-9]+)?$`)
 // no sandbox's, from the two headers. A name that names a sandbox counts, so that
 // no header leads a browser elsewhere.
 func targetOf(r *http.Request, domain string) (target, error) {
-	host := r.Host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		host = h
-	}
-	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	host := hostOf(r)
 	if label, ok := strings.CutSuffix(host, "."+domain); ok && !strings.Contains(label, ".") && label != "sandbox" {
 		m := named.FindStringSubmatch(label)
 		if m == nil {
@@ -54,6 +51,15 @@ func targetOf(r *http.Request, domain string) (target, error) {
 	}
 	first, _, _ := strings.Cut(id[0], "-")
 	return checked(first, port[0])
+}
+
+// hostOf returns the host name of a request in canonical form, without a port.
+func hostOf(r *http.Request) string {
+	host := r.Host
+	if h, _, err := net.SplitHostPort(host); err == nil {
+		host = h
+	}
+	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
 func checked(id, port string) (t target, err error) {

@@ -154,6 +154,7 @@ type Settings struct {
 	EnvVars        map[string]string `json:"envVars"`
 	AccessToken    string            `json:"accessToken,omitempty"`
 	DefaultUser    string            `json:"defaultUser,omitempty"`
+	PreferredUser  string            `json:"preferredUser,omitempty"`
 	DefaultWorkdir string            `json:"defaultWorkdir,omitempty"`
 
 	// These fields reconfigure a guest that was started warm or restored from memory.

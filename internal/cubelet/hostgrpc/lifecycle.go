@@ -65,7 +65,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 			Driver: cmp.Or(r.GetDriver(), cfg.DefaultDriver), Privileges: privileges, HostMounts: mounts, Volumes: volumes, Resolver: resolver,
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
-			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), Probe: probe,
+			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
 			Hostname: hostname, Metadata: r.GetMetadata(), AccessToken: r.GetAccessToken(), CreatedAt: time.Now().UTC(),
 		},
 		Status: journal.Status{Generation: r.GetGeneration(), Egress: egress, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision()},

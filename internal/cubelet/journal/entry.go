@@ -40,6 +40,8 @@ type Spec struct {
 	OpenFiles  uint64            `json:"open_files,omitempty"` // 0: the runtime's default
 	Shm        int64             `json:"shm_bytes,omitempty"`  // 0: runtime.DefaultShmBytes
 	Snapshot   string            `json:"snapshot,omitempty"`   // that it was created from, if any
+
+	PreferredUser string `json:"preferred_user,omitempty"` // replaces User, except for Command, if the image has it
 	// AccessToken is the token that the guest requires, if any. A restarted cubelet needs it too.
 	AccessToken string `json:"access_token,omitempty"`
 

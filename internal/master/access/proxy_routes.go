@@ -54,6 +54,9 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi
 		}
 		route.TokenSHA256, route.AccessSHA256 = tokenHash(s.Life.TrafficToken), tokenHash(s.Life.AccessToken)
 		route.GuestNeedsKey = s.Life.AccessToken == "" && !svc.GuestsOpen && !optedOutOfToken(s)
+		if o := spec.E2B(s); o != nil {
+			route.E2B, route.HTTPSPorts = true, o.HTTPSPorts
+		}
 		if n.Config != nil {
 			route.MaskHost = n.Config.MaskRequestHost
 		}

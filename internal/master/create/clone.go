@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -34,12 +35,18 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	if err == nil && (req.Count < 0 || req.Count > client.MaxBatch) {
 		err = fault.New(fault.InvalidInput, "count %d: must be 1 to %d", req.Count, client.MaxBatch)
 	}
+	if req.Mode = cmp.Or(req.Mode, client.BatchAll); err == nil && req.Mode != client.BatchAll && req.Mode != client.BatchBestEffort {
+		err = fault.New(fault.InvalidInput, "mode %.64q: must be %s or %s", req.Mode, client.BatchAll, client.BatchBestEffort)
+	}
+	if err == nil {
+		err = spec.CheckTimeout(req.Timeout)
+	}
 	var members []*member
 	if err == nil {
 		members, err = svc.clone(r, req)
 	}
 	svc.observeCreate(start, err)
-	respondBatch(w, r, req.RequestID, batchResponse(client.BatchAll, members), unknown, err)
+	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), unknown, err)
 }
 
 func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, error) {
@@ -48,8 +55,8 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 	if err != nil {
 		return nil, err
 	}
-	batch := client.SandboxBatchRequest{Count: max(1, req.Count), Mode: client.BatchAll}
-	batch.Labels = maps.Clone(s.Metadata)
+	batch := client.SandboxBatchRequest{Count: max(1, req.Count), Mode: req.Mode}
+	batch.Labels, batch.Timeout = maps.Clone(s.Metadata), req.Timeout
 	tenant, err := tenantOf(r, &batch.SandboxCreateRequest)
 	if err != nil {
 		return nil, err

@@ -52,6 +52,7 @@ func (p *plan) inherit() error {
 	}
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
+	r.E2B = cmp.Or(r.E2B, was.E2B)
 	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
 	return nil

@@ -49,6 +49,7 @@ type plan struct {
 
 	driver           string // empty for the host's default
 	workingDir, user string
+	preferredUser    string         // replaces user, except for the start command, if the image has it
 	probe            *sandbox.Probe // nil: the template has none
 
 	egress    *hostpb.Egress
@@ -68,7 +69,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 	r := p.row.Resources
 	return &hostpb.CreateSandboxRequest{
 		SandboxId: string(p.row.ID), TemplateId: string(p.template.ID), ArtifactId: string(p.artifact.ID), WritableBytes: p.writable, Envs: p.envs, Command: p.command, Metadata: p.row.Metadata,
-		WorkingDir: p.workingDir, User: p.user, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: spec.ProbeProto(p.probe),
+		WorkingDir: p.workingDir, User: p.user, PreferredUser: p.preferredUser, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: spec.ProbeProto(p.probe),
 		Privileges: p.privileges, Mounts: p.mounts, Volumes: p.volumeMounts, ShmBytes: p.shmBytes,
 		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Life.AccessToken, Generation: int64(p.row.Life.Generation), NetworkRevision: p.row.Life.Revision,
 		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
@@ -127,7 +128,7 @@ func checkCreate(r *client.SandboxCreateRequest) (err error) {
 	case r.SnapshotID != "" && (r.InsID != "" || r.InsIP != ""):
 		return fault.New(fault.InvalidInput, "snapshot_id cannot be combined with ins_id or ins_ip: the sandbox runs on the snapshot's host")
 	}
-	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver)); err != nil {
+	if err := errors.Join(spec.CheckTimeout(r.Timeout), spec.CheckOnTimeout(r.OnTimeout), host.CheckDriver(r.Driver), spec.CheckE2B(r.E2B)); err != nil {
 		return err
 	}
 	if r.SnapshotID != "" {
@@ -198,6 +199,7 @@ func (p *plan) merge() error {
 		return err
 	}
 	p.user = cmp.Or(user, p.user)
+	p.applyE2B(t, user != "")
 	if p.privileges, err = spec.Privileges(security); err != nil {
 		return err
 	}

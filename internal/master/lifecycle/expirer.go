@@ -5,8 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -26,6 +28,23 @@ func (ex *Expirer) SweepSteps() []sweep.Step {
 	}
 }
 
+// deadlineInterval is how often Run looks for deadlines that have passed.
+const deadlineInterval = 250 * time.Millisecond
+
+// Run expires E2B sandboxes between sweeps until ctx ends, because their clients count on the
+// second. The sweep repeats and reports whatever fails here.
+func (ex *Expirer) Run(ctx context.Context) {
+	defer background.Every(ctx, deadlineInterval, func(ctx context.Context) {
+		list, err := masterdb.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+			return sandboxdb.ListPastDeadline(ctx, tx, sweep.BatchSize)
+		})
+		if err == nil {
+			_ = ex.expireAll(ctx, list) // see above
+		}
+	})()
+	<-ctx.Done()
+}
+
 // transitioner is the part of Service that the Expirer uses.
 type transitioner interface {
 	TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
@@ -41,7 +60,11 @@ func (ex *Expirer) sweepExpired(ctx context.Context) error {
 			ExpiredBy: tx.Now, Limit: sweep.BatchSize, OldestFirst: true,
 		})
 	})
-	errs := []error{err}
+	return errors.Join(err, ex.expireAll(ctx, list))
+}
+
+func (ex *Expirer) expireAll(ctx context.Context, list []sandbox.Sandbox) error {
+	var errs []error
 	for _, s := range list {
 		errs = append(errs, ex.expire(ctx, s.ID))
 	}
@@ -72,7 +95,8 @@ func (ex *Expirer) expire(ctx context.Context, id sandbox.ID) error {
 		s.Life.Wish = s.Life.Wish.TimedOut(s.ExpiresAt)
 		// The last attempt drops the memory to save the files. The first attempt never does.
 		last := s.Life.Wish.Tries > 0 && ex.Lifecycle.pauseAttemptsExhausted(s.Life.Wish.Tries+1)
-		s.ExpiresAt, s.Life.WithMemory = time.Time{}, !last
+		e2b := spec.E2B(s)
+		s.ExpiresAt, s.Life.WithMemory = time.Time{}, !last && (e2b == nil || !e2b.PauseFilesOnly)
 		_, err = ex.Lifecycle.beginTransition(ctx, tx, s, sandbox.OnPauseAsked, 0)
 		return err
 	})

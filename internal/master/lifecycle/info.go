@@ -64,7 +64,7 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 	if tokens {
 		view = ViewWithTokens(s)
 	}
-	view.ShmBytes = shm
+	view.ShmBytes, view.E2B = shm, spec.E2B(s)
 	if exit != nil {
 		view.StartExit = &client.StartExit{Code: int(exit.GetExitCode()), Signal: exit.GetSignal()}
 		if at := exit.GetEndedAt(); at != nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -73,7 +74,21 @@ func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 			return f, "", fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
-	return f, q.Get("template_id"), nil
+	return f, q.Get("template_id"), parseOrder(q, &f)
+}
+
+// parseOrder reads the direction of a list and its earliest creation time.
+func parseOrder(q url.Values, f *sandboxdb.Filter) (err error) {
+	order := q.Get("order")
+	if f.Ascending = order == "asc"; order != "" && order != "asc" && order != "desc" {
+		return fault.New(fault.InvalidInput, "order %.20q: must be asc or desc", order)
+	}
+	if given := q.Get("created_since"); given != "" {
+		if f.CreatedSince, err = time.Parse(time.RFC3339Nano, given); err != nil {
+			return fault.New(fault.InvalidInput, "created_since %.64q: must be an RFC 3339 time", given)
+		}
+	}
+	return nil
 }
 
 // cursorAfter returns the cursor of the page that follows s.
@@ -119,7 +134,7 @@ func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.F
 	}
 	limit := f.Limit
 	f.Limit++
-	list, err := sandboxdb.ListSandboxes(ctx, tx, f)
+	list, err := sandboxdb.PageSandboxes(ctx, tx, f)
 	if len(list) > limit {
 		list, next = list[:limit], cursorAfter(list[limit-1])
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -16,6 +17,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
+
+// minWakeSeconds is the shortest timeout of an E2B sandbox that traffic has resumed, since
+// further traffic does not postpone it.
+const minWakeSeconds = 300
 
 func (svc *Service) serveResume(w http.ResponseWriter, r *http.Request) {
 	var req client.ResumeRequest
@@ -75,6 +80,10 @@ func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s 
 				if by = cubeapi.ReasonTraffic; !s.Life.AutoResume {
 					return fault.New(fault.SandboxNotReady, "sandbox %s is paused and does not resume on traffic, because auto_resume is off", id)
 				}
+			}
+			timeout := timeout
+			if traffic && timeout == nil && s.Life.Timeout > 0 && s.Life.Timeout < minWakeSeconds*time.Second && spec.E2B(*s) != nil {
+				timeout = new(int64(minWakeSeconds))
 			}
 			if timeout != nil {
 				s.Life.Timeout = spec.Timeout(*timeout)

@@ -188,7 +188,7 @@ func (svc *Service) earlierSnapshot(ctx context.Context, sub store.Submission) (
 func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	resp := client.SnapshotListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Snapshot{}}
-	f := sandboxdb.SnapshotFilter{SandboxID: sandbox.ID(q.Get("sandbox_id")), After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates}
+	f := sandboxdb.SnapshotFilter{SandboxID: sandbox.ID(q.Get("sandbox_id")), NamePrefix: q.Get("name_prefix"), After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates}
 	limit, err := httpapi.ParseLimit(r)
 	if err == nil && f.After != "" {
 		if spec.CheckSnapshotID(string(f.After)) != nil {

@@ -58,6 +58,7 @@ func (c *Config) check() []error {
 	c.checkCenter(k)
 	c.checkCubelet(k)
 	c.checkProxy(k)
+	c.E2B.check(k)
 	c.Control.check(k)
 	c.WorkspaceAPI.check(k)
 	c.Objects.check(k)

@@ -23,6 +23,7 @@ type Config struct {
 	TemplateCenter TemplateCenter `yaml:"templatecenter"`
 	Cubelet        Cubelet        `yaml:"cubelet"`
 	Proxy          Proxy          `yaml:"proxy"`
+	E2B            E2B            `yaml:"e2b"`
 	Control        Control        `yaml:"control"`
 	WorkspaceAPI   WorkspaceAPI   `yaml:"workspace_api"`
 	Objects        Objects        `yaml:"objects"`

@@ -74,6 +74,7 @@ func Default() Config {
 		},
 		Control:      defaultControl(),
 		WorkspaceAPI: defaultWorkspaceAPI(),
+		E2B:          defaultE2B(),
 		Objects:      defaultObjects(),
 		Controller:   defaultController(),
 		Proxy: Proxy{

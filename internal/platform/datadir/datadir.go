@@ -244,6 +244,7 @@ type Client struct {
 	Address string `json:"address"`
 	APIKey  string `json:"api_key"`
 	Tenant  string `json:"tenant,omitempty"` // only for the cloud role
+	Domain  string `json:"domain,omitempty"` // only for the proxy: its domain, with its port unless that is the default
 }
 
 // Each role has its own file, because they can run as separate processes.

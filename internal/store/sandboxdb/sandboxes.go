@@ -121,7 +121,9 @@ type Filter struct {
 	Labels        map[string]string // all of them
 	// After is the last one of the page before, of those that are listed newest
 	// first: what comes behind it. Rows that come and go do not matter.
-	After Place
+	After        Place
+	CreatedSince time.Time
+	Ascending    bool // in the order of creation; After then excludes earlier rows
 }
 
 // Place is where a row stands in the order of making.
@@ -156,11 +158,18 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 		return nil, err
 	}
 	where, args = append(where, labels...), append(args, more...)
+	if !f.CreatedSince.IsZero() {
+		where, args = append(where, "created_us >= ?"), append(args, f.CreatedSince.UnixMicro())
+	}
+	// The first comparison of after lets the database seek in an index.
+	order, after := "created_us DESC, id DESC", "created_us <= ? AND (created_us < ? OR id < ?)"
+	if f.Ascending {
+		order, after = "created_us, id", "created_us >= ? AND (created_us > ? OR id > ?)"
+	}
 	if f.After.ID != "" {
 		at := f.After.At.UnixMicro()
-		where, args = append(where, "(created_us < ? OR created_us = ? AND id < ?)"), append(args, at, at, string(f.After.ID))
+		where, args = append(where, after), append(args, at, at, string(f.After.ID))
 	}
-	order := "created_us DESC, id DESC"
 	if f.OldestFirst {
 		order = "changed_us, id"
 	}
@@ -320,10 +329,10 @@ func TakeExpired(ctx context.Context, tx *store.Tx, id sandbox.ID, state sandbox
 
 // PutOff moves the expiry of a running sandbox on: it was used at the given
 // time. It never comes nearer by that, and the version stays: whoever moves the
-// sandbox need not know.
+// sandbox need not know. The deadline of an E2B sandbox does not move.
 func PutOff(ctx context.Context, tx *store.Tx, id sandbox.ID, used time.Time) error {
-	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us`,
-		used.UnixMicro(), string(id), string(sandbox.Running), used.UnixMicro())
+	_, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET expires_us = ? + timeout_us WHERE id = ? AND state = ? AND timeout_us > 0 AND expires_us > 0 AND expires_us < ? + timeout_us AND INSTR(request, ?) = 0`,
+		used.UnixMicro(), string(id), string(sandbox.Running), used.UnixMicro(), []byte(e2bOptions))
 	return err
 }
 

@@ -60,6 +60,7 @@ type SnapshotFilter struct {
 	States        []sandbox.SnapshotState
 	HostID        host.ID
 	SandboxID     sandbox.ID
+	NamePrefix    string
 	TemplateID    template.ID
 	ArtifactID    template.ArtifactID
 	ChangedBefore time.Time
@@ -85,6 +86,9 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 	}
 	if f.SandboxID != "" {
 		and("sandbox_id = ?", string(f.SandboxID))
+	}
+	if f.NamePrefix != "" {
+		and("INSTR(name, ?) = 1", []byte(f.NamePrefix))
 	}
 	if f.TemplateID != "" {
 		and("template_id = ?", string(f.TemplateID))
