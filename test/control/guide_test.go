@@ -13,7 +13,7 @@ import (
 // The guide takes a Workspace through its life with curl and `paddock ctl`. Its
 // comment lines are what the commands print.
 func TestWorkspaceGuideRunsAsWritten(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/guides/workspaces.md")
+	guide, err := os.ReadFile("../../docs/guides/control-walkthrough.md")
 	check(t, err)
 	var script strings.Builder
 	script.WriteString("trap 'kill $RENEWER 2>/dev/null || true' EXIT\n")
