@@ -52,6 +52,7 @@ func TestDeliveryAfterTheAgentMisusedGit(t *testing.T) {
 		"nested":          {"git init -q a && git init -q a/b && touch a/x a/b/y && git -C a/b add y && git -C a/b commit -qm x", "README a/b/y a/x"},
 		"unreadable":      {"touch new secret && chmod 0 secret && mkfifo pipe", "README new"},
 		"closed checkout": {"rm old; touch new; chmod 0 .", "README new"},
+		"wrong encoding":  {"echo 'a working-tree-encoding=UTF-16' >.gitattributes && echo text >a && touch new", ".gitattributes README a new"},
 		"hostile filter":  {"echo '* filter=f' >.gitattributes && git config filter.f.clean false && git config filter.f.required true", ".gitattributes README"},
 	} {
 		t.Run(name, func(t *testing.T) {

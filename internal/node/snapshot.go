@@ -87,8 +87,8 @@ func (d *delivery) commitWorkTree(ctx context.Context, onlySmallFiles bool) (s s
 	if s.commit = head; len(changed) > 0 || head == "" {
 		if onlySmallFiles {
 			s.warning, err = d.addSmallFiles(ctx, g, changed)
-		} else {
-			s.warning, err = addAll(ctx, g)
+		} else if s.warning, err = addAll(ctx, g); exitedWith(err, 128) && !isDiskFull(err) {
+			err = d.addUnconverted(ctx, g, changed)
 		}
 		if err != nil {
 			return s, err
@@ -182,6 +182,21 @@ func addAll(ctx context.Context, g git) (warning string, err error) {
 	return "", err
 }
 
+// addUnconverted stages the changed files in the encoding that they have. git refuses to add
+// anything if one file is not in the encoding that .gitattributes names for it.
+func (d *delivery) addUnconverted(ctx context.Context, g git, changed []string) error {
+	info := filepath.Join(d.scratchRepository(), "info")
+	defer d.node.removeAll(info)
+	if err := errors.Join(os.MkdirAll(info, 0o755), os.WriteFile(filepath.Join(info, "attributes"), []byte("* -working-tree-encoding\n"), 0o644)); err != nil {
+		return err
+	}
+	return addFiles(ctx, g, changed)
+}
+
+func addFiles(ctx context.Context, g git, names []string) error {
+	return g.stream(ctx, strings.NewReader(strings.Join(names, "\x00")), nil, "update-index", "--add", "--remove", "--replace", "-z", "--stdin")
+}
+
 // addSmallFiles stages as many of the changed files as fit, smallest first.
 func (d *delivery) addSmallFiles(ctx context.Context, g git, changed []string) (warning string, err error) {
 	sizes := make(map[string]int64, len(changed))
@@ -191,15 +206,14 @@ func (d *delivery) addSmallFiles(ctx context.Context, g git, changed []string) (
 		}
 	}
 	slices.SortStableFunc(changed, func(a, b string) int { return cmp.Compare(sizes[a], sizes[b]) })
-	var names strings.Builder
-	for total := int64(0); len(changed) > 0; changed = changed[1:] {
-		if total += sizes[changed[0]]; total > smallFilesBudget {
-			warning = failure(fault.SandboxDiskFull, "The disk was full, so %d uncommitted files were not saved. The largest is %q.", len(changed), changed[len(changed)-1]).Message
-			break
+	var total int64
+	for i, name := range changed {
+		if total += sizes[name]; total > smallFilesBudget {
+			warning = failure(fault.SandboxDiskFull, "The disk was full, so %d uncommitted files were not saved. The largest is %q.", len(changed)-i, changed[len(changed)-1]).Message
+			return warning, addFiles(ctx, g, changed[:i])
 		}
-		names.WriteString(changed[0] + "\x00")
 	}
-	return warning, g.stream(ctx, strings.NewReader(names.String()), nil, "update-index", "--add", "--remove", "--replace", "-z", "--stdin")
+	return "", addFiles(ctx, g, changed)
 }
 
 // commitIndex commits the index on top of head, which may be "", unless they have the same files.
