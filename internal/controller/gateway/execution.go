@@ -113,7 +113,7 @@ func isModelFailure(err error) bool {
 // failRun fails a session's run even if its agent ignored the error.
 func (g *Gateway) failRun(e *execution, failure error) {
 	code := fault.Of(failure).Name
-	_, err := call(context.WithoutCancel(e.ctx), g.support.ReportFailure, &supportpb.ReportFailureRequest{
+	_, err := persist(e.ctx, g.support.ReportFailure, &supportpb.ReportFailureRequest{
 		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: code, Message: strings.Replace(failure.Error(), ": "+code, "", 1), Permanent: true,
 	})
 	if err != nil {

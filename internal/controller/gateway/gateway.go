@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/nodelink"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/supportpb"
 )
 
@@ -29,6 +30,7 @@ const (
 	defaultModelTimeout = 5 * time.Minute
 	transferTimeout     = 2 * time.Minute  // the longest silence of a Git server, package server or store
 	callTimeout         = 30 * time.Second // of a call to the cloud role
+	persistTimeout      = time.Minute      // of all attempts to store one fact
 )
 
 // Options configures a [Gateway].
@@ -141,6 +143,8 @@ func statusOf(err error) int {
 		return http.StatusBadGateway
 	case fault.StaleController, fault.Cancelled: // another controller or link will serve the request
 		return http.StatusServiceUnavailable
+	case fault.StaleNode: // the Node is connected, so the cloud role only lacks its next heartbeat
+		return http.StatusServiceUnavailable
 	default:
 		return code.HTTPStatus()
 	}
@@ -163,4 +167,16 @@ func call[Req, Resp any](ctx context.Context, rpc func(context.Context, Req, ...
 	defer cancel()
 	resp, err := rpc(ctx, req)
 	return resp, controlclient.DecodeError(err)
+}
+
+// persist is [call] for a fact that must be stored. It waits out an outage, even if ctx has ended.
+func persist[Req, Resp any](ctx context.Context, rpc func(context.Context, Req, ...grpc.CallOption) (Resp, error), req Req) (Resp, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), persistTimeout)
+	defer cancel()
+	for retry := backoff.New(100*time.Millisecond, 2*time.Second); ; {
+		resp, err := call(ctx, rpc, req)
+		if err == nil || !fault.Of(err).Class.Retry || retry.Wait(ctx) != nil {
+			return resp, err
+		}
+	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/nodelink"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/supportpb"
@@ -23,8 +22,7 @@ const (
 	pathResponses = "v1/responses"
 	pathMessages  = "v1/messages"
 
-	maxEvent      = 8 << 20 // bytes of a response that is not streamed, or of one line of a stream
-	recordTimeout = time.Minute
+	maxEvent = 8 << 20 // bytes of a response that is not streamed, or of one line of a stream
 )
 
 // protocols maps each path that the proxy serves to its protocol.
@@ -98,20 +96,14 @@ func (g *Gateway) modelOf(ctx context.Context, e *execution) (*supportpb.GetMode
 
 // recordUsage stores a request's tokens. It outlives the session, whose end may have cut the request.
 func (g *Gateway) recordUsage(e *execution, input, output int64) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(e.ctx), recordTimeout)
-	defer cancel()
-	req := &supportpb.RecordModelUsageRequest{SubmissionId: id.New("usage-"), Epoch: e.Epoch, ExecutionId: e.id, InputTokens: input, OutputTokens: output}
-	for retry := backoff.New(100*time.Millisecond, 2*time.Second); ; {
-		resp, err := call(ctx, g.support.RecordModelUsage, req)
-		if err == nil {
-			e.budget.raise(resp.GetTokensUsed())
-			return
-		}
-		if !fault.Of(err).Class.Retry || retry.Wait(ctx) != nil {
-			g.log.Warn("failed to record model usage", "execution_id", e.id, "input_tokens", input, "output_tokens", output, logs.Err(err))
-			return
-		}
+	resp, err := persist(e.ctx, g.support.RecordModelUsage, &supportpb.RecordModelUsageRequest{
+		SubmissionId: id.New("usage-"), Epoch: e.Epoch, ExecutionId: e.id, InputTokens: input, OutputTokens: output,
+	})
+	if err != nil {
+		g.log.Warn("failed to record model usage", "execution_id", e.id, "input_tokens", input, "output_tokens", output, logs.Err(err))
+		return
 	}
+	e.budget.raise(resp.GetTokensUsed())
 }
 
 func (g *Gateway) forward(c *modelCall) error {
@@ -138,6 +130,10 @@ func (g *Gateway) forward(c *modelCall) error {
 	contentType := resp.Header.Get("Content-Type")
 	if strings.HasPrefix(contentType, "text/event-stream") || c.body.stream && !strings.HasPrefix(contentType, "application/json") {
 		if err := c.relayStream(resp); err != nil {
+			// Some agents close a stream after its last event, without waiting for its end.
+			if c.Context().Err() != nil && c.meter.failure == "" && c.meter.output+int64(c.meter.outputBytes) > 0 {
+				c.served()
+			}
 			g.failed(c.request, c.start, c.connectError(err))
 			return errAborted
 		}
@@ -147,10 +143,15 @@ func (g *Gateway) forward(c *modelCall) error {
 	if c.meter.failure != "" {
 		g.failed(c.request, c.start, fault.New(fault.ModelUnavailable, "%s: %q", c.what(), fault.Clip(c.meter.failure, maxQuote)))
 	} else {
-		c.exec.succeeded(c.start)
-		c.exec.modelServed.Store(true)
+		c.served()
 	}
 	return nil
+}
+
+// served records that the model has responded.
+func (c *modelCall) served() {
+	c.exec.succeeded(c.start)
+	c.exec.modelServed.Store(true)
 }
 
 func (c *modelCall) upstreamRequest() (*http.Request, error) {

@@ -398,3 +398,57 @@ func TestFinishDoesNotWaitForStalledClient(t *testing.T) {
 	must(t, err)
 	r.wantFailure(nil)
 }
+
+func TestModelFailureIsReportedAfterCloudOutage(t *testing.T) {
+	t.Parallel()
+	r := modelRig(t, pathChat, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	r.chat()
+	r.cloud.failNext(1)
+	r.wantFailure(fault.ModelAuthFailed)
+	if reports := received[*supportpb.ReportFailureRequest](r.cloud); len(reports) != 2 {
+		t.Errorf("want one report and its retry, got %v", reports)
+	}
+}
+
+// Some agents close a stream after its last event, without waiting for its end.
+func TestStreamThatTheAgentClosesIsASuccess(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	r := modelRig(t, pathChat, func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) == 1 {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+		startStream(w, r, events(chatUsage))
+		<-r.Context().Done()
+	})
+	r.chat()
+	resp, err := r.open("POST", modelRoot+pathChat, "{}")
+	must(t, err)
+	_, err = bufio.NewReader(resp.Body).ReadString('\n')
+	must(t, err)
+	must(t, resp.Body.Close())
+	r.wantFailure(nil)
+}
+
+// Remembering the names of a large object takes many times its size.
+func TestRewriteRequestDoesNotIndexLargeObjects(t *testing.T) {
+	var fields strings.Builder
+	for i := range 5000 {
+		fmt.Fprintf(&fields, `"%d":0,`, i)
+	}
+	object := "{" + fields.String() + `"0":0}`
+	if _, err := rewriteRequest([]byte(object), pathChat, "m"); err == nil || !strings.Contains(err.Error(), "more than 1000 fields") {
+		t.Errorf("at the top level: %v", err)
+	}
+	if _, err := rewriteRequest([]byte(`{"x":`+object+"}"), pathChat, "m"); err != nil {
+		t.Errorf("the names of a nested object were compared: %v", err)
+	}
+}
+
+// After an outage, the cloud role grants nothing until the Node's next heartbeat.
+func TestNodeRepeatsARequestUntilItsHeartbeat(t *testing.T) {
+	if got := statusOf(fault.New(fault.StaleNode, "no connected Node")); got != http.StatusServiceUnavailable {
+		t.Errorf("got status %d", got)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -15,8 +16,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// assumedMaxOutput stands in for the output limit of a request that sets none.
-const assumedMaxOutput = 32_000
+const (
+	// assumedMaxOutput stands in for the output limit of a request that sets none.
+	assumedMaxOutput = 32_000
+	maxFields        = 1000 // at the top level of a request
+)
 
 var (
 	// removedFields could choose another model or server at a routing provider, or run a request
@@ -83,7 +87,9 @@ func rewriteRequest(raw []byte, path, model string) (modelRequest, error) {
 // eachField calls visit with each field of a JSON object. It rejects duplicate names.
 func eachField(object []byte, visit func(name string, value jsontext.Value) error) error {
 	// JavaScript agents send unpaired surrogates when they truncate a string.
-	dec := jsontext.NewDecoder(bytes.NewBuffer(object), jsontext.AllowInvalidUTF8(true))
+	// The decoder's own check for duplicates would index every nested object, at many times its size.
+	dec := jsontext.NewDecoder(bytes.NewBuffer(object), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
+	seen := map[string]bool{}
 	if token, err := dec.ReadToken(); err != nil || token.Kind() != '{' {
 		return errors.New("must be a JSON object")
 	}
@@ -96,6 +102,13 @@ func eachField(object []byte, visit func(name string, value jsontext.Value) erro
 			break
 		}
 		name := token.String()
+		switch {
+		case len(seen) == maxFields:
+			return fmt.Errorf("has more than %d fields", maxFields)
+		case seen[name]:
+			return fmt.Errorf("has the field %.100q twice", name)
+		}
+		seen[name] = true
 		value, err := dec.ReadValue()
 		if err != nil {
 			return err
