@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/nodelink"
@@ -294,5 +296,31 @@ func TestSuccessorContinuesAnOperation(t *testing.T) {
 	}
 	if after := r.awaitWorkspace(ws.Ready); after.Generation != w.Generation+1 || r.master.sandboxes() != 1 {
 		t.Errorf("generation %d follows %d, and %d sandboxes exist", after.Generation, w.Generation, r.master.sandboxes())
+	}
+}
+
+// A Node repeats a gateway request that a lost link cuts, but not one that is reset or rejected.
+func TestExecutionsOutliveTheLinkWhenTheLeaseIsLost(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	c, stop := r.startController("a", config.LeaseNever)
+	stop()
+	connecting, proceed := make(chan struct{}), make(chan struct{})
+	arrive := sync.OnceFunc(func() { close(connecting) })
+	r.master.before(routeInfo, func(*http.Request) error {
+		arrive()
+		<-proceed
+		return context.Canceled
+	})
+	ctx, lose := context.WithCancelCause(t.Context())
+	held := newTerm(ctx, c, 1, lose)
+	x := held.openNode(&pb.SandboxRecord{Id: "box"}, nil, "").track(&pb.ExecutionRecord{ExecutionId: "e"})
+	<-connecting
+	if lose(nil); x.ctx.Err() != nil {
+		t.Error("the execution's requests were cut before its link closed")
+	}
+	close(proceed)
+	if held.workers.Wait(); x.ctx.Err() == nil {
+		t.Error("the execution outlived its node")
 	}
 }

@@ -20,13 +20,19 @@ func (t *term) openNode(box *pb.SandboxRecord, records []*pb.NodeRecord, token s
 		return n
 	}
 	ctx, cancel := context.WithCancel(t.ctx)
+	// Executions end after the links close. A Node repeats a gateway request that a lost link cuts,
+	// but passes a reset or a rejection on to git or the agent.
+	executions, endExecutions := context.WithCancel(context.WithoutCancel(ctx))
 	n := &node{
-		term: t, id: nodeID(box.GetId()), box: box, token: token, ctx: ctx, stop: cancel, record: liveRecord(box, records),
+		term: t, id: nodeID(box.GetId()), box: box, token: token, ctx: executions, stop: cancel, record: liveRecord(box, records),
 		log:     t.log.With(slog.String("workspace", box.GetWorkspaceId()), slog.String("sandbox_id", box.GetSubstrateSandboxId())),
 		changed: make(chan struct{}), executions: map[string]*execution{},
 	}
 	t.nodes[box.GetId()] = n
-	t.workers.Go(func() { n.run(ctx) })
+	t.workers.Go(func() {
+		defer endExecutions()
+		n.run(ctx)
+	})
 	return n
 }
 
