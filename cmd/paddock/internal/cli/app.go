@@ -59,7 +59,7 @@ func (a *App) newClient() (*client.Client, error) {
 		return nil, fault.New(fault.InvalidInput, "address of the master: must begin with http:// or https://, such as http://127.0.0.1:8089")
 	}
 	if address == "" || key == "" {
-		saved, err := datadir.ReadClient(a.clientDir())
+		saved, err := datadir.ReadClient(a.ClientDir())
 		if err != nil && address == "" {
 			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
 		}
@@ -83,8 +83,17 @@ func (a *App) givenKey() (string, error) {
 	return key, nil
 }
 
-// clientDir returns the directory in which a server saved the client settings.
-func (a *App) clientDir() string {
+// APIKey returns the key from the flag, the environment, or the file that `paddock up` wrote.
+func (a *App) APIKey() (string, error) {
+	if key, err := a.givenKey(); key != "" || err != nil {
+		return key, err
+	}
+	saved, err := datadir.ReadClient(a.ClientDir())
+	return saved.APIKey, err
+}
+
+// ClientDir returns the directory in which a server saved the client settings.
+func (a *App) ClientDir() string {
 	return cmp.Or(a.DataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
 }
 

@@ -30,7 +30,7 @@ func (a *App) WithWorkspaces(do func(*workspaces.Client) error) error {
 	if address != "" && !strings.Contains(address, "://") {
 		return fault.New(fault.InvalidInput, "address of the Workspace API: must begin with http:// or https://, such as http://127.0.0.1:8091")
 	}
-	saved, err := datadir.ReadCloudClient(a.clientDir())
+	saved, err := datadir.ReadCloudClient(a.ClientDir())
 	if err != nil && address == "" {
 		return &fault.Error{Code: fault.PeerUnavailable, Message: "no address of the Workspace API is configured", Cause: err, Remedy: "run `paddock up`, or pass --cloud-address and --api-key"}
 	}

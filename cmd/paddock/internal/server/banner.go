@@ -48,6 +48,9 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 			return err
 		}
 	}
+	if err := p.saveE2BAddresses(dir); err != nil {
+		return err
+	}
 	cli.Printf(a.Stderr, "paddock %s %s, data in %s\n", name, a.Version, dir.Path)
 	for _, f := range p.listening {
 		cli.Printf(a.Stderr, "  %s\n", f)

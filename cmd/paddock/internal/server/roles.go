@@ -41,13 +41,13 @@ import (
 )
 
 // allRoles is in start order: each role may use the ones before it.
-var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "cloud", "controller"}
+var allRoles = []string{"master", "templatecenter", "cubelet", "proxy", "e2b", "cloud", "controller"}
 
 // UpCommand returns `paddock up`.
 func UpCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "up", Short: "Run all roles in one process", Args: cli.Args(0, 0),
-		Long: `Run the master, template center, cubelet, proxy, cloud and controller roles in one process. They
+		Long: `Run the master, template center, cubelet, proxy, e2b, cloud and controller roles in one process. They
 still communicate over HTTP and gRPC. Sandboxes keep running when the process stops, and the next
 start adopts them; with cubelet.on_stop=kill they are deleted. The controller takes the lease
 after the first ` + "`paddock agent add`" + `, unless controller.lease says otherwise.`,
@@ -65,6 +65,7 @@ func RoleCommands(a *cli.App) []*cobra.Command {
 		"templatecenter": "Run the template center, which builds templates",
 		"cubelet":        "Run the cubelet, which manages this host's sandboxes",
 		"proxy":          "Run the proxy, which routes requests to sandbox ports",
+		"e2b":            "Run the E2B API, through which E2B's SDKs manage sandboxes",
 		"cloud":          "Run the server of the control contract and the Workspace API",
 		"controller":     "Run the controller, which runs Workspaces and agents in sandboxes",
 	} {
@@ -85,6 +86,9 @@ type process struct {
 	progress  *progress.Memory // build progress cache; nil if Redis holds it or each role has its own
 	parts     []serve.Named
 	listening []string
+
+	e2b                http.Handler // see e2bHandler
+	e2bAddr, proxyAddr string       // empty if the process does not run that role
 
 	keyConfigured bool             // the API key comes from the configuration, not from the data directory
 	cubelet       *cubelet.Cubelet // nil if the process does not run that role
@@ -187,6 +191,13 @@ func (p *process) open(ctx context.Context, roles []string) error {
 		listeners[e.name] = l
 		p.listening = append(p.listening, fmt.Sprintf("%-15s %s", e.name, l.Addr()))
 	}
+	if slices.Contains(roles, "e2b") { // after the others, one of which may be configured with its default port
+		l, err := p.listenE2B(ctx, len(roles) == 1)
+		if err != nil {
+			return err
+		}
+		listeners["e2b"] = l
+	}
 	if len(roles) == 1 && roles[0] == "cubelet" {
 		if err := p.openCubeletMetrics(ctx); err != nil {
 			return err
@@ -206,6 +217,8 @@ func (p *process) open(ctx context.Context, roles []string) error {
 			err = p.openCubelet(ctx, listeners[role])
 		case "proxy":
 			err = p.openProxy(listeners[role])
+		case "e2b":
+			err = p.openE2B(listeners[role])
 		case "cloud":
 			err = p.openCloud(ctx, listeners["control"], listeners[role])
 		case "controller":
@@ -327,7 +340,12 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 
 func (p *process) openProxy(l net.Listener) error {
 	log := p.log.With("role", "proxy")
-	x := proxy.New(proxy.Deps{Config: p.cfg, Log: log, Metrics: p.metrics, Source: cubeapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal())})
+	api, err := p.e2bHandler()
+	if err != nil {
+		return err
+	}
+	p.proxyAddr = l.Addr().String()
+	x := proxy.New(proxy.Deps{Config: p.cfg, Log: log, API: api, Metrics: p.metrics, Source: cubeapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal())})
 	server := serve.HTTPOn(l, log, x).WithHTTP2()
 	if c := p.cfg.Proxy; c.TLSCert != "" {
 		if err := server.WithTLS(c.TLSCert, c.TLSKey); err != nil {

@@ -1,0 +1,69 @@
+package e2b
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+// errorBody is E2B's error. Several clients test Code instead of the HTTP status.
+type errorBody struct {
+	Code      int    `json:"code"`
+	Message   string `json:"message"`
+	ErrorCode string `json:"error_code,omitempty"` // E2B's code if it has one, else the fault code
+}
+
+// apiError is an error whose status, code or text E2B prescribes. Zero fields take the fault's.
+type apiError struct {
+	error
+	status        int
+	code, message string
+}
+
+func (e *apiError) Unwrap() error { return e.error }
+
+func withStatus(status int, err error) error { return &apiError{error: err, status: status} }
+
+func describe(err error) errorBody {
+	code, detail := fault.Of(err), fault.Describe(err)
+	body := errorBody{Code: code.HTTPStatus(), Message: detail.Message, ErrorCode: detail.Code}
+	if code == fault.DeadlineExceeded {
+		body.Code = http.StatusGatewayTimeout
+	}
+	if body.Code >= http.StatusTooManyRequests && detail.Remedy != "" {
+		body.Message += " (" + detail.Remedy + ")"
+	}
+	if e, ok := errors.AsType[*apiError](err); ok {
+		body.Code = e.status
+		if e.code != "" {
+			body.ErrorCode = e.code
+		}
+		if e.message != "" {
+			body.Message = e.message
+		}
+	}
+	return body
+}
+
+func writeError(w http.ResponseWriter, r *http.Request, err error) {
+	serve.NoteError(w, r, err)
+	body := describe(err)
+	serve.WriteJSON(w, body.Code, body)
+}
+
+// unrepeatable marks the failure of a call that creates something and has no idempotency key.
+// Clients repeat 502 to 504 unless told otherwise, which is safe only if nothing was created.
+func (c *call) unrepeatable(err error) error {
+	if code := fault.Of(err); code.HTTPStatus() >= http.StatusInternalServerError {
+		c.w.Header().Set("Should-Retry", strconv.FormatBool(code == fault.NoCapacity || code == fault.NoHost))
+	}
+	return err
+}
+
+// unsupported rejects a field of E2B's API that Paddock cannot honor.
+func unsupported(field string) error {
+	return fault.New(fault.Unsupported, "%s is not supported", field)
+}

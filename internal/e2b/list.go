@@ -1,0 +1,124 @@
+package e2b
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// list answers with one page, which the master filters and orders.
+func (c *call) list() error {
+	q, err := c.listQuery()
+	if err != nil {
+		return err
+	}
+	if given := c.query("template"); given != "" {
+		name, err := parseName(given)
+		if err != nil || !name.canBeTemplate() { // such a name matches no template
+			return c.replyEmpty()
+		}
+		q.TemplateID = name.base
+	}
+	page, err := c.api.ListSandboxesPage(c.ctx, q)
+	if err != nil {
+		return err
+	}
+	list, err := c.listed(page.Data)
+	if err != nil {
+		return err
+	}
+	return c.replyPage(list, page.Next)
+}
+
+// replyEmpty answers a query that nothing can match.
+func (c *call) replyEmpty() error {
+	if err := c.authenticate(); err != nil {
+		return err
+	}
+	return c.replyPage([]struct{}{}, "")
+}
+
+func (c *call) listQuery() (q client.SandboxQuery, err error) {
+	limit, err := c.number("limit", maxPage, 1, maxPage)
+	if err != nil {
+		return q, err
+	}
+	q.Limit, q.Cursor = int(limit), c.query("nextToken")
+	for state := range strings.SplitSeq(cmp.Or(strings.Join(c.r.URL.Query()["state"], ","), "running,paused"), ",") {
+		if statuses[state] == nil {
+			return q, fault.New(fault.InvalidInput, "state %.32q: must be running or paused", state)
+		}
+		q.States = append(q.States, statuses[state]...)
+	}
+	order := cmp.Or(c.query("order"), "desc")
+	if q.OldestFirst = order == "asc"; !q.OldestFirst && order != "desc" {
+		return q, fault.New(fault.InvalidInput, "order %.32q: must be asc or desc", order)
+	}
+	if given := c.query("startedAfter"); given != "" {
+		if q.CreatedSince, err = time.Parse(time.RFC3339Nano, given); err != nil {
+			return q, fault.New(fault.InvalidInput, "startedAfter %.64q: must be an RFC 3339 time", given)
+		}
+	}
+	q.Labels, err = parseMetadata(c.query("metadata"))
+	return q, err
+}
+
+// parseMetadata reads a query string whose keys and values the SDKs have escaped once more.
+func parseMetadata(given string) (map[string]string, error) {
+	pairs, err := url.ParseQuery(given)
+	if err != nil {
+		return nil, fault.New(fault.InvalidInput, "metadata %.64q: must be a query string, such as user=abc&app=prod", given)
+	}
+	unescape := func(s string) string {
+		if plain, err := url.PathUnescape(s); err == nil {
+			return plain
+		}
+		return s
+	}
+	labels := make(map[string]string, len(pairs))
+	for key, values := range pairs {
+		if key = unescape(key); len(values) > 1 || strings.Contains(key, "=") {
+			return nil, fault.New(fault.InvalidInput, "metadata key %.64q: a filter cannot repeat a key or have = in it", key)
+		}
+		labels[key] = unescape(values[0])
+	}
+	return labels, nil
+}
+
+// listRunning is the first generation of the list, which has no pages.
+func (c *call) listRunning() error {
+	labels, err := parseMetadata(c.query("metadata"))
+	if err != nil {
+		return err
+	}
+	all, err := c.api.ListSandboxes(c.ctx, client.SandboxQuery{States: statuses[stateRunning], Labels: labels})
+	if err != nil {
+		return err
+	}
+	list, err := c.listed(all)
+	if err != nil {
+		return err
+	}
+	return c.reply(http.StatusOK, list)
+}
+
+func (c *call) listed(sandboxes []client.Sandbox) ([]listedSandbox, error) {
+	list, aliases := make([]listedSandbox, len(sandboxes)), map[string]string{}
+	for i, s := range sandboxes {
+		alias, known := aliases[s.TemplateID]
+		if !known {
+			var err error
+			if alias, err = c.aliasOf(s.TemplateID); err != nil {
+				return nil, err
+			}
+			aliases[s.TemplateID] = alias
+		}
+		list[i] = listedOf(&s, alias)
+	}
+	return list, nil
+}

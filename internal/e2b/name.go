@@ -1,0 +1,42 @@
+package e2b
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+const defaultTag = "default"
+
+var (
+	nameForm       = regexp.MustCompile(`^(?:[a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
+	snapshotIDForm = regexp.MustCompile(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
+)
+
+// name is E2B's reference to a template or a snapshot: [NAMESPACE/]BASE[:TAG]. The namespace is
+// dropped, since a key sees only one.
+type name struct {
+	base string
+	tag  string // empty if none was given
+}
+
+func parseName(given string) (name, error) {
+	m := nameForm.FindStringSubmatch(strings.ToLower(given))
+	if m == nil {
+		return name{}, fault.New(fault.InvalidInput, "name %.200q: must be NAME or NAME:TAG, of letters, digits, - and _", given)
+	}
+	return name{m[1], m[2]}, nil
+}
+
+// String returns the form in which a snapshot's name is stored.
+func (n name) String() string { return n.base + ":" + cmp.Or(n.tag, defaultTag) }
+
+func (n name) isSnapshotID() bool { return snapshotIDForm.MatchString(n.base) }
+
+// canBeTemplate reports whether n may name a template. Templates have only the default tag.
+func (n name) canBeTemplate() bool {
+	return (n.tag == "" || n.tag == defaultTag) && !strings.HasPrefix(n.base, sandbox.SnapshotPrefix)
+}

@@ -1,0 +1,102 @@
+package e2b
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Egress holds the network fields that a create and an update share. It is exported so that its
+// fields are decoded where it is embedded.
+type Egress struct {
+	AllowOut []string `json:"allowOut,omitempty" max:"256"`
+	DenyOut  []string `json:"denyOut,omitempty" max:"256"`
+
+	Rules       map[string]any `json:"rules,omitempty"`
+	EgressProxy any            `json:"egressProxy,omitempty"`
+	DNSServers  []string       `json:"dnsServers,omitempty"`
+}
+
+func (e Egress) check() error {
+	switch {
+	case len(e.Rules) > 0:
+		return unsupported("network.rules")
+	case e.EgressProxy != nil:
+		return unsupported("network.egressProxy")
+	case e.DNSServers != nil:
+		return unsupported("network.dnsServers")
+	}
+	return nil
+}
+
+type createNetwork struct {
+	Egress
+	AllowPublicTraffic *bool   `json:"allowPublicTraffic,omitempty"`
+	MaskRequestHost    string  `json:"maskRequestHost,omitempty"`
+	HTTPSPorts         []int32 `json:"httpsPorts,omitempty" max:"64"`
+}
+
+// native returns nil if nothing is set, so that a snapshot's policy carries over.
+func (n createNetwork) native(internet *bool) *client.NetworkConfig {
+	if internet == nil && n.AllowOut == nil && n.DenyOut == nil && n.AllowPublicTraffic == nil && n.MaskRequestHost == "" {
+		return nil
+	}
+	return &client.NetworkConfig{AllowInternetAccess: internet, AllowOut: n.AllowOut, DenyOut: n.DenyOut, AllowPublicTraffic: n.AllowPublicTraffic, MaskRequestHost: n.MaskRequestHost}
+}
+
+func policyOf(s *client.Sandbox) *client.NetworkConfig {
+	return cmp.Or(s.Network, &client.NetworkConfig{})
+}
+
+func networkOf(s *client.Sandbox) createNetwork {
+	p := policyOf(s)
+	n := createNetwork{
+		Egress:             Egress{AllowOut: bareAddresses(p.AllowOut), DenyOut: bareAddresses(p.DenyOut)},
+		AllowPublicTraffic: new(!isFalse(p.AllowPublicTraffic)), MaskRequestHost: p.MaskRequestHost,
+	}
+	if s.E2B != nil {
+		n.HTTPSPorts = s.E2B.HTTPSPorts
+	}
+	return n
+}
+
+// bareAddresses drops the /32 that the master appends to a single address.
+func bareAddresses(list []string) (bare []string) {
+	for _, entry := range list {
+		bare = append(bare, strings.TrimSuffix(entry, "/32"))
+	}
+	return bare
+}
+
+// updateNetwork replaces a sandbox's egress policy.
+func (c *call) updateNetwork() error {
+	var in struct {
+		Egress
+		Internet *bool `json:"allow_internet_access"`
+	}
+	if err := c.read(&in); err != nil {
+		return err
+	}
+	if err := in.check(); err != nil {
+		return err
+	}
+	s, err := c.sandbox(c.api.GetSandbox)
+	if err != nil {
+		return err
+	}
+	// An update that does not mention internet access never grants it.
+	was := policyOf(s)
+	policy := &client.NetworkConfig{AllowInternetAccess: cmp.Or(in.Internet, was.AllowInternetAccess), AllowOut: in.AllowOut, DenyOut: in.DenyOut, MaskRequestHost: was.MaskRequestHost}
+	var warnings []string
+	api := c.api.With(client.WithWarningHandler(func(w []string) { warnings = w }))
+	if _, err := api.UpdateSandbox(c.ctx, client.SandboxUpdateRequest{SandboxID: s.SandboxID, Network: policy}); err != nil {
+		return err
+	}
+	if len(warnings) > 0 { // success must mean that the policy is in force
+		return withStatus(http.StatusServiceUnavailable, fault.New(fault.HostUnreachable, "%s", strings.Join(warnings, "; ")))
+	}
+	return c.done(nil)
+}

@@ -1,0 +1,90 @@
+package e2b
+
+import (
+	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+type route struct {
+	pattern string
+	serve   func(*call) error
+}
+
+var routes = []route{
+	{"POST /sandboxes", func(c *call) error { return c.create(shortTimeout) }},
+	{"POST /v2/sandboxes", func(c *call) error { return c.create(longTimeout) }},
+	{"GET /sandboxes", (*call).listRunning},
+	{"GET /v2/sandboxes", (*call).list},
+	{"GET /sandboxes/{id}", (*call).info},
+	{"DELETE /sandboxes/{id}", (*call).kill},
+	{"POST /sandboxes/{id}/connect", (*call).connect},
+	{"POST /v2/sandboxes/{id}/connect", (*call).connect},
+	{"POST /sandboxes/{id}/resume", (*call).resume},
+	{"POST /sandboxes/{id}/pause", (*call).pause},
+	{"POST /sandboxes/{id}/timeout", (*call).setTimeout},
+	{"POST /sandboxes/{id}/refreshes", (*call).refresh},
+	{"POST /sandboxes/{id}/fork", (*call).fork},
+	{"PUT /sandboxes/{id}/network", (*call).updateNetwork},
+	{"GET /sandboxes/metrics", (*call).latestMetrics},
+	{"GET /sandboxes/{id}/metrics", (*call).metrics},
+	{"GET /sandboxes/{id}/logs", (*call).logs},
+	{"GET /v2/sandboxes/{id}/logs", (*call).logsV2},
+	{"POST /sandboxes/{id}/snapshots", (*call).createSnapshot},
+	{"GET /snapshots", (*call).listSnapshots},
+
+	{"GET /templates", (*call).listTemplates},
+	{"GET /templates/aliases/{name}", (*call).templateByAlias},
+	{"DELETE /templates/{name}", (*call).deleteTemplate},
+
+	{"POST /volumes", (*call).createVolume},
+	{"GET /volumes", (*call).listVolumes},
+	{"GET /volumes/{id}", (*call).getVolume},
+	{"DELETE /volumes/{id}", (*call).deleteVolume},
+	{"GET /volumecontent/{id}/dir", onVolume((*content).listDir)},
+	{"POST /volumecontent/{id}/dir", onVolume((*content).makeDir)},
+	{"GET /volumecontent/{id}/path", onVolume((*content).stat)},
+	{"PATCH /volumecontent/{id}/path", onVolume((*content).update)},
+	{"DELETE /volumecontent/{id}/path", onVolume((*content).remove)},
+	{"GET /volumecontent/{id}/file", onVolume((*content).readFile)},
+	{"PUT /volumecontent/{id}/file", onVolume((*content).writeFile)},
+
+	{"POST /templates", notImplemented(builds)},
+	{"POST /v2/templates", notImplemented(builds)},
+	{"POST /v3/templates", notImplemented(builds)},
+	{"POST /v2/templates/{name}/builds/{build}", notImplemented(builds)},
+	{"GET /templates/{name}/files/{hash}", notImplemented(builds)},
+	{"GET /templates/{name}/builds/{build}/status", notImplemented(builds)},
+	{"GET /templates/{name}/builds/{build}/logs", notImplemented(builds)},
+	{"POST /templates/tags", notImplemented(tags)},
+	{"DELETE /templates/tags", notImplemented(tags)},
+	{"GET /templates/{name}/{part}", notImplemented(tags)}, // the literal "tags" would conflict with the aliases
+	{"PATCH /v2/templates/{name}", notImplemented("publishing a template is not supported")},
+	{"GET /teams", notImplemented("teams are not supported: set E2B_API_KEY instead of logging in")},
+	{"GET /secrets", notImplemented(secrets)},
+	{"POST /secrets", notImplemented(secrets)},
+	{"GET /secrets/{name}", notImplemented(secrets)},
+	{"POST /secrets/{name}", notImplemented(secrets)},
+	{"DELETE /secrets/{name}", notImplemented(secrets)},
+}
+
+const (
+	builds  = "template builds are not supported: use `paddock tpl create-from-image`"
+	tags    = "template tags are not supported"
+	secrets = "secrets are not supported" //nolint:gosec // a message
+)
+
+// Routes returns the pattern of every route that needs a credential, such as "GET /sandboxes/{id}".
+func Routes() []string {
+	patterns := make([]string, len(routes))
+	for i, r := range routes {
+		patterns[i] = r.pattern
+	}
+	return patterns
+}
+
+func notImplemented(message string) func(*call) error {
+	return func(*call) error {
+		return withStatus(http.StatusNotImplemented, fault.New(fault.Unsupported, "%s", message))
+	}
+}
