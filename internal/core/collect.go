@@ -91,7 +91,7 @@ func (s *Store) references(ctx context.Context, tenant workspace.TenantID) (refe
 	}
 	return refs, cmp.Or(
 		scan(ctx, s, workspacedb.AllRuns(tenant), func(r *workspace.Run) {
-			if r.Discarded(deletedBy) {
+			if r.Discarded(deletedBy) && (r.PluginVersion != "" || !s.Files.KeepPluginRuns) {
 				refs.deleted[r.ID] = true
 				return
 			}

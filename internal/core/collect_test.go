@@ -112,6 +112,22 @@ func TestDeletedRunsLoseTheObjectsThatNoRunNeeds(t *testing.T) {
 	t.Run("S3", func(t *testing.T) { onMariaDB(t, func(r rig) { story(r.withS3()) }) })
 }
 
+func TestDeletedRunsOfPluginsCanKeepTheirObjects(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		r.withAddedAgent()
+		f := r.withDirectory()
+		r.cloud.Files.KeepPluginRuns = true
+		standalone := r.standalone(aTask).provision().start()
+		f.deliver(standalone, true)
+		ofPlugin := r.withAgent().running()
+		bundle, history := f.deliver(ofPlugin, true)
+		standalone.remove()
+		ofPlugin.remove()
+		r.pass(resumeWindow)
+		f.leaves("revisions", bundle, history)
+	})
+}
+
 func TestADamagedRunStopsTheCollector(t *testing.T) {
 	onSQLite(t, func(r rig) {
 		f, first := r.withDirectory(), r.withAgent().running()

@@ -29,6 +29,9 @@ type Files struct {
 	Store       FileStore     // the same store as Store.Objects; nil: there is none
 	MaxUpload   int64         // bytes; 0: 2 GiB
 	UploadGrace time.Duration // minimum retention of an unreferenced upload after its last use; 0: a day
+	// KeepPluginRuns retains the objects of a deleted run whose agent is a selected plugin. Other
+	// programs may read those from S3 by their keys.
+	KeepPluginRuns bool
 }
 
 func (f Files) grace() time.Duration { return cmp.Or(f.UploadGrace, 24*time.Hour) }

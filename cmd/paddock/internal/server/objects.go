@@ -17,7 +17,7 @@ func (p *process) openObjects(s *core.Store, mux *http.ServeMux, web net.Listene
 	s.Files = core.Files{MaxUpload: int64(c.MaxUploadMiB) << 20, UploadGrace: c.UploadGrace}
 	if p.cfg.ArtifactStore.Backend == "s3" {
 		bucket, err := artifact.NewS3(p.cfg.ArtifactStore.S3)
-		s.Objects, s.Files.Store = bucket, bucket
+		s.Objects, s.Files.Store, s.Files.KeepPluginRuns = bucket, bucket, true
 		return err
 	}
 	key, err := (&datadir.Dir{Path: p.cfg.DataDir}).ObjectSigningKey()
