@@ -89,6 +89,7 @@ func TestNeverMountedTwice(t *testing.T) {
 	open, err := os.Open(data)
 	check(t, err)
 	check(t, unix.Unmount(at, unix.MNT_DETACH)) // the open directory keeps the file system alive
+	check(t, os.Remove(at))                     // also detaches the copies in other tests' mount namespaces
 
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
