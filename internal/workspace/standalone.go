@@ -40,6 +40,7 @@ type RunOptions struct {
 	CPUMillis      int64
 	MemoryBytes    int64
 	Network        string // the sandbox API's network policy, as JSON
+	PrivateNetwork bool   // Network allows private addresses, which only the operator may ask for
 	TokenBudget    int64
 	TimeoutSeconds int64 // from the dispatch of the session
 	KeepOpen       bool  // the session waits for messages after its turn
@@ -51,6 +52,7 @@ type Task struct {
 	Ref, Agent, Model string
 	Git               GitIdentity
 	Prompt            string
+	Operator          bool // the caller used the operator's API key
 }
 
 // Inherit fills the task's unset fields, except KeepOpen, from the run that it resumes.
@@ -75,9 +77,17 @@ func (k *Task) Inherit(prior *Run, project *Project) error {
 			Code: fault.InvalidInput, Message: fmt.Sprintf("run %s worked on %s", prior.ID, project.Repository), Remedy: "resume it without --repo",
 		}
 	}
+	if k.Network == "" {
+		if k.Network, k.PrivateNetwork = was.Network, was.PrivateNetwork; k.PrivateNetwork && !k.Operator {
+			return &fault.Error{
+				Code: fault.AdminRequired, Message: fmt.Sprintf("only the operator may inherit the network policy of run %s, which allows private addresses", prior.ID),
+				Remedy: "give the new run a policy of its own, such as --allow-internet-access=false",
+			}
+		}
+	}
 	k.Agent, k.Model = cmp.Or(k.Agent, prior.AgentName()), cmp.Or(k.Model, prior.ModelBinding)
 	k.Git = GitIdentity{Name: cmp.Or(k.Git.Name, prior.Git.Name), Email: cmp.Or(k.Git.Email, prior.Git.Email)}
-	k.Template, k.Network = cmp.Or(k.Template, was.Template), cmp.Or(k.Network, was.Network)
+	k.Template = cmp.Or(k.Template, was.Template)
 	k.CPUMillis, k.MemoryBytes = cmp.Or(k.CPUMillis, was.CPUMillis), cmp.Or(k.MemoryBytes, was.MemoryBytes)
 	k.TokenBudget, k.TimeoutSeconds = cmp.Or(k.TokenBudget, was.TokenBudget), cmp.Or(k.TimeoutSeconds, was.TimeoutSeconds)
 	return nil

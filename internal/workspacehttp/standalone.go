@@ -49,36 +49,38 @@ func showSettings(r *workspace.Run) RunSettings {
 }
 
 func startRun(r *request, in StartRunRequest) core.StartRun {
-	network, err := encodeNetwork(in.Network, r.who.operator)
+	network, private, err := encodeNetwork(in.Network, r.who.operator)
 	if err != nil {
 		r.reject(fieldError{err, "network"})
 	}
 	return core.StartRun{Resume: in.Resume, Task: workspace.Task{
-		Prompt: in.Prompt, Ref: in.Ref, Agent: in.Agent, Model: in.Model, Git: workspace.GitIdentity{Name: in.GitName, Email: in.GitEmail},
+		Operator: r.who.operator,
+		Prompt:   in.Prompt, Ref: in.Ref, Agent: in.Agent, Model: in.Model, Git: workspace.GitIdentity{Name: in.GitName, Email: in.GitEmail},
 		RunOptions: workspace.RunOptions{
 			Repository: in.Repository, Credential: in.Credential, Template: in.Template, CPUMillis: in.CPUMillis, MemoryBytes: in.MemoryBytes,
-			Network: network, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
+			Network: network, PrivateNetwork: private, TokenBudget: in.TokenBudget, TimeoutSeconds: in.TimeoutSeconds, KeepOpen: in.KeepOpen,
 		},
 	}}
 }
 
 // encodeNetwork validates a policy as the master will. The controller creates the sandbox with the
 // operator's authority, so only the operator may allow private addresses.
-func encodeNetwork(policy *client.NetworkConfig, operator bool) (string, error) {
-	policy, _, err := spec.NormalizeNetwork(policy, nil)
+func encodeNetwork(policy *client.NetworkConfig, operator bool) (encoded string, private bool, err error) {
+	policy, _, err = spec.NormalizeNetwork(policy, nil)
 	if policy == nil {
-		return "", err
+		return "", false, err
 	}
 	for _, entry := range policy.AllowOut {
-		if p, err := netip.ParsePrefix(entry); err == nil && !operator && address.OverlapsPrivate(p) {
-			return "", &fault.Error{
+		p, err := netip.ParsePrefix(entry)
+		if private = private || err == nil && address.OverlapsPrivate(p); private && !operator {
+			return "", false, &fault.Error{
 				Code: fault.AdminRequired, Message: "only the operator may allow " + strings.TrimSuffix(entry, "/32") + ", which includes private addresses",
 				Remedy: "use the operator's API key, or a template that allows these addresses",
 			}
 		}
 	}
 	text, err := json.Marshal(policy)
-	return string(text), err
+	return string(text), private, err
 }
 
 func listTenantRuns(r *request) core.ListTenantRuns { return core.ListTenantRuns{Page: r.idPage()} }

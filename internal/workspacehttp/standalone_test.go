@@ -115,6 +115,21 @@ func TestOnlyTheOperatorReachesPrivateAddresses(t *testing.T) {
 	r.admin.post("/runs", allowing("not a domain")).is(400, "code=invalid_input", "params.field=network")
 }
 
+func TestOnlyTheOperatorInheritsPrivateAddresses(t *testing.T) {
+	r := newRig(t, sqlite(t))
+	r.useDirectory()
+	r.addAgent()
+	r.addBob("admin")
+	prior := r.admin.post("/runs", with(aTask, "network", object{"allowOut": []string{"10.1.2.3"}})).is(202).text("id")
+	r.deliver(r.startWork(), "bundle", "history")
+	resumption := object{"resume": prior, "prompt": "more"}
+	r.bob.post("/runs", resumption).is(403, "code=admin_required")
+	second := r.admin.post("/runs", resumption).is(202, "network.allowOut.0=10.1.2.3/32")
+	r.deliver(r.startWork(), "bundle", "history")
+	r.bob.post("/runs", with(resumption, "resume", second.text("id"))).is(403, "code=admin_required")
+	r.bob.post("/runs", with(resumption, "network", object{"allowOut": []string{"example.com"}})).is(202)
+}
+
 func TestRejectedRunNamesTheCommandThatHelps(t *testing.T) {
 	r := newRig(t, sqlite(t))
 	rejected := func(body object, status int, command string) {
