@@ -263,19 +263,38 @@ func TestCancelledRunDelivers(t *testing.T) {
 	})
 }
 
-func TestStandaloneRunGivesUpOnlyOnDeliveriesThatFailInItsSandbox(t *testing.T) {
+// failDeliveries fails one attempt for each reason.
+func (j *job) failDeliveries(reasons ...ws.Reason) {
+	j.Helper()
+	for _, why := range reasons {
+		j.after(10*time.Minute, reporting)
+		e := do(j.rig, j.work())
+		do(j.rig, j.problem("disk_full"))
+		do(j.rig, failure(e, ws.RevisionFailed, why))
+	}
+}
+
+func TestSandboxIsKeptUntilItsDeliveryIsRepaired(t *testing.T) {
 	onSQLite(t, func(r rig) {
 		r.withAddedAgent()
 		j := r.standalone(aTask).provision().start()
 		do(r, terminal(j.session))
-		for _, why := range []ws.Reason{"snapshot_failed", "snapshot_failed", "upload_failed", "snapshot_failed"} {
-			j.after(time.Minute, reporting)
-			e := do(r, r.work())
-			do(r, j.problem("disk_full"))
-			do(r, failure(e, ws.RevisionFailed, why))
-		}
+		j.failDeliveries("snapshot_failed", "snapshot_failed", "bundle_failed", "bundle_failed", "snapshot_failed")
+		r.is(j.standing(), all{"delivering", "running", "pending"})
+		r.is(j.run().Explanation().Code, "disk_full")
+		j.after(10*time.Minute, reporting)
+		do(r, r.upload(terminal(do(r, r.work()))))
+		r.is(all{j.standing(), j.run().Explanation()}, all{all{"releasing", "completed", "saved"}, nil})
+	})
+}
+
+func TestStandaloneRunGivesUpOnADeletedCheckout(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		r.withAddedAgent()
+		j := r.standalone(aTask).provision().start()
+		do(r, terminal(j.session))
+		j.failDeliveries("checkout_unavailable", "checkout_unavailable", "checkout_unavailable")
 		r.is(all{j.standing(), j.run().Explanation().Code}, all{all{"releasing", "failed", "failed"}, "disk_full"})
 		j.isReleased()
-		r.is(j.run().Delivery.Attempts, 4)
 	})
 }

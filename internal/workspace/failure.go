@@ -115,7 +115,7 @@ var endMessages = map[Reason]string{
 	ReasonNeverEnded:        "the agent did not stop when asked",
 }
 
-// Explanation returns why the run or its delivery failed, or nil if neither did.
+// Explanation returns why the run, its delivery or the latest attempt to deliver failed, or nil.
 func (r *Run) Explanation() *Failure {
 	of := func(c *fault.Code, message string) *Failure { return &Failure{c.Name, message, c.Remedy} }
 	switch failed := r.Settled() && !r.endedWell() && r.End != Cancelled; {
@@ -129,6 +129,8 @@ func (r *Run) Explanation() *Failure {
 		return cmp.Or(r.Error, of(fault.RunFailed, cmp.Or(endMessages[r.End], string(r.End))))
 	case r.Delivery.State == DeliveryFailed:
 		return cmp.Or(r.Delivery.Error, of(fault.RunFailed, "the run's work was not saved: "+string(cmp.Or(r.Delivery.Failure, r.Failure, r.End))))
+	case r.State == RunDelivering && r.Delivery.Failure != "":
+		return r.Delivery.Error
 	}
 	return nil
 }

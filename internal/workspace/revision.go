@@ -16,9 +16,9 @@ const (
 	GrantLife = 15 * time.Minute
 
 	firstRedelivery, longestRedelivery = 10 * time.Second, 10 * time.Minute
-	// localAttempts is how often a StandaloneRun tries a delivery that fails inside its sandbox.
-	// Unlike an outage of the store, a full disk or a deleted checkout does not pass by itself.
-	localAttempts = 3
+	// attemptsWithoutCheckout is how often a StandaloneRun tries to deliver a checkout that is gone.
+	// After any other failure its sandbox still has the work, and is kept for DeliverFor.
+	attemptsWithoutCheckout = 3
 )
 
 // StoredObject is an object in the store as its writer declares it.
@@ -188,8 +188,7 @@ func (a *Aggregate) deliveryEnded(res *Result, v Verdict) error {
 	if res.Outcome == RevisionFailed || v == ObjectsDiffer {
 		r.Delivery.Failure = cmp.Or(res.Reason, VerificationFailed)
 		a.moveDelivery(OnDeliveryAttemptFailed)
-		local := res.Outcome == RevisionFailed && res.Reason != "upload_failed"
-		if r.Kind == StandaloneRun && local && r.Delivery.Attempts >= localAttempts {
+		if r.Kind == StandaloneRun && res.Reason == "checkout_unavailable" && r.Delivery.Attempts >= attemptsWithoutCheckout {
 			a.release()
 			return nil
 		}

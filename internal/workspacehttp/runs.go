@@ -38,7 +38,7 @@ type Run struct {
 	AgentVersion string   `json:"agentVersion,omitempty"`
 	SandboxID    string   `json:"sandboxId,omitempty"` // in the sandbox API; it stays after the sandbox has ended
 	Usage        Usage    `json:"usage"`
-	Error        *Failure `json:"error,omitempty"` // if the run or its delivery failed
+	Error        *Failure `json:"error,omitempty"` // if the run, its delivery or the latest attempt to deliver failed
 }
 
 // Delivery is how far the saving of a run's work has come.

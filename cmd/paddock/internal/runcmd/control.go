@@ -1,6 +1,7 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -84,13 +85,15 @@ only if all of them completed. A run that failed, timed out or was cancelled sti
 					limited, cancel = context.WithDeadline(ctx, deadline)
 					defer cancel()
 				}
-				now, err := s.await(limited, run, func(r workspaces.Run) bool { return idle && r.ThreadState == "idle" })
+				now, err := s.await(limited, run, func(r workspaces.Run) bool {
+					return idle && r.ThreadState == "idle" || stalled(run, r) != nil
+				})
 				if errors.Is(err, context.DeadlineExceeded) {
 					return &fault.Error{Code: fault.DeadlineExceeded, Message: "run " + run.ID + " is still in progress after " + timeout.String(), Remedy: "wait again, or stop it with `paddock run cancel`"}
 				} else if err != nil {
 					return err
 				}
-				return s.reportOutcome(ctx, now)
+				return cmp.Or(s.reportOutcome(ctx, now), stalled(run, now))
 			})(c, args)
 			if c.Context().Err() != nil {
 				return interrupted

@@ -29,6 +29,8 @@ type follower struct {
 	session
 	run        workspaces.Run // the latest known state
 	transcript transcript
+	// stopIfStalled ends the following when the run's delivery needs a repair.
+	stopIfStalled bool
 }
 
 func (s session) newFollower(run workspaces.Run, label string, verbose bool) *follower {
@@ -67,6 +69,9 @@ func (f *follower) follow(ctx context.Context, after int64, visit func(workspace
 				return err
 			}
 		default:
+			if err := stalled(f.run, *event.Run); err != nil && f.stopIfStalled {
+				return err
+			}
 			f.reportProgress(*event.Run)
 			if f.run = *event.Run; f.run.Settled() {
 				return nil
@@ -93,6 +98,7 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 			label = fmt.Sprintf("[%d] ", i+1)
 		}
 		followers[i] = s.newFollower(run, label, verbose)
+		followers[i].stopIfStalled = true
 		s.screen.statusf("%sStarted run %s\n", label, run.ID)
 	}
 	if runs[0].KeepOpen && lines == nil {
@@ -111,10 +117,12 @@ func (s session) attach(ctx context.Context, runs []workspaces.Run, verbose bool
 	}
 	wg.Wait()
 	for i, f := range followers {
-		if errs[i] != nil {
+		if errs[i] == nil {
+			if errs[i] = s.summarize(ctx, f.run, f.transcript.label); errs[i] == nil {
+				errs[i] = failure(f.run)
+			}
+		} else if !repairable(f.run) {
 			f.explainDetached()
-		} else if errs[i] = s.summarize(ctx, f.run, f.transcript.label); errs[i] == nil {
-			errs[i] = failure(f.run)
 		}
 	}
 	if ctx.Err() != nil {

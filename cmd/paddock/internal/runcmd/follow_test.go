@@ -84,3 +84,43 @@ func TestInteractiveRun(t *testing.T) {
 		t.Errorf("exit status %d:\n%s", exit, got)
 	}
 }
+
+// stalledDelivery serves a run whose delivery keeps failing in its sandbox, until it is given up.
+func stalledDelivery(w http.ResponseWriter, r *http.Request) {
+	run := func(phase string, attempts int) string {
+		return fmt.Sprintf(`{"id":"r","phase":%q,"delivery":{"state":"pending","errorCode":"snapshot_failed","attempts":%d},`+
+			`"error":{"code":"sandbox_disk_full","message":"no space"}}`, phase, attempts)
+	}
+	if !strings.HasSuffix(r.URL.Path, "/events") {
+		fmt.Fprint(w, run("delivering", 2))
+		return
+	}
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, state := range []string{run("delivering", 3), run("delivering", 4), run("done", 9)} {
+		fmt.Fprintf(w, "event: run\ndata: %s\n\n", state)
+	}
+}
+
+func TestStalledDeliveryIsReportedWhileItCanBeRepaired(t *testing.T) {
+	t.Setenv("PADDOCK_ADDRESS", "")
+	server := httptest.NewServer(http.HandlerFunc(stalledDelivery))
+	defer server.Close()
+	id := strings.Repeat("a", idLength)
+	exec := func(args ...string) string {
+		var stderr strings.Builder
+		args = append([]string{"run", "--cloud-address", server.URL, "--data-dir", t.TempDir(), "-o", "table"}, args...)
+		if paddock.Exec(t.Context(), args, strings.NewReader(""), io.Discard, &stderr) == 0 {
+			t.Errorf("%q succeeded", args)
+		}
+		return stderr.String()
+	}
+	for _, got := range []string{exec("--repo", repoURL, "Fix the footer"), exec("wait", id)} {
+		if !strings.Contains(got, "no space") || !strings.Contains(got, "paddock run shell r") {
+			t.Errorf("the cause or the remedy is missing:\n%s", got)
+		}
+	}
+	// There is no master, so the shell gets only as far as looking for one.
+	if got := exec("shell", id); strings.Contains(got, "has ended") {
+		t.Errorf("the shell was refused:\n%s", got)
+	}
+}

@@ -38,7 +38,7 @@ the master's address and API key.`,
 				if err != nil {
 					return err
 				}
-				if run.Phase != "running" {
+				if run.Phase != "running" && !repairable(run) {
 					return &fault.Error{Code: fault.ExecutionClosed, Message: "run " + run.ID + " has ended", Remedy: "get its work with `paddock run fetch`, or start a run with --resume and --keep-open"}
 				}
 				request := client.ExecRequest{

@@ -91,8 +91,8 @@ func failure(run workspaces.Run) error {
 	e := &fault.Error{Code: fault.StateConflict, Message: "run " + run.ID + " ended before it had any work to save", Remedy: "start a new run"}
 	switch {
 	case run.Error != nil:
-		e.Code, e.Remedy = codeNamed(run.Error.Code), run.Error.Remedy
-		e.Message = "run " + run.ID + " failed: " + strings.TrimSuffix(run.Error.Message, ": "+run.Error.Code)
+		code, cause := explanation(run.Error)
+		e.Code, e.Message, e.Remedy = code, "run "+run.ID+" failed: "+cause, run.Error.Remedy
 	case run.Status == "cancelled":
 		e.Code, e.Message = fault.Cancelled, "run "+run.ID+" was cancelled"
 	case run.Status == "failed":
@@ -109,6 +109,11 @@ func failure(run workspaces.Run) error {
 		e.Remedy = saved
 	}
 	return e
+}
+
+// explanation returns the code of e, and its message without that code.
+func explanation(e *workspaces.RunError) (*fault.Code, string) {
+	return codeNamed(e.Code), strings.TrimSuffix(e.Message, ": "+e.Code)
 }
 
 func codeNamed(name string) *fault.Code { return fault.Of(fault.FromName(name, 0, "")) }
