@@ -40,6 +40,7 @@ func TestRuns(t *testing.T) {
 		"no changes":     withoutChanges,
 		"cancel":         cancelledRunDelivers,
 		"timeout":        timedOutRunDelivers,
+		"repair":         repairedRunDelivers,
 		"resume":         resumeFailedRun,
 		"budget":         budgetEndsRun,
 		"secrets":        noSecretInSandbox,
