@@ -226,6 +226,37 @@ func TestCreateWaitsForCapacity(t *testing.T) {
 	r.endRun(r.awaitRun(run, ws.RunRunning))
 }
 
+func TestBurstOfRunsTakesTurnsCreating(t *testing.T) {
+	t.Parallel()
+	r := startRig(t)
+	limit := int64(config.Default().Controller.MaxCreates)
+	var waiting atomic.Int64
+	proceed := make(chan struct{})
+	r.master.before(routeCreate, func(*http.Request) error {
+		waiting.Add(1)
+		select {
+		case <-proceed:
+		case <-t.Context().Done():
+		}
+		return nil
+	})
+	var runs []*ws.Run
+	for range limit + 2 {
+		runs = append(runs, r.createRun())
+	}
+	r.eventually("the first creates arrive", func() bool { return waiting.Load() >= limit })
+	// Other work goes on, and meanwhile the remaining creates would arrive.
+	ask(r, core.ChangeWorkspace{Workspace: r.main, Kind: ws.AdministrativeStop, Version: r.awaitWorkspace(ws.Ready).Version})
+	r.awaitWorkspace(ws.Stopped)
+	if got := waiting.Load(); got != limit {
+		t.Errorf("%d creates are in progress, want %d", got, limit)
+	}
+	close(proceed)
+	for _, run := range runs {
+		r.awaitRun(run, ws.RunRunning)
+	}
+}
+
 func TestBusyNodeRefusesAStop(t *testing.T) {
 	t.Parallel()
 	r := startRig(t)

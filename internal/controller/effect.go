@@ -105,6 +105,9 @@ func (o *operation) ensure(ctx context.Context, w *pb.OperationWorkspace) error 
 	if err != nil {
 		return err
 	}
+	if err := o.creates.Acquire(ctx, 1); err != nil { // before the permit, which must be fresh
+		return err
+	}
 	box, token := &pb.SandboxRecord{Id: e.GetId(), WorkspaceId: w.GetId()}, ""
 	err = o.withPermit(ctx, e.GetId(), "", func(ctx context.Context, p *pb.RuntimeEffectPermit) error {
 		created, err := o.substrate.Ensure(ctx, substrate.Request{EffectID: e.GetId(), WorkspaceID: w.GetId(), Spec: spec, Repeated: repeated})
@@ -113,6 +116,7 @@ func (o *operation) ensure(ctx context.Context, w *pb.OperationWorkspace) error 
 		}
 		return err
 	})
+	o.creates.Release(1)
 	if errors.Is(err, fault.SandboxGone) {
 		return cmp.Or(o.reportLost(ctx, box, err), errNodeClosed)
 	}

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/paddock-dev/paddock/control/controlclient"
 	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -39,6 +41,7 @@ type term struct {
 	operations, work, commands, forceStops *pool
 	bindings, sandboxes                    trigger
 	draining                               atomic.Bool // Cloud is shutting down and asked for no more claims
+	creates                                *semaphore.Weighted
 	attempts                               attempts
 
 	mu    sync.Mutex
@@ -49,6 +52,7 @@ func newTerm(ctx context.Context, c *Controller, epoch int64, lose context.Cance
 	t := &term{
 		Controller: c, ctx: ctx, epoch: epoch, lose: lose, cloud: newCloud(c.conn, lose),
 		bindings: newTrigger(), sandboxes: newTrigger(), nodes: map[string]*node{},
+		creates: semaphore.NewWeighted(int64(c.config.MaxCreates)),
 	}
 	t.operations = newPool(t, "operation", c.config.MaxOperations)
 	t.work = newPool(t, "run", maxSkip)
