@@ -594,6 +594,18 @@ paths:
           required: false
           schema:
             type: string
+        - name: created_since
+          in: query
+          description: filter by earliest creation time, in RFC 3339
+          required: false
+          schema:
+            type: string
+        - name: order
+          in: query
+          description: "asc: oldest first; desc is the default"
+          required: false
+          schema:
+            type: string
         - name: limit
           in: query
           description: page size, 1 to 1000; without limit and cursor, the list is not paged
@@ -769,6 +781,30 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/SandboxAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/sandbox/revoke:
+    post:
+      operationId: postCubeSandboxRevoke
+      tags:
+        - sandboxes
+      summary: Revoke the request ID of a create for good, delete its sandboxes, and wait until their hosts confirm.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SandboxRevokeRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1039,6 +1075,12 @@ paths:
         - name: sandbox_id
           in: query
           description: filter by sandbox
+          required: false
+          schema:
+            type: string
+        - name: name_prefix
+          in: query
+          description: filter by the start of the name
           required: false
           schema:
             type: string
@@ -1576,6 +1618,107 @@ paths:
           content:
             application/json:
               schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/volume:
+    delete:
+      operationId: deleteCubeVolume
+      tags:
+        - volumes
+      summary: Delete a volume that no sandbox holds, and wait until its data is removed.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VolumeDeleteRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    get:
+      operationId: getCubeVolume
+      tags:
+        - volumes
+      summary: Get a volume.
+      parameters:
+        - name: name
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VolumeResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    post:
+      operationId: postCubeVolume
+      tags:
+        - volumes
+      summary: Create a volume, or return the one with the same name and size.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/VolumeCreateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VolumeResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/volumes:
+    get:
+      operationId: getCubeVolumes
+      tags:
+        - volumes
+      summary: List volumes by name.
+      parameters:
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next from the previous page
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/VolumeListResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -2185,6 +2328,11 @@ components:
           type: integer
         memory:
           type: boolean
+        timeout:
+          type: integer
+          format: int64
+        mode:
+          type: string
       required:
         - sandbox_id
     CommitRequest:
@@ -2550,6 +2698,17 @@ components:
         - host_id
         - plugin
         - reason
+    E2BOptions:
+      type: object
+      properties:
+        internet_by_default:
+          type: boolean
+        pause_files_only:
+          type: boolean
+        https_ports:
+          type: array
+          items:
+            type: integer
     Envelope:
       type: object
       properties:
@@ -3082,6 +3241,10 @@ components:
             type: string
         default_driver:
           type: string
+        volume_drivers:
+          type: array
+          items:
+            type: string
         cluster_label:
           type: string
         zone:
@@ -3583,6 +3746,39 @@ components:
       required:
         - name
         - value
+    NamedVolume:
+      type: object
+      properties:
+        name:
+          type: string
+        volume_id:
+          type: string
+        status:
+          type: string
+        size_bytes:
+          type: integer
+          format: int64
+        host_id:
+          type: string
+        sandbox_id:
+          type: string
+        created_at:
+          type: string
+      required:
+        - name
+        - status
+        - size_bytes
+        - created_at
+    NamedVolumeMount:
+      type: object
+      properties:
+        name:
+          type: string
+        path:
+          type: string
+      required:
+        - name
+        - path
     NearestFit:
       type: object
       properties:
@@ -4025,6 +4221,12 @@ components:
           type: boolean
         mask_request_host:
           type: string
+        e2b:
+          type: boolean
+        https_ports:
+          type: array
+          items:
+            type: integer
       required:
         - sandbox_id
         - status
@@ -4134,6 +4336,10 @@ components:
           type: array
           items:
             type: integer
+        named_volumes:
+          type: array
+          items:
+            $ref: "#/components/schemas/NamedVolumeMount"
         envd_access_token:
           type: string
         traffic_access_token:
@@ -4143,6 +4349,8 @@ components:
           format: int64
         start_exit:
           $ref: "#/components/schemas/StartExit"
+        e2b:
+          $ref: "#/components/schemas/E2BOptions"
       required:
         - sandbox_id
         - status
@@ -4262,6 +4470,10 @@ components:
             type: string
         affinity:
           $ref: "#/components/schemas/Affinity"
+        named_volumes:
+          type: array
+          items:
+            $ref: "#/components/schemas/NamedVolumeMount"
         ins_id:
           type: string
         ins_ip:
@@ -4270,6 +4482,8 @@ components:
           $ref: "#/components/schemas/NetworkConfig"
         cubevs_context:
           $ref: "#/components/schemas/NetworkConfig"
+        e2b:
+          $ref: "#/components/schemas/E2BOptions"
         count:
           type: integer
         requests:
@@ -4328,6 +4542,10 @@ components:
             type: string
         affinity:
           $ref: "#/components/schemas/Affinity"
+        named_volumes:
+          type: array
+          items:
+            $ref: "#/components/schemas/NamedVolumeMount"
         ins_id:
           type: string
         ins_ip:
@@ -4336,6 +4554,8 @@ components:
           $ref: "#/components/schemas/NetworkConfig"
         cubevs_context:
           $ref: "#/components/schemas/NetworkConfig"
+        e2b:
+          $ref: "#/components/schemas/E2BOptions"
     SandboxDeleteRequest:
       type: object
       properties:
@@ -4372,6 +4592,15 @@ components:
         - requestID
         - ret
         - data
+    SandboxRevokeRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        create_request_id:
+          type: string
+      required:
+        - create_request_id
     SandboxUpdateRequest:
       type: object
       properties:
@@ -5110,6 +5339,51 @@ components:
           additionalProperties: {}
       required:
         - name
+    VolumeCreateRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        name:
+          type: string
+        size_bytes:
+          type: integer
+          format: int64
+      required:
+        - name
+        - size_bytes
+    VolumeDeleteRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        name:
+          type: string
+      required:
+        - name
+    VolumeListResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/NamedVolume"
+        next:
+          type: string
+      required:
+        - requestID
+        - ret
+        - data
     VolumeMount:
       type: object
       properties:
@@ -5121,6 +5395,24 @@ components:
           type: string
         readonly:
           type: boolean
+    VolumeResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        volume:
+          $ref: "#/components/schemas/NamedVolume"
+      required:
+        - requestID
+        - ret
     WakeRequest:
       type: object
       properties:

@@ -59,6 +59,123 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/agents:
+    get:
+      operationId: getApiV1TenantsTenantAgents
+      tags:
+        - agents
+      summary: List agents
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page; the last page has an empty nextCursor
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AgentList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/agents/{name}:
+    delete:
+      operationId: deleteApiV1TenantsTenantAgentsName
+      tags:
+        - agents
+      summary: Delete an agent (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EmptyRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Agent"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    put:
+      operationId: putApiV1TenantsTenantAgentsName
+      tags:
+        - agents
+      summary: Add or replace an agent from an uploaded package (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/AgentRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Agent"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/clones:
     post:
       operationId: postApiV1TenantsTenantClones
@@ -78,6 +195,123 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/Refusal"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/credentials:
+    get:
+      operationId: getApiV1TenantsTenantCredentials
+      tags:
+        - agents
+      summary: List Git credentials
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page; the last page has an empty nextCursor
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CredentialList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/credentials/{name}:
+    delete:
+      operationId: deleteApiV1TenantsTenantCredentialsName
+      tags:
+        - agents
+      summary: Delete a Git credential (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EmptyRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Credential"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    put:
+      operationId: putApiV1TenantsTenantCredentialsName
+      tags:
+        - agents
+      summary: Add or replace a Git credential (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CredentialRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Credential"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -236,6 +470,151 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/Member"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/models:
+    get:
+      operationId: getApiV1TenantsTenantModels
+      tags:
+        - agents
+      summary: List models
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page; the last page has an empty nextCursor
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ModelList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/models/{name}:
+    delete:
+      operationId: deleteApiV1TenantsTenantModelsName
+      tags:
+        - agents
+      summary: Delete a model (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EmptyRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Model"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    get:
+      operationId: getApiV1TenantsTenantModelsName
+      tags:
+        - agents
+      summary: Get a model
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Model"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    put:
+      operationId: putApiV1TenantsTenantModelsName
+      tags:
+        - agents
+      summary: Add or replace a model (administrators)
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ModelRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Model"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -573,6 +952,77 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/runs:
+    get:
+      operationId: getApiV1TenantsTenantRuns
+      tags:
+        - runs
+      summary: List all runs, newest first
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 100; default 50
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: nextCursor of the previous page; the last page has an empty nextCursor
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RunList"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    post:
+      operationId: postApiV1TenantsTenantRuns
+      tags:
+        - runs
+      summary: Run an agent on a repository
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Idempotency-Key
+          in: header
+          description: 1 to 200 bytes; repeating a key replays the first response
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/StartRunRequest"
+      responses:
+        "202":
+          description: Accepted
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/runs/{run}:
     delete:
       operationId: deleteApiV1TenantsTenantRunsRun
@@ -683,6 +1133,62 @@ paths:
       security:
         - user: []
         - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/revision/bundle:
+    get:
+      operationId: getApiV1TenantsTenantRunsRunRevisionBundle
+      tags:
+        - files
+      summary: Download a Revision's Git bundle; supports Range
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/octet-stream:
+              schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/revision/history:
+    get:
+      operationId: getApiV1TenantsTenantRunsRunRevisionHistory
+      tags:
+        - files
+      summary: Download a Revision's session history; supports Range
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/x-ndjson:
+              schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
   /api/v1/tenants/{tenant}/runs/{run}/thread:
     get:
       operationId: getApiV1TenantsTenantRunsRunThread
@@ -760,6 +1266,46 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/Run"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/thread/events:
+    get:
+      operationId: getApiV1TenantsTenantRunsRunThreadEvents
+      tags:
+        - runs
+      summary: "Follow a thread as server-sent events: entry (an Entry, whose seq is the id), run (a Run), then end, or error (a Refusal)"
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: Last-Event-ID
+          in: header
+          description: seq of the last entry received; overrides after
+          required: false
+          schema:
+            type: integer
+        - name: after
+          in: query
+          description: seq of the last entry received; default 0
+          required: false
+          schema:
+            type: integer
+      responses:
+        "200":
+          description: OK
+          content:
+            text/event-stream:
+              schema: {}
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1072,6 +1618,97 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/ProjectChange"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/uploads/{sha256}:
+    get:
+      operationId: getApiV1TenantsTenantUploadsSha256
+      tags:
+        - files
+      summary: Download an uploaded file; supports Range
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: sha256
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/octet-stream:
+              schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    head:
+      operationId: headApiV1TenantsTenantUploadsSha256
+      tags:
+        - files
+      summary: Check that an uploaded file exists, and renew its grace period
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: sha256
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+    put:
+      operationId: putApiV1TenantsTenantUploadsSha256
+      tags:
+        - files
+      summary: Upload a file under its SHA-256; the status is 200 if it existed
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: sha256
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {}
+      responses:
+        "201":
+          description: Created
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Upload"
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Upload"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1614,6 +2251,30 @@ paths:
         - user2: []
 components:
   schemas:
+    Agent:
+      type: object
+      properties:
+        name:
+          type: string
+        version:
+          type: string
+        sha256:
+          type: string
+        protocols:
+          type: array
+          items:
+            type: string
+            enum:
+              - openai
+              - anthropic
+        updatedAt:
+          type: string
+      required:
+        - name
+        - version
+        - sha256
+        - protocols
+        - updatedAt
     AgentConfiguration:
       type: object
       properties:
@@ -1624,6 +2285,35 @@ components:
       required:
         - agentId
         - declarationDigest
+    AgentList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Agent"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    AgentRequest:
+      type: object
+      properties:
+        version:
+          type: string
+        sha256:
+          type: string
+        protocols:
+          type: array
+          items:
+            type: string
+            enum:
+              - openai
+              - anthropic
+      required:
+        - version
+        - sha256
     CancelRunRequest:
       type: object
       properties:
@@ -1716,6 +2406,46 @@ components:
           type: string
       required:
         - title
+    Credential:
+      type: object
+      properties:
+        name:
+          type: string
+        host:
+          type: string
+        username:
+          type: string
+        updatedAt:
+          type: string
+      required:
+        - name
+        - host
+        - username
+        - updatedAt
+    CredentialList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Credential"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    CredentialRequest:
+      type: object
+      properties:
+        host:
+          type: string
+        username:
+          type: string
+        password:
+          type: string
+      required:
+        - host
+        - password
     Delivery:
       type: object
       properties:
@@ -1801,6 +2531,19 @@ components:
         - source
         - kind
         - createdAt
+    Failure:
+      type: object
+      properties:
+        code:
+          type: string
+        message:
+          type: string
+        remedy:
+          type: string
+      required:
+        - code
+        - message
+        - remedy
     ForceStop:
       type: object
       properties:
@@ -1896,6 +2639,91 @@ components:
             $ref: "#/components/schemas/ContentBlock"
       required:
         - content
+    Model:
+      type: object
+      properties:
+        name:
+          type: string
+        protocol:
+          type: string
+          enum:
+            - openai
+            - anthropic
+        url:
+          type: string
+        model:
+          type: string
+        hasKey:
+          type: boolean
+        tokenBudget:
+          type: integer
+          format: int64
+        operatorAdded:
+          type: boolean
+        updatedAt:
+          type: string
+      required:
+        - name
+        - protocol
+        - url
+        - model
+        - hasKey
+        - tokenBudget
+        - operatorAdded
+        - updatedAt
+    ModelList:
+      type: object
+      properties:
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/Model"
+        nextCursor:
+          type: string
+      required:
+        - items
+        - nextCursor
+    ModelRequest:
+      type: object
+      properties:
+        protocol:
+          type: string
+          enum:
+            - openai
+            - anthropic
+        url:
+          type: string
+        model:
+          type: string
+        key:
+          type: string
+        tokenBudget:
+          type: integer
+          format: int64
+      required:
+        - protocol
+        - url
+        - model
+    NetworkConfig:
+      type: object
+      properties:
+        allowInternetAccess:
+          type: boolean
+        allowOut:
+          type: array
+          items:
+            type: string
+        denyOut:
+          type: array
+          items:
+            type: string
+        rules:
+          type: array
+          items: {}
+        allowPublicTraffic:
+          type: boolean
+        maskRequestHost:
+          type: string
     Operation:
       type: object
       properties:
@@ -2108,6 +2936,7 @@ components:
           enum:
             - issue
             - workflow
+            - standalone
         subjectId:
           type: string
         actorUserId:
@@ -2157,6 +2986,50 @@ components:
           format: int64
         createdAt:
           type: string
+        prompt:
+          type: string
+        repository:
+          type: string
+        ref:
+          type: string
+        credential:
+          type: string
+        agent:
+          type: string
+        model:
+          type: string
+        template:
+          type: string
+        cpuMillis:
+          type: integer
+          format: int64
+        memoryBytes:
+          type: integer
+          format: int64
+        network:
+          $ref: "#/components/schemas/NetworkConfig"
+        tokenBudget:
+          type: integer
+          format: int64
+        resume:
+          type: string
+        keepOpen:
+          type: boolean
+        timeoutSeconds:
+          type: integer
+          format: int64
+        gitName:
+          type: string
+        gitEmail:
+          type: string
+        agentVersion:
+          type: string
+        sandboxId:
+          type: string
+        usage:
+          $ref: "#/components/schemas/Usage"
+        error:
+          $ref: "#/components/schemas/Failure"
       required:
         - id
         - projectId
@@ -2173,6 +3046,7 @@ components:
         - delivery
         - version
         - createdAt
+        - usage
     RunInput:
       type: object
       properties:
@@ -2242,6 +3116,45 @@ components:
       required:
         - version
         - sessionId
+    StartRunRequest:
+      type: object
+      properties:
+        prompt:
+          type: string
+        repository:
+          type: string
+        ref:
+          type: string
+        credential:
+          type: string
+        agent:
+          type: string
+        model:
+          type: string
+        template:
+          type: string
+        cpuMillis:
+          type: integer
+          format: int64
+        memoryBytes:
+          type: integer
+          format: int64
+        network:
+          $ref: "#/components/schemas/NetworkConfig"
+        tokenBudget:
+          type: integer
+          format: int64
+        resume:
+          type: string
+        keepOpen:
+          type: boolean
+        timeoutSeconds:
+          type: integer
+          format: int64
+        gitName:
+          type: string
+        gitEmail:
+          type: string
     StoredObject:
       type: object
       properties:
@@ -2296,6 +3209,36 @@ components:
         - state
         - items
         - nextCursor
+    Upload:
+      type: object
+      properties:
+        sha256:
+          type: string
+        sizeBytes:
+          type: integer
+          format: int64
+        url:
+          type: string
+      required:
+        - sha256
+        - sizeBytes
+        - url
+    Usage:
+      type: object
+      properties:
+        inputTokens:
+          type: integer
+          format: int64
+        outputTokens:
+          type: integer
+          format: int64
+        requests:
+          type: integer
+          format: int64
+      required:
+        - inputTokens
+        - outputTokens
+        - requests
     VersionRequest:
       type: object
       properties:
@@ -2348,6 +3291,10 @@ components:
           type: boolean
         operationId:
           type: string
+        sandboxId:
+          type: string
+        error:
+          $ref: "#/components/schemas/Failure"
         control:
           $ref: "#/components/schemas/Control"
         plugins:

@@ -92,6 +92,7 @@ func TestMetricsDoc(t *testing.T) {
 		{"Cubelet", "cubelet"},
 		{"Proxy", "proxy"},
 		{"Cloud", "core"},
+		{"Controller", "controller"},
 	} {
 		fmt.Fprintf(&doc, "\n## %s\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n", section.title)
 		list := declaredMetrics(t, "internal/"+section.dir)
