@@ -166,7 +166,7 @@ func stopWithTimeout(stop func(context.Context) error) error {
 type endpoint struct{ role, name, key, address string }
 
 func endpoints(c config.Config) []endpoint {
-	return []endpoint{
+	list := []endpoint{
 		{"master", "master", "master.listen", c.Master.Listen},
 		{"templatecenter", "templatecenter", "templatecenter.listen", c.TemplateCenter.Listen},
 		{"cubelet", "cubelet", "cubelet.listen", c.Cubelet.Listen},
@@ -174,6 +174,10 @@ func endpoints(c config.Config) []endpoint {
 		{"cloud", "cloud", "control.http_addr", c.Control.HTTPAddr},
 		{"cloud", "control", "control.grpc_addr", c.Control.GRPCAddr},
 	}
+	if c.CubeMaster.Listen != "" {
+		list = append(list, endpoint{"master", "cubemaster", "cubemaster.listen", c.CubeMaster.Listen})
+	}
+	return list
 }
 
 // open binds every address before it builds the roles, so that a port conflict is reported before
@@ -211,6 +215,7 @@ func (p *process) open(ctx context.Context, roles []string) error {
 		switch role {
 		case "master":
 			err = p.openMaster(ctx, listeners[role])
+			p.openCubeMaster(ctx, listeners["cubemaster"])
 		case "templatecenter":
 			err = p.openCenter(ctx, listeners[role])
 		case "cubelet":
