@@ -1,0 +1,84 @@
+// Package mcpcmd implements `paddock mcp`.
+package mcpcmd
+
+import (
+	"crypto/rand"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/mcpserver"
+	"github.com/paddock-dev/paddock/internal/platform/datadir"
+)
+
+const maxOutputKiB = 1024
+
+var sessionForm = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+
+// Command returns `paddock mcp`.
+func Command(a *cli.App) *cobra.Command {
+	var (
+		o         = mcpserver.Options{Version: a.Version}
+		network   cli.NetworkFlags
+		proxy     string
+		outputKiB int
+	)
+	c := &cobra.Command{
+		Use: "mcp", Short: "Serve sandboxes to an MCP client on standard input and output", Args: cli.Args(0, 0),
+		Long: `Serve the Model Context Protocol on standard input and output. An MCP client starts this command,
+and gets tools to create, fork and delete sandboxes, run commands, read and write files, and get the
+URL of a port. The tools act only on the sandboxes of their own session. Those outlive the command
+until their idle timeout expires. The network flags apply to every sandbox that the tools create.`,
+		Example: `  paddock mcp --template python
+  paddock mcp --session my-project --timeout 2h --allow-internet-access`,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if !c.Flags().Changed("session") {
+				o.Session = strings.ToLower(rand.Text())
+			}
+			switch {
+			case !sessionForm.MatchString(o.Session):
+				return fault.New(fault.InvalidInput, "--session %q: must be 1 to 64 letters, digits, '.', '_' or '-'", o.Session)
+			case o.IdleTimeout < time.Second || o.IdleTimeout > mcpserver.MaxIdleTimeout:
+				return fault.New(fault.InvalidInput, "--timeout %s: must be 1s to 24h", o.IdleTimeout)
+			case outputKiB < 1 || outputKiB > maxOutputKiB:
+				return fault.New(fault.InvalidInput, "--max-output-kib %d: must be 1 to %d", outputKiB, maxOutputKiB)
+			}
+			if o.ProxyURL, err = proxyURL(a, proxy); err != nil {
+				return err
+			}
+			o.MaxOutput, o.Network = outputKiB<<10, network.Config(a, c)
+			return a.WithClient(func(api *client.Client) error { return mcpserver.Serve(c.Context(), api, o, a.Stdin, a.Stdout) })
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.Template, "template", "", "template to use when the client names none")
+	f.DurationVar(&o.IdleTimeout, "timeout", 30*time.Minute, "delete a sandbox after this long without use, unless the client gives another timeout; at most 24h")
+	f.StringVar(&o.Session, "session", "", "name of the session, so that a later start finds the same sandboxes (default: random)")
+	f.BoolVar(&o.AllSandboxes, "all-sandboxes", false, "let the tools use and delete every sandbox that the API key can")
+	f.IntVar(&outputKiB, "max-output-kib", 32, "limit of each output stream, file read and directory listing, in KiB")
+	f.StringVar(&proxy, "proxy-url", "", "scheme, domain and port of the proxy, such as https://sandboxes.example (default: the one that \"paddock up\" saved in the data directory)")
+	network.AddTo(c)
+	return c
+}
+
+// proxyURL parses the flag. Without the flag it returns the address that a proxy has saved, or nil.
+func proxyURL(a *cli.App, flag string) (u *url.URL, _ error) {
+	if flag == "" {
+		if saved, err := datadir.ReadProxyClient(a.ClientDir()); err == nil {
+			scheme, _, _ := strings.Cut(saved.Address, ":")
+			u = &url.URL{Scheme: scheme, Host: saved.Domain}
+		}
+		return u, nil
+	}
+	u, err := url.Parse(flag)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.TrimSuffix(flag, "/") != u.Scheme+"://"+u.Host {
+		return nil, fault.New(fault.InvalidInput, "--proxy-url: must be http://DOMAIN[:PORT] or https://DOMAIN[:PORT], where DOMAIN is proxy.domain")
+	}
+	return u, nil
+}

@@ -1,0 +1,166 @@
+package mcpserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// SessionLabel marks the sandboxes that a server has created.
+const SessionLabel = "paddock.mcp.session"
+
+const (
+	pageSize = 100
+	// cleanupTimeout bounds the calls that undo the work of a failed or canceled tool call.
+	cleanupTimeout = 10 * time.Second
+)
+
+type sandboxRef struct {
+	SandboxID string `json:"sandbox_id" jsonschema:"ID of the sandbox"`
+}
+
+type page struct {
+	Cursor string `json:"cursor,omitempty" jsonschema:"next_cursor of the previous page"`
+}
+
+type sandboxInfo struct {
+	SandboxID   string `json:"sandbox_id"`
+	Status      string `json:"status"`
+	TemplateID  string `json:"template_id"`
+	IdleTimeout int64  `json:"idle_timeout_seconds" jsonschema:"-1 means none"`
+	ExpiresAt   string `json:"expires_at,omitempty" jsonschema:"when the idle timeout expires, unless the sandbox is used"`
+}
+
+func infoOf(b *client.Sandbox) sandboxInfo {
+	return sandboxInfo{SandboxID: b.SandboxID, Status: b.Status, TemplateID: b.TemplateID, IdleTimeout: b.Timeout, ExpiresAt: b.EndAt}
+}
+
+func (s *server) created(b *client.Sandbox) bool { return b.Labels[SessionLabel] == s.Session }
+
+// sandbox returns a sandbox that the tools may use. Every tool that takes an ID calls it first.
+func (s *server) sandbox(ctx context.Context, id string) (*client.Sandbox, error) {
+	b, err := s.api.GetSandbox(ctx, id)
+	if errors.Is(err, fault.SandboxNotFound) || err == nil && !s.AllSandboxes && !s.created(b) {
+		return nil, &fault.Error{
+			Code: fault.SandboxNotFound, Message: "this session has no sandbox " + id,
+			Remedy: "use an ID from list_sandboxes or create_sandbox; other sandboxes need `paddock mcp --all-sandboxes`",
+		}
+	}
+	return b, err
+}
+
+type templateInfo struct {
+	TemplateID string `json:"template_id"`
+	Alias      string `json:"alias,omitempty"`
+	Status     string `json:"status" jsonschema:"READY and PARTIALLY_READY templates can be used"`
+	Image      string `json:"image,omitempty"`
+}
+
+type templateList struct {
+	Templates  []templateInfo `json:"templates"`
+	Default    string         `json:"default,omitempty" jsonschema:"the template that create_sandbox uses unless it is given one"`
+	NextCursor string         `json:"next_cursor,omitempty"`
+}
+
+func (s *server) listTemplates(ctx context.Context, in page) (templateList, error) {
+	found, next, err := s.api.ListTemplatesPage(ctx, client.TemplateQuery{Limit: pageSize, Cursor: in.Cursor})
+	out := templateList{Templates: []templateInfo{}, Default: s.Template, NextCursor: next}
+	for _, t := range found {
+		out.Templates = append(out.Templates, templateInfo{TemplateID: t.TemplateID, Alias: t.Alias, Status: t.Status, Image: t.ImageInfo})
+	}
+	return out, err
+}
+
+type sandboxList struct {
+	Sandboxes  []sandboxInfo `json:"sandboxes"`
+	NextCursor string        `json:"next_cursor,omitempty"`
+}
+
+func (s *server) listSandboxes(ctx context.Context, in page) (sandboxList, error) {
+	q := client.SandboxQuery{Limit: pageSize, Cursor: in.Cursor}
+	if !s.AllSandboxes {
+		q.Labels = map[string]string{SessionLabel: s.Session}
+	}
+	found, err := s.api.ListSandboxesPage(ctx, q)
+	out := sandboxList{Sandboxes: []sandboxInfo{}, NextCursor: found.Next}
+	for i := range found.Data {
+		out.Sandboxes = append(out.Sandboxes, infoOf(&found.Data[i]))
+	}
+	return out, err
+}
+
+type createInput struct {
+	Template    string            `json:"template,omitempty" jsonschema:"alias or ID from list_templates; required unless that list names a default"`
+	Env         map[string]string `json:"env,omitempty" jsonschema:"environment variables for all commands"`
+	IdleTimeout *int64            `json:"idle_timeout_seconds,omitempty" jsonschema:"delete the sandbox after this long without use; 1 to 86400"`
+}
+
+func (s *server) createSandbox(ctx context.Context, in createInput) (sandboxInfo, error) {
+	template := cmp.Or(in.Template, s.Template)
+	if template == "" {
+		return sandboxInfo{}, &fault.Error{Code: fault.InvalidInput, Message: "template is required", Remedy: "pass an alias or ID from list_templates"}
+	}
+	timeout, err := seconds("idle_timeout_seconds", in.IdleTimeout, s.IdleTimeout, MaxIdleTimeout)
+	if err != nil {
+		return sandboxInfo{}, err
+	}
+	resp, err := s.api.CreateSandbox(ctx, client.SandboxCreateRequest{
+		TemplateID: template, Envs: in.Env, Network: s.Network, Secure: new(true),
+		Labels: map[string]string{SessionLabel: s.Session}, Timeout: new(client.Seconds(timeout)), OnTimeout: client.OnTimeoutKill,
+	})
+	if err != nil {
+		return sandboxInfo{}, err
+	}
+	return infoOf(resp.Sandbox), nil
+}
+
+func (s *server) forkSandbox(ctx context.Context, in sandboxRef) (sandboxInfo, error) {
+	parent, err := s.sandbox(ctx, in.SandboxID)
+	if err != nil {
+		return sandboxInfo{}, err
+	}
+	batch, err := s.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: in.SandboxID})
+	if err != nil {
+		return sandboxInfo{}, err
+	}
+	id := batch.Data[0].SandboxID
+
+	// The fork exists now, so it is either completed or deleted, even if the call was canceled.
+	ctx = context.WithoutCancel(ctx)
+	fork, err := s.adopt(ctx, id, parent)
+	if err != nil {
+		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+		defer cancel()
+		return sandboxInfo{}, errors.Join(err, s.api.DeleteSandbox(ctx, id))
+	}
+	return infoOf(fork), nil
+}
+
+// adopt gives a fork the session's label and a timeout. A fork inherits both, but a parent from
+// outside the session may have neither.
+func (s *server) adopt(ctx context.Context, id string, parent *client.Sandbox) (*client.Sandbox, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if s.created(parent) {
+		return s.api.GetSandbox(ctx, id)
+	}
+	if _, err := s.api.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: id, Timeout: client.Seconds(s.IdleTimeout), OnTimeout: client.OnTimeoutKill}); err != nil {
+		return nil, err
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, parent.Labels)
+	labels[SessionLabel] = s.Session
+	return s.api.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: &labels})
+}
+
+func (s *server) deleteSandbox(ctx context.Context, in sandboxRef) (sandboxRef, error) {
+	if _, err := s.sandbox(ctx, in.SandboxID); err != nil {
+		return in, err
+	}
+	return in, s.api.DeleteSandbox(ctx, in.SandboxID)
+}
