@@ -59,7 +59,7 @@ func Serve(ctx context.Context, api *client.Client, o Options, in io.Reader, out
 	s.addTools(m)
 	err := m.Run(ctx, &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}})
 	if err == nil || ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // a signal is a normal way to stop
 	}
 	return &fault.Error{
 		Code: fault.InvalidInput, Message: "the MCP session failed", Cause: err,
