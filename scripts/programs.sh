@@ -80,3 +80,22 @@ is_new_e2fsck() {
 	local version
 	version=$("$1" -V 2>&1 | awk 'NR == 1 { print $2 }') && printf '%s\n' 1.47.2 "$version" | sort -CV
 }
+
+# provide_node22 puts Node 22.19 or newer, which E2B's newest SDK needs, into
+# .tools/node22: the machine's if it is that new, else conda-forge's.
+provide_node22() {
+	local dir=$TOOLS/node22
+	! is_node22 "$dir/bin/node" || return 0
+	rm -rf "$dir"
+	if is_node22 node; then
+		mkdir -p "$dir/bin"
+		ln -s "$(command -v node)" "$dir/bin/node"
+	else
+		has micromamba && (quiet "Node 22" micromamba create -y -q -p "$dir" --override-channels -c conda-forge nodejs=22.22.3)
+	fi
+}
+
+is_node22() {
+	local version
+	version=$("$1" --version 2>/dev/null) && printf '%s\n' v22.19.0 "$version" | sort -CV
+}

@@ -60,10 +60,12 @@ modules() {
 }
 
 [ "$level" = run ] || modules test/e2b e2b
+[ "$level" = run ] || provide_node22 || say "Node 22.19 or newer is missing, so test/e2b and bench/e2b will fail: install it, or micromamba, and run this again"
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
 [ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
+[ "$level" = run ] || [ "$level" = check ] || quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 # A shallow clone cannot build the last release. The other tests can still run.
 [ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the last release, so test/compat/upgrade will fail"

@@ -1,0 +1,94 @@
+// Package rig runs Paddock for E2B's real clients, in tests and benchmarks.
+//
+// The clients call E2B's own servers by default, so the process must be in a network namespace
+// with no way out.
+package rig
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+// AddBase builds the template "base", which has the user "user" and sudo. The flags go to
+// `paddock tpl create-from-image`.
+func AddBase(tb testing.TB, c *cluster.Cluster, flags ...string) {
+	tb.Helper()
+	script := exec.CommandContext(tb.Context(), service.Tool("..", "scripts", "e2b-image.sh"))
+	script.Stderr = os.Stderr
+	tar, err := script.Output()
+	if err != nil {
+		tb.Fatalf("the E2B image is missing: run make setup: %v", err)
+	}
+	reference := c.Registry + "/e2b:latest"
+	if err := push(strings.TrimSpace(string(tar)), reference); err != nil {
+		tb.Fatal(err)
+	}
+	c.AddTemplate("base", reference, flags...)
+}
+
+func push(tar, reference string) error {
+	ref, err := name.ParseReference(reference, name.Insecure)
+	if err != nil {
+		return err
+	}
+	layer, err := tarball.LayerFromFile(tar, tarball.WithCompressionLevel(0))
+	if err != nil {
+		return err
+	}
+	image, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
+		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"},
+		Config: v1.Config{
+			Cmd: []string{"/bin/sh", "-c", `echo "started by $(id -un) in $PWD"`}, WorkingDir: "/",
+			Env: []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
+		},
+	})
+	if err == nil {
+		image, err = mutate.AppendLayers(image, layer)
+	}
+	if err != nil {
+		return err
+	}
+	return remote.Write(ref, image)
+}
+
+// Env returns the variables that `paddock env` prints with the given flags.
+func Env(tb testing.TB, c *cluster.Cluster, flags ...string) map[string]string {
+	tb.Helper()
+	var vars map[string]string
+	c.Eventually("paddock env", func() bool { // the server saves its addresses shortly after it listens
+		out, err := c.Command(append([]string{"env", "-o", "json"}, flags...)...).Output()
+		return err == nil && json.Unmarshal(out, &vars) == nil
+	})
+	return vars
+}
+
+// Node returns a command that runs Node 22 with only the given variables. E2B_MODULES names the
+// directory of the pinned clients.
+func Node(tb testing.TB, vars map[string]string, args ...string) *exec.Cmd {
+	tb.Helper()
+	node := service.Tool("node22", "bin", "node")
+	if _, err := os.Stat(node); err != nil {
+		tb.Fatalf("Node 22 is missing: run make setup: %v", err)
+	}
+	cmd := exec.CommandContext(tb.Context(), node, args...)
+	cmd.Env = []string{"PATH=" + filepath.Dir(node), "HOME=" + tb.TempDir(), "NO_UPDATE_NOTIFIER=1", "E2B_MODULES=" + service.Tool("e2b", "node_modules")}
+	for name, value := range vars {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	return cmd
+}
