@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/test/e2b/rig"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
@@ -61,6 +62,17 @@ func TestAPI(t *testing.T) {
 		}
 	})
 	t.Run("bad requests", func(t *testing.T) { badRequests(t, c.For(t), byURL["E2B_API_URL"]) })
+	t.Run("use does not postpone a deadline", func(t *testing.T) {
+		created, err := c.Master.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Timeout: new(int64(3600)), E2B: &client.E2BOptions{}})
+		check(t, err)
+		c.For(t).Must("sandbox", "exec", created.SandboxID, "--", "true")
+		used, err := c.Master.GetSandbox(t.Context(), created.SandboxID)
+		check(t, err)
+		if used.EndAt != created.Sandbox.EndAt || used.Network != nil {
+			t.Errorf("created %+v, then %+v", created.Sandbox, used)
+		}
+		check(t, c.Master.DeleteSandbox(t.Context(), created.SandboxID))
+	})
 	t.Run("clients", func(t *testing.T) {
 		for _, run := range []struct {
 			name, sdk, file string

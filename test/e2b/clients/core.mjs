@@ -28,6 +28,6 @@ test('create, use, pause, resume and kill', async (t) => {
   assert.deepEqual(await listed(), [])
   await assert.rejects(Sandbox.connect(id), e2b.SandboxNotFoundError)
   await assert.rejects(sbx.getInfo(), e2b.SandboxNotFoundError)
-  await assert.rejects(run(sbx, 'true'), e2b.SandboxNotRunningError ?? e2b.TimeoutError)
+  await assert.rejects(run(sbx, 'true'), e2b.SandboxNotRunningError ?? e2b.SandboxNotFoundError)
   await assert.rejects(Sandbox.create({ apiKey: `e2b_${'0'.repeat(40)}` }), e2b.AuthenticationError)
 })

@@ -71,7 +71,7 @@ describe('features', { concurrency: 3 }, () => {
     assert.ok((await sbx.getInfo()).endAt - woken >= 299_000)
   })
 
-  test('a timeout is a deadline that connect extends and use does not', async (t) => {
+  test('a timeout is a deadline that connect can only extend', async (t) => {
     const sbx = await create(t)
     const end = async () => (await sbx.getInfo()).endAt.getTime()
     const first = await end()
@@ -79,18 +79,18 @@ describe('features', { concurrency: 3 }, () => {
     assert.equal(await end(), first)
     await Sandbox.connect(sbx.sandboxId, { timeoutMs: 2 * patient.timeoutMs })
     assert.ok(await end() >= first + patient.timeoutMs)
-    await sbx.setTimeout(3000)
+    await sbx.setTimeout(1000)
     await until('it expires while in use', async () => !(await sbx.isRunning()))
     await assert.rejects(sbx.setTimeout(1000), e2b.SandboxNotFoundError)
   })
 
   test('a pause without memory keeps files and ends processes', async (t) => {
     const sbx = await create(t, { lifecycle: { onTimeout: { action: 'pause', keepMemory: false } } })
-    await serve(sbx)
+    const url = await serve(sbx)
     await sbx.setTimeout(0)
     await until('it pauses', async () => await state(sbx) === 'paused')
     await sbx.connect(patient)
-    assert.equal(await run(sbx, 'cat www/index.html; busybox pidof busybox || true'), 'hello')
+    assert.deepEqual([await run(sbx, 'cat www/index.html'), await status(url)], ['hello', 502])
   })
 
   test('forks and snapshots copy files and processes', async (t) => {

@@ -13,8 +13,7 @@ async function cli(...args) {
 
 test('@e2b/cli', async () => {
   assert.ok(JSON.parse(await cli('template', 'list', '--format', 'json')).some((t) => t.aliases.includes('base')))
-  const [id] = (await cli('sandbox', 'create', 'base', '--detach')).match(/\bi[0-9a-f]{24}\b/)
-  await Sandbox.setTimeout(id, patient.timeoutMs)
+  const [id] = (await cli('sandbox', 'create', 'base', '--detach', '--timeout', '1200')).match(/\bi[0-9a-f]{24}\b/)
   assert.equal(await cli('sandbox', 'exec', id, 'whoami'), 'user\n')
   assert.match(await cli('sandbox', 'list'), new RegExp(id))
   // The start command keeps the image's user and directory.
@@ -37,7 +36,7 @@ test('@openai/agents-extensions', async () => {
   const { E2BSandboxClient } = load('@openai/agents-extensions/sandbox/e2b')
   const { Manifest } = load('@openai/agents/sandbox')
   const client = new E2BSandboxClient({ timeout: patient.timeoutMs / 1000, metadata: { test: unique() }, pauseOnExit: true })
-  const session = await client.create(new Manifest({ entries: { note: { type: 'file', content: 'from the manifest' } } }))
+  const session = await client.create({ manifest: new Manifest({ entries: { note: { type: 'file', content: 'from the manifest' } } }) })
   assert.match(await session.execCommand({ cmd: 'cat note; echo "written $((6 * 7))" >other' }), /from the manifest/)
   await session.close()
   assert.equal((await Sandbox.getInfo(session.state.sandboxId)).state, 'paused')

@@ -1,0 +1,70 @@
+// Command e2b measures the E2B API through E2B's JavaScript SDK, against `paddock up` with real
+// sandboxes. It runs in a network namespace of its own, because the SDK's defaults name E2B's hosts.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"syscall"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+)
+
+type options struct{ rounds, burst, stored int }
+
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "bench/e2b:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	var o options
+	flags := flag.NewFlagSet("e2b", flag.ExitOnError) // the default set gets the flags of package testing
+	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
+	flags.IntVar(&o.rounds, "n", 31, "rounds of the create and of each list")
+	flags.IntVar(&o.burst, "burst", 100, "creates at once")
+	flags.IntVar(&o.stored, "stored", 100_000, "sandboxes stored for the long list; the short one has a tenth")
+	_ = flags.Parse(os.Args[1:]) // it exits on an error
+	if o.rounds < 1 || o.burst < 1 || o.stored < 10*pageSize {
+		return fmt.Errorf("-n and -burst must be positive, and -stored at least %d", 10*pageSize)
+	}
+	if err := isolate(); err != nil {
+		return fmt.Errorf("enter a network namespace: %w", err)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	var figures []bench.Figure
+	err := cluster.Standalone(ctx, func(tb cluster.TB) {
+		s := newServer(tb, o)
+		figures = append(figures, s.createVersusNative())
+		figures = append(figures, s.burstFailures())
+		figures = append(figures, s.listGrowth())
+	})
+	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
+}
+
+// isolate restarts the program in a network namespace that has only loopback.
+func isolate() error {
+	const variable = "BENCH_E2B_ISOLATED_PID"
+	pid := strconv.Itoa(os.Getpid())
+	if os.Getenv(variable) == pid {
+		return exec.Command("ip", "link", "set", "lo", "up").Run()
+	}
+	unshare, err := exec.LookPath("unshare")
+	if err != nil {
+		return err
+	}
+	if err := os.Setenv(variable, pid); err != nil {
+		return err
+	}
+	return syscall.Exec(unshare, append([]string{"unshare", "--net"}, os.Args...), os.Environ()) //nolint:gosec // this program again
+}

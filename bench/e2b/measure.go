@@ -1,0 +1,126 @@
+package main
+
+import (
+	_ "embed" // for the client
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/e2b/rig"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+)
+
+//go:embed client.mjs
+var script string
+
+const pageSize = 100
+
+type server struct {
+	*cluster.Cluster
+	options
+	tb   cluster.TB
+	vars map[string]string
+}
+
+func newServer(tb cluster.TB, o options) *server {
+	c := cluster.Start(tb, cluster.Options{Env: []string{"PADDOCK_SWEEP_INTERVAL=5s", "PADDOCK_HEARTBEAT_INTERVAL=2s", "PADDOCK_MEM_OVERCOMMIT=3"}})
+	// Small enough that two cores admit the whole burst.
+	rig.AddBase(tb, c, "--cpu", "350m", "--memory", "128Mi", "--writable-layer-size", "32Mi")
+	vars := rig.Env(tb, c)
+	vars["MASTER_URL"] = "http://" + c.Getenv("PADDOCK_MASTER_LISTEN")
+	return &server{c, o, tb, vars}
+}
+
+func (s *server) check(err error) {
+	if err != nil {
+		s.tb.Fatal(err)
+	}
+}
+
+// client runs one measurement of client.mjs and decodes its result. Durations are nanoseconds.
+func (s *server) client(result any, measurement string, n int) {
+	cmd := rig.Node(s.tb, s.vars, "--input-type=module", "--eval", script, measurement, strconv.Itoa(n))
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	s.check(err)
+	s.check(json.Unmarshal(out, result))
+}
+
+func (s *server) createVersusNative() bench.Figure {
+	var took struct{ SDK, Native []time.Duration }
+	s.client(&took, "create", s.rounds)
+	sdk, native := bench.P50(took.SDK), bench.P50(took.Native)
+	return bench.Figure{
+		Name: "e2b.create_vs_native", Value: sdk / native, Unit: "x", N: s.rounds,
+		Note: fmt.Sprintf("create to the first command's result, alternating in one Node process, without TLS: SDK %.1f ms, native API %.1f ms", sdk, native),
+	}
+}
+
+func (s *server) burstFailures() bench.Figure {
+	var result struct {
+		Failed int
+		Took   time.Duration
+	}
+	s.client(&result, "burst", s.burst)
+	live, err := s.Master.ListSandboxes(s.tb.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
+	s.check(err)
+	requests := map[string]bool{}
+	for _, one := range live {
+		requests[one.Labels["request"]] = true
+		s.check(s.Master.DeleteSandbox(s.tb.Context(), one.SandboxID))
+	}
+	doubled := len(live) - len(requests)
+	return bench.Figure{
+		Name: "e2b.burst_failed", Value: float64(result.Failed + doubled), Unit: "count", N: s.burst,
+		Note: fmt.Sprintf("creates at once, each running a command: %d failed, %d doubled, in %.1f s", result.Failed, doubled, result.Took.Seconds()),
+	}
+}
+
+func (s *server) listGrowth() bench.Figure {
+	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
+	s.check(err)
+	defer func() { s.check(db.Close()) }()
+	var short, long []time.Duration
+	s.addPaused(db, s.stored/10)
+	s.client(&short, "list", s.rounds)
+	s.addPaused(db, s.stored-s.stored/10)
+	s.client(&long, "list", s.rounds)
+	return bench.Figure{
+		Name: "e2b.list_growth", Value: bench.P50(long) / bench.P50(short), Unit: "x", N: s.rounds,
+		Note: fmt.Sprintf("a page of %d on SQLite: %.1f ms with %d paused sandboxes, %.1f ms with %d", pageSize, bench.P50(long), s.stored, bench.P50(short), s.stored/10),
+	}
+}
+
+// addPaused stores n copies of an earlier sandbox's row as paused. Their host is not registered, so
+// no reconciliation ends them.
+func (s *server) addPaused(db *store.Store, n int) {
+	const batch = 1000
+	ctx := s.tb.Context()
+	for ; n > 0; n -= batch {
+		s.check(db.Update(ctx, func(tx *store.Tx) error {
+			earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
+			if err != nil {
+				return err
+			}
+			row := earlier[0]
+			row.HostID, row.ExpiresAt, row.Reason = "absent", time.Time{}, ""
+			for range min(n, batch) {
+				row.ID = sandbox.ID(id.New(sandbox.IDPrefix))
+				if _, err := sandboxdb.AddSandbox(ctx, tx, row); err != nil {
+					return err
+				}
+			}
+			_, err = tx.Exec(ctx, `UPDATE sandbox SET state = ? WHERE state = ?`, string(sandbox.Paused), string(sandbox.Machine.Initial()))
+			return err
+		}))
+	}
+}
