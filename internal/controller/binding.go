@@ -36,7 +36,10 @@ func (n *node) applyBindings(ctx context.Context, l *link) error {
 		if err != nil {
 			return err
 		}
-		switch err := n.bind(ctx, l, b); {
+		if err = n.bind(ctx, l, b); errors.Is(err, fault.ResourceInUse) {
+			err = n.bind(ctx, l, b) // an execution that was reported as unfinished may have ended meanwhile
+		}
+		switch {
 		case errors.Is(err, fault.GuestUnreachable):
 			return err
 		case err != nil && ctx.Err() == nil && !superseded(err):
