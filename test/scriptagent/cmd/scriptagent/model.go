@@ -4,14 +4,24 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 )
 
-// askModel sends text to the session's model in its protocol, and says the answer.
+// askModel sends text to the session's model in its protocol, and says the answer. Like a real
+// agent, it asks again if the connection breaks during the answer.
 func askModel(ctx context.Context, text string) error {
+	for attempt := 1; ; attempt++ {
+		if err := askModelOnce(ctx, text); attempt == 3 || !errors.Is(err, io.ErrUnexpectedEOF) {
+			return err
+		}
+	}
+}
+
+func askModelOnce(ctx context.Context, text string) error {
 	path, header, key := "/v1/chat/completions", "Authorization", "Bearer "+os.Getenv("PADDOCK_MODEL_KEY")
 	if os.Getenv("PADDOCK_MODEL_PROTOCOL") == "anthropic" {
 		path, header, key = "/v1/messages", "X-Api-Key", os.Getenv("PADDOCK_MODEL_KEY")
