@@ -2,13 +2,17 @@ package runs
 
 import (
 	"crypto/rand"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/scriptagent"
 	"github.com/paddock-dev/paddock/test/service"
@@ -161,4 +165,43 @@ func fullDisk(t *testing.T, c *cluster.Cluster) {
 		wantFailure(t, c, id, "sandbox_disk_full")
 		wantEqual(t, "work.txt", c.Delivered(id, cluster.Repo, "work.txt"), "half done")
 	})
+}
+
+const smallDiskSize = 32 << 20
+
+// smallDisk returns the root of a file system that is quick to fill.
+func smallDisk(t *testing.T) (dir string) {
+	dir = t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+strconv.Itoa(smallDiskSize)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
+// fullObjectStore must run alone. The work waits in the sandbox until the store has space again,
+// and the returned scenario checks that the next attempt delivers it.
+func fullObjectStore(t *testing.T, c *cluster.Cluster, dir string) func(*testing.T, *cluster.Cluster) {
+	filler := filepath.Join(dir, "filler")
+	if err := os.WriteFile(filler, make([]byte, smallDiskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("fill the disk: %v", err)
+	}
+	upload := c.Try(c.RunArgs("say hello", "--repo", c.Git.Clone(t, cluster.Repo))...)
+	if upload.Code == 0 || !strings.Contains(upload.Stderr, "disk_full") {
+		t.Errorf("upload to a full store: exit %d\n%s", upload.Code, upload.Stderr)
+	}
+	id := c.Detach("write work.txt all done")
+	c.WaitRun(id, "the error disk_full", func(r workspaces.Run) bool { return r.Error != nil && r.Error.Code == "disk_full" })
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	return func(t *testing.T, c *cluster.Cluster) {
+		c.Must("run", "wait", id)
+		wantEqual(t, "error", c.WaitDone(id).Error, nil)
+		wantEqual(t, "work.txt", c.Delivered(id, cluster.Repo, "work.txt"), "all done")
+	}
 }

@@ -32,8 +32,10 @@ func (all scenarios) runOn(t *testing.T, c *cluster.Cluster) {
 
 func TestRuns(t *testing.T) {
 	t.Parallel()
-	c := cluster.New(t, cluster.Options{Env: []string{"PADDOCK_LOG_LEVEL=debug"}})
+	objects := smallDisk(t)
+	c := cluster.New(t, cluster.Options{Env: []string{"PADDOCK_LOG_LEVEL=debug", "PADDOCK_OBJECTS_DIR=" + objects}})
 	wrongCredential(t, c)
+	redelivery := fullObjectStore(t, c, objects)
 	scenarios{
 		"url":            fromURL,
 		"local path":     fromLocalPath,
@@ -51,6 +53,9 @@ func TestRuns(t *testing.T) {
 		"bad agent":      badAgents,
 		"full disk":      fullDisk,
 		"unprivileged":   agentIsUnprivileged,
+		"killed node":    nodeCrashWithDaemon,
+		"pause":          sessionSurvivesAPause,
+		"redelivery":     redelivery,
 	}.runOn(t, c)
 	checkNoSecretOnServer(t, c)
 }

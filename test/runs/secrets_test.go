@@ -78,7 +78,6 @@ func filesUnder(t *testing.T, patterns ...string) io.Reader {
 }
 
 func noSecretInSandbox(t *testing.T, c *cluster.Cluster) {
-
 	half := rand.Text()
 	answer := "control-" + half
 	id := c.Detach("model @@say "+answer+"@@\nwrite control.txt file-"+half, "--keep-open", "--repo", c.Git.URL(cluster.PrivateRepo), "--credential", cluster.Credential)

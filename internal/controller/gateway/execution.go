@@ -144,14 +144,24 @@ func (e *execution) run(r *request, serve func(*request) error) error {
 			<-cut // control must not be used after the handler returns
 		}
 	}()
-	return serve(r)
+	err := serve(r)
+	if err != nil && !errors.Is(err, errAborted) && e.ctx.Err() != nil {
+		return e.ended()
+	}
+	return err
+}
+
+// ended is the error of a request that outlived the execution's context. The Node may repeat it,
+// because the context also ends when another controller takes over.
+func (e *execution) ended() error {
+	return fault.New(fault.Cancelled, "this controller no longer serves execution %s", e.id)
 }
 
 func (e *execution) enter() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.ctx.Err() != nil {
-		return fault.New(fault.StaleExecution, "execution %s has ended", e.id)
+		return e.ended()
 	}
 	if e.active == maxRequests {
 		return fault.New(fault.TooManyRequests, "%d requests are in progress", maxRequests)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -92,7 +93,13 @@ func (g *Gateway) serveObject(r *request) error {
 	switch {
 	case key == "":
 	case r.Method == http.MethodPut && (key == delivery.GetBundleKey() || key == delivery.GetHistoryKey()):
-		return g.upload(r, key)
+		start := time.Now()
+		if err := g.upload(r, key); err != nil {
+			g.failed(r, start, err)
+			return err
+		}
+		e.succeeded(start)
+		return nil
 	case r.Method == http.MethodGet && key == e.input.GetAgentSession().GetPriorRevision().GetBundle().GetKey():
 		resp, err := call(r.Context(), g.runs.GrantRevisionDownload, &controlpb.GrantRevisionDownloadRequest{Epoch: e.Epoch, ExecutionId: e.id})
 		if err != nil {
@@ -118,7 +125,7 @@ func (g *Gateway) download(r *request, granted grant, what string) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return storeError(resp.StatusCode, "read "+what)
+		return storeError(resp, "read "+what)
 	}
 	return relay(r.w, resp, binaryType)
 }
@@ -154,7 +161,7 @@ func (g *Gateway) upload(r *request, key string) error {
 	defer resp.Body.Close()
 	// A 412 means that an earlier attempt stored the object. The cloud role verifies its content.
 	if resp.StatusCode/100 != 2 && resp.StatusCode != http.StatusPreconditionFailed {
-		return storeError(resp.StatusCode, "store "+key)
+		return storeError(resp, "store "+key)
 	}
 	return nil
 }
@@ -170,16 +177,20 @@ func grantedRequest(ctx context.Context, method string, granted grant) (*http.Re
 	return req, nil
 }
 
-// storeError describes a store's response by its status alone, because the body may quote the grant.
-func storeError(status int, what string) error {
+// storeError describes a store's response without its text, which may quote the grant.
+func storeError(resp *http.Response, what string) error {
+	var body struct{ Error fault.Detail }
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxErrorBody)).Decode(&body) // only the directory store sends JSON
 	code := fault.ObjectStoreUnavailable
-	switch status {
-	case http.StatusNotFound:
-		code = fault.NotFound
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge:
-		code = fault.InvalidInput
-	case http.StatusInsufficientStorage:
+	switch status := resp.StatusCode; {
+	case status == http.StatusInsufficientStorage, body.Error.Code == fault.DiskFull.Name:
 		code = fault.DiskFull
+	case status == http.StatusNotFound:
+		code = fault.NotFound
+	case status == http.StatusRequestEntityTooLarge:
+		code = fault.ObjectTooLarge
+	case status == http.StatusBadRequest:
+		code = fault.InvalidInput
 	}
-	return fault.New(code, "%s: the object store returned HTTP %d", what, status)
+	return fault.New(code, "%s: the object store returned HTTP %d (%s)", what, resp.StatusCode, code.Meaning)
 }

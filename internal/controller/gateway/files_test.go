@@ -87,7 +87,7 @@ func TestDelivery(t *testing.T) {
 	input := &controlpb.ExecutionInput{Spec: &controlpb.ExecutionInput_DeliverRevision{DeliverRevision: &controlpb.DeliverRevisionSpec{BundleKey: key}}}
 	object := strings.Repeat("x", 100<<10)
 	for storeStatus, code := range map[int]*fault.Code{
-		200: nil, 412: nil, 400: fault.InvalidInput, 403: fault.ObjectStoreUnavailable, 507: fault.DiskFull, 0: fault.ObjectStoreUnavailable,
+		200: nil, 412: nil, 400: fault.InvalidInput, 413: fault.ObjectTooLarge, 403: fault.ObjectStoreUnavailable, 507: fault.DiskFull, 0: fault.ObjectStoreUnavailable,
 	} {
 		address := signedStore(t, func(w http.ResponseWriter, r *http.Request) {
 			if body, err := io.ReadAll(r.Body); err != nil || string(body) != object || r.ContentLength != int64(len(object)) {
@@ -102,7 +102,7 @@ func TestDelivery(t *testing.T) {
 		got := r.do("PUT", objectRoot+key, object, nodelink.HeaderSHA256, "digest")
 		if code == nil {
 			got.wantOK(t, "")
-		} else if got.wantError(t, code.HTTPStatus(), code); strings.Contains(got.body, "hunter2") {
+		} else if got.wantError(t, statusOf(code), code); strings.Contains(got.body, "hunter2") {
 			t.Errorf("the grant is in %q", got.body)
 		}
 		r.do("PUT", objectRoot+"revisions/2/bundle", "x").wantError(t, 404, fault.NotFound)

@@ -141,6 +141,8 @@ func statusOf(err error) int {
 	switch code := fault.Of(err); code {
 	case fault.RepositoryUnreachable, fault.PackageUnavailable, fault.ModelUnavailable:
 		return http.StatusBadGateway
+	case fault.DiskFull: // the cloud role schedules another attempt, and the user learns why meanwhile
+		return http.StatusInsufficientStorage
 	case fault.StaleController, fault.Cancelled: // another controller or link will serve the request
 		return http.StatusServiceUnavailable
 	case fault.StaleNode: // the Node is connected, so the cloud role only lacks its next heartbeat

@@ -112,6 +112,15 @@ func TestGitRedirectKeepsCredentialOnItsHost(t *testing.T) {
 	}
 }
 
+// A controller that loses its lease must not make a clone fail for good.
+func TestInterruptedCloneMayBeRepeated(t *testing.T) {
+	t.Parallel()
+	server := serveTLS(t, unreached(t))
+	r := newRig(t, trusting(t, server), cloneInput, &supportpb.GetRepositoryResponse{Url: server.URL + "/repo"})
+	r.end()
+	r.do("GET", gitRefs, "").wantError(t, 503, fault.Cancelled)
+}
+
 func TestGitRoutes(t *testing.T) {
 	t.Parallel()
 	server := serveTLS(t, unreached(t))

@@ -39,7 +39,7 @@ var SplitRoles = []string{"master", "templatecenter", "cubelet", "cloud", "contr
 
 // Options configures a cluster.
 type Options struct {
-	// Roles are started as processes, each named after its role, with the controller last. The default is "up".
+	// Roles are started as processes, each named after its role. The default is "up".
 	Roles []string
 	// Env has settings for all processes. They override the cluster's own.
 	Env []string
@@ -129,9 +129,6 @@ func Start(tb testing.TB, o Options) *Cluster {
 		o.Roles = []string{"up"}
 	}
 	for _, role := range o.Roles {
-		if role == "controller" {
-			c.WaitReady() // the cloud role writes the controller's certificate
-		}
 		c.Spawn(role, role)
 	}
 	c.WaitReady()

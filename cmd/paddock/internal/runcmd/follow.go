@@ -84,7 +84,11 @@ func (f *follower) follow(ctx context.Context, after int64, visit func(workspace
 // reportProgress reports a failed attempt to deliver, which has no entry.
 func (f *follower) reportProgress(now workspaces.Run) {
 	if d := now.Delivery; d.State == "pending" && d.ErrorCode != "" && d.Attempts != f.run.Delivery.Attempts {
-		f.screen.statusf("%sSaving the work failed (%s); it will be tried again\n", f.transcript.label, d.ErrorCode)
+		cause := d.ErrorCode
+		if now.Error != nil {
+			cause = now.Error.Message
+		}
+		f.screen.statusf("%sSaving the work failed (%s); it will be tried again\n", f.transcript.label, cause)
 	}
 }
 

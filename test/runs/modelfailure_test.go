@@ -1,0 +1,34 @@
+package runs
+
+import (
+	"testing"
+
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
+)
+
+// Real agents retry a failing model, each in its own way. Their runs must still end with the model's error.
+func TestKnownAgentsWithFailingModel(t *testing.T) {
+	tier.Long(t)
+	c := cluster.New(t, cluster.Options{Env: []string{
+		"XDG_CACHE_HOME=" + service.AgentCache(t), "PADDOCK_CONTROLLER_MEMORY_MIB=2048", "PADDOCK_CONTROLLER_MODEL_TIMEOUT=10s",
+	}})
+	all := scenarios{}
+	for _, agent := range []string{"opencode", "codex"} {
+		c.Must("agent", "add", agent)
+		for _, bad := range []badRun{
+			{"401", "model_auth_failed", "@@fail 401@@", nil},
+			{"429", "model_rate_limited", "@@fail 429@@", nil},
+			{"hang", "model_timeout", "@@hang@@", nil},
+			{"budget", "model_budget_exceeded", "@@run true@@ @@run true@@ @@run true@@", []string{"--token-budget", "40"}},
+		} {
+			all[agent+" "+bad.name] = func(t *testing.T, c *cluster.Cluster) {
+				id := c.Detach("@@write work.txt@@ "+bad.script, append(bad.flags, "--agent", agent)...)
+				wantFailure(t, c, id, bad.code)
+				wantContains(t, c.Delivered(id, cluster.Repo, "work.txt"), "hello from the mock")
+			}
+		}
+	}
+	all.runOn(t, c)
+}
