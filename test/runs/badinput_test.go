@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"crypto/rand"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -154,9 +153,7 @@ func TestFloodingAgent(t *testing.T) {
 
 func fullDisk(t *testing.T, c *cluster.Cluster) {
 	c.AddTemplate("small", service.GitImage(t, c.Registry), "--writable-layer-size", "32Mi")
-	noise := make([]byte, 20<<20) // fits as a pack, but not once more as a file
-	_, _ = rand.Read(noise)
-	large := c.Git.Create(t, "large", map[string]string{"noise": string(noise)})
+	large := c.Git.Create(t, "large", map[string]string{"file": strings.Repeat("x", 33<<20)})
 	failEarly(t, c, badRun{name: "clone", code: "sandbox_disk_full", flags: []string{"--template", "small", "--repo", large}})
 
 	t.Run("turn", func(t *testing.T) {

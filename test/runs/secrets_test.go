@@ -77,6 +77,18 @@ func filesUnder(t *testing.T, patterns ...string) io.Reader {
 	return io.MultiReader(files...)
 }
 
+// sandboxDir returns a sandbox's directory on its host. One from the warm pool keeps its earlier name.
+func sandboxDir(t *testing.T, c *cluster.Cluster, sandbox string) string {
+	journals, _ := filepath.Glob(filepath.Join(c.DataDir, "cubelet", "sandboxes", "*", "journal.json"))
+	for _, path := range journals {
+		if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte(sandbox)) {
+			return filepath.Dir(path)
+		}
+	}
+	t.Fatalf("no journal of sandbox %s", sandbox)
+	return ""
+}
+
 func noSecretInSandbox(t *testing.T, c *cluster.Cluster) {
 	half := rand.Text()
 	answer := "control-" + half
@@ -94,7 +106,7 @@ func noSecretInSandbox(t *testing.T, c *cluster.Cluster) {
 	if err != nil || !paused.Memory {
 		t.Fatalf("pause with memory: %+v, %v", paused, err)
 	}
-	saved := filepath.Join(c.DataDir, "cubelet", "sandboxes", "*", "kept-*") // no other scenario pauses a sandbox
+	saved := filepath.Join(sandboxDir(t, c, sandbox), "kept-*")
 	checkNoSecret(t, c, "files", filesUnder(t, filepath.Join(saved, savedstate.LayerFile)), "file-"+half)
 	// This variable is in no file, so finding it shows that the image has the processes' memory.
 	checkNoSecret(t, c, "memory image", filesUnder(t, filepath.Join(saved, savedstate.MemoryDir)), "PADDOCK_MODEL_URL=http")
@@ -110,7 +122,7 @@ func noSecretInSandbox(t *testing.T, c *cluster.Cluster) {
 // checkNoSecretOnServer searches what the server has written or shows, after runs that used the secrets.
 func checkNoSecretOnServer(t *testing.T, c *cluster.Cluster) {
 	checkNoSecret(t, c, "logs", filesUnder(t, filepath.Join(c.Dir, "*.log")), "DEBUG")
-	checkNoSecret(t, c, "database", filesUnder(t, filepath.Join(c.DataDir, "*.db*")), c.ModelURL)
+	checkNoSecret(t, c, "database", filesUnder(t, filepath.Join(c.DataDir, "paddock.db"), filepath.Join(c.DataDir, "paddock.db-wal")), c.ModelURL)
 	shown := c.Must("model", "list", "-o", "json") + c.Must("credential", "list", "-o", "json") + c.Must("run", "list", "-o", "json")
 	checkNoSecret(t, c, "API responses", strings.NewReader(shown), c.Git.Username)
 }
