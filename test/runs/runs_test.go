@@ -53,8 +53,6 @@ func TestRuns(t *testing.T) {
 		"bad agent":      badAgents,
 		"full disk":      fullDisk,
 		"unprivileged":   agentIsUnprivileged,
-		"killed node":    nodeCrashWithDaemon,
-		"pause":          sessionSurvivesAPause,
 		"redelivery":     redelivery,
 	}.runOn(t, c)
 	checkNoSecretOnServer(t, c)

@@ -191,7 +191,7 @@ func (r *request) readBody() ([]byte, error) {
 			return nil, fault.New(fault.InvalidInput, "the request is larger than %d MiB", maxBody>>20)
 		case total > maxBuffered:
 			return nil, fault.New(fault.TooManyRequests, "the requests in progress exceed %d MiB", maxBuffered>>20)
-		case err == io.EOF:
+		case errors.Is(err, io.EOF):
 			return body.Bytes(), nil
 		case err != nil:
 			return nil, fault.Wrap(fault.InvalidInput, err, "read the request")
