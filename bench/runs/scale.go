@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -49,9 +50,11 @@ func measureThread(r *rig) {
 func (r *rig) follow(records int) (peak float64) {
 	id := r.submit(fmt.Sprint("write fix.txt fixed\nemit ", records), false)
 	cmd := r.Command("run", "logs", "-f", id)
+	cmd.Cancel = nil // a slow machine may need longer than the cluster allows a command
 	stdout, err := cmd.StdoutPipe()
 	r.check(err)
 	r.check(cmd.Start())
+	defer context.AfterFunc(r.tb.Context(), func() { _ = cmd.Process.Kill() })()
 	seen := 0
 	for lines := bufio.NewScanner(stdout); lines.Scan(); {
 		if strings.HasSuffix(lines.Text(), fmt.Sprint("record ", seen+1)) {
