@@ -11,6 +11,6 @@ rm -f {internal,control}/*pb/*.pb.go internal/*pb/*.connect.go
 buf generate
 # These tests compare a generated document with the code, or rewrite it. They leave the golden
 # files of other tests alone.
-UPDATE=1 CGO_ENABLED=0 quiet "documents" go test -trimpath -count=1 -run 'Document|Diagram|^Test(Descriptors|Reference|MetricsDoc)$' \
+UPDATE=1 CGO_ENABLED=0 quiet "documents" go test -trimpath -vet=off -count=1 -run 'Document|Diagram|^Test(Descriptors|Reference|MetricsDoc)$' \
 	./internal/{fault,platform/config,template,sandbox,scheduler,workspace,master,templatecenter,workspacehttp} \
 	./control/controlpb ./cmd/paddock ./test/compat
