@@ -332,6 +332,10 @@ func (tx *Tx) SkipLocked() string { return tx.d.exclusive + tx.d.skip }
 // choose an index on state, lock that before the row, and deadlock with the row's holder.
 func (tx *Tx) ByKey() string { return tx.d.byKey }
 
+// ByIndex follows the table of a query that must seek in the given index. For a descending
+// range, MariaDB would otherwise use only the index's first column.
+func (tx *Tx) ByIndex(name string) string { return strings.Replace(tx.d.byKey, "PRIMARY", name, 1) }
+
 // Scanner is a row that can be read.
 type Scanner interface {
 	Scan(dest ...any) error

@@ -166,7 +166,11 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 	if f.Ascending {
 		order, after = "created_us, id", "created_us >= ? AND (created_us > ? OR id > ?)"
 	}
+	index := ""
 	if f.After.ID != "" {
+		if len(f.States) == 1 && f.HostID == "" && f.TemplateID == "" {
+			index = tx.ByIndex("sandbox_created")
+		}
 		at := f.After.At.UnixMicro()
 		where, args = append(where, after), append(args, at, at, string(f.After.ID))
 	}
@@ -176,7 +180,7 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 	if f.Limit <= 0 {
 		f.Limit = 1000
 	}
-	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox WHERE `+strings.Join(where, " AND ")+` ORDER BY `+order+` LIMIT ?`, append(args, f.Limit)...)
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+index+` WHERE `+strings.Join(where, " AND ")+` ORDER BY `+order+` LIMIT ?`, append(args, f.Limit)...)
 }
 
 // labelled is the condition that a sandbox has all of these labels.

@@ -35,6 +35,8 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"UniqueRowsAreRefused", uniqueRowsAreRefused},
 		{"SpecsAreHeldByActiveJobs", specsAreHeldByActiveJobs},
 		{"ListsAreInOrder", listsAreInOrder},
+		{"SandboxPagesSeek", sandboxPagesSeek},
+		{"DeadlinesAreFixed", deadlinesAreFixed},
 		{"ReferencesAreCounted", referencesAreCounted},
 		{"RemovedRowsAreGone", removedRowsAreGone},
 		{"PinsHoldATemplate", pinsHoldATemplate},

@@ -1,0 +1,89 @@
+package storetest
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// addBoxes stores sandboxes 0 to n-1, created in pairs at the same time. Odd ones are paused.
+func addBoxes(t *testing.T, s *store.Store, n int, change func(i int, b *sandbox.Sandbox)) {
+	t.Helper()
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
+		for i := range n {
+			b := box(i)
+			b.HostID = "host"
+			change(i, &b)
+			if _, err := sandboxdb.AddSandbox(ctx, tx, b); err != nil {
+				return err
+			}
+			state := []sandbox.State{sandbox.Running, sandbox.Paused}[i%2]
+			if _, err := tx.Exec(ctx, `UPDATE sandbox SET state = ?, created_us = ? WHERE id = ?`, string(state), 1+i/2, string(b.ID)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func idsOf(list []sandbox.Sandbox) (ids []sandbox.ID) {
+	for _, b := range list {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
+func sandboxPagesSeek(t *testing.T, fresh Fresh) {
+	s := open(t, fresh(t))
+	addBoxes(t, s, 400, func(int, *sandbox.Sandbox) {})
+	middle := sandboxdb.Place{At: time.UnixMicro(101), ID: box(200).ID}
+	for name, c := range map[string]struct {
+		filter sandboxdb.Filter
+		want   [3]int
+	}{
+		"newest":  {sandboxdb.Filter{}, [3]int{399, 398, 397}},
+		"earlier": {sandboxdb.Filter{After: middle}, [3]int{199, 198, 197}},
+		"later":   {sandboxdb.Filter{After: middle, Ascending: true}, [3]int{201, 202, 203}},
+		"since":   {sandboxdb.Filter{CreatedSince: middle.At, Ascending: true}, [3]int{200, 201, 202}},
+	} {
+		c.filter.States, c.filter.Limit = []sandbox.State{sandbox.Running, sandbox.Paused, sandbox.Running}, 3
+		view(t, s, func(ctx context.Context, tx *store.Tx) error {
+			before := rowsRead(ctx, t, s, tx)
+			page, err := sandboxdb.PageSandboxes(ctx, tx, c.filter)
+			if read := rowsRead(ctx, t, s, tx) - before; read > 40 {
+				t.Errorf("%s: it read %d rows for 3", name, read)
+			}
+			wantIDs(t, name, idsOf(page), box(c.want[0]).ID, box(c.want[1]).ID, box(c.want[2]).ID)
+			return err
+		})
+	}
+}
+
+func deadlinesAreFixed(t *testing.T, fresh Fresh) {
+	s := open(t, fresh(t))
+	addBoxes(t, s, 3, func(i int, b *sandbox.Sandbox) {
+		b.ExpiresAt, b.Life.Timeout, b.Request = time.UnixMicro(1), time.Hour, []byte(`{"e2b":{}}`)
+		if i == 2 {
+			b.Request = []byte(`{"labels":{"e2b":"\"e2b\":{"}}`)
+		}
+	})
+	update(t, s, func(ctx context.Context, tx *store.Tx) error {
+		due, err := sandboxdb.ListPastDeadline(ctx, tx, 10)
+		if err != nil {
+			return err
+		}
+		wantIDs(t, "past their deadline", idsOf(due), box(0).ID)
+		for i := range 3 {
+			if err := sandboxdb.PutOff(ctx, tx, box(i).ID, tx.Now); err != nil {
+				return err
+			}
+		}
+		due, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{States: []sandbox.State{sandbox.Running}, ExpiredBy: tx.Now})
+		wantIDs(t, "expired after use", idsOf(due), box(0).ID)
+		return err
+	})
+}
