@@ -49,7 +49,8 @@ type Run struct {
 	EndReason   string    `json:"endReason,omitempty"`
 	ErrorCode   string    `json:"errorCode,omitempty"` // why the server gave up on the run
 	Error       *RunError `json:"error,omitempty"`
-	Residual    bool      `json:"residual"` // the run was abandoned, and its sandbox may still exist
+	Warning     *RunError `json:"warning,omitempty"` // why the model requests of a run in progress are failing
+	Residual    bool      `json:"residual"`          // the run was abandoned, and its sandbox may still exist
 	Delivery    Delivery  `json:"delivery"`
 	Usage       RunUsage  `json:"usage"`
 	SandboxID   string    `json:"sandboxId,omitempty"`

@@ -83,7 +83,7 @@ func TestStandaloneRunEndsAfterItsTurnsAndDelivers(t *testing.T) {
 		r.withAddedAgent()
 		r.cloud.DeliverOnDemand = true
 		j := r.standalone(aTask).provision().start()
-		r.is(do(r, core.ClaimOperation{}), nil) // the main Workspace gets no sandbox
+		r.is(do(r, core.ClaimOperation{}), nil) // the Project has no main Workspace
 		s := j.session.Input.Session
 		r.is(all{s.Plugin, s.PluginVersion, s.ModelBinding, j.workspace().Ref}, all{"agent/coder", "1", "m", "HEAD"})
 		r.is(j.run().SubstrateID, j.workspace().Sandbox.SubstrateID)
@@ -182,32 +182,14 @@ func TestConcurrentRunsShareOneProject(t *testing.T) {
 	})
 }
 
-func TestImplicitProjectCanBeUsedAndDeleted(t *testing.T) {
+func TestImplicitProjectIsHidden(t *testing.T) {
 	scenario(t, func(r rig) {
 		r.withAddedAgent()
-		j := r.standalone(aTask).provision().start()
-		j.endsFor(ws.UserEnded)
-		main := r.at(ask(r, core.ListWorkspaces{Project: j.project}).Items[0])
-		r.is(all{ask(r, core.ListProjects{}).Items[0].Name, main.workspace().State}, all{"app", "stopped"})
-		main.begin(ws.Start).until(ws.StepDone)
-		main.acknowledge()
-		r.is(main.workspace().BaseCommit, baseCommit)
-
-		ask(r, main.projectDeletion())
-		denied(r, fault.ResourceUnavailable, aTask)
-		r.claim().until(ws.StepDone)
-		next := r.standalone(task(func(c *core.StartRun) { c.Repository, c.Resume = "", j.runID }))
-		r.is(all{next.project != j.project, next.run().Prior.FinalCommit}, all{true, finalCommit})
-	})
-}
-
-func TestProjectOfABundleIsHidden(t *testing.T) {
-	scenario(t, func(r rig) {
-		r.withAddedAgent()
-		url := ws.UploadURL(r.uploadText("bundle"))
-		j := r.standalone(task(func(c *core.StartRun) { c.Repository = url })).provision()
-		r.is(all{do(r, core.GetRepository{Workspace: j.id}).URL, ask(r, core.ListProjects{}).Items}, all{url, nil})
-		denied(r, fault.NotFound, core.DeleteProject{Project: j.project, Version: 1})
+		for _, url := range []string{repository, ws.UploadURL(r.uploadText("bundle"))} {
+			j := r.standalone(task(func(c *core.StartRun) { c.Repository = url })).provision()
+			r.is(all{do(r, core.GetRepository{Workspace: j.id}).URL, ask(r, core.ListProjects{}).Items}, all{url, nil})
+			denied(r, fault.NotFound, core.DeleteProject{Project: j.project, Version: 1})
+		}
 	})
 }
 
@@ -250,6 +232,15 @@ func TestTimeoutEndsTheSessionAndDelivers(t *testing.T) {
 		r.leavesNothing(r.sweep)
 		j.endsFor(ws.Cancelled)
 		r.is(all{j.standing(), j.run().End, j.run().Explanation().Code}, all{all{"done", "failed", "saved"}, "timed_out", "run_timed_out"})
+	})
+}
+
+func TestRunCancelledByForceHasNoError(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		r.withAddedAgent()
+		j := r.standalone(aTask).provision().start()
+		ask(r, core.CancelRun{Run: j.runID, Force: true})
+		r.is(all{j.standing(), j.run().Explanation()}, all{all{"releasing", "cancelled", "failed"}, nil})
 	})
 }
 

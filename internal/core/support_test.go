@@ -161,6 +161,20 @@ func TestRunShowsTheMostSpecificCauseOnlyIfItFails(t *testing.T) {
 	})
 }
 
+func TestModelFailureIsAWarningUntilTheModelResponds(t *testing.T) {
+	onSQLite(t, func(r rig) {
+		r.withAddedAgent()
+		j := r.standalone(aTask).provision().start()
+		do(r, j.problem("model_unavailable"))
+		r.is(all{j.run().Warning().Code, j.run().Explanation()}, all{"model_unavailable", nil})
+		do(r, core.RecordModelUsage{Execution: j.session.ID, InputTokens: 1})
+		r.is(j.run().Warning(), nil)
+		do(r, j.problem("agent_exited"))
+		j.endsFor(ws.AgentFailed)
+		r.is(j.run().Explanation().Code, "agent_exited")
+	})
+}
+
 func TestPermanentModelFailureStillDelivers(t *testing.T) {
 	onSQLite(t, func(r rig) {
 		r.withAddedAgent()

@@ -115,6 +115,14 @@ var endMessages = map[Reason]string{
 	ReasonNeverEnded:        "the agent did not stop when asked",
 }
 
+// Warning returns the failure of the model that a run in progress may still recover from, or nil.
+func (r *Run) Warning() *Failure {
+	if r.End == "" && r.Error.ofModel() {
+		return r.Error
+	}
+	return nil
+}
+
 // Explanation returns why the run, its delivery or the latest attempt to deliver failed, or nil.
 func (r *Run) Explanation() *Failure {
 	of := func(c *fault.Code, message string) *Failure { return &Failure{c.Name, message, c.Remedy} }
@@ -127,6 +135,8 @@ func (r *Run) Explanation() *Failure {
 		return of(fault.RunTimedOut, message)
 	case failed:
 		return cmp.Or(r.Error, of(fault.RunFailed, cmp.Or(endMessages[r.End], string(r.End))))
+	case r.Status() == StatusCancelled && r.Failure == "" && r.Delivery.Failure == "" && r.Delivery.Error == nil:
+		return nil // a cancel by force discards the work on purpose
 	case r.Delivery.State == DeliveryFailed:
 		return cmp.Or(r.Delivery.Error, of(fault.RunFailed, "the run's work was not saved: "+string(cmp.Or(r.Delivery.Failure, r.Failure, r.End))))
 	case r.State == RunDelivering && r.Delivery.Failure != "":

@@ -83,7 +83,16 @@ func NewModel(e Entered, spec ModelSpec, key string) (*Model, error) {
 	case u.User != nil || strings.ContainsAny(spec.URL, `?#\`) || strings.ContainsFunc(spec.URL, blank):
 		return nil, fault.New(fault.InvalidInput, "the model URL must not contain credentials, a query, a fragment, a backslash or a space")
 	}
-	spec.URL = u.Scheme + "://" + u.Host + strings.TrimSuffix(strings.TrimRight(u.EscapedPath(), "/"), "/v1")
+	base := strings.TrimRight(u.EscapedPath(), "/")
+	for _, endpoint := range []string{"/chat/completions", "/responses", "/messages"} {
+		if rest, ok := strings.CutSuffix(base, endpoint); ok {
+			if !strings.HasSuffix(rest, "/v1") {
+				return nil, fault.New(fault.InvalidInput, "the model URL must be a base URL, to which /v1%s is appended", endpoint)
+			}
+			base = rest
+		}
+	}
+	spec.URL = u.Scheme + "://" + u.Host + strings.TrimSuffix(base, "/v1")
 	return &Model{Entered: e, ModelSpec: spec}, nil
 }
 

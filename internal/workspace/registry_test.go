@@ -11,17 +11,21 @@ import (
 
 func TestModelURL(t *testing.T) {
 	for given, want := range map[string]string{
-		"https://api.example":              "https://api.example",
-		"https://api.example/v1":           "https://api.example",
-		"HTTP://127.0.0.1:8080/v1/":        "http://127.0.0.1:8080",
-		"https://api.example/openai/v1":    "https://api.example/openai",
-		"https://api.example/dev1":         "https://api.example/dev1",
-		"http://v1":                        "http://v1",
-		"api.example":                      "",
-		"file:///etc":                      "",
-		"https://user:hunter2@api.example": "",
-		"https://api.example/?key=hunter2": "",
-		"https://api.example/a b":          "",
+		"https://api.example":                      "https://api.example",
+		"https://api.example/v1":                   "https://api.example",
+		"HTTP://127.0.0.1:8080/v1/":                "http://127.0.0.1:8080",
+		"https://api.example/openai/v1":            "https://api.example/openai",
+		"https://api.example/dev1":                 "https://api.example/dev1",
+		"http://v1":                                "http://v1",
+		"https://api.example/v1/chat/completions":  "https://api.example",
+		"https://api.example/openai/v1/responses/": "https://api.example/openai",
+		"https://api.example/v1/messages":          "https://api.example",
+		"https://api.example/v4/chat/completions":  "",
+		"api.example":                              "",
+		"file:///etc":                              "",
+		"https://user:hunter2@api.example":         "",
+		"https://api.example/?key=hunter2":         "",
+		"https://api.example/a b":                  "",
 	} {
 		m, err := NewModel(Entered{Name: "m"}, ModelSpec{Protocol: OpenAI, URL: given, Model: "x"}, "")
 		switch {

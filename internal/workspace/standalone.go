@@ -113,24 +113,19 @@ func (k *Task) Check() error {
 		checkAmount("cpuMillis", o.CPUMillis), checkAmount("memoryBytes", o.MemoryBytes), checkAmount("tokenBudget", o.TokenBudget))
 }
 
-// NewImplicitProject adds the active Project for the standalone runs of a repository. Its main
-// Workspace is stopped. The Project of an uploaded bundle is hidden and has no main Workspace.
+// NewImplicitProject adds the active Project for the standalone runs of a repository. It is hidden
+// and has no main Workspace.
 func NewImplicitProject(c *Change, by Member, repository string) *Project {
 	name := cmp.Or(strings.TrimSuffix(path.Base(repository), ".git"), "repository")
-	p := add(c, &Project{
+	return add(c, &Project{
 		ID: ProjectID(c.NewID()), Tenant: by.Tenant, Owner: by.User, Implicit: true, State: ProjectActive, Version: 1, Created: c.Now,
 		ProjectSpec: ProjectSpec{Name: truncate(name, MaxID), Repository: repository, DefaultBranch: DefaultRef},
 	})
-	if !p.Hidden() {
-		w := p.addWorkspace(c, by.User, Main, p.Name, DefaultRef).W
-		w.State, w.Desired, w.Control.Version = Stopped, DesiredStopped, 1
-	}
-	return p
 }
 
-// Hidden reports whether users cannot see p. Every upload of a local repository has a new URL,
-// so listing those Projects would bury the others.
-func (p *Project) Hidden() bool { return p.Implicit && isUpload(p.Repository) }
+// Hidden reports whether users cannot see p. Runs add a Project for every upload and every URL, even
+// a mistyped one, so listing those would bury the others and make their names ambiguous.
+func (p *Project) Hidden() bool { return p.Implicit }
 
 // NewStandaloneRun makes a new Workspace that of a standalone run. model and prior may be nil.
 func (a *Aggregate) NewStandaloneRun(k Task, agent *Agent, model *Model, prior *Run) (*Run, error) {
@@ -175,6 +170,9 @@ func (a *Aggregate) RecordUsage(e *Execution, input, output int64) error {
 	}
 	r := a.Run
 	r.Usage = Usage{min(r.Usage.InputTokens+input, maxAmount), min(r.Usage.OutputTokens+output, maxAmount), r.Usage.Requests + 1}
+	if r.Warning() != nil { // the model has recovered
+		r.Error = nil
+	}
 	return nil
 }
 

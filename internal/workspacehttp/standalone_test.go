@@ -41,7 +41,7 @@ func (r *rig) addAgent() {
 	r.admin.send("PUT", "/models/m", aModel).is(200, "url=http://127.0.0.1:1", "hasKey=true", "operatorAdded=true")
 }
 
-// tourStandalone leaves no agent and no Project behind.
+// tourStandalone leaves no agent and no visible Project behind.
 func tourStandalone(r *rig) {
 	u := r.bob
 	r.addAgent()
@@ -62,19 +62,18 @@ func tourStandalone(r *rig) {
 		"network": object{"allowOut": []string{"*.example.com"}}, "tokenBudget": 5000, "keepOpen": true, "timeoutSeconds": 3600,
 	}).is(202, "kind=standalone", "status=queued", "ref=HEAD", "agent=coder", "agentVersion=1.2", "model=m", "credential=hub", "tokenBudget=900",
 		"prompt="+strings.Repeat("é", 100), "template=big", "cpuMillis=2000", "memoryBytes=4096", "network.allowOut.0=*.example.com", "keepOpen=true")
-	run, project := "/runs/"+made.text("id"), "/projects/"+made.text("projectId")
+	run := "/runs/" + made.text("id")
 	session := r.startWork()
 	control(r, core.RecordModelUsage{Execution: session.ID, InputTokens: 7, OutputTokens: 2})
 	r.report(session.Workspace, "model_auth_failed")
-	if u.get(run).is(200, "usage.inputTokens=7", "usage.outputTokens=2", "usage.requests=1", "error=<nil>").at("sandboxId") == nil {
+	if u.get(run).is(200, "usage.inputTokens=7", "usage.outputTokens=2", "usage.requests=1", "error=<nil>", "warning.code=model_auth_failed").at("sandboxId") == nil {
 		r.t.Error("the run has no sandboxId")
 	}
 	r.lose(session.Workspace)
 	u.get("/runs?limit=1").is(200, "items.0.id="+path.Base(run), "items.0.status=failed", "items.0.phase=done", "items.0.endReason=sandbox_lost",
 		"items.0.error.code=sandbox_lost", "items.0.error.message=it is gone")
 
-	u.send("DELETE", project, u.version(project)).is(202)
-	r.settle()
+	u.get("/projects/" + made.text("projectId")).is(404)
 	for _, at := range []string{"/agents/coder", "/models/m", "/credentials/hub"} {
 		u.send("DELETE", at, "").is(403, "code=admin_required")
 		r.admin.send("DELETE", at, "").is(200, "name="+path.Base(at))

@@ -65,5 +65,12 @@ func TestKnownAgents(t *testing.T) {
 			}
 		})
 	}
+	// OpenCode would retry a refused connection for minutes.
+	t.Run("opencode/unreachable", func(t *testing.T) {
+		c := c.For(t)
+		c.AddModel("down", "openai", "http://"+service.FreeAddr(t), c.ModelKey)
+		id := c.Detach("@@say hello@@", "--agent", "opencode", "--model", "down")
+		wantFailure(t, c, id, "model_unavailable")
+	})
 	c.CheckReleased()
 }

@@ -112,12 +112,25 @@ func isModelFailure(err error) bool {
 
 // failRun fails a session's run even if its agent ignored the error.
 func (g *Gateway) failRun(e *execution, failure error) {
-	code := fault.Of(failure).Name
-	_, err := persist(e.ctx, g.support.ReportFailure, &supportpb.ReportFailureRequest{
-		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: code, Message: strings.Replace(failure.Error(), ": "+code, "", 1), Permanent: true,
-	})
-	if err != nil {
+	if _, err := persist(e.ctx, g.support.ReportFailure, e.report(failure, true)); err != nil {
 		g.log.Warn("failed to report a model failure", "execution_id", e.id, logs.Err(err))
+	}
+}
+
+// warnRun shows a failure on the session's run until its next usage is recorded. It returns before
+// the agent can retry, so the warning cannot overtake that usage.
+func (g *Gateway) warnRun(e *execution, failure error) {
+	ctx, cancel := context.WithTimeout(e.ctx, warnTimeout)
+	defer cancel()
+	if _, err := call(ctx, g.support.ReportFailure, e.report(failure, false)); err != nil {
+		g.log.Warn("failed to report a model failure", "execution_id", e.id, logs.Err(err))
+	}
+}
+
+func (e *execution) report(failure error, permanent bool) *supportpb.ReportFailureRequest {
+	code := fault.Of(failure).Name
+	return &supportpb.ReportFailureRequest{
+		Epoch: e.Epoch, WorkspaceId: e.WorkspaceID, Code: code, Message: strings.Replace(failure.Error(), ": "+code, "", 1), Permanent: permanent,
 	}
 }
 

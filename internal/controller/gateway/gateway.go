@@ -30,6 +30,7 @@ const (
 	defaultModelTimeout = 5 * time.Minute
 	transferTimeout     = 2 * time.Minute  // the longest silence of a Git server, package server or store
 	callTimeout         = 30 * time.Second // of a call to the cloud role
+	warnTimeout         = 5 * time.Second  // of a warning, which delays the response to the agent
 	persistTimeout      = time.Minute      // of all attempts to store one fact
 )
 

@@ -268,6 +268,25 @@ func TestRetriesEndAndRecover(t *testing.T) {
 	r.wantFailure(nil)
 }
 
+func TestUnreachableModelIsReportedAndEndsTheRun(t *testing.T) {
+	t.Parallel()
+	for used, limit := range []int{3, maxAttempts} {
+		r := modelRig(t, pathChat, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+			func(_ *Options, m *supportpb.GetModelResponse) { m.TokensUsed = int64(used) })
+		for attempt := 1; attempt <= limit+1; attempt++ {
+			status := http.StatusBadGateway
+			if attempt >= limit {
+				status = http.StatusBadRequest
+			}
+			r.chat().wantError(t, status, fault.ModelUnavailable)
+			reports := received[*supportpb.ReportFailureRequest](r.cloud)
+			if len(reports) != attempt || reports[attempt-1].GetPermanent() != (attempt > limit) || reports[attempt-1].GetCode() != fault.ModelUnavailable.Name {
+				t.Fatalf("attempt %d of %d: reported %v", attempt, limit, reports)
+			}
+		}
+	}
+}
+
 func TestRunFailsIfModelNeverResponded(t *testing.T) {
 	t.Parallel()
 	for successes, wantReports := range []int{1, 0} {

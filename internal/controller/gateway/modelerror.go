@@ -18,7 +18,11 @@ import (
 const (
 	// maxAttempts is how many requests may fail in a row before the gateway tells the agent to stop.
 	// Some agents would otherwise retry forever.
-	maxAttempts   = 6
+	maxAttempts = 6
+	// maxFirstAttempts replaces it for connections to a model that has never responded, whose URL is
+	// probably wrong.
+	maxFirstAttempts = 3
+
 	maxRetryAfter = 60 // seconds
 	maxErrorBody  = 64 << 10
 	maxQuote      = 500 // bytes of a model's own message in a run's error
@@ -39,12 +43,31 @@ func (c *modelCall) connectError(err error) error {
 	return connectError(err, fault.ModelUnavailable, c.what())
 }
 
+// attemptFailed records a failed request, and reports whether limit attempts have failed in a row.
+// A failure that the agent may retry is shown on the run. If the agent retries beyond the limit, as
+// some do whatever the status, the run is ended.
+func (g *Gateway) attemptFailed(c *modelCall, err error, limit int) bool {
+	attempts := g.failed(c.request, c.start, err)
+	switch {
+	case attempts == 0, !isModelFailure(err), !fault.Of(err).Class.Retry:
+	case attempts > limit:
+		g.failRun(c.exec, err)
+	default:
+		g.warnRun(c.exec, err)
+	}
+	return attempts >= limit
+}
+
 // modelFailed records a request that got no response, and reports it to the agent.
 func (g *Gateway) modelFailed(c *modelCall, err error) error {
-	if g.failed(c.request, c.start, err) < maxAttempts && fault.Of(err) != fault.ModelTimeout {
+	limit := maxAttempts
+	if !c.exec.modelServed.Load() {
+		limit = maxFirstAttempts
+	}
+	if !g.attemptFailed(c, err, limit) && fault.Of(err) != fault.ModelTimeout {
 		return err
 	}
-	// 400 is the only status that no agent retries.
+	// 400 is the status that agents are least likely to retry.
 	writeModelError(c.w, c.rest, http.StatusBadRequest, err)
 	return nil
 }
@@ -69,7 +92,7 @@ func (g *Gateway) modelRejected(c *modelCall, resp *http.Response) error {
 		code = fault.ModelUnavailable
 	}
 	failure := fault.New(code, "%s: HTTP %d%s", c.what(), status, quoteError(body))
-	if g.failed(c.request, c.start, failure) >= maxAttempts && code.Class.Retry || status < 400 {
+	if g.attemptFailed(c, failure, maxAttempts) && code.Class.Retry || status < 400 {
 		writeModelError(c.w, c.rest, http.StatusBadRequest, failure)
 		return nil
 	}

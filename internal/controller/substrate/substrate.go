@@ -92,11 +92,7 @@ func (s *Substrate) findOrCreate(ctx context.Context, r Request) (*client.Sandbo
 	created, err := s.Master.CreateSandbox(ctx, request)
 	switch {
 	case errors.Is(err, fault.TemplateNotFound):
-		return nil, &fault.Error{
-			Code: fault.TemplateNotFound, Message: fmt.Sprintf("template %q does not exist", request.TemplateID),
-			Remedy: "choose one from `paddock tpl list` with --template or the setting controller.template, or build it from an image with git: " +
-				buildCommand("IMAGE", request.TemplateID),
-		}
+		return nil, templateNotFound(r, request.TemplateID)
 	case errors.Is(err, fault.SandboxNotFound), errors.Is(err, fault.RequestRevoked):
 		return nil, fault.Wrap(fault.SandboxGone, err, "the sandbox was deleted while it was being set up")
 	case errors.Is(err, fault.NoCapacity), errors.Is(err, fault.NoHost):
@@ -107,6 +103,17 @@ func (s *Substrate) findOrCreate(ctx context.Context, r Request) (*client.Sandbo
 		return nil, fault.New(fault.PeerUnavailable, "the master's response to a create has no sandbox")
 	}
 	return created.Sandbox, nil
+}
+
+func templateNotFound(r Request, template string) error {
+	option := "the setting controller.template"
+	if r.Spec.GetRunId() != "" {
+		option = "--template or " + option
+	}
+	return &fault.Error{
+		Code: fault.TemplateNotFound, Message: fmt.Sprintf("template %q does not exist", template),
+		Remedy: "choose one from `paddock tpl list` with " + option + ", or build it from an image with git: " + buildCommand("IMAGE", template),
+	}
 }
 
 func (s *Substrate) template(r Request) string {

@@ -3,6 +3,8 @@ package agentcmd
 import (
 	"context"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -91,10 +93,21 @@ func (f *agentFlags) check(c *cobra.Command, name string) error {
 	return cli.RequireUTF8("the command, an argument or --env", slices.Concat(f.custom.Command, f.custom.Env)...)
 }
 
+// warnOfRelativeFiles warns of arguments that name a file in the agent's directory, where the agent
+// will not look for it.
+func (f *agentFlags) warnOfRelativeFiles(a *cli.App) {
+	for _, arg := range f.custom.Command[1:] {
+		if info, err := os.Stat(filepath.Join(f.custom.Dir, arg)); err == nil && info.Mode().IsRegular() && filepath.IsLocal(arg) {
+			a.Warnf("the agent starts in the repository's checkout, so %s is not the file in --dir; for that, write '{{agent_dir}}/%s'", arg, filepath.Clean(arg))
+		}
+	}
+}
+
 // add builds the agent's package, uploads it and registers it.
 func (f *agentFlags) add(ctx context.Context, a *cli.App, api *workspaces.Client, name string) (_ workspaces.Agent, err error) {
 	var pkg *source.Package
 	if f.custom.Dir != "" {
+		f.warnOfRelativeFiles(a)
 		pkg, err = source.Custom(f.custom)
 	} else {
 		pkg, err = source.Known(ctx, name, source.Options{Arch: f.arch, Progress: func(text string) { cli.Printf(a.Stderr, "%s\n", text) }})

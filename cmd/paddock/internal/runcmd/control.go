@@ -111,12 +111,16 @@ func (s session) await(ctx context.Context, run workspaces.Run, reached func(wor
 	if run.Settled() || reached(run) {
 		return run, nil
 	}
+	warned := ""
 	for event, err := range s.api.Follow(ctx, run.ID, workspaces.NoEntries) {
 		if err != nil {
 			return run, err
 		}
-		if r := event.Run; r != nil && (r.Settled() || reached(*r)) {
-			return *r, nil
+		if r := event.Run; r != nil {
+			if r.Settled() || reached(*r) {
+				return *r, nil
+			}
+			warned = s.warnOfModel(*r, "", warned)
 		}
 	}
 	return s.api.GetRun(ctx, run.ID)

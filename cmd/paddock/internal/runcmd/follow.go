@@ -31,6 +31,7 @@ type follower struct {
 	transcript transcript
 	// stopIfStalled ends the following when the run's delivery needs a repair.
 	stopIfStalled bool
+	warned        string // see warnOfModel
 }
 
 func (s session) newFollower(run workspaces.Run, label string, verbose bool) *follower {
@@ -81,8 +82,22 @@ func (f *follower) follow(ctx context.Context, after int64, visit func(workspace
 	return nil
 }
 
-// reportProgress reports a failed attempt to deliver, which has no entry.
+// warnOfModel prints the warning of a run unless its code is warned, and returns the code to pass
+// next time. So each outage of the model is reported once.
+func (s session) warnOfModel(run workspaces.Run, label, warned string) string {
+	w := run.Warning
+	if w == nil {
+		return ""
+	}
+	if w.Code != warned {
+		s.screen.statusf("%sWarning: a model request failed, and the agent may retry it (%s): %s\n", label, w.Code, w.Message)
+	}
+	return w.Code
+}
+
+// reportProgress reports the failures that have no entry: of the model, and of an attempt to deliver.
 func (f *follower) reportProgress(now workspaces.Run) {
+	f.warned = f.warnOfModel(now, f.transcript.label, f.warned)
 	if d := now.Delivery; d.State == "pending" && d.ErrorCode != "" && d.Attempts != f.run.Delivery.Attempts {
 		cause := d.ErrorCode
 		if now.Error != nil {

@@ -124,3 +124,29 @@ func TestStalledDeliveryIsReportedWhileItCanBeRepaired(t *testing.T) {
 		t.Errorf("the shell was refused:\n%s", got)
 	}
 }
+
+// recoveringModel serves a run whose model fails twice, and which then completes.
+func recoveringModel(w http.ResponseWriter, r *http.Request) {
+	const failing = `{"id":"r","phase":"running","warning":{"code":"model_unavailable","message":"connection refused"}}`
+	if !strings.HasSuffix(r.URL.Path, "/events") {
+		fmt.Fprint(w, failing)
+		return
+	}
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, state := range []string{failing, failing, `{"id":"r","phase":"done","status":"completed","delivery":{"revision":{}}}`} {
+		fmt.Fprintf(w, "event: run\ndata: %s\n\n", state)
+	}
+}
+
+func TestModelWarningIsShownOnce(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(recoveringModel))
+	defer server.Close()
+	id := strings.Repeat("a", idLength)
+	for _, args := range [][]string{{"--repo", repoURL, "Fix the footer"}, {"wait", id}, {"logs", "-f", id}, {"info", id}} {
+		var out strings.Builder
+		args = append([]string{"run", "--cloud-address", server.URL, "--data-dir", t.TempDir(), "-o", "table"}, args...)
+		if exit := paddock.Exec(t.Context(), args, strings.NewReader(""), &out, &out); exit != 0 || strings.Count(out.String(), "connection refused") != 1 {
+			t.Errorf("%q: exit status %d:\n%s", args, exit, &out)
+		}
+	}
+}

@@ -87,6 +87,10 @@ func printRun(w io.Writer, r workspaces.Run) {
 		row("Error", e.Code+": "+e.Message)
 		row("Remedy", e.Remedy)
 	}
+	if w := r.Warning; w != nil {
+		row("Warning", w.Code+": "+w.Message)
+		row("Remedy", w.Remedy)
+	}
 	row("Prompt", cli.OneLine(r.Prompt))
 	row("Created", r.CreatedAt+" by "+r.ActorUserID)
 	row("Repository", r.Repository)

@@ -152,7 +152,7 @@ func (s session) chooseSource(ctx context.Context, r *workspaces.RunRequest) err
 		if dir, err = localPath(r.Repository); err != nil {
 			return err
 		}
-		if r.Repository, r.Ref, err = s.uploadBranch(ctx, dir, r.Ref); err != nil {
+		if r.Repository, r.Ref, err = s.uploadBranch(ctx, dir, *r); err != nil {
 			return err
 		}
 	}

@@ -108,6 +108,11 @@ func failure(run workspaces.Run) error {
 		}
 		e.Remedy = saved
 	}
+	if run.Error == nil && run.Status == "cancelled" { // the code's own cause describes a request
+		d := fault.Describe(e)
+		d.Cause = "the run was cancelled before it finished"
+		return fault.Parse(d, 0)
+	}
 	return e
 }
 

@@ -9,9 +9,11 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/gitrepo"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
 const fileScheme = "file://"
@@ -40,15 +42,20 @@ func localPath(repository string) (string, error) {
 	return dir, nil
 }
 
-// uploadBranch uploads a bundle of a branch in dir, and returns its URL and the branch's name.
-func (s session) uploadBranch(ctx context.Context, dir, ref string) (url, branch string, err error) {
+// uploadBranch uploads a bundle of the branch in dir that r starts from, and returns its URL and the branch's name.
+func (s session) uploadBranch(ctx context.Context, dir string, r workspaces.RunRequest) (url, branch string, err error) {
 	repo, err := gitrepo.Open(ctx, dir)
 	if err != nil {
 		return "", "", withRemedy(err, fault.InvalidInput, "pass an https:// URL or the path of a clone with --repo")
 	}
-	source, err := repo.Source(ctx, ref)
+	source, err := repo.Source(ctx, r.Ref)
 	if err != nil {
 		return "", "", err
+	}
+	if r.Resume == "" { // a resumed run inherits them
+		if err := s.checkAgentAndModel(ctx, r); err != nil {
+			return "", "", err
+		}
 	}
 	if source.Dirty {
 		s.Warnf("%s has uncommitted changes, which are not included; commit them if the agent needs them", dir)
@@ -68,6 +75,36 @@ func (s session) uploadBranch(ctx context.Context, dir, ref string) (url, branch
 	s.screen.statusf("Uploading %s at %.12s from %s (%s)\n", source.Branch, source.Commit, dir, sandbox.FormatBytes(info.Size()))
 	upload, err := s.api.Upload(ctx, bundle, info.Size())
 	return upload.URL, source.Branch, err
+}
+
+// checkAgentAndModel applies the server's rules of choice, so that a mistake does not cost an upload.
+func (s session) checkAgentAndModel(ctx context.Context, r workspaces.RunRequest) error {
+	listedAgents, err := s.api.ListAgents(ctx)
+	if err != nil {
+		return err
+	}
+	var agents []*workspace.Agent
+	for _, listed := range listedAgents {
+		agent := &workspace.Agent{Entered: workspace.Entered{Name: listed.Name}}
+		for _, p := range listed.Protocols {
+			agent.Protocols = append(agent.Protocols, workspace.Protocol(p))
+		}
+		agents = append(agents, agent)
+	}
+	agent, err := workspace.ChooseAgent(agents, r.Agent)
+	if err != nil {
+		return err
+	}
+	listedModels, err := s.api.ListModels(ctx)
+	if err != nil {
+		return err
+	}
+	var models []*workspace.Model
+	for _, m := range listedModels {
+		models = append(models, &workspace.Model{Entered: workspace.Entered{Name: m.Name}, ModelSpec: workspace.ModelSpec{Protocol: workspace.Protocol(m.Protocol)}})
+	}
+	_, err = agent.ChooseModel(models, r.Model)
+	return err
 }
 
 // tempFile returns a file without a name, so that nothing is left if the process is killed.
