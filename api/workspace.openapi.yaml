@@ -3030,6 +3030,8 @@ components:
           $ref: "#/components/schemas/Usage"
         error:
           $ref: "#/components/schemas/Failure"
+        warning:
+          $ref: "#/components/schemas/Failure"
       required:
         - id
         - projectId
