@@ -213,7 +213,6 @@ func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
 
 // A host that goes off the network in the middle of a command is found out.
 func TestAHostThatFallsSilentIsFoundOut(t *testing.T) {
-	t.Parallel() // it mostly waits
 	tier.Integration(t)
 	t.Parallel()
 	r, h, id := one(t, sqlite(t))
