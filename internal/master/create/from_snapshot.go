@@ -41,6 +41,9 @@ func (p *plan) inherit() error {
 	if _, own := r.Annotations[client.AnnotationPorts]; !own && len(r.Ports) == 0 {
 		r.Ports, p.portsFrom = was.Ports, was.Current
 	}
+	if r.E2B = cmp.Or(r.E2B, was.E2B); r.E2B != nil && r.Network != nil {
+		p.inheritEgress(was)
+	}
 	if r.Network == nil {
 		r.Network, p.policyFrom = was.Network, was.Current
 	} else if was.Network != nil && r.Network.AllowPublicTraffic == nil { // a private sandbox's copies stay private by default
@@ -52,7 +55,6 @@ func (p *plan) inherit() error {
 	}
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
-	r.E2B = cmp.Or(r.E2B, was.E2B)
 	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)
 	delete(r.Annotations, client.AnnotationTemplate)
 	return nil
