@@ -89,6 +89,16 @@ func (c *call) templateByAlias() error {
 
 // deleteTemplate deletes a template or a snapshot, which E2B does not tell apart.
 func (c *call) deleteTemplate() error {
+	// A named snapshot's id has a tag, and a template may have taken the same name since.
+	if n, err := parseName(c.r.PathValue("name")); err == nil && n.tag != "" {
+		snapshots, err := c.findSnapshots(n)
+		if err == nil {
+			return c.done(c.deleteSnapshots(snapshots))
+		}
+		if !errors.Is(err, fault.SnapshotNotFound) {
+			return err
+		}
+	}
 	id, snapshots, err := c.resolve()
 	if err != nil {
 		return err

@@ -95,6 +95,21 @@ func TestAPI(t *testing.T) {
 			})
 		}
 	})
+	t.Run("deleting a snapshot spares a template that took its name", func(t *testing.T) {
+		c := c.For(t)
+		created, err := c.Master.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base"})
+		check(t, err)
+		if got := send(t, byURL["E2B_API_URL"], c.APIKey, "POST /sandboxes/"+created.SandboxID+"/snapshots", `{"name": "twin"}`); got.status != 201 {
+			t.Fatalf("%+v", got)
+		}
+		check(t, c.Master.DeleteSandbox(t.Context(), created.SandboxID))
+		c.AddTemplate("twin", service.Image(t, c.Registry, "twin", service.File{Name: "twin"}))
+		if got := send(t, byURL["E2B_API_URL"], c.APIKey, "DELETE /templates/twin:default", ""); got.status != 204 {
+			t.Errorf("%+v", got)
+		}
+		_, err = c.Master.GetTemplate(t.Context(), "twin")
+		check(t, err)
+	})
 	t.Run("a template is deleted by its alias", func(t *testing.T) {
 		c := c.For(t)
 		c.AddTemplate("doomed", service.Image(t, c.Registry, "doomed", service.File{Name: "file"}))

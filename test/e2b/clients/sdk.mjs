@@ -65,6 +65,7 @@ describe('features', { concurrency: 3 }, () => {
     assert.deepEqual([await status(url), await status(url, withToken)], [403, 200])
     await sbx.setTimeout(1000)
     await until('it pauses', async () => await state(sbx) === 'paused')
+    await sbx.pause() // "paused" includes a pause in progress; this waits for its end
     assert.equal(await status(url), 403)
     const woken = Date.now()
     assert.equal(await text(url, withToken), 'hello')
