@@ -40,6 +40,10 @@ func (s *Instance) WithLifetime(ctx context.Context) (context.Context, context.C
 	return ctx, func() { stopAfter(); cancel() }
 }
 
+// Stopped reports whether the sandbox has stopped running. It is true before a delete kills any
+// process, whereas a context from WithLifetime may be canceled later.
+func (s *Instance) Stopped() bool { return s.alive.Err() != nil }
+
 // Explain adds the sandbox's state to the error of a guest call if the sandbox has stopped running.
 func (c *Cubelet) Explain(s *Instance, err error) error {
 	if err == nil || s.alive.Err() == nil && !errors.Is(err, fault.GuestUnreachable) {

@@ -48,7 +48,7 @@ func (s *Server) forward(stream hostpb.HostService_ForwardServer) error {
 	}
 	inputDone := make(chan error, 1)
 	go func() { inputDone <- copyToSandbox(stream, conn) }() // ends with the stream, which ends with this call
-	if err := copyToClient(stream, conn); err != nil {
+	if err := copyToClient(stream, conn, i); err != nil {
 		return s.c.Explain(i, err)
 	}
 	select {
@@ -80,7 +80,7 @@ func copyToSandbox(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) e
 }
 
 // copyToClient copies from conn to the client until EOF.
-func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) error {
+func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn, i *cubelet.Instance) error {
 	buffer := make([]byte, cubelet.ChunkSize)
 	for {
 		n, err := conn.Read(buffer)
@@ -89,7 +89,8 @@ func copyToClient(stream hostpb.HostService_ForwardServer, conn *net.TCPConn) er
 				return fault.Wrap(fault.Cancelled, err, "forward")
 			}
 		}
-		if errors.Is(err, io.EOF) {
+		// A killed server also closes its connections, which is not an orderly end.
+		if errors.Is(err, io.EOF) && !i.Stopped() {
 			if err := stream.Send(&hostpb.ForwardResponse{Message: &hostpb.ForwardResponse_Closed{Closed: true}}); err != nil {
 				return fault.Wrap(fault.Cancelled, err, "forward")
 			}
