@@ -119,7 +119,7 @@ func (s *Store) collect(ctx context.Context, tenant workspace.TenantID) error {
 	return cmp.Or(s.collectUploads(ctx, tenant, refs), s.collectRevisions(ctx, tenant, refs))
 }
 
-// collectUploads reads an upload's last use after refs: whoever adds a reference records a use first.
+// collectUploads reads an upload's last use after refs: a writer that adds a reference records a use first.
 func (s *Store) collectUploads(ctx context.Context, tenant workspace.TenantID, refs references) error {
 	dir := uploadsOf(tenant)
 	recent := func(t time.Time) bool { return time.Since(t) <= s.Files.grace()+s.Files.markAfter() }

@@ -36,7 +36,7 @@ func (d dirs) createState() error {
 	return errors.Join(os.MkdirAll(d.scratch(""), 0o755), os.MkdirAll(d.journal(), 0o700))
 }
 
-// createWorkspace takes the workspace directory from whoever owns it in the template. Otherwise
+// createWorkspace takes the workspace directory from its owner in the template. Otherwise
 // the agent could rename the Node's files.
 func (d dirs) createWorkspace() error {
 	if err := os.MkdirAll(d.plugins(), 0o755); err != nil {
