@@ -155,6 +155,7 @@ func (l *Log) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(client.AuditResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   l.serveAudit,
 		},
 	}

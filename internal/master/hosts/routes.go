@@ -11,38 +11,47 @@ func (svc *Service) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathHosts, Tag: "hosts", Summary: "List hosts.", Out: openapi.JSON(client.HostListResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveHosts,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathHost, Tag: "hosts", Summary: "Get a host.", Out: openapi.JSON(client.HostResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveHost,
 		},
 		{
 			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathHost, Tag: "hosts", Summary: "Deregister a cordoned, empty host, or with force one that will not return.", Params: []openapi.Param{{Name: "force", What: "true: the host need not be cordoned or empty, but must have stopped reporting", Type: "boolean"}}, Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveHostRemove,
 		},
 		{
 			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathHostIsolation, Tag: "hosts", Summary: "Cordon a host, so that it gets no new work.", Out: openapi.JSON(client.HostResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveCordon(true),
 		},
 		{
 			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathHostIsolation, Tag: "hosts", Summary: "Uncordon a host and cancel its drain.", Out: openapi.JSON(client.HostResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveCordon(false),
 		},
 		{
 			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathHostLabels, Tag: "hosts", Summary: "Change a host's operator labels.", In: openapi.JSON(client.HostLabelsRequest{}), Out: openapi.JSON(client.HostResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveHostLabels,
 		},
 		{
 			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathHostQuota, Tag: "hosts", Summary: "Replace a host's quota if it has the expected revision.", In: openapi.JSON(client.HostQuotaRequest{}), Out: openapi.JSON(client.HostResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveHostQuota,
 		},
 		{
 			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathHostDrain, Tag: "hosts", Summary: "Cordon and drain a host.", In: openapi.Body{Value: client.HostDrainRequest{}, Optional: true}, Out: openapi.JSON(client.HostDrainResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveHostDrain,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathHostDrain, Tag: "hosts", Summary: "Get the progress of a host's drain.", Out: openapi.JSON(client.HostDrainResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveDrainState,
 		},
 		{

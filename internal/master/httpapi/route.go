@@ -26,7 +26,19 @@ type Route struct {
 	openapi.Operation
 	Handler http.HandlerFunc
 	Mode    Mode
+	Access  Access // for AuthAPIKey only
 }
+
+// Access is the least that a key needs to call a route. The zero value admits only operators.
+type Access int
+
+// The access levels of routes. Read and Write also need the tenant's grant for sandboxes.
+const (
+	Operator Access = iota // operator keys
+	Write                  // also member keys
+	Read                   // also read-only keys; the handler withholds tokens and signed links from them
+	AnyKey                 // every valid key, whatever its tenant's grants
+)
 
 // Mode is how a route is served.
 type Mode int

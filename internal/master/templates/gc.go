@@ -286,6 +286,7 @@ func (gc *Collector) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Garbage collects unused artifacts, or lists them in a dry run.", In: openapi.Body{Value: client.GCRequest{}, Optional: true}, Out: openapi.JSON(client.GCResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   gc.serveGC,
 		},
 	}

@@ -15,68 +15,84 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathFromImage, Tag: "templates", Summary: "Builds a template from an image and returns the job immediately.", In: openapi.JSON(client.FromImageRequest{}), Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveFromImage,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathFromImage, Tag: "templates", Summary: "Returns a job's status.", Params: []openapi.Param{httpapi.Required("job_id")}, Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveJob,
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplate, Tag: "templates", Summary: "Creates a template from an existing artifact and waits until its hosts have it.", In: openapi.JSON(client.TemplateCreateRequest{}), Out: openapi.JSON(client.TemplateResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveTemplateCreate,
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathRedo, Tag: "templates", Summary: "Redistributes a template to hosts, and rebuilds its artifact if it is lost.", In: openapi.JSON(client.RedoRequest{}), Out: openapi.JSON(client.RedoResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveRedo,
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathMigrate, Tag: "templates", Summary: "Migrates a template's artifact to the configured store.", In: openapi.JSON(client.MigrateRequest{}), Out: openapi.JSON(client.MigrateResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveMigrate,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMigrate, Tag: "templates", Summary: "Returns a migration job's status.", Params: []openapi.Param{httpapi.Required("job_id")}, Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   svc.serveMigrateJob,
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathJobCancel, Tag: "templates", Summary: "Cancels a job in any phase and rolls back its changes.", Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveCancel,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathJobLogs, Tag: "templates", Summary: "Returns a job's log.", Params: []openapi.Param{{Name: "after", What: "return the lines after this seq", Type: "integer"}, {Name: "limit", What: "maximum number of lines", Type: "integer"}, {Name: "wait", What: "seconds to wait for a new line, at most 30", Type: "integer"}}, Out: openapi.JSON(client.JobLogResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveLogs,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathBuildStatus, Tag: "templates", Summary: "Returns a job's status in the format that E2B clients expect.", Out: openapi.JSON(client.BuildStatusResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveBuildStatus,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathTemplate, Tag: "templates", Summary: "Lists templates. With template_id, returns one template and its replicas.", Params: []openapi.Param{httpapi.Query("template_id", "template ID or alias"), httpapi.Query("include_request", "true: include the request that created the template"), httpapi.LimitParam, httpapi.CursorParam, httpapi.Query("status", "filter by status, comma-separated: READY, FAILED..."), httpapi.Query("instance_type", "filter by instance type"), httpapi.Query("alias", "filter by alias prefix"), httpapi.Query("image", "filter by a substring of the image name or digest")}, Out: openapi.Body{Value: client.TemplateListResponse{}, Or: client.TemplateResponse{}}, Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveTemplates,
 		},
 		{
 			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathTemplate, Tag: "templates", Summary: "Deletes a template. Status 202 means that it is out of use and that some hosts will be cleaned up later.", In: openapi.JSON(client.TemplateDeleteRequest{}), Out: openapi.JSON(client.TemplateDeleteResponse{}), Status: []int{http.StatusOK, http.StatusAccepted}, Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveTemplateDelete,
 		},
 		{
 			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathAlias, Tag: "templates", Summary: "Sets, moves or clears a template's alias.", In: openapi.Body{Value: client.AliasRequest{}, Optional: true}, Out: openapi.JSON(client.TemplateResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveAlias,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathReceipt, Tag: "templates", Summary: "Returns the build receipt, which lists what a template's image was built from.", Out: openapi.Bytes("application/json"), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveReceipt,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathTemplateCompat, Tag: "templates", Summary: "Reports which templates are outdated compared with a fresh build.", Out: openapi.JSON(client.CompatResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   asMaster.ServeHTTP,
 			Mode:      httpapi.Proxied,
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateCompat, Tag: "templates", Summary: "Rescans the hosts, or adopts the current guest version as the baseline of replicas that have none.", In: openapi.JSON(client.CompatRequest{}), Out: openapi.JSON(client.CompatActionResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
 			Handler:   asMaster.ServeHTTP,
 			Mode:      httpapi.Proxied,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathRootfsArtifact, Tag: "templates", Summary: "Returns an artifact's metadata.", Params: []openapi.Param{httpapi.Required("artifact_id"), {Name: "link", What: "true: include a temporary download link", Type: "boolean"}}, Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveArtifact,
 		},
 		{
@@ -95,6 +111,7 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxCommit, Tag: "lifecycle", Summary: "Creates a template from the disk of a sandbox or snapshot and returns the job immediately.", In: openapi.JSON(client.CommitRequest{}), Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveCommit,
 		},
 		{

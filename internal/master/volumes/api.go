@@ -26,18 +26,22 @@ func (svc *Service) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathVolume, Tag: "volumes", Summary: "Create a volume, or return the one with the same name and size.", In: openapi.JSON(client.VolumeCreateRequest{}), Out: openapi.JSON(client.VolumeResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveCreate,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolume, Tag: "volumes", Summary: "Get a volume.", Params: []openapi.Param{httpapi.Required("name")}, Out: openapi.JSON(client.VolumeResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveGet,
 		},
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolumes, Tag: "volumes", Summary: "List volumes by name.", Params: []openapi.Param{httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.VolumeListResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
 			Handler:   svc.serveList,
 		},
 		{
 			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathVolume, Tag: "volumes", Summary: "Delete a volume that no sandbox holds, and wait until its data is removed.", In: openapi.JSON(client.VolumeDeleteRequest{}), Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
 			Handler:   svc.serveDelete,
 		},
 	}
