@@ -99,3 +99,30 @@ is_node22() {
 	local version
 	version=$("$1" --version 2>/dev/null) && printf '%s\n' v22.19.0 "$version" | sort -CV
 }
+
+# from_conda NAME PACKAGE=VERSION...: installs conda-forge's packages into
+# .tools/NAME, once for each list.
+from_conda() {
+	local name=$1 dir=$TOOLS/$1
+	shift
+	[ "$(cat "$dir/installed" 2>/dev/null)" != "$*" ] || return 0
+	has micromamba || die "micromamba is missing: it installs $* from conda-forge (https://mamba.readthedocs.io)"
+	say "installing into ${dir#"$ROOT"/}: $*"
+	rm -rf "$dir"
+	quiet "$name tools" micromamba create -y -q -p "$dir" --override-channels -c conda-forge "$@"
+	echo "$*" >"$dir/installed"
+}
+
+# provide_chart_tools puts Helm and OpenTofu into .tools/bin.
+provide_chart_tools() {
+	from_conda chart kubernetes-helm=4.2.0 opentofu=1.11.5
+	mkdir -p "$TOOLS/bin"
+	ln -sf ../chart/bin/{helm,tofu} "$TOOLS/bin/"
+}
+
+# provide_kubernetes puts the programs of a one-node cluster below .tools. They stay
+# out of PATH, and the machine's own containerd, if any, is not used.
+provide_kubernetes() {
+	from_conda kubernetes kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns=1.8.4
+	[ -x "$TOOLS/debian/containerd/usr/bin/containerd" ] || extract "$TOOLS/debian/containerd" containerd containernetworking-plugins
+}

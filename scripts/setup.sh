@@ -3,14 +3,17 @@
 # It names each package first, removes none, and enables or starts no service.
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
-# usage: setup.sh run|microvm|test|bench|check (microvm: run, with QEMU and a kernel)
+# usage: setup.sh run|microvm|test|bench|check|chart|deploy
+#   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu; deploy: test, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
 case $level in
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
-*) die "usage: setup.sh run|microvm|test|bench|check" ;;
+chart) provide_chart_tools; exit ;;
+deploy) "$0" test; provide_chart_tools; provide_kubernetes; exit ;;
+*) die "usage: setup.sh run|microvm|test|bench|check|chart|deploy" ;;
 esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/runsc/go.mod") # the highest of our modules
 
@@ -61,6 +64,7 @@ modules() {
 
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_node22 || say "Node 22.19 or newer is missing, so test/e2b and bench/e2b will fail: install it, or micromamba, and run this again"
+[ "$level" != test ] || "$0" chart || say "Helm and OpenTofu are missing, so test/deploy/render will fail"
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
