@@ -30,6 +30,8 @@ var (
 	DataDirLocked   = code("data_dir_locked", ClassConflict, 0, "another paddock process is using this data directory", "stop that process, or choose another --data-dir")
 	MachineUnfit    = code("machine_unfit", ClassUnavailable, 0, "this machine does not meet Paddock's requirements", "fix each failed check, then run `paddock doctor` again")
 	ToolMissing     = code("tool_missing", ClassUnavailable, 0, "a program that this role needs is not installed", "install the program that the message names; `make setup` installs all of them")
+	BackupFailed    = code("backup_failed", ClassUnavailable, 0, "the backup or support bundle could not be written, and no file was left", "correct the cause in the message and run the command again")
+	BackupInvalid   = code("backup_invalid", ClassInvalid, 0, "the file is not a complete, unaltered Paddock backup", "copy the archive again, or restore another one")
 
 	// Templates.
 	ImageRefInvalid     = code("image_ref_invalid", ClassInvalid, 0, "the image reference is invalid", "use the form registry/name:tag or registry/name@sha256:digest")
@@ -62,11 +64,13 @@ var (
 	ImageMetadata       = code("image_metadata", ClassInvalid, 0, "the image's names, link targets, extended attributes or sparse maps exceed the memory limit", "rebuild the image with shorter link targets, fewer distinct extended attributes, or fewer holes")
 	ImageRatio          = code("image_ratio", ClassInvalid, 0, "a layer exceeds the limit on the decompression ratio", "raise templatecenter.image_limits.ratio, or rebuild the layer")
 	BuildTooLong        = code("build_too_long", ClassUnavailable, 0, "the build timed out", "raise templatecenter.build_timeout, or make the image smaller")
-	RegistryRedirect    = code("registry_redirect", ClassInvalid, 0, "the registry redirected to a private or link-local address other than its own", "if you trust that address, add it to templatecenter.insecure_registries")
+	RegistryRedirect    = code("registry_redirect", ClassInvalid, 0, "the registry redirected to a private or link-local address other than its own", "if you trust that address, add it to templatecenter.private_registry_hosts, or for plain HTTP to templatecenter.insecure_registries")
 	ImageUnfit          = code("image_unfit", ClassInvalid, 0, "the image exceeds a limit of the ext4 format", "change the entry that the message names")
 	Ext4Damaged         = code("ext4_damaged", ClassInvalid, 0, "the file is corrupt or is not an ext4 image", "build the image again")
 	Ext4Unsupported     = code("ext4_unsupported", ClassInvalid, 0, "the ext4 image uses features that Paddock cannot read", "read it with e2fsprogs")
 	RegistryUnavailable = code("registry_unavailable", ClassUnavailable, 0, "the registry is unreachable or failed to respond", "check that the registry is running and reachable from this host; http:// registries must be listed in templatecenter.insecure_registries")
+	RegistryRateLimited = code("registry_rate_limited", ClassUnavailable, 0, "the registry's pull limit has been reached", "retry later, log in to the registry for a higher limit, or add a mirror to templatecenter.registry_mirrors")
+	RegistryCertificate = code("registry_certificate", ClassUnavailable, 0, "the registry's TLS certificate is not trusted or not valid", "for a private CA, save its certificate as HOST[:PORT]/ca.crt in templatecenter.registry_certs_dir (/etc/docker/certs.d)")
 	DiskFull            = code("disk_full", ClassUnavailable, 130527, "there is not enough disk space", "free space on the file system of the directory that the message names")
 	BuildFailed         = code("build_failed", ClassInternal, 0, "the root filesystem could not be built", "read the job's error with `paddock tpl status --job-id`")
 	BuildCancelled      = code("build_cancelled", ClassUnavailable, 0, "the build was canceled before it finished", "submit the image again")

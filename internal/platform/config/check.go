@@ -22,7 +22,6 @@ var (
 	nodeIDForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 	apiKeyForm = regexp.MustCompile(`^e2b_[0-9a-f]{16,}$`)
 	bucketForm = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
-	mysqlForm  = regexp.MustCompile(`^mysql://([^@]+@)?(tcp\([^()]+\)|unix\([^()]+\)|[^()/@]+)/[^/?]+(\?.*)?$`)
 )
 
 // maxMiB is what ext4 can hold in one image, and more than any disk here has.
@@ -45,12 +44,8 @@ func (c *Config) check() []error {
 		k.url("telemetry.otlp_endpoint", c.Telemetry.OTLPEndpoint)
 	}
 	k.within("telemetry.sample_ratio", c.Telemetry.SampleRatio, 0, 1)
-	dsn := c.Database.DSN.Reveal()
-	k.require(strings.HasPrefix(dsn, "sqlite:") && dsn != "sqlite:" || mysqlForm.MatchString(dsn),
-		"database.dsn", c.Database.DSN, "must be sqlite:/path/file.db or mysql://user:password@tcp(host:3306)/name")
-	if c.Redis.Addr != "" {
-		k.address("redis.addr", c.Redis.Addr)
-	}
+	c.Database.check(k)
+	c.Redis.check(k)
 	c.checkAuth(k)
 	c.checkStore(k)
 	c.checkMaster(k)
@@ -83,10 +78,11 @@ func (c *Config) checkStore(k *checker) {
 	}
 	s := c.ArtifactStore.S3
 	for _, f := range []struct{ key, value string }{
-		{"endpoint", s.Endpoint}, {"bucket", s.Bucket}, {"access_key", s.AccessKey.Reveal()}, {"secret_key", s.SecretKey.Reveal()},
+		{"endpoint", s.Endpoint}, {"bucket", s.Bucket},
 	} {
 		k.require(f.value != "", "artifact_store.s3."+f.key, "unset", "must be set when artifact_store.backend is s3")
 	}
+	s.checkKeys(k)
 	k.require(s.PresignFor >= time.Second && s.PresignFor <= 7*24*time.Hour, "artifact_store.s3.presign_for", short(s.PresignFor), "must be 1s to 168h")
 	k.require(s.Bucket == "" || bucketForm.MatchString(s.Bucket), "artifact_store.s3.bucket", s.Bucket, "must be a bucket name: 3-63 characters of a-z, 0-9, '.' and '-'")
 }
@@ -123,6 +119,7 @@ func (c *Config) checkCenter(k *checker) {
 		k.path("templatecenter.egress_ca", t.EgressCA)
 	}
 	t.checkImages(k)
+	t.checkRegistries(k)
 	k.between("templatecenter.max_concurrent_builds", t.MaxConcurrentBuilds, 1, 64)
 	for _, r := range t.InsecureRegistries {
 		k.require(registryForm.MatchString(r), "templatecenter.insecure_registries", r, "must be host, host:port or host:*, without a scheme")

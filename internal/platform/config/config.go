@@ -38,7 +38,7 @@ type Log struct {
 
 // Telemetry says where traces go; nowhere by default.
 type Telemetry struct {
-	OTLPEndpoint string  `yaml:"otlp_endpoint" env:"PADDOCK_OTLP_ENDPOINT" doc:"URL of an OTLP/HTTP collector; empty: traces are not exported"`
+	OTLPEndpoint string  `yaml:"otlp_endpoint" env:"PADDOCK_OTLP_ENDPOINT" doc:"URL of an OTLP/HTTP collector, with /v1/traces as the default path; empty: traces are exported only if OTEL_EXPORTER_OTLP_ENDPOINT or OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is set"`
 	SampleRatio  float64 `yaml:"sample_ratio" env:"PADDOCK_TRACE_SAMPLE_RATIO" doc:"fraction of traces to sample, 0 to 1"`
 }
 
@@ -46,12 +46,20 @@ type Telemetry struct {
 type Database struct {
 	DSN         Secret `yaml:"dsn" env:"PADDOCK_DATABASE_DSN" doc:"empty: SQLite in the data directory; sqlite:/path/file.db; or mysql://user:password@tcp(host:3306)/name"`
 	AutoMigrate bool   `yaml:"auto_migrate" env:"CUBE_AUTO_MIGRATION" doc:"apply schema migrations at startup"`
+
+	Password       Secret `yaml:"password" env:"PADDOCK_DATABASE_PASSWORD" doc:"MySQL password, which replaces the one in database.dsn"`
+	CAFile         string `yaml:"ca_file" env:"PADDOCK_DATABASE_CA_FILE" doc:"PEM file of the CAs that verify the MySQL server; setting it requires TLS"`
+	MaxConnections int    `yaml:"max_connections" env:"PADDOCK_DATABASE_MAX_CONNECTIONS" doc:"maximum number of MySQL connections of one process, at least 16"`
 }
 
 // Redis carries what may be lost: live progress and routes.
 type Redis struct {
-	Addr     string `yaml:"addr" env:"PADDOCK_REDIS_ADDR" doc:"host:port of Redis, which shares build progress, routes and signals between processes; empty: Redis is not used"`
-	Password Secret `yaml:"password" env:"PADDOCK_REDIS_PASSWORD" doc:"Redis password"`
+	Addr     string `yaml:"addr" env:"PADDOCK_REDIS_ADDR" doc:"host:port of Redis, which shares build progress, routes and signals between processes; empty: Redis is not used, unless redis.url is set"`
+	Password Secret `yaml:"password" env:"PADDOCK_REDIS_PASSWORD" doc:"Redis password, which replaces the one in redis.url"`
+
+	URL              Secret `yaml:"url" env:"PADDOCK_REDIS_URL" doc:"in place of redis.addr: redis://[user:password@]host[:port][/db], or redis+sentinel://[user:password@]host[:port],.../master[/db]; rediss in place of redis selects TLS"`
+	CAFile           string `yaml:"ca_file" env:"PADDOCK_REDIS_CA_FILE" doc:"PEM file of the CAs that verify Redis and its Sentinels; empty: the system's CAs"`
+	SentinelPassword Secret `yaml:"sentinel_password" env:"PADDOCK_REDIS_SENTINEL_PASSWORD" doc:"password of the Sentinels themselves"`
 }
 
 // Auth holds the secrets between users, roles and hosts. `paddock up` makes
@@ -75,14 +83,17 @@ type ArtifactStore struct {
 type S3 struct {
 	Endpoint   string        `yaml:"endpoint" env:"CUBE_S3_ENDPOINT" doc:"host:port or URL of the object store"`
 	Bucket     string        `yaml:"bucket" env:"CUBE_S3_BUCKET" doc:"bucket for artifacts"`
-	AccessKey  Secret        `yaml:"access_key" env:"CUBE_S3_ACCESS_KEY" doc:"access key"`
+	AccessKey  Secret        `yaml:"access_key" env:"CUBE_S3_ACCESS_KEY" doc:"access key; empty: credentials come from the AWS_* variables, a web identity, the shared credentials file, the container or, with instance_role, the instance"`
 	SecretKey  Secret        `yaml:"secret_key" env:"CUBE_S3_SECRET_KEY" doc:"secret key"`
-	Region     string        `yaml:"region" env:"CUBE_S3_REGION" doc:"region"`
-	PathStyle  bool          `yaml:"use_path_style" env:"CUBE_S3_USE_PATH_STYLE" doc:"use path-style bucket addressing"`
-	UseSSL     bool          `yaml:"use_ssl" env:"CUBE_S3_USE_SSL" doc:"connect to the object store with TLS"`
+	Region     string        `yaml:"region" env:"CUBE_S3_REGION" doc:"region; empty: that of an AWS endpoint, and us-east-1 for other stores"`
+	PathStyle  bool          `yaml:"use_path_style" env:"CUBE_S3_USE_PATH_STYLE" doc:"true: the bucket is in the path; false: it is in the host name (virtual-host style), unless the endpoint is an IP address"`
+	UseSSL     bool          `yaml:"use_ssl" env:"CUBE_S3_USE_SSL" doc:"use TLS for an endpoint without a scheme; always on for AWS host names"`
 	Presign    bool          `yaml:"presign" env:"CUBE_S3_PRESIGN" doc:"redirect downloads to a presigned object store URL; false: the template center serves the data itself"`
 	PresignFor time.Duration `yaml:"presign_for" env:"CUBE_S3_PRESIGN_FOR" doc:"lifetime of a presigned URL, at most 168h; URLs are signed per request and never stored"`
 	Prefix     string        `yaml:"artifact_prefix" env:"CUBE_S3_ARTIFACT_PREFIX" doc:"prefix of every object key"`
+
+	SessionToken Secret `yaml:"session_token" env:"CUBE_S3_SESSION_TOKEN" doc:"session token, if access_key and secret_key are temporary"`
+	InstanceRole bool   `yaml:"instance_role" env:"CUBE_S3_INSTANCE_ROLE" doc:"ask the EC2 instance metadata service for credentials if no other source has any"`
 }
 
 // Master is the control plane.
@@ -123,6 +134,10 @@ type TemplateCenter struct {
 	PullingStaleAfter   time.Duration `yaml:"pulling_stale_after" env:"CUBE_TEMPLATE_CENTER_RECONCILE_PULLING_STALE_AFTER" doc:"time without a progress report after which a job that is pulling its image fails; a job whose builder holds a lease fails or restarts as soon as the lease is lost"`
 	RunningStaleAfter   time.Duration `yaml:"running_stale_after" env:"CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER" doc:"time without a progress report after which a running job fails"`
 	ReconcileInterval   time.Duration `yaml:"reconcile_interval" env:"CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL" doc:"interval between sweeps for stalled jobs"`
+
+	RegistryMirrors      []string `yaml:"registry_mirrors" env:"PADDOCK_REGISTRY_MIRRORS" doc:"mirrors to try, in order, before a registry itself, each as REGISTRY=MIRROR[/PREFIX], such as docker.io=mirror.example.com"`
+	RegistryCertsDir     string   `yaml:"registry_certs_dir" env:"PADDOCK_REGISTRY_CERTS_DIR" doc:"directory with a subdirectory HOST[:PORT] for each registry that needs CAs (*.crt) or a client certificate (*.cert and *.key)"`
+	PrivateRegistryHosts []string `yaml:"private_registry_hosts" env:"PADDOCK_PRIVATE_REGISTRY_HOSTS" doc:"host:port of token and blob servers at private addresses to which a registry may refer, over TLS only"`
 }
 
 // ImageLimits bound what an image may hold. Images that people use pass the

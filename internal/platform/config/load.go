@@ -20,11 +20,11 @@ func Default() Config {
 		DataDir:   "/var/lib/paddock",
 		Log:       Log{Level: "info", Format: "text"},
 		Telemetry: Telemetry{SampleRatio: 1},
-		Database:  Database{AutoMigrate: true},
+		Database:  Database{AutoMigrate: true, MaxConnections: 58},
 		Auth:      Auth{OpenGuests: OpenGuestsAuto},
 		ArtifactStore: ArtifactStore{
 			Backend: "dir",
-			S3:      S3{Region: "us-east-1", PathStyle: true, Presign: true, PresignFor: 15 * time.Minute},
+			S3:      S3{PathStyle: true, Presign: true, PresignFor: 15 * time.Minute},
 		},
 		Master: Master{
 			Listen:            "127.0.0.1:8089",
@@ -44,6 +44,7 @@ func Default() Config {
 			Listen:              "127.0.0.1:8090",
 			MaxConcurrentBuilds: 2,
 			InsecureRegistries:  []string{"127.0.0.1:*", "localhost:*"},
+			RegistryCertsDir:    "/etc/docker/certs.d",
 			CacheQuotaMiB:       20 << 10,
 			ImageLimits: ImageLimits{
 				Entries:       2_000_000,

@@ -2,7 +2,6 @@ package config
 
 import (
 	"net"
-	"net/url"
 	"strings"
 )
 
@@ -17,10 +16,7 @@ func (c *Config) Redirects() []string {
 	if s.Endpoint == "" {
 		return list
 	}
-	host, secure := s.Endpoint, s.UseSSL
-	if u, err := url.Parse(s.Endpoint); err == nil && u.Host != "" {
-		host, secure = u.Host, u.Scheme == "https"
-	}
+	host, secure := s.Address()
 	if _, _, err := net.SplitHostPort(host); err != nil {
 		port := "80"
 		if secure {
