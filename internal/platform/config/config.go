@@ -215,6 +215,11 @@ type Cubelet struct {
 	DefaultDriver     string        `yaml:"default_driver" env:"PADDOCK_DEFAULT_DRIVER" doc:"driver to use when neither the request nor the template specifies one; must be listed in drivers"`
 	Runc              string        `yaml:"runc" env:"PADDOCK_RUNC" doc:"path, or name in PATH, of the oci driver's runtime"`
 	Runsc             string        `yaml:"runsc" env:"PADDOCK_RUNSC" doc:"path of the gVisor runtime; empty: runsc next to the paddock binary"`
+	RunscPlatform     string        `yaml:"runsc_platform" env:"PADDOCK_RUNSC_PLATFORM" doc:"how gVisor intercepts system calls: systrap works everywhere; kvm needs /dev/kvm and is meant for bare metal"`
+	CgroupParent      string        `yaml:"cgroup_parent" env:"PADDOCK_CGROUP_PARENT" doc:"cgroup that holds the sandboxes' cgroups and whose limits bound the host's capacity, such as /system.slice/paddock-sandboxes.service; empty: the root, with the limits of the cubelet's own cgroup"`
+	CapacityCPUMilli  int           `yaml:"capacity_cpu_milli" env:"PADDOCK_CAPACITY_CPU_MILLI" doc:"upper bound on the CPU that this host offers, before overcommit, in thousandths of a core; 0: none"`
+	CapacityMemoryMiB int           `yaml:"capacity_memory_mib" env:"PADDOCK_CAPACITY_MEMORY_MIB" doc:"upper bound on the memory that this host offers, before overcommit; 0: none"`
+	AutosaveInterval  time.Duration `yaml:"autosave_interval" env:"PADDOCK_AUTOSAVE_INTERVAL" doc:"interval at which the files of running sandboxes are saved, so that they can be resumed after a power loss; each save briefly freezes the sandbox; 0: never"`
 	Subnet            string        `yaml:"subnet" env:"PADDOCK_SANDBOX_SUBNET" doc:"IPv4 subnet for sandboxes, /16 to /24; it must not overlap the host's networks"`
 	NetworkPool       int           `yaml:"network_pool" env:"PADDOCK_NETWORK_POOL" doc:"number of network namespaces to create in advance, each using one address of the subnet; 0: create them on demand"`
 	CPUOvercommit     float64       `yaml:"cpu_overcommit" env:"PADDOCK_CPU_OVERCOMMIT" doc:"ratio of allocatable to physical CPU"`
@@ -229,5 +234,5 @@ type Cubelet struct {
 	// What sandboxes may ask this host for beyond what each has.
 	CapabilitiesAllowed []string `yaml:"capabilities_allowed" env:"PADDOCK_CAPABILITIES_ALLOWED" doc:"capabilities that sandboxes may request in addition to the container defaults, such as CAP_NET_ADMIN"`
 	HostMounts          []string `yaml:"host_mounts" env:"PADDOCK_HOST_MOUNTS" doc:"host directories that sandboxes may mount, including their subdirectories, such as /srv/data:ro or /srv/scratch:rw"`
-	OnStop              string   `yaml:"on_stop" env:"PADDOCK_ON_STOP" doc:"keep: sandboxes keep running when the cubelet or paddock up stops; kill: running sandboxes and their files are deleted"`
+	OnStop              string   `yaml:"on_stop" env:"PADDOCK_ON_STOP" doc:"keep: sandboxes keep running when the cubelet or paddock up stops, and are paused when systemd shuts the machine down; pause: they are paused at every stop; kill: running sandboxes and their files are deleted"`
 }

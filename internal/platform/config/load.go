@@ -93,6 +93,7 @@ func Default() Config {
 			Drivers:           []string{host.DriverRunsc},
 			DefaultDriver:     host.DriverRunsc,
 			Runc:              "runc",
+			RunscPlatform:     "systrap",
 			Subnet:            "10.231.0.0/16",
 			NetworkPool:       8,
 			CPUOvercommit:     2,

@@ -66,8 +66,9 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 }
 
 var onStopText = map[string]string{
-	"keep": "sandboxes keep running (cubelet.on_stop=keep)",
-	"kill": "running sandboxes and their files are DELETED (cubelet.on_stop=kill)",
+	"keep":  "sandboxes keep running (cubelet.on_stop=keep)",
+	"pause": "running sandboxes are paused (cubelet.on_stop=pause)",
+	"kill":  "running sandboxes and their files are DELETED (cubelet.on_stop=kill)",
 }
 
 // describeAPIKey returns the location of the API key. It includes the key itself only on a
