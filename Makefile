@@ -1,9 +1,9 @@
 # Each target installs the tools it needs, except test-short, which installs nothing.
 SHELL := /bin/bash
-VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
+STAMP := -s -w -X main.version=$(shell VERSION="$(VERSION)" scripts/version.sh)
 GO_BUILD := CGO_ENABLED=0 go build -trimpath
 
-.PHONY: help setup build demo up test-short test test-slice test-long check generate bench clean
+.PHONY: help setup build package install demo up test-short test test-slice test-long check generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
@@ -14,11 +14,18 @@ setup: ## Install packages, tools and the sandbox runtime
 
 build: ## Build paddock, the guest agent and the runtime into bin/
 	@scripts/setup.sh run
-	@$(GO_BUILD) -ldflags "-s -w -X main.version=$(VERSION)" -o bin/paddock ./cmd/paddock
-	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-guest ./cmd/paddock-guest
-	@$(GO_BUILD) -ldflags "-s -w" -o bin/paddock-vminit ./cmd/paddock-vminit
+	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock ./cmd/paddock
+	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-guest ./cmd/paddock-guest
+	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-vminit ./cmd/paddock-vminit
 	@$(GO_BUILD) -o bin/pushimage ./test/pushimage
 	@$(GO_BUILD) -ldflags "-s -w" -o bin/mockmodel ./test/mockmodel/cmd/mockmodel
+
+package: ## Build the .deb, .rpm, tarball, image and chart into dist/ [ARCH=arm64] [VERSION=X.Y.Z]
+	@scripts/setup.sh package
+	@scripts/package.sh
+
+install: ## Build and install the package's files [PREFIX=/usr] [DESTDIR=dir]
+	@scripts/install.sh
 
 demo: build ## Build a template, run a sandbox, and let an agent change a repository [IMAGE=ref] [ROLES=split]
 	@IMAGE="$(IMAGE)" ROLES="$(ROLES)" scripts/demo.sh
@@ -54,4 +61,4 @@ bench: build ## Run the benchmarks behind the published figures
 	@scripts/bench.sh
 
 clean: ## Remove build output, installed tools and caches
-	@rm -rf bin .tools .cache
+	@rm -rf bin dist .tools .cache

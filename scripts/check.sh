@@ -19,7 +19,7 @@ generated() (
 	done
 )
 tidy() {
-	for dir in . tools tools/runsc; do (cd $dir && go mod tidy -diff) || return 1; done
+	for dir in . tools tools/nfpm tools/runsc; do (cd $dir && go mod tidy -diff) || return 1; done
 }
 # vulnerable DATABASE: govulncheck exits with 3 if it has findings. Those in the
 # standard library are ignored, because only a newer toolchain fixes them.

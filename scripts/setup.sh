@@ -3,8 +3,9 @@
 # It names each package first, removes none, and enables or starts no service.
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
-# usage: setup.sh run|microvm|test|bench|check|chart|deploy
-#   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu; deploy: test, with Kubernetes
+# usage: setup.sh run|microvm|test|bench|check|chart|package|deploy
+#   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu
+#   package: run and chart, with nfpm; deploy: test and package, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
@@ -12,10 +13,11 @@ case $level in
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 chart) provide_chart_tools; exit ;;
-deploy) "$0" test; provide_chart_tools; provide_kubernetes; exit ;;
-*) die "usage: setup.sh run|microvm|test|bench|check|chart|deploy" ;;
+package) programs=run; provide_chart_tools ;;
+deploy) "$0" test; "$0" package; provide_kubernetes; exit ;;
+*) die "usage: setup.sh run|microvm|test|bench|check|chart|package|deploy" ;;
 esac
-GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/runsc/go.mod") # the highest of our modules
+GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/nfpm/go.mod") # the highest of our modules
 
 [ "$(id -u)" = 0 ] || die "run as root: this script installs packages, and sandboxes need mounts and namespaces"
 command -v go >/dev/null || die "Go is missing: install $GO_NEEDED or newer from https://go.dev/dl"
@@ -23,7 +25,7 @@ have=$(GOTOOLCHAIN=local go env GOVERSION)
 [ "$(printf '%s\n' "$GO_NEEDED" "$have" | sort -V | head -n 1)" = "$GO_NEEDED" ] || die "$have is too old: install $GO_NEEDED or newer from https://go.dev/dl"
 
 provide_programs $programs
-[ "$level" = run ] || provide_new_e2fsck
+[ "$level" = run ] || [ "$level" = package ] || provide_new_e2fsck
 
 kernel=$ROOT/bin/microvm
 if [ $programs != run ] && ! { [ -s "$kernel/version" ] && [ -d "$kernel/lib/modules" ]; }; then
@@ -40,6 +42,11 @@ tool() {
 	quiet "tool $(basename "$out")" env -C "$ROOT/$dir" CGO_ENABLED=0 GOFLAGS=-mod=readonly go build -trimpath -ldflags '-s -w' -o "$out" "$pkg"
 	echo "$stamp" >"$out.stamp"
 }
+
+if [ "$level" = package ]; then # package.sh builds its own gVisor, with the version stamped in
+	tool tools/nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm "$TOOLS/bin/nfpm"
+	exit
+fi
 
 runsc=$ROOT/bin/runsc
 pin=$(cat "$ROOT"/tools/runsc/* "$ROOT/scripts/runsc.sh" | sha256sum | cut -c1-16)-$(go env GOVERSION)

@@ -27,6 +27,9 @@ import (
 // boundingEnv has the capabilities that programs may have: see guest.Confine.
 const boundingEnv = "PADDOCK_BOUNDING"
 
+// version is set by the build.
+var version = "dev"
+
 func main() {
 	ctx, stop := untilStopped()
 	defer stop()
@@ -48,11 +51,16 @@ func run(ctx context.Context, args []string, log *slog.Logger) error {
 	user := flags.String("user", "", "default user of processes: a name or uid, optionally with :group (default root)")
 	workdir := flags.String("workdir", "", "default working directory of processes (default the user's home)")
 	ownClock := flags.Bool("own-clock", false, "the sandbox has its own system clock: set it to the time sent with /init")
-	version := flags.Bool("version", false, "print the envd version that this guest implements, and exit")
+	envd := flags.Bool("version", false, "print the envd version that this guest implements, and exit")
+	build := flags.Bool("paddock-version", false, "print the version of Paddock, and exit")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *version {
+	if *build {
+		_, err := fmt.Println(version)
+		return err
+	}
+	if *envd {
 		_, err := fmt.Println(guest.Version)
 		return err
 	}

@@ -9,7 +9,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm/vminit"
 )
 
+// version is set by the build.
+var version = "dev"
+
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == "--paddock-version" {
+		fmt.Println(version)
+		return
+	}
 	if err := vminit.Main(os.Args); err != nil {
 		fmt.Fprintln(os.Stderr, "paddock-vminit:", err)
 		os.Exit(1)

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
+	"strings"
 	"syscall"
 	"time"
 
@@ -33,6 +35,10 @@ var version = "dev"
 const duplicateSignalWindow = time.Second
 
 func main() {
+	// `go install` sets no linker flags, but records the module's version.
+	if info, ok := debug.ReadBuildInfo(); ok && version == "dev" && strings.HasPrefix(info.Main.Version, "v") {
+		version = info.Main.Version
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// The first signal starts a graceful stop. timeout(1) sends it twice, so the handler stays
 	// briefly; after that, a second signal kills the process.

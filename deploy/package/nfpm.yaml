@@ -1,0 +1,30 @@
+# The .deb and the .rpm. scripts/package.sh runs nfpm on a copy of this directory.
+name: paddock
+arch: ${ARCH}
+platform: linux
+version: ${PACKAGE_VERSION}
+version_schema: none
+release: ${PACKAGE_RELEASE}
+section: admin
+priority: optional
+maintainer: The Paddock authors <paddock@example.invalid>
+homepage: https://github.com/paddock-dev/paddock
+license: Apache-2.0
+description: |-
+  Self-hosted sandbox platform
+  Builds templates from container images and runs sandboxes and coding agents
+  in gVisor, which is included. Run "paddock install" to start it under systemd.
+depends: [nftables, ca-certificates]
+recommends: [e2fsprogs]
+contents:
+  - {dst: /usr/lib/paddock, type: dir}
+  - {src: staged/bin/*, dst: /usr/lib/paddock/, file_info: {mode: 0755}}
+  - {src: ../lib/paddock/paddock, dst: /usr/bin/paddock, type: symlink, file_info: {mode: 0777}}
+  - {dst: /usr/share/doc/paddock, type: dir}
+  - {src: staged/LICENSE, dst: /usr/share/doc/paddock/LICENSE}
+  - {src: staged/THIRD_PARTY_NOTICES, dst: /usr/share/doc/paddock/THIRD_PARTY_NOTICES}
+scripts:
+  postinstall: postinstall.sh
+  preremove: preremove.sh
+rpm:
+  buildhost: localhost

@@ -1,0 +1,105 @@
+#!/usr/bin/env bash
+# Builds the release files into DIST (default dist/), with their SHA256SUMS.
+# usage: package.sh [deb] [rpm] [tar] [image] [chart]; the default is all of them.
+# See stage.sh for VERSION, ARCH and BIN. IMAGE_NAME is the image's repository.
+. "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/stage.sh"
+kinds=("$@")
+if [ $# = 0 ]; then
+	kinds=(deb rpm tar chart)
+	if [ "$ARCH" = "$native" ]; then kinds+=(image); else say "skipping the image, which must be built on an $ARCH machine"; fi
+fi
+for kind in "${kinds[@]}"; do
+	case $kind in
+	deb | rpm | tar | chart) ;;
+	image) [ "$ARCH" = "$native" ] || die "the image for $ARCH must be built on an $ARCH machine" ;;
+	*) die "usage: package.sh [deb] [rpm] [tar] [image] [chart]" ;;
+	esac
+done
+image_name=${IMAGE_NAME:-localhost/paddock}
+[[ $image_name =~ ^[a-z0-9][a-z0-9._:/-]*$ ]] || die "IMAGE_NAME is '$image_name': use a repository such as registry.example.com/paddock"
+dist=$(realpath -m "${DIST:-$ROOT/dist}")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+staged=$work/paddock-$VERSION out=$work/out
+mkdir -p "$out" "$dist"
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --no-show-signature --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH
+
+archive() { tar --create --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }
+digest() { sha256sum | cut -d' ' -f1; }
+
+# with_nfpm deb|rpm
+with_nfpm() {
+	local release=1
+	[[ $VERSION != *-* ]] || release=${VERSION#*-}
+	cp "$ROOT"/deploy/package/* "$work/"
+	ln -sfn "$staged" "$work/staged"
+	env -C "$work" PACKAGE_VERSION="${VERSION%%-*}" PACKAGE_RELEASE="$release" nfpm package --packager "$1" --target "$out/"
+}
+make_deb() { with_nfpm deb; }
+make_rpm() { with_nfpm rpm; }
+make_tar() { archive -C "$work" "${staged##*/}" | gzip -n >"$out/paddock-$VERSION-linux-$ARCH.tar.gz"; }
+make_chart() { helm package "$ROOT/deploy/helm/paddock" --version "$VERSION" --app-version "$VERSION" --destination "$out"; }
+
+# base_layer FILE: Debian without apt, with the programs that the roles run.
+base_layer() {
+	mmdebstrap --quiet --mode=root --format=tar --variant=essential --include="$base_packages" \
+		--dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
+		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
+		--customize-hook='rm -f "$1/etc/resolv.conf" "$1/etc/hostname" "$1/etc/apt/sources.list"' bookworm - | gzip -n >"$work/base"
+	mv "$work/base" "$1"
+}
+
+# blob TYPE FILE: copies the file into the image, and prints the fields of its descriptor.
+blob() {
+	local sum
+	sum=$(digest <"$2")
+	cp "$2" "$work/image/blobs/sha256/$sum"
+	printf '"mediaType":"application/vnd.oci.image.%s","digest":"sha256:%s","size":%s' "$1" "$sum" "$(stat -c %s "$2")"
+}
+
+# make_image writes an OCI layout, with the manifest.json that `docker load` reads.
+make_image() {
+	base_packages=ca-certificates,nftables,iproute2,e2fsprogs,kmod
+	local base image=$work/image name=$image_name:$VERSION
+	base=$ROOT/.cache/image-base-$ARCH-$(digest <<<"$base_packages" | cut -c1-12).tar.gz
+	mkdir -p "$ROOT/.cache" "$image/blobs/sha256"
+	# A base older than a week is rebuilt, for Debian's fixes.
+	[ -n "$(find "$base" -mtime -7 2>/dev/null)" ] || base_layer "$base"
+	lay_out "$staged" "$work/layer/usr"
+	archive -C "$work/layer" usr | gzip -n -3 >"$work/top"
+	cat >"$work/config" <<-EOF
+		{"architecture":"$ARCH","os":"linux","created":"$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)",
+		"config":{"Entrypoint":["/usr/bin/paddock"],"Cmd":["up"],"Env":["PATH=/usr/sbin:/usr/bin:/sbin:/bin"],
+		"Labels":{"org.opencontainers.image.title":"paddock","org.opencontainers.image.version":"$VERSION"}},
+		"rootfs":{"type":"layers","diff_ids":["sha256:$(gzip -dc "$base" | digest)","sha256:$(gzip -dc "$work/top" | digest)"]}}
+	EOF
+	cat >"$work/manifest" <<-EOF
+		{"schemaVersion":2,"mediaType":"application/vnd.oci.image.manifest.v1+json","config":{$(blob config.v1+json "$work/config")},
+		"layers":[{$(blob layer.v1.tar+gzip "$base")},{$(blob layer.v1.tar+gzip "$work/top")}]}
+	EOF
+	cat >"$image/index.json" <<-EOF
+		{"schemaVersion":2,"manifests":[{$(blob manifest.v1+json "$work/manifest"),"platform":{"architecture":"$ARCH","os":"linux"},
+		"annotations":{"io.containerd.image.name":"$name","org.opencontainers.image.ref.name":"$VERSION"}}]}
+	EOF
+	cat >"$image/manifest.json" <<-EOF
+		[{"Config":"blobs/sha256/$(digest <"$work/config")","RepoTags":["$name"],
+		"Layers":["blobs/sha256/$(digest <"$base")","blobs/sha256/$(digest <"$work/top")"]}]
+	EOF
+	echo '{"imageLayoutVersion":"1.0.0"}' >"$image/oci-layout"
+	archive -C "$image" -f "$out/paddock-$VERSION-image-$ARCH.tar" blobs index.json manifest.json oci-layout
+}
+
+[ "${kinds[*]}" = chart ] || stage "$staged"
+for kind in "${kinds[@]}"; do
+	began=$SECONDS
+	"make_$kind" >"$work/log" # not through quiet, which would turn errexit off
+	say "$kind ($((SECONDS - began)) s)"
+done
+
+# Files of other versions would make patterns such as dist/*.deb ambiguous.
+find "$dist" -maxdepth 1 -type f -name 'paddock[-_][0-9]*' ! -name "paddock[-_]${VERSION}[-_.]*" -delete
+mv -f "$out"/* "$dist/"
+(cd "$dist" && sha256sum paddock[-_][0-9]* >SHA256SUMS)
+say "wrote Paddock $VERSION to $dist"
