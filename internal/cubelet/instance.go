@@ -137,19 +137,19 @@ func (c *Cubelet) runtimeSandbox(e journal.Entry, group *cgroup.Group) runtime.S
 		Privileges: privileges,
 		ID:         e.BoxID(), Dir: filepath.Join(dir, "runtime"), NetNS: e.Network.Path(), WritableBytes: e.Writable, Hostname: e.Hostname,
 		Args: []string{guestPath}, Env: env,
-		Log: filepath.Join(dir, "log"), Files: rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
+		Log: filepath.Join(dir, "log"), Files: c.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
 		Image: c.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
 	}
 }
 
 // rootFiles returns the per-sandbox files that are added to the template's root.
-func rootFiles(e journal.Entry) []runtime.File {
+func (c *Cubelet) rootFiles(e journal.Entry) []runtime.File {
 	hosts := fmt.Sprintf("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n%s\t%s\n", e.Network.IP, e.Hostname)
 	return []runtime.File{
 		{Path: "etc", Mode: 0o755, Dir: true},
 		{Path: "etc/hostname", Mode: 0o644, Data: []byte(e.Hostname + "\n")},
 		{Path: "etc/hosts", Mode: 0o644, Data: []byte(hosts)},
-		{Path: "etc/resolv.conf", Mode: 0o644, Data: []byte(hostpolicy.ResolvConf(e.Egress, e.Resolver, hostpolicy.HostResolvConf))},
+		{Path: "etc/resolv.conf", Mode: 0o644, Data: []byte(hostpolicy.ResolvConf(e.Egress, e.Resolver, c.cfg.Cubelet.ResolvConf))},
 		// The runtime mounts a tmpfs over an empty /tmp, and that would not count against the
 		// writable layer.
 		{Path: "tmp", Mode: 0o1777, Dir: true},

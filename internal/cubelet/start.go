@@ -107,7 +107,7 @@ func (c *Cubelet) setUpNetwork(ctx context.Context, s *Instance) error {
 		c.mu.Lock()
 		s.guest = guestclient.New(next.IP, s.spec.AccessToken)
 		c.mu.Unlock()
-		s.box.Files, s.box.NetNS = rootFiles(s.entry()), next.Path()
+		s.box.Files, s.box.NetNS = c.rootFiles(s.entry()), next.Path()
 	}
 }
 
@@ -200,7 +200,7 @@ func (c *Cubelet) initGuest(ctx context.Context, s *Instance) error {
 	if s.source.withMemory() {
 		// A restored guest still expects the access token in its saved memory.
 		method, guest = "restored", s.guest.WithToken(s.source.token)
-		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, hostpolicy.HostResolvConf)
+		settings.NewGeneration, settings.Hostname, settings.Resolver = s.entry().GenerationID(), s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, c.cfg.Cubelet.ResolvConf)
 	}
 	c.metrics.starts.WithLabelValues(method).Inc()
 	return c.timed(s, "init", func() error {

@@ -57,8 +57,8 @@ func (c *Cubelet) applyEgress(ctx context.Context, s *Instance, before, next jou
 	if err := c.nets.Change(ctx, next.Network, c.egressPolicies(next)[next.Network]); err != nil {
 		return err
 	}
-	resolvConf := hostpolicy.ResolvConf(next.Egress, next.Resolver, hostpolicy.HostResolvConf)
-	if resolvConf == hostpolicy.ResolvConf(before.Egress, before.Resolver, hostpolicy.HostResolvConf) {
+	resolvConf := hostpolicy.ResolvConf(next.Egress, next.Resolver, c.cfg.Cubelet.ResolvConf)
+	if resolvConf == hostpolicy.ResolvConf(before.Egress, before.Resolver, c.cfg.Cubelet.ResolvConf) {
 		return nil
 	}
 	guestCtx, cancel := s.WithLifetime(ctx)
@@ -76,7 +76,7 @@ func (c *Cubelet) egressPolicies(e journal.Entry) map[network.Network]network.Po
 	if e.Egress == nil {
 		return nil
 	}
-	policy := hostpolicy.WithNameServers(e.Egress, e.Resolver, hostpolicy.HostResolvConf)
+	policy := hostpolicy.WithNameServers(e.Egress, e.Resolver, c.cfg.Cubelet.ResolvConf)
 	policy.DNS.StateFile = filepath.Join(c.journal.Path(e.BoxID()), "resolved.json")
 	return map[network.Network]network.Policy{e.Network: policy}
 }

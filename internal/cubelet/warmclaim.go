@@ -67,7 +67,7 @@ func (c *Cubelet) configureWarm(ctx context.Context, s *Instance, kernel runtime
 		return err
 	}
 	settings := guestSettings(s.spec)
-	settings.Hostname, settings.Resolver = s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, hostpolicy.HostResolvConf)
+	settings.Hostname, settings.Resolver = s.spec.Hostname, hostpolicy.ResolvConf(s.status.Egress, s.spec.Resolver, c.cfg.Cubelet.ResolvConf)
 	if err := c.timed(s, "init", func() error {
 		return s.whileAlive(ctx, func(ctx context.Context) error { return s.guest.Init(ctx, settings) })
 	}); err != nil {

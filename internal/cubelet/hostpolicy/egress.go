@@ -19,9 +19,6 @@ type Resolver struct {
 	Options  []string `json:"options,omitempty"`
 }
 
-// HostResolvConf lists the host's own name servers.
-const HostResolvConf = "/etc/resolv.conf"
-
 // WithNameServers returns the egress policy with the name servers of r and those in the file
 // hostConf. A nil policy denies everything.
 func WithNameServers(egress *network.Policy, r *Resolver, hostConf string) network.Policy {

@@ -172,6 +172,9 @@ var domainForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([
 func (c *Config) checkProxy(k *checker) {
 	p := c.Proxy
 	k.address("proxy.listen", p.Listen)
+	if p.MetricsListen != "" {
+		k.address("proxy.metrics_listen", p.MetricsListen)
+	}
 	k.require(domainForm.MatchString(p.Domain) && len(p.Domain) <= 190, "proxy.domain", p.Domain, "must be a lowercase domain name, such as sandbox.example.com")
 	k.require((p.TLSCert == "") == (p.TLSKey == ""), "proxy.tls_key", p.TLSKey, "must be set if and only if proxy.tls_cert is set")
 	if p.TLSCert != "" {
@@ -195,6 +198,7 @@ func (c *Config) checkCubelet(k *checker) {
 	p, err := netip.ParsePrefix(l.Subnet)
 	k.require(err == nil && p.Addr().Is4() && p.Bits() >= 16 && p.Bits() <= 24 && p == p.Masked(), "cubelet.subnet", l.Subnet, "must be an IPv4 network of /16 to /24, such as 10.231.0.0/16")
 	k.between("cubelet.network_pool", l.NetworkPool, 0, 256)
+	k.path("cubelet.resolv_conf", l.ResolvConf)
 	k.require(l.InstanceType != "", "cubelet.instance_type", "unset", "must be a name, such as cubebox")
 	k.path("cubelet.runsc", l.Runsc)
 	for _, at := range l.RedirectTo {

@@ -199,6 +199,7 @@ type Proxy struct {
 	WakeTimeout   time.Duration `yaml:"wake_timeout" env:"PADDOCK_PROXY_WAKE_TIMEOUT" doc:"maximum time a request waits for a paused sandbox to resume automatically"`
 	MaxRequests   int           `yaml:"max_requests" env:"PADDOCK_PROXY_MAX_REQUESTS" doc:"maximum number of concurrent requests"`
 	MaxPerSandbox int           `yaml:"max_per_sandbox" env:"PADDOCK_PROXY_MAX_PER_SANDBOX" doc:"maximum number of concurrent requests per sandbox"`
+	MetricsListen string        `yaml:"metrics_listen" env:"PADDOCK_PROXY_METRICS_LISTEN" doc:"listen address for /metrics and /notify/health of a standalone proxy; empty: no such listener"`
 }
 
 // Cubelet is the agent of one host.
@@ -222,6 +223,7 @@ type Cubelet struct {
 	AutosaveInterval  time.Duration `yaml:"autosave_interval" env:"PADDOCK_AUTOSAVE_INTERVAL" doc:"interval at which the files of running sandboxes are saved, so that they can be resumed after a power loss; each save briefly freezes the sandbox; 0: never"`
 	Subnet            string        `yaml:"subnet" env:"PADDOCK_SANDBOX_SUBNET" doc:"IPv4 subnet for sandboxes, /16 to /24; it must not overlap the host's networks"`
 	NetworkPool       int           `yaml:"network_pool" env:"PADDOCK_NETWORK_POOL" doc:"number of network namespaces to create in advance, each using one address of the subnet; 0: create them on demand"`
+	ResolvConf        string        `yaml:"resolv_conf" env:"PADDOCK_RESOLV_CONF" doc:"file that lists the name servers for sandboxes that name none"`
 	CPUOvercommit     float64       `yaml:"cpu_overcommit" env:"PADDOCK_CPU_OVERCOMMIT" doc:"ratio of allocatable to physical CPU"`
 	MemOvercommit     float64       `yaml:"mem_overcommit" env:"PADDOCK_MEM_OVERCOMMIT" doc:"ratio of allocatable to physical memory"`
 	CreateConcurrency int           `yaml:"create_concurrency" env:"PADDOCK_CREATE_CONCURRENCY" doc:"maximum number of concurrent creates on this host; further creates are rejected and rescheduled; 0: no limit"`

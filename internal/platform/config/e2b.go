@@ -6,6 +6,7 @@ const DefaultE2BListen = "127.0.0.1:3000"
 // E2B configures the E2B API, which the e2b role and the proxy serve.
 type E2B struct {
 	Listen         string `yaml:"listen" env:"PADDOCK_E2B_LISTEN" doc:"listen address of the E2B API; empty: 127.0.0.1:3000, and if that is taken, paddock up warns and chooses a free loopback port"`
+	MetricsListen  string `yaml:"metrics_listen" env:"PADDOCK_E2B_METRICS_LISTEN" doc:"listen address for /metrics and /notify/health of a standalone E2B API; empty: no such listener"`
 	InternetAccess bool   `yaml:"internet_access" env:"PADDOCK_E2B_INTERNET_ACCESS" doc:"whether a sandbox created through the E2B API reaches the internet when neither the request nor the template decides"`
 	VolumeSizeMiB  int    `yaml:"volume_size_mib" env:"PADDOCK_E2B_VOLUME_SIZE_MIB" doc:"size of a volume created through the E2B API, in MiB"`
 	VolumeTemplate string `yaml:"volume_template" env:"PADDOCK_E2B_VOLUME_TEMPLATE" doc:"template of the temporary sandbox through which the E2B API reads and writes a volume that no sandbox holds; it needs sh, find, stat and realpath"`
@@ -18,6 +19,9 @@ func defaultE2B() E2B {
 func (c E2B) check(k *checker) {
 	if c.Listen != "" {
 		k.address("e2b.listen", c.Listen)
+	}
+	if c.MetricsListen != "" {
+		k.address("e2b.metrics_listen", c.MetricsListen)
 	}
 	k.between("e2b.volume_size_mib", c.VolumeSizeMiB, 16, 512<<10)
 	k.require(c.VolumeTemplate != "", "e2b.volume_template", c.VolumeTemplate, "must be a template id or alias")

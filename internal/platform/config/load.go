@@ -96,6 +96,7 @@ func Default() Config {
 			RunscPlatform:     "systrap",
 			Subnet:            "10.231.0.0/16",
 			NetworkPool:       8,
+			ResolvConf:        "/etc/resolv.conf",
 			CPUOvercommit:     2,
 			MemOvercommit:     1.25,
 			CreateConcurrency: 100,

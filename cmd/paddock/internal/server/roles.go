@@ -202,8 +202,8 @@ func (p *process) open(ctx context.Context, roles []string) error {
 		}
 		listeners["e2b"] = l
 	}
-	if len(roles) == 1 && roles[0] == "cubelet" {
-		if err := p.openCubeletMetrics(ctx); err != nil {
+	if len(roles) == 1 {
+		if err := p.openMetrics(ctx, roles[0]); err != nil {
 			return err
 		}
 	}
@@ -358,23 +358,5 @@ func (p *process) openProxy(l net.Listener) error {
 		}
 	}
 	p.parts = append(p.parts, serve.Named{Name: "proxy", Service: x}, serve.Named{Name: "proxy.http", Service: server})
-	return nil
-}
-
-// openCubeletMetrics serves health and metrics for a cubelet whose process has no other HTTP
-// listener.
-func (p *process) openCubeletMetrics(ctx context.Context) error {
-	l, err := serve.Listen(ctx, "cubelet.metrics_listen", p.cfg.Cubelet.MetricsListen)
-	if err != nil {
-		return err
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+cubeapi.PathMasterHealth, func(w http.ResponseWriter, r *http.Request) {
-		serve.WriteJSON(w, http.StatusOK, cubeapi.OK(logs.RequestID(r.Context())))
-	})
-	mux.Handle("GET "+cubeapi.PathMetrics, telemetry.Handler(p.metrics))
-	h := serve.NewMiddleware("cubelet", p.log, p.metrics).Wrap(mux)
-	p.parts = append(p.parts, serve.Named{Name: "cubelet.http", Service: serve.HTTPOn(l, p.log, h)})
-	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", "cubelet metrics", l.Addr()))
 	return nil
 }
