@@ -18,10 +18,14 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
+// HeaderTenant names the tenant that an operator key acts for.
+const HeaderTenant = "X-Paddock-Tenant"
+
 // Caller sends authenticated requests to one server.
 type Caller struct {
 	Base           string // URL without a trailing slash
 	Header, Secret string // the credential
+	Tenant         string // if not empty, sent in HeaderTenant
 	Peer           string // the server's role, for error messages
 	HTTP           *http.Client
 	Prepare        func(*http.Request) // if not nil, called before each request
@@ -67,6 +71,9 @@ func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, con
 		req.Header.Set("Content-Type", contentType)
 	}
 	req.Header.Set(c.Header, c.Secret)
+	if c.Tenant != "" {
+		req.Header.Set(HeaderTenant, c.Tenant)
+	}
 	if c.Prepare != nil {
 		c.Prepare(req)
 	}

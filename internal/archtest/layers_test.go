@@ -30,7 +30,7 @@ var layers = map[string][][]string{
 	"internal/master": {
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "hostconn", "outbox", "retention"},
-		{"placement", "routing"},
+		{"placement", "routing", "tenants"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
 		{"."},

@@ -5,21 +5,13 @@ import (
 	"context"
 	"errors"
 
-	"github.com/google/uuid"
-
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// TenantOf returns the id of the tenant that a slug or an id names. The id is
-// derived from the slug, so a credential can name a tenant before it exists.
-func TenantOf(name string) workspace.TenantID {
-	if workspace.IsUUID(name) {
-		return workspace.TenantID(name)
-	}
-	return workspace.TenantID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("paddock:tenant:"+name)).String())
-}
+// TenantOf returns the id of the tenant that a slug or an id names.
+func TenantOf(name string) workspace.TenantID { return workspace.TenantIDOf(name) }
 
 // CreateTenant founds a tenant, with the caller as its administrator.
 type CreateTenant struct{ Name, Slug string }

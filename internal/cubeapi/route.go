@@ -95,10 +95,15 @@ func (c *HostClient) Wake(ctx context.Context, id string) (Route, error) {
 }
 
 // GuestToken returns a sandbox's guest token, empty if it has none, on behalf of
-// the caller who presented apiKey. A wrong key is fault.Unauthenticated.
+// the caller who presented apiKey. A wrong key is fault.Unauthenticated, and a
+// read-only key is fault.PermissionDenied.
 func (c *HostClient) GuestToken(ctx context.Context, id, apiKey string) (string, error) {
 	user := c.Caller
 	user.Header, user.Secret = HeaderAPIKey, apiKey
+	user.Prepare = func(r *http.Request) {
+		Propagate(r)
+		r.Header.Set(HeaderRequireWrite, "true")
+	}
 	var a client.SandboxResponse
 	if err := user.Call(ctx, http.MethodGet, PathSandboxInfo+"?tokens=true&inspect=false&sandbox_id="+url.QueryEscape(id), nil, &a); err != nil || a.Sandbox == nil {
 		return "", err

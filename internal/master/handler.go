@@ -33,7 +33,7 @@ func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
 	}
 	return slices.Concat(
 		m.templates.Routes(center), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
-		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.audit.Routes(), own,
+		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.tenants.Routes(), m.audit.Routes(), own,
 	)
 }
 
@@ -42,7 +42,7 @@ func document(table []httpapi.Route) openapi.Document {
 	d := openapi.Document{
 		Title: "Paddock master", What: "The control plane of templates, sandboxes and hosts.", Refusal: client.Envelope{},
 		Schemes: map[string]openapi.Scheme{
-			httpapi.AuthAPIKey:        {Headers: []string{cubeapi.HeaderAPIKey, "Authorization"}, What: "The API key of users."},
+			httpapi.AuthAPIKey:        {Headers: []string{cubeapi.HeaderAPIKey, "Authorization"}, What: "The operator's configured key, or a key of a tenant. With the header X-Paddock-Tenant, an operator key acts as a member of that tenant."},
 			httpapi.AuthJobToken:      {Headers: []string{cubeapi.HeaderCallbackToken}, What: "A short-lived token for one job, or the token shared by the master and the template center."},
 			httpapi.AuthRoleToken:     {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token shared by the master and the template center."},
 			httpapi.AuthHostToken:     {Headers: []string{cubeapi.HeaderHostToken}, What: "The token shared by masters and cubelets."},
@@ -64,7 +64,6 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 	table := m.routes(center, telemetry.Handler(d.Metrics))
 	a := d.Config.Auth
 	gates := map[string]func(http.Handler) http.Handler{
-		httpapi.AuthAPIKey:        auth.RequireAPIKey(a.APIKey, a.InsecureOpen),
 		httpapi.AuthRoleToken:     auth.RequireToken(cubeapi.HeaderCallbackToken, a.CallbackToken, a.InsecureOpen),
 		httpapi.AuthJobToken:      m.templates.RequireJobToken,
 		httpapi.AuthHostToken:     auth.RequireToken(cubeapi.HeaderHostToken, a.HostToken, a.InsecureOpen),
@@ -76,9 +75,11 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 		if r.Path == cubeapi.PathOpenAPI {
 			r.Handler = openapi.Handler(document(table).YAML).ServeHTTP
 		}
-		h := gates[r.Security](r.Handler)
+		var h http.Handler
 		if r.Security == httpapi.AuthAPIKey {
-			h = audit.WithActor(h)
+			h = m.tenants.Require(r.Access)(audit.WithActor(r.Handler))
+		} else {
+			h = gates[r.Security](r.Handler)
 		}
 		if r.Mode == httpapi.FullDuplex {
 			h = httpapi.EnableFullDuplex(h) // outside authentication, whose rejection must not wait for the input either

@@ -34,6 +34,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/master/tenants"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -60,6 +61,7 @@ type Master struct {
 	tasks       *background.Group
 	sweeper     *sweep.Sweeper
 	audit       *audit.Log
+	tenants     *tenants.Service
 	hostConns   *hostconn.Pool
 	fleet       *fleet.Cache
 	outbox      *outbox.Dispatcher

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/master/tenants"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/progress"
 )
@@ -37,6 +38,7 @@ func (m *Master) wire(d Deps) (err error) {
 	m.tasks = background.NewGroup()
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(d.Store, d.Log)
+	m.tenants = tenants.New(tenants.Config{DB: m.db, Auth: c.Auth, OperatorTenant: c.WorkspaceAPI.Tenant, OperatorUser: c.WorkspaceAPI.User})
 	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken)
 	m.fleet = fleet.NewCache(fleet.FromStore(d.Store, c.Master.HostStaleAfter), c.Master.HostStaleAfter)
 	m.outbox = outbox.New(outbox.Config{DB: m.db, Log: d.Log})

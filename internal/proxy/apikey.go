@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 )
 
 // headerGuestToken carries the token that a sandbox's guest checks.
@@ -50,11 +51,11 @@ func takeAPIKey(h http.Header) string {
 	return key
 }
 
-// dropAPIKey removes this installation's API key from a request to any port. Other
+// dropAPIKey removes this installation's API keys from a request to any port. Other
 // values of the same headers belong to the user's application and stay.
 func (p *Proxy) dropAPIKey(h http.Header) {
 	isKey := func(value string) bool {
-		return value != "" && subtle.ConstantTimeCompare([]byte(value), []byte(p.apiKey.Reveal())) == 1
+		return auth.IsIssuedKey(value) || value != "" && subtle.ConstantTimeCompare([]byte(value), []byte(p.apiKey.Reveal())) == 1
 	}
 	deleteValues(h, cubeapi.HeaderAPIKey, isKey)
 	deleteValues(h, "Authorization", func(value string) bool {

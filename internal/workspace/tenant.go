@@ -3,6 +3,8 @@ package workspace
 import (
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -25,10 +27,27 @@ type Member struct {
 // Active reports whether m, which may be nil, may act.
 func (m *Member) Active() bool { return m != nil && !m.Disabled }
 
+// TenantIDOf returns the ID of the tenant that a slug or an ID names. The ID is
+// derived from the slug, so a credential can name a tenant before it exists.
+func TenantIDOf(name string) TenantID {
+	if IsUUID(name) {
+		return TenantID(name)
+	}
+	return TenantID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("paddock:tenant:"+name)).String())
+}
+
+// CheckSlug rejects text that cannot name a tenant.
+func CheckSlug(slug string) error {
+	if !slugForm.MatchString(slug) || IsUUID(slug) {
+		return fault.New(fault.InvalidInput, "slug %.64q must be 1 to 63 lowercase letters, digits and dashes, and must not be a UUID", slug)
+	}
+	return nil
+}
+
 // NewTenant adds a tenant whose administrator is its founder.
 func NewTenant(c *Change, id TenantID, name, slug string, founder UserID) (*Tenant, error) {
-	if !slugForm.MatchString(slug) || IsUUID(slug) {
-		return nil, fault.New(fault.InvalidInput, "slug %.64q must be 1 to 63 lowercase letters, digits and dashes, and must not be a UUID", slug)
+	if err := CheckSlug(slug); err != nil {
+		return nil, err
 	}
 	if err := checkName("name", name); err != nil {
 		return nil, err

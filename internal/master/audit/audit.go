@@ -3,8 +3,6 @@ package audit
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"net"
 	"net/http"
 	"strconv"
@@ -14,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -40,6 +39,12 @@ const (
 	ActionHostDrain           = "host.drain"
 	ActionHostLabel           = "host.label"
 	ActionHostQuota           = "host.quota"
+
+	ActionTenantCreate = "tenant.create"
+	ActionTenantUpdate = "tenant.update"
+	ActionTenantDelete = "tenant.delete"
+	ActionKeyCreate    = "key.create"
+	ActionKeyRevoke    = "key.revoke"
 
 	ActionSandboxCreate   = "sandbox.create"
 	ActionSandboxDelete   = "sandbox.delete"
@@ -77,14 +82,9 @@ func AsComponent(ctx context.Context, name string) context.Context {
 }
 
 func actorOf(r *http.Request) string {
-	key := r.Header.Get(cubeapi.HeaderAPIKey)
-	if key == "" {
-		_, key, _ = strings.Cut(r.Header.Get("Authorization"), " ")
-	}
 	actor := "anonymous"
-	if key != "" {
-		sum := sha256.Sum256([]byte("paddock audit " + key))
-		actor = "key-" + hex.EncodeToString(sum[:])[:12]
+	if key := auth.APIKeyOf(r.Header); key != "" {
+		actor = auth.KeyID(key)
 	}
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {

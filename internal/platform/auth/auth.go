@@ -48,17 +48,11 @@ func (g gate) check(call, given string) error {
 	return nil
 }
 
-// RequireAPIKey admits requests that carry key in X-API-KEY or as a bearer.
-// Others are answered with fault.Unauthenticated, or fault.TokenUnset when
-// there is no key to compare with.
-func RequireAPIKey(key config.Secret, open bool) func(http.Handler) http.Handler {
+// CheckAPIKey returns nil if r carries key in X-API-KEY or as a bearer. Otherwise it
+// returns fault.Unauthenticated, or fault.TokenUnset when there is no key to compare with.
+func CheckAPIKey(r *http.Request, key config.Secret, open bool) error {
 	g := gate{key, open, fault.Unauthenticated, "set PADDOCK_API_KEY on the server, or start it with `paddock up`, which generates a key"}
-	return g.require(func(r *http.Request) string {
-		if k := r.Header.Get("X-API-KEY"); k != "" {
-			return k
-		}
-		return bearer(r.Header.Get("Authorization"))
-	})
+	return g.check(r.Method+" "+r.URL.Path, APIKeyOf(r.Header))
 }
 
 // RequireToken admits requests that carry token in the given header. Others
@@ -66,13 +60,9 @@ func RequireAPIKey(key config.Secret, open bool) func(http.Handler) http.Handler
 // token to compare with.
 func RequireToken(header string, token config.Secret, open bool) func(http.Handler) http.Handler {
 	g := gate{secret: token, open: open, wrong: fault.TokenRejected}
-	return g.require(func(r *http.Request) string { return r.Header.Get(header) })
-}
-
-func (g gate) require(given func(*http.Request) string) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if err := g.check(r.Method+" "+r.URL.Path, given(r)); err != nil {
+			if err := g.check(r.Method+" "+r.URL.Path, r.Header.Get(header)); err != nil {
 				serve.WriteError(w, r, err)
 				return
 			}

@@ -65,13 +65,37 @@ func TestAPIKey(t *testing.T) {
 		{"", true, "", "", nil},
 		{secret, true, "", "", nil},
 	} {
-		err := ask(t, auth.RequireAPIKey(c.key, c.open), c.header, c.value)
+		err := ask(t, requireAPIKey(c.key, c.open), c.header, c.value)
 		if c.want == nil && err != nil || c.want != nil && !errors.Is(err, c.want) {
 			t.Errorf("key set %v, open %v, %s: %q: %v", c.key != "", c.open, c.header, c.value, err)
 		}
 	}
-	if d := fault.DetailOf(ask(t, auth.RequireAPIKey("", false), "", "")); !strings.Contains(d.Remedy, "PADDOCK_API_KEY") || !strings.Contains(d.Message, "GET /things") {
+	if d := fault.DetailOf(ask(t, requireAPIKey("", false), "", "")); !strings.Contains(d.Remedy, "PADDOCK_API_KEY") || !strings.Contains(d.Message, "GET /things") {
 		t.Errorf("no key set: %+v", d)
+	}
+}
+
+func requireAPIKey(key config.Secret, open bool) func(http.Handler) http.Handler {
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if err := auth.CheckAPIKey(r, key, open); err != nil {
+				serve.WriteError(w, r, err)
+				return
+			}
+			next.ServeHTTP(w, r)
+		})
+	}
+}
+
+func TestIssuedKeysAreRecognized(t *testing.T) {
+	key := auth.NewKey()
+	if len(key) != 44 || !auth.IsIssuedKey(key) || key == auth.NewKey() {
+		t.Errorf("a new key: %s", key)
+	}
+	for _, text := range []string{"", "e2b_", key[:36], key[:43], key + "0", "x" + key[1:], "e2b_" + strings.Repeat("0", 40)} {
+		if auth.IsIssuedKey(text) {
+			t.Errorf("%q is taken for an issued key", text)
+		}
 	}
 }
 

@@ -1,6 +1,9 @@
 package auth
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // Role is what a key may do.
 type Role string
@@ -31,6 +34,25 @@ func AllGrants() Grants {
 	return Grants{Sandboxes: true, Hosts: true, Drivers: true, HostMounts: true, Capabilities: true, RunTemplates: true}
 }
 
+// ByName returns the fields of g by their JSON names.
+func (g *Grants) ByName() map[string]*bool {
+	return map[string]*bool{
+		"sandboxes": &g.Sandboxes, "hosts": &g.Hosts, "drivers": &g.Drivers, "host_mounts": &g.HostMounts,
+		"capabilities": &g.Capabilities, "run_templates": &g.RunTemplates,
+	}
+}
+
+// Names returns the sorted names of the grants that are given.
+func (g *Grants) Names() (names []string) {
+	for name, given := range g.ByName() {
+		if *given {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Quota limits what a tenant uses at one time. Zero means no limit.
 type Quota struct {
 	Sandboxes        int64 `json:"sandboxes"`
@@ -38,6 +60,14 @@ type Quota struct {
 	MemoryBytes      int64 `json:"memory_bytes"`
 	DiskBytes        int64 `json:"disk_bytes"`
 	CreatesPerSecond int64 `json:"creates_per_second"`
+}
+
+// ByName returns the fields of q by their JSON names.
+func (q *Quota) ByName() map[string]*int64 {
+	return map[string]*int64{
+		"sandboxes": &q.Sandboxes, "cpu_millis": &q.CPUMillis, "memory_bytes": &q.MemoryBytes, "disk_bytes": &q.DiskBytes,
+		"creates_per_second": &q.CreatesPerSecond,
+	}
 }
 
 // Principal is the caller of a request. Its grants and quota were read when the request arrived.

@@ -1,0 +1,147 @@
+package tenants
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/apicall"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// Require admits the requests whose API key has the given access, and puts the caller's principal
+// in their context.
+func (svc *Service) Require(access httpapi.Access) func(http.Handler) http.Handler {
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			key := auth.APIKeyOf(r.Header)
+			p, err := svc.authenticate(r, key)
+			if err == nil {
+				p, err = svc.actFor(r, p)
+			}
+			if err == nil {
+				err = authorize(r, p, access)
+			}
+			if err != nil {
+				serve.WriteError(w, r, err)
+				return
+			}
+			ctx := auth.WithPrincipal(r.Context(), p)
+			if p.KeyID != "" {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithCancel(ctx)
+				defer cancel()
+				go svc.cancelWhenInvalid(ctx, key, cancel)
+			}
+			next.ServeHTTP(w, r.WithContext(ctx))
+		})
+	}
+}
+
+// authenticate returns the principal of a key. The configured key needs no database, and issued
+// keys are read on every request, so that a revocation holds at once on every master.
+func (svc *Service) authenticate(r *http.Request, key string) (auth.Principal, error) {
+	configured := svc.Auth.APIKey != "" && auth.EqualSecret(key, svc.Auth.APIKey.Reveal())
+	if !configured && auth.IsIssuedKey(key) {
+		return masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (auth.Principal, error) { return svc.principalOf(r.Context(), tx, key) })
+	}
+	operator := auth.Operator()
+	operator.TenantName = svc.OperatorTenant
+	return operator, auth.CheckAPIKey(r, svc.Auth.APIKey, svc.Auth.InsecureOpen)
+}
+
+func (svc *Service) principalOf(ctx context.Context, tx *store.Tx, secret string) (auth.Principal, error) {
+	key, err := tenantdb.Authenticate(ctx, tx, secret)
+	if err != nil {
+		return auth.Principal{}, err
+	}
+	t, err := svc.byOwner(ctx, tx, key.Tenant)
+	p := auth.Principal{Tenant: key.Tenant, TenantName: t.Slug, Role: key.Role, KeyID: key.ID, Grants: t.Grants, Quota: t.Quota}
+	if p.IsOperator() {
+		p.Grants = auth.AllGrants()
+	}
+	return p, err
+}
+
+// actFor turns an operator into a member of the tenant that the request names. The tenant needs no
+// grant for sandboxes, because it is the operator who asks.
+func (svc *Service) actFor(r *http.Request, p auth.Principal) (auth.Principal, error) {
+	name := r.Header.Get(apicall.HeaderTenant)
+	if name == "" {
+		return p, nil
+	}
+	owner := svc.owner(idOf(name))
+	switch {
+	case !p.IsOperator() && owner != p.Tenant:
+		return p, fault.New(fault.PermissionDenied, "only an operator key can act for another tenant")
+	case !p.IsOperator():
+		return p, nil
+	case owner == auth.OperatorTenant:
+		p.Role = auth.RoleMember
+		return p, nil
+	}
+	runTemplates := r.Header.Get(cubeapi.HeaderRunTemplates)
+	t, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(r.Context(), tx, owner) })
+	switch unknown := errors.Is(err, fault.TenantNotFound); {
+	case unknown && runTemplates != "" && workspace.IsUUID(name):
+		// The controller's Cloud has a database of its own, so nothing can be granted here.
+		t = tenantdb.Tenant{Slug: name, Grants: auth.Grants{RunTemplates: true}}
+	case unknown, t.Deleted:
+		return p, notFound(name)
+	case err != nil:
+		return p, err
+	}
+	p.Tenant, p.TenantName, p.Role, p.Grants, p.Quota = owner, t.Slug, auth.RoleMember, t.Grants, t.Quota
+	p.Grants.Sandboxes = true
+	p.OperatorTemplates = runTemplates == cubeapi.RunTemplatesAlways || runTemplates == cubeapi.RunTemplatesGranted && t.Grants.RunTemplates
+	return p, nil
+}
+
+// authorize returns fault.PermissionDenied unless p has the given access.
+func authorize(r *http.Request, p auth.Principal, access httpapi.Access) error {
+	if access == httpapi.Read && r.Header.Get(cubeapi.HeaderRequireWrite) != "" {
+		access = httpapi.Write
+	}
+	switch {
+	case p.IsOperator(), access == httpapi.AnyKey:
+		return nil
+	case access != httpapi.Read && access != httpapi.Write:
+		return fault.New(fault.PermissionDenied, "%s needs an operator key", r.Pattern)
+	case !p.Grants.Sandboxes:
+		return &fault.Error{
+			Code: fault.PermissionDenied, Message: "tenant " + p.TenantName + " has no grant for sandboxes",
+			Remedy: "ask the operator to run `paddock tenant set " + p.TenantName + " --grant sandboxes`",
+		}
+	case access == httpapi.Write && !p.CanWrite():
+		return fault.New(fault.PermissionDenied, "the API key is read-only")
+	}
+	return nil
+}
+
+// cancelWhenInvalid ends a long request, such as an exec or a forward, after its key is revoked or
+// expires. An outage of the database does not end it.
+func (svc *Service) cancelWhenInvalid(ctx context.Context, secret string, cancel context.CancelFunc) {
+	tick := time.NewTicker(svc.RecheckInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		_, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (tenantdb.Key, error) { return tenantdb.Authenticate(ctx, tx, secret) })
+		if errors.Is(err, fault.Unauthenticated) {
+			cancel()
+			return
+		}
+	}
+}

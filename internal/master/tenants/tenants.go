@@ -1,0 +1,180 @@
+package tenants
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+func (svc *Service) view(t tenantdb.Tenant) client.Tenant {
+	out := client.Tenant{ID: t.ID, Name: t.Slug, Operator: t.ID == svc.operatorID, Grants: client.TenantGrants(t.Grants), Quota: client.TenantQuota(t.Quota)}
+	if !t.CreatedAt.IsZero() {
+		out.CreatedAt = httpapi.Timestamp(t.CreatedAt)
+	}
+	return out
+}
+
+func (svc *Service) respond(w http.ResponseWriter, r *http.Request, requestID string, t tenantdb.Tenant, err error) {
+	httpapi.Reply(w, r, client.TenantResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Tenant: new(svc.view(t))}, err)
+}
+
+func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
+	var req client.TenantCreateRequest
+	err := readRequest(r, &req)
+	if err == nil {
+		err = cmp.Or(spec.CheckRequestID(req.RequestID), workspace.CheckSlug(req.Name), checkQuota(auth.Quota(req.Quota)))
+	}
+	var t tenantdb.Tenant
+	if err == nil {
+		err = svc.DB.Update(r.Context(), func(tx *store.Tx) (err error) {
+			t, err = svc.create(r.Context(), tx, req)
+			return err
+		})
+	}
+	svc.respond(w, r, req.RequestID, t, err)
+}
+
+func (svc *Service) create(ctx context.Context, tx *store.Tx, req client.TenantCreateRequest) (tenantdb.Tenant, error) {
+	t, err := svc.byOwner(ctx, tx, svc.owner(idOf(req.Name)))
+	switch {
+	case t.Deleted:
+		return t, &fault.Error{Code: fault.AlreadyExists, Message: "tenant " + req.Name + " was deleted, and its history keeps the name", Remedy: "choose another name"}
+	case err == nil:
+		return t, &fault.Error{Code: fault.AlreadyExists, Message: "tenant " + req.Name, Remedy: "choose another name, or change the tenant with `paddock tenant set`"}
+	case !errors.Is(err, fault.TenantNotFound):
+		return t, err
+	}
+	if t, err = tenantdb.Add(ctx, tx, req.Name); err != nil {
+		return t, err
+	}
+	t.Grants, t.Quota = auth.Grants(*cmp.Or(req.Grants, &client.TenantGrants{Sandboxes: true})), auth.Quota(req.Quota)
+	return t, save(ctx, tx, audit.ActionTenantCreate, t)
+}
+
+func save(ctx context.Context, tx *store.Tx, action string, t tenantdb.Tenant) error {
+	if err := tenantdb.SaveSettings(ctx, tx, t); err != nil {
+		return err
+	}
+	return audit.Record(ctx, tx, action, t.Slug, describe(t)...)
+}
+
+// serveGet shows other tenants only to an operator.
+func (svc *Service) serveGet(w http.ResponseWriter, r *http.Request) {
+	p := auth.PrincipalOf(r.Context())
+	name := cmp.Or(r.URL.Query().Get("name"), p.Tenant, svc.OperatorTenant)
+	t, err := tenantdb.Tenant{}, notFound(name)
+	if p.Sees(svc.owner(idOf(name))) {
+		t, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return svc.byName(r.Context(), tx, name) })
+	}
+	svc.respond(w, r, "", t, err)
+}
+
+// serveList puts the operator's tenant before the first page.
+func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
+	resp := client.TenantListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Tenant{}}
+	limit, err := httpapi.ParseLimit(r)
+	cursor := r.URL.Query().Get("cursor")
+	if cursor != "" && cursor != afterOperator && !workspace.IsUUID(cursor) {
+		err = errCursor
+	}
+	var list []tenantdb.Tenant
+	if err == nil {
+		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]tenantdb.Tenant, error) {
+			return tenantdb.List(r.Context(), tx, cursor, limit+2) // one of them may be the operator's record
+		})
+	}
+	list = slices.DeleteFunc(list, func(t tenantdb.Tenant) bool { return t.ID == svc.operatorID })
+	if cursor == "" {
+		list = slices.Insert(list, 0, svc.operatorTenant())
+	}
+	if len(list) > limit {
+		list, resp.Next = list[:limit], cmp.Or(svc.owner(list[limit-1].ID), afterOperator)
+	}
+	for _, t := range list {
+		resp.Data = append(resp.Data, svc.view(t))
+	}
+	httpapi.Reply(w, r, resp, err)
+}
+
+// afterOperator is the cursor of a page that ends with the operator's tenant. It sorts before every ID.
+const afterOperator = "0"
+
+var errCursor = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
+
+// change runs fn in a transaction that has locked the named tenant, which must not be the operator's.
+func (svc *Service) change(ctx context.Context, name string, fn func(*store.Tx, tenantdb.Tenant) error) error {
+	if idOf(name) == svc.operatorID {
+		return &fault.Error{
+			Code: fault.InvalidInput, Message: "tenant " + svc.OperatorTenant + " is the operator's, and cannot be changed or deleted",
+			Remedy: "create another tenant with `paddock tenant create`",
+		}
+	}
+	return svc.DB.Update(ctx, func(tx *store.Tx) error {
+		t, err := svc.byName(ctx, tx, name)
+		if err != nil {
+			return err
+		}
+		return fn(tx, t)
+	})
+}
+
+func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
+	var req client.TenantUpdateRequest
+	err := readRequest(r, &req)
+	if err == nil {
+		err = spec.CheckRequestID(req.RequestID)
+	}
+	var updated tenantdb.Tenant
+	if err == nil {
+		err = svc.change(r.Context(), req.Name, func(tx *store.Tx, t tenantdb.Tenant) error {
+			if err := cmp.Or(assign("grant", t.Grants.ByName(), req.Grants), assign("quota", t.Quota.ByName(), req.Quota)); err != nil {
+				return err
+			}
+			if err := checkQuota(t.Quota); err != nil {
+				return err
+			}
+			updated = t
+			return save(r.Context(), tx, audit.ActionTenantUpdate, t)
+		})
+	}
+	svc.respond(w, r, req.RequestID, updated, err)
+}
+
+func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
+	var req client.TenantDeleteRequest
+	err := readRequest(r, &req)
+	if err == nil {
+		err = spec.CheckRequestID(req.RequestID)
+	}
+	if ctx := r.Context(); err == nil {
+		err = svc.change(ctx, req.Name, func(tx *store.Tx, t tenantdb.Tenant) error {
+			owned, err := tenantdb.LiveObjects(ctx, tx, t.ID)
+			if err != nil {
+				return err
+			}
+			if len(owned) > 0 {
+				return fault.New(fault.TenantInUse, "tenant %s (%s)", t.Slug, strings.Join(owned, ", "))
+			}
+			if err := tenantdb.Delete(ctx, tx, t.ID); err != nil {
+				return err
+			}
+			return audit.Record(ctx, tx, audit.ActionTenantDelete, t.Slug)
+		})
+	}
+	httpapi.Respond(w, r, req.RequestID, err)
+}

@@ -1,0 +1,100 @@
+package tenantdb
+
+import (
+	"context"
+	"crypto/sha256"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// Key is an API key without its secret. A zero time means never.
+type Key struct {
+	ID     string
+	Tenant string // a tenant's ID, or auth.OperatorTenant
+	Role   auth.Role
+	Name   string
+	User   string // whom the key stands for in the Workspace API
+
+	CreatedAt, ExpiresAt, RevokedAt time.Time
+}
+
+// Expired reports whether the key's lifetime has ended at now.
+func (k Key) Expired(now time.Time) bool { return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt) }
+
+const selectKeys = `SELECT id, tenant, role, name, user_id, created_us, expires_us, revoked_us FROM api_key`
+
+func scanKey(r store.Scanner) (k Key, err error) {
+	var created, expires, revoked int64
+	err = r.Scan(&k.ID, &k.Tenant, &k.Role, &k.Name, &k.User, &created, &expires, &revoked)
+	k.CreatedAt = time.UnixMicro(created)
+	if expires != 0 {
+		k.ExpiresAt = time.UnixMicro(expires)
+	}
+	if revoked != 0 {
+		k.RevokedAt = time.UnixMicro(revoked)
+	}
+	return k, err
+}
+
+// digest is what is stored of a secret. Keys are random, so a slow hash would add nothing.
+func digest(secret string) []byte {
+	sum := sha256.Sum256([]byte(secret))
+	return sum[:]
+}
+
+// AddKey stores k with the digest of its secret.
+func AddKey(ctx context.Context, tx *store.Tx, k Key, secret string) error {
+	var expires int64
+	if !k.ExpiresAt.IsZero() {
+		expires = k.ExpiresAt.UnixMicro()
+	}
+	return tx.Insert(ctx, fault.New(fault.AlreadyExists, "key %s", k.ID),
+		`INSERT INTO api_key (id, digest, tenant, role, name, user_id, created_us, expires_us, revoked_us) VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0)`,
+		k.ID, digest(secret), k.Tenant, string(k.Role), []byte(k.Name), []byte(k.User), k.CreatedAt.UnixMicro(), expires)
+}
+
+// Authenticate returns the key with the given secret. One that is unknown, revoked or expired is
+// fault.Unauthenticated. Callers must not cache the result: that would delay revocation.
+func Authenticate(ctx context.Context, tx *store.Tx, secret string) (Key, error) {
+	k, found, err := store.First(ctx, tx, scanKey, selectKeys+` WHERE digest = ?`, digest(secret))
+	var why string
+	switch {
+	case err != nil:
+		return Key{}, err
+	case !found:
+		why = "is unknown"
+	case !k.RevokedAt.IsZero():
+		why = "was revoked"
+	case k.Expired(tx.Now):
+		why = "has expired"
+	default:
+		return k, nil
+	}
+	return Key{}, &fault.Error{Code: fault.Unauthenticated, Message: "the API key " + why, Remedy: "ask the operator for a new key from `paddock key create`"}
+}
+
+// ListKeys returns at most limit keys with IDs greater than after, by ID. tenant is nil for the
+// keys of all tenants.
+func ListKeys(ctx context.Context, tx *store.Tx, tenant *string, after string, limit int) ([]Key, error) {
+	where, args := ` WHERE id > ?`, []any{after}
+	if tenant != nil {
+		where, args = where+` AND tenant = ?`, append(args, *tenant)
+	}
+	return store.Collect(ctx, tx, scanKey, selectKeys+where+` ORDER BY id LIMIT ?`, append(args, limit)...)
+}
+
+// RevokeKey revokes a key, or fails with fault.KeyNotFound. changed is false if it was revoked before.
+func RevokeKey(ctx context.Context, tx *store.Tx, id string) (k Key, changed bool, err error) {
+	n, err := tx.Exec(ctx, `UPDATE api_key SET revoked_us = ? WHERE id = ? AND revoked_us = 0`, tx.Now.UnixMicro(), id)
+	if err != nil {
+		return k, false, err
+	}
+	k, found, err := store.First(ctx, tx, scanKey, selectKeys+` WHERE id = ?`, id)
+	if err == nil && !found {
+		err = fault.New(fault.KeyNotFound, "key %s", id)
+	}
+	return k, n > 0, err
+}
