@@ -116,6 +116,7 @@ var SnapshotMachine = fsm.Must(fsm.Spec[SnapshotState, SnapshotEvent, fsm.None]{
 // Snapshot is the state of a sandbox at one moment, kept by one host, as a row.
 type Snapshot struct {
 	ID         SnapshotID
+	Tenant     string // that of its sandbox
 	Name       string // of the user's choice; need not be unique
 	SandboxID  ID     // that it was taken of, which may be gone
 	TemplateID template.ID

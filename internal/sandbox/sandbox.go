@@ -37,6 +37,9 @@ const (
 	Terminated  State = "terminated"
 )
 
+// Runs reports whether time in this state counts as running time.
+func (s State) Runs() bool { return s == Running || s == Pausing || s == RollingBack }
+
 // Describe returns a state with its reason, if there is one, for messages.
 func Describe[S ~string](state S, reason string) string {
 	if reason == "" {
@@ -96,6 +99,7 @@ var Machine = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 // Sandbox is one running instance, as a row.
 type Sandbox struct {
 	ID         ID
+	Tenant     string // its owner; empty: the operator's tenant
 	TemplateID template.ID
 	HostID     host.ID // empty until charged
 	State      State
@@ -109,4 +113,6 @@ type Sandbox struct {
 	ExpiresAt  time.Time // when it is ended by itself; zero: never
 	CreatedAt  time.Time
 	ChangedAt  time.Time
+	// RunningSince is when it last started or resumed. It is zero unless State.Runs.
+	RunningSince time.Time
 }

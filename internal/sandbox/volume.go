@@ -79,7 +79,8 @@ var VolumeMachine = fsm.Must(fsm.Spec[VolumeState, VolumeEvent, fsm.None]{
 
 // Volume is a disk that outlives sandboxes, as a row.
 type Volume struct {
-	Name    string
+	Tenant  string
+	Name    string   // unique within its tenant
 	ID      VolumeID // empty while unplaced
 	HostID  host.ID  // empty while unplaced
 	Bytes   int64

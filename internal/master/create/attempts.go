@@ -102,7 +102,7 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Fac
 		if err := svc.Placer.Score(ctx, t.rules, &t.request); err != nil {
 			return host.Facts{}, err
 		}
-		c := placement.Choice{Request: t.request, Attempt: t.chosen, PreviousErr: t.last, Tenant: p.tenant}
+		c := placement.Choice{Request: t.request, Attempt: t.chosen, PreviousErr: t.last, Tenant: p.queue}
 		var err error
 		if c.Decision, c.At, err = svc.Placer.Choose(ctx, t.rules, t.request); err != nil {
 			if placement.IsNoFit(err) {

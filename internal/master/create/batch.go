@@ -67,13 +67,13 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxBatchRequest
 	unknown, err := serve.ReadJSONWarn(r, maxBatchBody, &req)
-	var tenant string
+	var queue string
 	if err == nil {
-		tenant, err = tenantOf(r, &req.SandboxCreateRequest)
+		queue, err = queueOf(r, &req.SandboxCreateRequest)
 	}
 	var members []*member
 	if err == nil {
-		members, err = svc.createBatch(r.Context(), tenant, &req)
+		members, err = svc.createBatch(r.Context(), queue, &req)
 		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
@@ -112,7 +112,7 @@ func batchResponse(mode string, members []*member) client.SandboxBatchResponse {
 }
 
 // newBatch validates a request and splits it into members.
-func (svc *Service) newBatch(req *client.SandboxBatchRequest) (*batch, error) {
+func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchRequest) (*batch, error) {
 	if req.Mode == "" {
 		req.Mode = client.BatchAll
 	}
@@ -137,7 +137,7 @@ func (svc *Service) newBatch(req *client.SandboxBatchRequest) (*batch, error) {
 			return nil, err
 		}
 		sum := sha256.Sum256(body)
-		b.sub = store.Submission{Holder: batchCreator, ID: req.RequestID, Fingerprint: sum[:]}
+		b.sub = store.Submission{Holder: masterdb.Holder(ctx, batchCreator), ID: req.RequestID, Fingerprint: sum[:]}
 	}
 	copies := max(req.Count, 1) // a request with a count is checked once
 	for i := range n / copies {
@@ -159,7 +159,7 @@ func (svc *Service) newBatch(req *client.SandboxBatchRequest) (*batch, error) {
 			return nil, err
 		}
 		for range copies {
-			b.members = append(b.members, &member{plan: &plan{req: one, rules: b.rules, openGuest: svc.GuestsOpen}})
+			b.members = append(b.members, &member{plan: svc.newPlan(ctx, one, b.rules)})
 		}
 	}
 	return b, nil
@@ -167,8 +167,8 @@ func (svc *Service) newBatch(req *client.SandboxBatchRequest) (*batch, error) {
 
 // createBatch creates sandboxes in a number of commits that does not depend on their count: one for
 // all rows and placements, one for each round of rescheduling, and one for the results.
-func (svc *Service) createBatch(parent context.Context, tenant string, req *client.SandboxBatchRequest) ([]*member, error) {
-	b, err := svc.newBatch(req)
+func (svc *Service) createBatch(parent context.Context, queue string, req *client.SandboxBatchRequest) ([]*member, error) {
+	b, err := svc.newBatch(parent, req)
 	if err != nil {
 		return nil, err
 	}
@@ -176,9 +176,9 @@ func (svc *Service) createBatch(parent context.Context, tenant string, req *clie
 	ctx, cancel := context.WithTimeout(parent, limit)
 	defer cancel()
 	for _, p := range b.members {
-		p.tenant = tenant
+		p.queue = queue
 	}
-	leave, err := svc.Placer.Admit(ctx, tenant, queueType(req.SandboxCreateRequest), len(b.members))
+	leave, err := svc.Placer.Admit(ctx, queue, queueType(req.SandboxCreateRequest), len(b.members))
 	if err != nil {
 		return nil, wrapTimeout(ctx, limit, err)
 	}

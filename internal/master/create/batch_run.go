@@ -171,7 +171,7 @@ func (svc *Service) chooseBatch(ctx context.Context, b *batch, members []*member
 	var rejection error
 	for i, p := range open {
 		p.attempts.chosen++
-		p.choice = placement.Choice{Request: p.attempts.request, Decision: decisions[i], Attempt: p.attempts.chosen, At: at, PreviousErr: p.attempts.last, Tenant: p.tenant}
+		p.choice = placement.Choice{Request: p.attempts.request, Decision: decisions[i], Attempt: p.attempts.chosen, At: at, PreviousErr: p.attempts.last, Tenant: p.queue}
 		svc.Placer.ObserveDecision(decisions[i], took)
 		if errs[i] == nil {
 			continue

@@ -57,7 +57,7 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 	}
 	batch := client.SandboxBatchRequest{Count: max(1, req.Count), Mode: req.Mode}
 	batch.Labels, batch.Timeout = maps.Clone(s.Metadata), req.Timeout
-	tenant, err := tenantOf(r, &batch.SandboxCreateRequest)
+	queue, err := queueOf(r, &batch.SandboxCreateRequest)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 		return nil, err
 	}
 	batch.SnapshotID = string(n.ID)
-	members, err := svc.createBatch(ctx, tenant, &batch)
+	members, err := svc.createBatch(ctx, queue, &batch)
 	if req.RequestID == "" || err != nil { // otherwise a repeated request needs it
 		svc.deleteCloneSnapshot(ctx, n.ID)
 	}

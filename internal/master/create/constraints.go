@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -24,9 +25,10 @@ const (
 	maxSpreadLabels = 8
 )
 
-// tenantOf returns the tenant for admission: the caller header, else the request's namespace. The
-// header is also stored as a label.
-func tenantOf(r *http.Request, req *client.SandboxCreateRequest) (string, error) {
+// queueOf returns the key under which admission shares creates fairly. In the operator's tenant it is
+// the caller header, else the request's namespace. Any other tenant has one key, its name, so that it
+// cannot gain turns by inventing callers. The header is also stored as a label.
+func queueOf(r *http.Request, req *client.SandboxCreateRequest) (string, error) {
 	caller := r.Header.Get(cubeapi.HeaderCaller)
 	for what, name := range map[string]string{"header " + cubeapi.HeaderCaller: caller, "namespace": req.Namespace} {
 		if len(name) > maxCaller || !spec.IsName(name) {
@@ -35,6 +37,9 @@ func tenantOf(r *http.Request, req *client.SandboxCreateRequest) (string, error)
 	}
 	if caller != "" {
 		req.Labels = overlay(req.Labels, map[string]string{spec.LabelCaller: caller})
+	}
+	if p := auth.PrincipalOf(r.Context()); p.Tenant != auth.OperatorTenant {
+		return p.TenantName, nil
 	}
 	return cmp.Or(caller, req.Namespace, "default"), nil
 }
@@ -141,7 +146,7 @@ func (svc *Service) resolveConstraints(ctx context.Context, p *plan, r *schedule
 			}
 		}
 		for i := range apart.Spread {
-			peers, err := sandboxdb.CountByHost(ctx, tx, p.req.Affinity.Spread[i].Labels)
+			peers, err := sandboxdb.CountByHost(ctx, tx, p.owner, p.req.Affinity.Spread[i].Labels)
 			if err != nil {
 				return err
 			}

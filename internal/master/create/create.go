@@ -32,12 +32,12 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
 	var f host.Facts
-	var tenant string
+	var queue string
 	if err == nil {
-		tenant, err = tenantOf(r, &req)
+		queue, err = queueOf(r, &req)
 	}
 	if err == nil {
-		s, f, created, err = svc.create(r.Context(), tenant, req)
+		s, f, created, err = svc.create(r.Context(), queue, req)
 		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
@@ -77,13 +77,13 @@ func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
 // create admits a request, stores its row, chooses a host, calls it and marks the row as running.
 // An outbox message undoes any failure after the host was called, even if the caller has
 // disconnected.
-func (svc *Service) create(parent context.Context, tenant string, req client.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
+func (svc *Service) create(parent context.Context, queue string, req client.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(parent, svc.CreateTimeout)
 	defer cancel()
 	if err := checkCreate(&req); err != nil {
 		return sandbox.Sandbox{}, host.Facts{}, nil, err
 	}
-	leave, err := svc.Placer.Admit(ctx, tenant, queueType(req), 1)
+	leave, err := svc.Placer.Admit(ctx, queue, queueType(req), 1)
 	if err != nil {
 		return sandbox.Sandbox{}, host.Facts{}, nil, wrapTimeout(ctx, svc.CreateTimeout, err)
 	}
@@ -102,7 +102,7 @@ func (svc *Service) create(parent context.Context, tenant string, req client.San
 				return row, f, nil, wrapTimeout(longer, limit, followErr)
 			}
 			// The earlier attempt failed, so this request starts over.
-			if leave, err = svc.Placer.Admit(longer, tenant, queueType(req), 1); err != nil {
+			if leave, err = svc.Placer.Admit(longer, queue, queueType(req), 1); err != nil {
 				break
 			}
 			defer leave()
@@ -124,7 +124,7 @@ func (svc *Service) create(parent context.Context, tenant string, req client.San
 	if err := svc.Failpoint("master.create.after_row"); err != nil {
 		return p.row, host.Facts{}, nil, err
 	}
-	p.tenant = tenant
+	p.queue = queue
 	f, created, err := svc.place(ctx, p)
 	if err == nil {
 		if err := svc.Failpoint("master.create.after_host"); err != nil {

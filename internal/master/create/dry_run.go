@@ -26,7 +26,7 @@ const dryRunID = "(dry run)"
 
 // dryPlan merges a request with its template without storing anything.
 func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest) (*plan, error) {
-	p := &plan{req: req, rules: svc.Placer.Rules.Load()}
+	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
 	if err := checkCreate(&p.req); err != nil {
 		return nil, err
 	}
@@ -60,12 +60,12 @@ type dryRun struct {
 	breakersOpen []host.ID // excluded by their circuit breakers
 	at           time.Time
 	took         time.Duration
-	tenant       string
+	queue        string
 }
 
 // dryRun decides as a create would now, without reserving, storing or calling anything.
 func (svc *Service) dryRun(r *http.Request, req client.SandboxCreateRequest, seed uint64) (d dryRun, err error) {
-	if d.tenant, err = tenantOf(r, &req); err != nil {
+	if d.queue, err = queueOf(r, &req); err != nil {
 		return d, err
 	}
 	ctx := r.Context()
@@ -147,7 +147,7 @@ func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: scoreParts(d.decision.Parts), RunnerUpParts: scoreParts(d.decision.RunnerUpParts),
 		Hosts: []client.ScoredHost{}, Rejected: []client.DroppedHost{},
 	}
-	a.Decision.At, a.Decision.Request = httpapi.Timestamp(d.at), placement.RequestView(&d.request, d.tenant)
+	a.Decision.At, a.Decision.Request = httpapi.Timestamp(d.at), placement.RequestView(&d.request, d.queue)
 	listed := func(n int, id host.ID) bool {
 		return len(only) == 0 && n < limit || len(only) > 0 && slices.Contains(only, string(id))
 	}

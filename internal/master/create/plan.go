@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
@@ -27,6 +28,7 @@ import (
 
 // plan is a create request merged with its template.
 type plan struct {
+	owner    string // the tenant of the sandbox
 	req      client.SandboxCreateRequest
 	template template.Definition
 	artifact template.Artifact
@@ -41,7 +43,7 @@ type plan struct {
 	request     scheduler.Request // before resolveConstraints
 	annotations map[string]string // merged
 	rejected    *placement.Choice // the decision that found no host
-	tenant      string
+	queue       string            // for fair admission; see queueOf
 
 	from sandbox.Snapshot // zero unless created from a snapshot
 	// The snapshot's network, if the request gives none. Like an update, it replaces the template's.
@@ -62,6 +64,11 @@ type plan struct {
 	privileges   *hostpb.Privileges // nil for the defaults
 	mounts       []*hostpb.HostMount
 	volumeMounts []*hostpb.VolumeMount // set when a host is chosen
+}
+
+// newPlan starts the plan of a sandbox that belongs to the caller's tenant.
+func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest, rules *placement.Rules) *plan {
+	return &plan{owner: auth.PrincipalOf(ctx).Tenant, req: req, rules: rules, openGuest: svc.GuestsOpen}
 }
 
 // hostRequest returns the call that creates the sandbox on a host.
@@ -234,7 +241,7 @@ func (p *plan) merge() error {
 	if err != nil {
 		return err
 	}
-	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), TemplateID: p.template.ID, Resources: res, Metadata: overlay(p.req.Labels, t.Labels), Request: stored}
+	p.row = sandbox.Sandbox{ID: sandbox.ID(id.New(sandbox.IDPrefix)), Tenant: p.owner, TemplateID: p.template.ID, Resources: res, Metadata: overlay(p.req.Labels, t.Labels), Request: stored}
 	return p.setLifecycle(t)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -42,14 +43,14 @@ func (svc *Service) serveRevoke(w http.ResponseWriter, r *http.Request) {
 func (svc *Service) revoke(ctx context.Context, requestID string) error {
 	var ids []sandbox.ID
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		first, err := tx.Revoke(ctx, creator, requestID)
+		first, err := tx.Revoke(ctx, masterdb.Holder(ctx, creator), requestID)
 		if err != nil {
 			return err
 		}
-		if _, err := tx.Revoke(ctx, batchCreator, requestID); err != nil {
+		if _, err := tx.Revoke(ctx, masterdb.Holder(ctx, batchCreator), requestID); err != nil {
 			return err
 		}
-		if ids, err = sandboxdb.SandboxesOfRequest(ctx, tx, requestID); err != nil {
+		if ids, err = sandboxdb.SandboxesOfRequest(ctx, tx, auth.PrincipalOf(ctx).Tenant, requestID); err != nil {
 			return err
 		}
 		for _, id := range ids {
@@ -83,7 +84,7 @@ func (svc *Service) explainRevoked(ctx context.Context, requestID string, err er
 	if requestID == "" || !errors.Is(err, fault.SandboxNotReady) && !errors.Is(err, fault.SandboxNotFound) {
 		return err
 	}
-	revoked, readErr := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return tx.Revoked(ctx, creator, requestID) })
+	revoked, readErr := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return tx.Revoked(ctx, masterdb.Holder(ctx, creator), requestID) })
 	if readErr != nil || !revoked {
 		return err
 	}

@@ -30,7 +30,7 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest) 
 	if err := checkCreate(&req); err != nil {
 		return &plan{rules: svc.Placer.Rules.Load()}, err
 	}
-	p := &plan{req: req, rules: svc.Placer.Rules.Load(), openGuest: svc.GuestsOpen}
+	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
 	if req.RequestID == "" {
 		return p, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return p.store(ctx, tx) })
 	}
@@ -40,7 +40,7 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest) 
 	}
 	sum := sha256.Sum256(body)
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return p.storeOnce(ctx, tx, store.Submission{Holder: creator, ID: req.RequestID, Fingerprint: sum[:]})
+		return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]})
 	})
 	return p, err
 }

@@ -7,7 +7,9 @@ import (
 
 func hasVolumes(r client.SandboxCreateRequest) bool { return len(r.NamedVolumes) > 0 }
 
-func (p *plan) volumes() volumes.Mounts { return p.req.NamedVolumes }
+func (p *plan) volumes() volumes.Mounts {
+	return volumes.Mounts{Tenant: p.owner, List: p.req.NamedVolumes}
+}
 
 // require adds what the sandbox's volumes need to the scheduler's request.
 func (p *plan) require(n volumes.Needs) {

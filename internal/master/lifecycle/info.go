@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -61,7 +62,7 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 		return resp, err
 	}
 	view := sandboxView(s)
-	if tokens {
+	if tokens && auth.PrincipalOf(ctx).CanWrite() {
 		view = ViewWithTokens(s)
 	}
 	view.ShmBytes, view.E2B = shm, spec.E2B(s)

@@ -77,7 +77,7 @@ func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRequest, ttl time.Duration) (n sandbox.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
-	sub := store.Submission{Holder: snapshotCreator, ID: req.RequestID}
+	sub := store.Submission{Holder: masterdb.Holder(ctx, snapshotCreator), ID: req.RequestID}
 	if req.RequestID != "" {
 		body, err := json.Marshal(req)
 		if err != nil {
@@ -119,7 +119,7 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 		return n, err
 	}
 	fresh := sandbox.Snapshot{
-		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: template.ArtifactID(reported.GetSandbox().GetArtifactId()), HostID: s.HostID,
+		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Tenant: s.Tenant, Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: template.ArtifactID(reported.GetSandbox().GetArtifactId()), HostID: s.HostID,
 		Driver: reported.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: request,
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -63,6 +64,15 @@ func Read[T any](ctx context.Context, db *DB, fn func(tx *store.Tx) (T, error)) 
 		return err
 	})
 	return result, err
+}
+
+// Holder returns the holder of the caller's submissions of one kind, so that each tenant has request
+// IDs of its own.
+func Holder(ctx context.Context, kind string) string {
+	if tenant := auth.PrincipalOf(ctx).Tenant; tenant != auth.OperatorTenant {
+		return kind + ":" + tenant
+	}
+	return kind
 }
 
 // Sandbox reads a sandbox in a transaction of its own.

@@ -14,7 +14,10 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-const jobLogRetention = 30 * 24 * time.Hour
+const (
+	jobLogRetention = 30 * 24 * time.Hour
+	usageRetention  = 400 * 24 * time.Hour
+)
 
 type Config struct {
 	DB      *masterdb.DB
@@ -63,6 +66,9 @@ func (pr *Pruner) prune(ctx context.Context) error {
 	var waiting, dead int64
 	err := pr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		if _, err := sandboxdb.ForgetSandboxes(ctx, tx, tx.Now.Add(-pr.Timings.TerminatedRetention), 10*sweep.BatchSize); err != nil {
+			return err
+		}
+		if err := sandboxdb.ForgetUsage(ctx, tx, tx.Now.Add(-usageRetention), 10*sweep.BatchSize); err != nil {
 			return err
 		}
 		if _, err := templatedb.ForgetFailed(ctx, tx, tx.Now.Add(-pr.Timings.FailedRetention), sweep.BatchSize); err != nil {

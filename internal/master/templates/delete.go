@@ -168,10 +168,10 @@ func (d *deletion) id() template.ID { return d.definition.ID }
 // frees.
 func (d *deletion) loadDependents(ctx context.Context, tx *store.Tx) error {
 	var err error
-	if d.users, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{TemplateID: d.id(), States: masterdb.LiveStates, Limit: maxListedUsers}); err != nil {
+	if d.users, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{Owners: sandboxdb.AllOwners(), TemplateID: d.id(), States: masterdb.LiveStates, Limit: maxListedUsers}); err != nil {
 		return err
 	}
-	if d.snapshots, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{TemplateID: d.id(), States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: maxListedUsers}); err != nil {
+	if d.snapshots, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{Owners: sandboxdb.AllOwners(), TemplateID: d.id(), States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: maxListedUsers}); err != nil {
 		return err
 	}
 	j, active, err := templatedb.ActiveJob(ctx, tx, d.id())

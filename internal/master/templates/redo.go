@@ -427,7 +427,7 @@ func (svc *Service) planRedo(ctx context.Context, req client.RedoRequest) (*clie
 		if shared, err = templatesSharing(ctx, tx, r.definition); err != nil {
 			return err
 		}
-		users, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{TemplateID: r.id(), States: masterdb.LiveStates, Limit: masterdb.ListLimit})
+		users, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{Owners: sandboxdb.AllOwners(), TemplateID: r.id(), States: masterdb.LiveStates, Limit: masterdb.ListLimit})
 		sandboxes = len(users)
 		return err
 	})

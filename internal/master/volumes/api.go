@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -84,11 +85,12 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 
 // create stores a volume's row. No host is involved until a sandbox mounts the volume.
 func (svc *Service) create(ctx context.Context, name string, size int64) (v sandbox.Volume, err error) {
+	tenant := auth.PrincipalOf(ctx).Tenant
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		v, err = sandboxdb.GetVolume(ctx, tx, name)
+		v, err = sandboxdb.GetVolume(ctx, tx, tenant, name)
 		switch {
 		case errors.Is(err, fault.VolumeNotFound):
-			if v, err = sandboxdb.AddVolume(ctx, tx, sandbox.Volume{Name: name, Bytes: size}); err != nil {
+			if v, err = sandboxdb.AddVolume(ctx, tx, sandbox.Volume{Tenant: tenant, Name: name, Bytes: size}); err != nil {
 				return err
 			}
 			return audit.Record(ctx, tx, audit.ActionVolumeCreate, name, "size_bytes", strconv.FormatInt(size, 10))
@@ -109,30 +111,31 @@ func (svc *Service) serveGet(w http.ResponseWriter, r *http.Request) {
 	var v sandbox.Volume
 	err := sandbox.CheckVolumeName(name)
 	if err == nil {
-		v, err = svc.get(r.Context(), name)
+		v, err = svc.get(r.Context(), auth.PrincipalOf(r.Context()).Tenant, name)
 	}
 	respond(w, r, "", v, err)
 }
 
-func (svc *Service) get(ctx context.Context, name string) (sandbox.Volume, error) {
-	return masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Volume, error) { return sandboxdb.GetVolume(ctx, tx, name) })
+func (svc *Service) get(ctx context.Context, tenant, name string) (sandbox.Volume, error) {
+	return masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Volume, error) { return sandboxdb.GetVolume(ctx, tx, tenant, name) })
 }
 
 func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	resp := client.VolumeListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.NamedVolume{}}
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
-	if cursor != "" && sandbox.CheckVolumeName(cursor) != nil {
+	f := sandboxdb.VolumeFilter{Named: true, Limit: limit + 1}
+	if f.AfterTenant, f.AfterName = splitKey(cursor); cursor != "" && sandbox.CheckVolumeName(f.AfterName) != nil {
 		err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 	}
 	var list []sandbox.Volume
 	if err == nil {
 		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Volume, error) {
-			return sandboxdb.ListVolumes(r.Context(), tx, sandboxdb.VolumeFilter{After: cmp.Or(cursor, afterDiscarded), Limit: limit + 1})
+			return sandboxdb.ListVolumes(r.Context(), tx, f)
 		})
 	}
 	if len(list) > limit {
-		list, resp.Next = list[:limit], list[limit-1].Name
+		list, resp.Next = list[:limit], keyOf(list[limit-1])
 	}
 	for _, v := range list {
 		resp.Data = append(resp.Data, view(v))

@@ -15,16 +15,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-// The data of an abandoned placement gets a row of its own until its host has removed it. The
-// row's name starts with discardedPrefix, and so sorts before every valid name.
-const (
-	discardedPrefix = "."
-	afterDiscarded  = "/"
-)
-
 // Mounts are the volumes of one create. Each method runs in a transaction of that create, and does
 // nothing if there are none.
-type Mounts []client.NamedVolumeMount
+type Mounts struct {
+	Tenant string // of the sandbox
+	List   []client.NamedVolumeMount
+}
 
 // Needs is what a sandbox's volumes require of its host.
 type Needs struct {
@@ -43,8 +39,8 @@ func (ms Mounts) Acquire(ctx context.Context, tx *store.Tx, holder sandbox.ID) (
 }
 
 func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(sandbox.Volume) error) (n Needs, err error) {
-	for _, m := range ms {
-		v, err := sandboxdb.GetVolume(ctx, tx, m.Name)
+	for _, m := range ms.List {
+		v, err := sandboxdb.GetVolume(ctx, tx, ms.Tenant, m.Name)
 		if err == nil {
 			err = v.CheckMountable()
 		}
@@ -68,8 +64,8 @@ func (ms Mounts) resolve(ctx context.Context, tx *store.Tx, take func(sandbox.Vo
 // Place assigns the volumes that have no data yet to the host that was chosen for their holder,
 // and returns the mounts to send there.
 func (ms Mounts) Place(ctx context.Context, tx *store.Tx, at host.ID) (list []*hostpb.VolumeMount, err error) {
-	for _, m := range ms {
-		v, err := sandboxdb.GetVolume(ctx, tx, m.Name)
+	for _, m := range ms.List {
+		v, err := sandboxdb.GetVolume(ctx, tx, ms.Tenant, m.Name)
 		if err == nil && v.State == sandbox.VolumeCreating {
 			v, err = abandon(ctx, tx, v)
 		}
@@ -103,8 +99,8 @@ func (ms Mounts) Abandon(ctx context.Context, tx *store.Tx, holder sandbox.ID) e
 }
 
 func (ms Mounts) eachCreating(ctx context.Context, tx *store.Tx, holder sandbox.ID, do func(sandbox.Volume) (sandbox.Volume, error)) error {
-	for _, m := range ms {
-		v, err := sandboxdb.GetVolume(ctx, tx, m.Name)
+	for _, m := range ms.List {
+		v, err := sandboxdb.GetVolume(ctx, tx, ms.Tenant, m.Name)
 		if err == nil && v.State == sandbox.VolumeCreating && v.Holder == holder {
 			_, err = do(v)
 		}
@@ -117,7 +113,7 @@ func (ms Mounts) eachCreating(ctx context.Context, tx *store.Tx, holder sandbox.
 
 // abandon makes v unplaced again and enqueues the removal of whatever its host has created.
 func abandon(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
-	discarded := sandbox.Volume{Name: discardedPrefix + string(v.ID), ID: v.ID, HostID: v.HostID, Bytes: v.Bytes}
+	discarded := sandbox.Volume{Tenant: v.Tenant, Name: sandboxdb.DiscardedPrefix + string(v.ID), ID: v.ID, HostID: v.HostID, Bytes: v.Bytes}
 	v.ID, v.HostID = "", ""
 	v, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeAbandoned)
 	if err != nil {

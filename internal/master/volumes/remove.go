@@ -3,6 +3,7 @@ package volumes
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -10,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -23,7 +25,7 @@ const outboxDelay = 2 * time.Second
 func (svc *Service) delete(ctx context.Context, name string) error {
 	var v sandbox.Volume
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if v, err = sandboxdb.GetVolume(ctx, tx, name); err != nil || v.State == sandbox.VolumeDeleting {
+		if v, err = sandboxdb.GetVolume(ctx, tx, auth.PrincipalOf(ctx).Tenant, name); err != nil || v.State == sandbox.VolumeDeleting {
 			return err
 		}
 		if err := v.CheckFree(); err != nil {
@@ -43,16 +45,33 @@ func (svc *Service) delete(ctx context.Context, name string) error {
 	return svc.finishRemoval(ctx, v)
 }
 
+// keyOf identifies a volume in outbox messages and cursors. For the operator's tenant it is the bare
+// name, as in messages from before there were tenants.
+func keyOf(v sandbox.Volume) string {
+	if v.Tenant == auth.OperatorTenant {
+		return v.Name
+	}
+	return v.Tenant + "/" + v.Name
+}
+
+func splitKey(key string) (tenant, name string) {
+	if tenant, name, ok := strings.Cut(key, "/"); ok {
+		return tenant, name
+	}
+	return auth.OperatorTenant, key
+}
+
 func beginRemoval(ctx context.Context, tx *store.Tx, v sandbox.Volume, after time.Duration) (sandbox.Volume, error) {
 	v, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeDeleteRequested)
 	if err != nil {
 		return v, err
 	}
-	return v, outbox.Enqueue(ctx, tx, outbox.TopicVolumeDelete, v.Name, after)
+	return v, outbox.Enqueue(ctx, tx, outbox.TopicVolumeDelete, keyOf(v), after)
 }
 
 func (svc *Service) handleRemoval(ctx context.Context, msg store.Message) error {
-	v, err := svc.get(ctx, msg.Key)
+	tenant, name := splitKey(msg.Key)
+	v, err := svc.get(ctx, tenant, name)
 	switch {
 	case errors.Is(err, fault.VolumeNotFound):
 		return nil // the delete request finished first
@@ -127,7 +146,7 @@ func (svc *Service) sweep(ctx context.Context) error {
 		}
 	}
 	for _, v := range deleting {
-		errs = append(errs, svc.DB.Update(ctx, func(tx *store.Tx) error { return outbox.EnqueueOnce(ctx, tx, outbox.TopicVolumeDelete, v.Name) }))
+		errs = append(errs, svc.DB.Update(ctx, func(tx *store.Tx) error { return outbox.EnqueueOnce(ctx, tx, outbox.TopicVolumeDelete, keyOf(v)) }))
 	}
 	return errors.Join(errs...)
 }

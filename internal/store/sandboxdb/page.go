@@ -10,7 +10,7 @@ import (
 )
 
 // PageSandboxes is ListSandboxes in the order of creation, at a cost that does not grow with the
-// table: it reads each state from the index sandbox_created and merges the results.
+// table: it reads each state from sandbox_created or sandbox_tenant and merges the results.
 func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandbox, error) {
 	states := slices.Compact(slices.Sorted(slices.Values(f.States)))
 	if len(states) == 0 {

@@ -3,6 +3,9 @@
 // Every function takes the transaction it runs in. MoveSandbox is the only one
 // that changes a sandbox's state. This package must never decide what follows
 // from a change.
+//
+// Reads of sandboxes, snapshots and volumes are scoped to the principal in the
+// context: another tenant's row looks like a missing one.
 package sandboxdb
 
 import (
@@ -23,7 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-const sandboxColumns = `id, template_id, host_id, state, version, milli_cpu, mem_bytes, disk_bytes, ip, metadata, request, reason, expires_us, created_us, changed_us, generation, timeout_us, on_timeout, auto_resume, driver, snapshot_id, with_memory, kept_bytes, network, revision, access_token, traffic_token, wish`
+const sandboxColumns = `id, template_id, host_id, state, version, milli_cpu, mem_bytes, disk_bytes, ip, metadata, request, reason, expires_us, created_us, changed_us, generation, timeout_us, on_timeout, auto_resume, driver, snapshot_id, with_memory, kept_bytes, network, revision, access_token, traffic_token, wish, tenant, running_since_us`
 
 // AddSandbox stores a new sandbox in its first state.
 func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
@@ -44,10 +47,10 @@ func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 		return s, err
 	}
 	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
-		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Marks(28)+`)`,
+		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Marks(30)+`)`,
 		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
-		expiryOf(s), s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(),
-		int64(s.Life.Generation), s.Life.Timeout.Microseconds(), string(s.Life.OnTimeout), s.Life.AutoResume, s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, s.Life.Network, s.Life.Revision, []byte(s.Life.AccessToken), []byte(s.Life.TrafficToken), wish)
+		micros(s.ExpiresAt), s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(),
+		int64(s.Life.Generation), s.Life.Timeout.Microseconds(), string(s.Life.OnTimeout), s.Life.AutoResume, s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, s.Life.Network, s.Life.Revision, []byte(s.Life.AccessToken), []byte(s.Life.TrafficToken), wish, []byte(s.Tenant), 0)
 }
 
 // wishOf writes no wish as nothing.
@@ -58,20 +61,20 @@ func wishOf(s sandbox.Sandbox) ([]byte, error) {
 	return json.Marshal(s.Life.Wish)
 }
 
-// expiryOf writes no expiry as 0.
-func expiryOf(s sandbox.Sandbox) int64 {
-	if s.ExpiresAt.IsZero() {
+// micros writes the zero time as 0.
+func micros(t time.Time) int64 {
+	if t.IsZero() {
 		return 0
 	}
-	return s.ExpiresAt.UnixMicro()
+	return t.UnixMicro()
 }
 
 func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
 	var metadata, wish []byte
-	var expires, created, changed, timeout int64
+	var expires, created, changed, timeout, running int64
 	l := &s.Life
 	err = r.Scan(&s.ID, &s.TemplateID, &s.HostID, &s.State, &s.Version, &s.Resources.MilliCPU, &s.Resources.MemBytes, &s.Resources.DiskBytes, &s.IP, &metadata, &s.Request, &s.Reason, &expires, &created, &changed,
-		&l.Generation, &timeout, &l.OnTimeout, &l.AutoResume, &l.Driver, &l.Snapshot, &l.WithMemory, &l.KeptBytes, &l.Network, &l.Revision, &l.AccessToken, &l.TrafficToken, &wish)
+		&l.Generation, &timeout, &l.OnTimeout, &l.AutoResume, &l.Driver, &l.Snapshot, &l.WithMemory, &l.KeptBytes, &l.Network, &l.Revision, &l.AccessToken, &l.TrafficToken, &wish, &s.Tenant, &running)
 	if err != nil {
 		return s, err
 	}
@@ -79,6 +82,9 @@ func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
 	s.Resources.Slots, s.CreatedAt, s.ChangedAt = 1, time.UnixMicro(created), time.UnixMicro(changed)
 	if expires > 0 {
 		s.ExpiresAt = time.UnixMicro(expires)
+	}
+	if running > 0 {
+		s.RunningSince = time.UnixMicro(running)
 	}
 	if len(wish) > 0 {
 		if err := json.Unmarshal(wish, &l.Wish); err != nil {
@@ -91,8 +97,8 @@ func scanSandbox(r store.Scanner) (s sandbox.Sandbox, err error) {
 // GetSandbox returns a sandbox, or fault.SandboxNotFound.
 func GetSandbox(ctx context.Context, tx *store.Tx, id sandbox.ID) (sandbox.Sandbox, error) {
 	s, ok, err := store.First(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox WHERE id = ?`, string(id))
-	if err == nil && (!ok || s.ID != id) { // MySQL takes "x " for "x"
-		err = fault.New(fault.SandboxNotFound, "sandbox %.128q", id)
+	if err == nil && (!ok || s.ID != id || !visible(ctx, s.Tenant)) { // MySQL takes "x " for "x"
+		return sandbox.Sandbox{}, fault.New(fault.SandboxNotFound, "sandbox %.128q", id)
 	}
 	return s, err
 }
@@ -111,6 +117,7 @@ const maxReason = 512
 
 // Filter narrows ListSandboxes; zero fields do not.
 type Filter struct {
+	Owners        Owners
 	States        []sandbox.State
 	HostID        host.ID
 	TemplateID    template.ID
@@ -134,7 +141,9 @@ type Place struct {
 
 // ListSandboxes returns sandboxes, newest first unless asked otherwise.
 func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandbox, error) {
-	where, args := []string{"1 = 1"}, []any{}
+	where, args := f.Owners.where(ctx, "tenant")
+	owned := len(where) > 0
+	where = append(where, "1 = 1")
 	if len(f.States) > 0 {
 		where = append(where, "state IN (?"+strings.Repeat(", ?", len(f.States)-1)+")")
 		for _, s := range f.States {
@@ -167,10 +176,14 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 		order, after = "created_us, id", "created_us >= ? AND (created_us > ? OR id > ?)"
 	}
 	index := ""
+	switch {
+	case len(f.States) != 1 || f.HostID != "" || f.TemplateID != "":
+	case owned:
+		index = tx.ByIndex("sandbox_tenant")
+	case f.After.ID != "":
+		index = tx.ByIndex("sandbox_created")
+	}
 	if f.After.ID != "" {
-		if len(f.States) == 1 && f.HostID == "" && f.TemplateID == "" {
-			index = tx.ByIndex("sandbox_created")
-		}
 		at := f.After.At.UnixMicro()
 		where, args = append(where, after), append(args, at, at, string(f.After.ID))
 	}
@@ -197,9 +210,9 @@ func labelled(labels map[string]string) (where []string, args []any, err error) 
 	return where, args, nil
 }
 
-// CountByHost returns how many sandboxes with all of these labels each host has,
-// or is about to have.
-func CountByHost(ctx context.Context, tx *store.Tx, labels map[string]string) (map[host.ID]int, error) {
+// CountByHost returns how many sandboxes of a tenant with all of these labels each
+// host has, or is about to have.
+func CountByHost(ctx context.Context, tx *store.Tx, tenant string, labels map[string]string) (map[host.ID]int, error) {
 	args := []any{}
 	for _, s := range holding {
 		args = append(args, string(s))
@@ -208,7 +221,7 @@ func CountByHost(ctx context.Context, tx *store.Tx, labels map[string]string) (m
 	if err != nil {
 		return nil, err
 	}
-	args = append(args, more...)
+	where, args = append(where, "tenant = ?"), append(append(args, more...), []byte(tenant))
 	type counted struct {
 		id host.ID
 		n  int
@@ -240,13 +253,14 @@ type Placed struct {
 
 // ListPlaced returns all sandboxes in these states, however many there are.
 func ListPlaced(ctx context.Context, tx *store.Tx, states []sandbox.State) ([]Placed, error) {
-	args := make([]any, len(states))
-	for i, s := range states {
-		args[i] = string(s)
+	where, args := Owners{}.where(ctx, "tenant")
+	where = append(where, "state IN ("+store.Marks(len(states))+")")
+	for _, s := range states {
+		args = append(args, string(s))
 	}
 	return store.Collect(ctx, tx, func(r store.Scanner) (p Placed, err error) {
 		return p, r.Scan(&p.ID, &p.HostID, &p.IP)
-	}, `SELECT id, host_id, ip FROM sandbox WHERE state IN (?`+strings.Repeat(", ?", len(states)-1)+`) ORDER BY id`, args...)
+	}, `SELECT id, host_id, ip FROM sandbox WHERE `+strings.Join(where, " AND ")+` ORDER BY id`, args...)
 }
 
 // Change is that a sandbox's row became another.
@@ -269,7 +283,8 @@ func ChangedSince(ctx context.Context, tx *store.Tx, since time.Time, limit int)
 
 // MoveSandbox is the only statement that changes a sandbox's state. It writes
 // host, address, reason, expiry and what of its life a move may change, too: its
-// generation, driver, snapshot, how it is kept, and its wish.
+// generation, driver, snapshot, how it is kept, and its wish. It also records
+// running time.
 func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event) (sandbox.Sandbox, error) {
 	to, err := sandbox.Machine.Step(s.State, on, fsm.None{})
 	if err != nil {
@@ -279,17 +294,21 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 	if err != nil {
 		return s, err
 	}
-	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ? WHERE id = ? AND state = ? AND version = ?`,
+	since, endedPaused := runningSinceAfter(tx, s, to), s.State == sandbox.Paused && to == sandbox.Terminating
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ?, running_since_us = ?, ended_paused = (ended_paused OR ?) WHERE id = ? AND state = ? AND version = ?`,
 		string(to), []byte(s.HostID), []byte(s.IP), []byte(fault.Clip(s.Reason, maxReason)), tx.Now.UnixMicro(),
-		expiryOf(s), int64(s.Life.Generation), s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, wish, string(s.ID), string(s.State), s.Version)
+		micros(s.ExpiresAt), int64(s.Life.Generation), s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, wish, micros(since), endedPaused, string(s.ID), string(s.State), s.Version)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
+	}
+	if err == nil {
+		err = closeInterval(ctx, tx, s, to)
 	}
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %s: %w", s.ID, on, err)
 	}
 	tx.Moved("sandbox", string(s.ID), string(on), string(s.State), string(to))
-	s.State, s.Version, s.ChangedAt = to, s.Version+1, tx.Now
+	s.State, s.Version, s.ChangedAt, s.RunningSince = to, s.Version+1, tx.Now, since
 	return s, nil
 }
 
@@ -307,7 +326,7 @@ func ChangeSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbo
 // SetTimeout writes how long a sandbox may be unused, what follows, and when
 // that is. A row of another version than s is fault.VersionConflict.
 func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	return changed(ctx, tx, s, `expires_us = ?, timeout_us = ?, on_timeout = ?, auto_resume = ?`, expiryOf(s), s.Life.Timeout.Microseconds(), string(s.Life.OnTimeout), s.Life.AutoResume)
+	return changed(ctx, tx, s, `expires_us = ?, timeout_us = ?, on_timeout = ?, auto_resume = ?`, micros(s.ExpiresAt), s.Life.Timeout.Microseconds(), string(s.Life.OnTimeout), s.Life.AutoResume)
 }
 
 // changed writes columns of a row that is still as s has it.

@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id, state, version, driver, with_memory, size_bytes, request, error, expires_us, created_us, changed_us`
+const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id, state, version, driver, with_memory, size_bytes, request, error, expires_us, created_us, changed_us, tenant`
 
 // AddSnapshot stores a new snapshot in its first state.
 func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox.Snapshot, error) {
@@ -23,14 +23,14 @@ func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox
 		s.Request = []byte{}
 	}
 	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "snapshot %s", s.ID),
-		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Marks(16)+`)`,
-		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), snapshotExpiry(s),
-		s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro())
+		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Marks(17)+`)`,
+		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), micros(s.ExpiresAt),
+		s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(), []byte(s.Tenant))
 }
 
 func scanSnapshot(r store.Scanner) (s sandbox.Snapshot, err error) {
 	var expires, created, changed int64
-	err = r.Scan(&s.ID, &s.Name, &s.SandboxID, &s.TemplateID, &s.ArtifactID, &s.HostID, &s.State, &s.Version, &s.Driver, &s.WithMemory, &s.Bytes, &s.Request, &s.Error, &expires, &created, &changed)
+	err = r.Scan(&s.ID, &s.Name, &s.SandboxID, &s.TemplateID, &s.ArtifactID, &s.HostID, &s.State, &s.Version, &s.Driver, &s.WithMemory, &s.Bytes, &s.Request, &s.Error, &expires, &created, &changed, &s.Tenant)
 	s.CreatedAt, s.ChangedAt = time.UnixMicro(created), time.UnixMicro(changed)
 	if expires > 0 {
 		s.ExpiresAt = time.UnixMicro(expires)
@@ -38,25 +38,18 @@ func scanSnapshot(r store.Scanner) (s sandbox.Snapshot, err error) {
 	return s, err
 }
 
-// snapshotExpiry writes no expiry as 0.
-func snapshotExpiry(s sandbox.Snapshot) int64 {
-	if s.ExpiresAt.IsZero() {
-		return 0
-	}
-	return s.ExpiresAt.UnixMicro()
-}
-
 // GetSnapshot returns a snapshot, or fault.SnapshotNotFound.
 func GetSnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID) (sandbox.Snapshot, error) {
 	s, ok, err := store.First(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM snapshot WHERE id = ?`, string(id))
-	if err == nil && (!ok || s.ID != id) { // MySQL takes "x " for "x"
-		err = fault.New(fault.SnapshotNotFound, "snapshot %.128q", id)
+	if err == nil && (!ok || s.ID != id || !visible(ctx, s.Tenant)) { // MySQL takes "x " for "x"
+		return sandbox.Snapshot{}, fault.New(fault.SnapshotNotFound, "snapshot %.128q", id)
 	}
 	return s, err
 }
 
 // SnapshotFilter narrows ListSnapshots; zero fields do not.
 type SnapshotFilter struct {
+	Owners        Owners
 	States        []sandbox.SnapshotState
 	HostID        host.ID
 	SandboxID     sandbox.ID
@@ -73,7 +66,8 @@ type SnapshotFilter struct {
 // ListSnapshots returns snapshots in the order of their ids, which is that of
 // their making.
 func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandbox.Snapshot, error) {
-	where, args := []string{"1 = 1"}, []any{}
+	where, args := f.Owners.where(ctx, "tenant")
+	where = append(where, "1 = 1")
 	and := func(text string, arg any) { where, args = append(where, text), append(args, arg) }
 	if len(f.States) > 0 {
 		where = append(where, "state IN ("+store.Marks(len(f.States))+")")

@@ -14,14 +14,21 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
+// The data of an abandoned placement has a row of its own until its host has removed it. The row's
+// name starts with DiscardedPrefix, and so sorts before every valid name.
+const (
+	DiscardedPrefix = "."
+	afterDiscarded  = "/"
+)
+
 // selectVolumes derives the holder from the state of the volume's last sandbox. Every confirmed
 // termination therefore frees the volume, and nothing else can.
-const selectVolumes = `SELECT v.name, v.id, v.host_id, v.size_bytes, v.state, v.version, COALESCE(s.id, ''), v.created_us
+const selectVolumes = `SELECT v.tenant, v.name, v.id, v.host_id, v.size_bytes, v.state, v.version, COALESCE(s.id, ''), v.created_us
 	FROM volume v LEFT JOIN sandbox s ON s.id = v.sandbox_id AND s.state <> '` + string(sandbox.Terminated) + `'`
 
 func scanVolume(r store.Scanner) (v sandbox.Volume, err error) {
 	var created int64
-	err = r.Scan(&v.Name, &v.ID, &v.HostID, &v.Bytes, &v.State, &v.Version, &v.Holder, &created)
+	err = r.Scan(&v.Tenant, &v.Name, &v.ID, &v.HostID, &v.Bytes, &v.State, &v.Version, &v.Holder, &created)
 	v.CreatedAt = time.UnixMicro(created)
 	return v, err
 }
@@ -31,45 +38,52 @@ func scanVolume(r store.Scanner) (v sandbox.Volume, err error) {
 func AddVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume) (sandbox.Volume, error) {
 	v.State, v.Version, v.Holder, v.CreatedAt = sandbox.VolumeMachine.Initial(), 1, "", tx.Now
 	return v, tx.Insert(ctx, store.ErrLostRace,
-		`INSERT INTO volume (name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, '', ?)`,
-		[]byte(v.Name), string(v.ID), []byte(v.HostID), v.Bytes, string(v.State), v.Version, v.CreatedAt.UnixMicro())
+		`INSERT INTO volume (tenant, name, id, host_id, size_bytes, state, version, sandbox_id, created_us) VALUES (?, ?, ?, ?, ?, ?, ?, '', ?)`,
+		[]byte(v.Tenant), []byte(v.Name), string(v.ID), []byte(v.HostID), v.Bytes, string(v.State), v.Version, v.CreatedAt.UnixMicro())
 }
 
-// GetVolume returns a volume, or fault.VolumeNotFound.
-func GetVolume(ctx context.Context, tx *store.Tx, name string) (sandbox.Volume, error) {
-	v, ok, err := store.First(ctx, tx, scanVolume, selectVolumes+` WHERE v.name = ?`, []byte(name))
-	if err == nil && !ok {
-		err = fault.New(fault.VolumeNotFound, "volume %.128q", name)
+// GetVolume returns a tenant's volume, or fault.VolumeNotFound.
+func GetVolume(ctx context.Context, tx *store.Tx, tenant, name string) (sandbox.Volume, error) {
+	v, ok, err := store.First(ctx, tx, scanVolume, selectVolumes+` WHERE v.tenant = ? AND v.name = ?`, []byte(tenant), []byte(name))
+	if err == nil && (!ok || !visible(ctx, tenant)) {
+		return sandbox.Volume{}, fault.New(fault.VolumeNotFound, "volume %.128q", name)
 	}
 	return v, err
 }
 
 // VolumeFilter narrows ListVolumes; zero fields do not.
 type VolumeFilter struct {
+	Owners Owners
 	State  sandbox.VolumeState
 	HostID host.ID
-	After  string // list the names that sort after this one
-	Limit  int    // 0: all
+	Named  bool // leave out the rows of abandoned placements
+	// AfterTenant and AfterName are the last volume of the previous page.
+	AfterTenant, AfterName string
+	Limit                  int // 0: all
 }
 
-// ListVolumes returns volumes in the order of their names.
+// ListVolumes returns volumes ordered by tenant and name.
 func ListVolumes(ctx context.Context, tx *store.Tx, f VolumeFilter) ([]sandbox.Volume, error) {
-	where, args := []string{"1 = 1"}, []any{}
+	where, args := f.Owners.where(ctx, "v.tenant")
+	where = append(where, "1 = 1")
 	if f.State != "" {
 		where, args = append(where, "v.state = ?"), append(args, string(f.State))
 	}
 	if f.HostID != "" {
 		where, args = append(where, "v.host_id = ?"), append(args, []byte(f.HostID))
 	}
-	if f.After != "" {
-		where, args = append(where, "v.name > ?"), append(args, []byte(f.After))
+	if f.Named {
+		where, args = append(where, "v.name > ?"), append(args, []byte(afterDiscarded))
 	}
-	return store.Collect(ctx, tx, scanVolume, selectVolumes+` WHERE `+strings.Join(where, " AND ")+` ORDER BY v.name LIMIT ?`, append(args, cmp.Or(f.Limit, 1<<31-1))...)
+	if tenant := []byte(f.AfterTenant); f.AfterName != "" {
+		where, args = append(where, "v.tenant >= ? AND (v.tenant > ? OR v.name > ?)"), append(args, tenant, tenant, []byte(f.AfterName))
+	}
+	return store.Collect(ctx, tx, scanVolume, selectVolumes+` WHERE `+strings.Join(where, " AND ")+` ORDER BY v.tenant, v.name LIMIT ?`, append(args, cmp.Or(f.Limit, 1<<31-1))...)
 }
 
 // sameVolume matches a row that has not changed since it was read. The time of creation tells it
 // from a later volume with the same name and version.
-const sameVolume = ` WHERE name = ? AND version = ? AND created_us = ?`
+const sameVolume = ` WHERE tenant = ? AND name = ? AND version = ? AND created_us = ?`
 
 // MoveVolume is the only function that changes a volume's state. It also writes the ID and the
 // host, and deletes the row in the final state. A row that has changed is fault.VersionConflict.
@@ -97,7 +111,7 @@ func HoldVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sand
 }
 
 func writeVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, statement string, args ...any) error {
-	n, err := tx.Exec(ctx, statement+sameVolume, append(args, []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
+	n, err := tx.Exec(ctx, statement+sameVolume, append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
 	}

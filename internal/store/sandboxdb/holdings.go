@@ -1,0 +1,68 @@
+package sandboxdb
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// LockQuota makes other transactions that call it for the same tenant wait until tx ends. Call it
+// before the transaction locks any other row.
+func LockQuota(ctx context.Context, tx *store.Tx, tenant string) error {
+	var one int
+	found, err := tx.Row(ctx, `SELECT 1 FROM quota_lock WHERE tenant = ?`+tx.ForUpdate(), []any{[]byte(tenant)}, &one)
+	if err != nil || found {
+		return err
+	}
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO quota_lock (tenant) VALUES (?)`, []byte(tenant))
+}
+
+// Holdings are what counts against a tenant's quota.
+type Holdings struct {
+	Sandboxes int64 // that have not terminated
+	MilliCPU  int64 // of those that are not paused
+	MemBytes  int64 // likewise
+	DiskBytes int64 // of all of them, and of the volumes
+}
+
+// stateList returns the SQL list of the states for which keep is true.
+func stateList(keep func(sandbox.State) bool) string {
+	var list []string
+	for _, s := range sandbox.Machine.States() {
+		if keep(s) {
+			list = append(list, "'"+string(s)+"'")
+		}
+	}
+	return "(" + strings.Join(list, ", ") + ")"
+}
+
+var (
+	allStates     = stateList(func(sandbox.State) bool { return true })
+	liveStates    = stateList(func(s sandbox.State) bool { return s != sandbox.Terminated })
+	runningStates = stateList(sandbox.State.Runs)
+)
+
+// HoldingsOf sums a tenant's rows. Its cost grows with the tenant's live sandboxes only.
+func HoldingsOf(ctx context.Context, tx *store.Tx, tenant string) (h Holdings, err error) {
+	const unlessPaused = `COALESCE(SUM(CASE WHEN state = '` + string(sandbox.Paused) + `' OR ended_paused = 1 THEN 0 ELSE `
+	_, err = tx.Row(ctx, `SELECT COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), COALESCE(SUM(disk_bytes), 0)
+		FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND state IN `+liveStates,
+		[]any{[]byte(tenant)}, &h.Sandboxes, &h.MilliCPU, &h.MemBytes, &h.DiskBytes)
+	if err != nil {
+		return h, err
+	}
+	var volumes int64
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM volume WHERE tenant = ? AND name > ?`, []any{[]byte(tenant), []byte(afterDiscarded)}, &volumes)
+	h.DiskBytes += volumes
+	return h, err
+}
+
+// CountCreatedAfter returns how many sandboxes a tenant has created after the given time.
+func CountCreatedAfter(ctx context.Context, tx *store.Tx, tenant string, after time.Time) (n int64, err error) {
+	_, err = tx.Row(ctx, `SELECT COUNT(*) FROM sandbox`+tx.ByIndex("sandbox_tenant")+` WHERE tenant = ? AND state IN `+allStates+` AND created_us > ?`,
+		[]any{[]byte(tenant), after.UnixMicro()}, &n)
+	return n, err
+}

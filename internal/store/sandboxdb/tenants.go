@@ -1,0 +1,39 @@
+package sandboxdb
+
+import (
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+)
+
+// Owners narrows a list to one tenant. The zero value lists what the caller in the context may see:
+// everything for an operator, and its own tenant's rows for anyone else.
+type Owners struct {
+	only   bool
+	tenant string
+	all    bool
+}
+
+// OwnedBy lists the rows of one tenant, if the caller may see them.
+func OwnedBy(tenant string) Owners { return Owners{only: true, tenant: tenant} }
+
+// AllOwners lists the rows of every tenant, whoever the caller is. It is for integrity checks, whose
+// results must not be shown to the caller.
+func AllOwners() Owners { return Owners{all: true} }
+
+// where returns the conditions on a tenant column; there are none if all rows are listed.
+func (o Owners) where(ctx context.Context, column string) (where []string, args []any) {
+	p := auth.PrincipalOf(ctx)
+	switch {
+	case o.only && !p.Sees(o.tenant):
+		return []string{"1 = 0"}, nil
+	case o.only:
+		return []string{column + " = ?"}, []any{[]byte(o.tenant)}
+	case o.all || p.IsOperator():
+		return nil, nil
+	}
+	return []string{column + " = ?"}, []any{[]byte(p.Tenant)}
+}
+
+// visible reports whether a row exists for the caller in ctx.
+func visible(ctx context.Context, tenant string) bool { return auth.PrincipalOf(ctx).Sees(tenant) }

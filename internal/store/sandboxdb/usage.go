@@ -1,0 +1,93 @@
+package sandboxdb
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// A stretch of running time is in exactly one place: in the sandbox's row while it lasts, and in
+// usage_interval from the transaction that ends it. That table outlives the sandbox's row.
+
+// runningSinceAfter returns the value of running_since_us after a move of s.
+func runningSinceAfter(tx *store.Tx, s sandbox.Sandbox, to sandbox.State) time.Time {
+	switch {
+	case !to.Runs():
+		return time.Time{}
+	case s.State.Runs():
+		return s.RunningSince
+	case s.ChangedAt.After(tx.Now): // intervals must not overlap, even if the clock steps back
+		return s.ChangedAt
+	}
+	return tx.Now
+}
+
+// closeInterval records the running time of s if the move ends it.
+func closeInterval(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, to sandbox.State) error {
+	if !s.State.Runs() || to.Runs() || s.RunningSince.IsZero() || !tx.Now.After(s.RunningSince) {
+		return nil
+	}
+	return tx.Insert(ctx, store.ErrLostRace, `INSERT INTO usage_interval (ended_us, sandbox_id, started_us, tenant, milli_cpu, mem_bytes, disk_bytes) VALUES (`+store.Marks(7)+`)`,
+		tx.Now.UnixMicro(), string(s.ID), s.RunningSince.UnixMicro(), []byte(s.Tenant), s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes)
+}
+
+// Usage is running time, and running time multiplied by the sandboxes' sizes.
+type Usage struct {
+	SandboxSeconds  float64
+	MilliCPUSeconds float64
+	MemByteSeconds  float64
+	DiskByteSeconds float64
+}
+
+// UsageBetween returns each tenant's usage in [from, to). tx must be a View, so that an interval
+// that ends meanwhile is counted once.
+func UsageBetween(ctx context.Context, tx *store.Tx, owners Owners, from, to time.Time) (map[string]Usage, error) {
+	start, end := from.UnixMicro(), min(to.UnixMicro(), tx.Now.UnixMicro())
+	all := map[string]Usage{}
+	if start >= end {
+		return all, nil
+	}
+	owned, ownerArgs := owners.where(ctx, "tenant")
+	// The products would overflow in SQL, so the query sums time for each size.
+	const size = `tenant, milli_cpu, mem_bytes, disk_bytes`
+	for _, q := range []struct {
+		sum, table, where string
+		args              []any
+	}{
+		{
+			`CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`,
+			`usage_interval`, `ended_us > ? AND started_us < ?`, []any{end, end, start, start, start, end},
+		},
+		{
+			`? - CASE WHEN running_since_us > ? THEN running_since_us ELSE ? END`,
+			`sandbox`, `state IN ` + runningStates + ` AND running_since_us > 0 AND running_since_us < ?`, []any{end, start, start, end},
+		},
+	} {
+		_, err := store.Collect(ctx, tx, func(r store.Scanner) (struct{}, error) {
+			var tenant string
+			var cpu, mem, disk, micros float64
+			err := r.Scan(&tenant, &cpu, &mem, &disk, &micros)
+			u, seconds := all[tenant], micros/1e6
+			all[tenant] = Usage{u.SandboxSeconds + seconds, u.MilliCPUSeconds + cpu*seconds, u.MemByteSeconds + mem*seconds, u.DiskByteSeconds + disk*seconds}
+			return struct{}{}, err
+		}, `SELECT `+size+`, SUM(`+q.sum+`) FROM `+q.table+` WHERE `+strings.Join(slices.Concat([]string{q.where}, owned), " AND ")+` GROUP BY `+size, slices.Concat(q.args, ownerArgs)...)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// ForgetUsage deletes about limit of the intervals that ended before the given time, oldest first.
+func ForgetUsage(ctx context.Context, tx *store.Tx, before time.Time, limit int) error {
+	var last int64
+	_, err := tx.Row(ctx, `SELECT COALESCE(MAX(ended_us), 0) FROM (SELECT ended_us FROM usage_interval WHERE ended_us < ? ORDER BY ended_us LIMIT ?) oldest`, []any{before.UnixMicro(), limit}, &last)
+	if err == nil && last > 0 {
+		_, err = tx.Exec(ctx, `DELETE FROM usage_interval WHERE ended_us <= ?`, last)
+	}
+	return err
+}
