@@ -36,6 +36,8 @@ func Run(t *testing.T, fresh, migrated Fresh) {
 		{"SpecsAreHeldByActiveJobs", specsAreHeldByActiveJobs},
 		{"ListsAreInOrder", listsAreInOrder},
 		{"SandboxPagesSeek", sandboxPagesSeek},
+		{"TenantPagesSeek", tenantPagesSeek},
+		{"UsageAndHoldingsFollowTheState", usageAndHoldingsFollowTheState},
 		{"DeadlinesAreFixed", deadlinesAreFixed},
 		{"ReferencesAreCounted", referencesAreCounted},
 		{"RemovedRowsAreGone", removedRowsAreGone},
