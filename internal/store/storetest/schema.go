@@ -39,12 +39,12 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{12, `DROP INDEX project_one_per_repository`},
 		{12, `ALTER TABLE project DROP COLUMN repository_key`},
 		{12, `ALTER TABLE project DROP COLUMN hidden`},
-		{15, `DROP INDEX sandbox_tenant`},
-		{15, `ALTER TABLE sandbox DROP COLUMN tenant`},
-		{15, `ALTER TABLE sandbox DROP COLUMN running_since_us`},
-		{15, `ALTER TABLE sandbox DROP COLUMN ended_paused`},
-		{15, `DROP INDEX snapshot_tenant`},
-		{15, `ALTER TABLE snapshot DROP COLUMN tenant`},
+		{16, `DROP INDEX sandbox_tenant`},
+		{16, `ALTER TABLE sandbox DROP COLUMN tenant`},
+		{16, `ALTER TABLE sandbox DROP COLUMN running_since_us`},
+		{16, `ALTER TABLE sandbox DROP COLUMN ended_paused`},
+		{16, `DROP INDEX snapshot_tenant`},
+		{16, `ALTER TABLE snapshot DROP COLUMN tenant`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
