@@ -13,6 +13,8 @@ type Template struct {
 	TemplateID    string        `json:"template_id,omitempty"`
 	Alias         string        `json:"alias,omitempty"`
 	DisplayName   string        `json:"display_name,omitempty"` // legacy name of Alias
+	Tenant        string        `json:"tenant,omitempty"`       // its owner's ID; empty for the operator's tenant, and hidden from other tenants
+	Shared        bool          `json:"shared,omitempty"`       // every tenant may use it
 	Driver        string        `json:"driver,omitempty"`
 	InstanceType  string        `json:"instance_type,omitempty"`
 	Version       string        `json:"version,omitempty"` // always "v2"
@@ -120,6 +122,18 @@ type AliasRequest struct {
 // SetTemplateAlias sets the alias of a template, or clears it if alias is empty.
 func (c *Client) SetTemplateAlias(ctx context.Context, name, alias string) (Template, error) {
 	resp, err := callFor[TemplateResponse](ctx, c, http.MethodPut, "/cube/template/"+url.PathEscape(name)+"/alias", AliasRequest{alias})
+	return resp.Template, err
+}
+
+// ShareRequest shares a template with all tenants, or stops sharing it.
+type ShareRequest struct {
+	Shared bool `json:"shared" api:"required"`
+}
+
+// ShareTemplate lets every tenant read a template and create sandboxes from it,
+// or ends that if shared is false. It needs an operator key.
+func (c *Client) ShareTemplate(ctx context.Context, name string, shared bool) (Template, error) {
+	resp, err := callFor[TemplateResponse](ctx, c, http.MethodPut, "/cube/template/"+url.PathEscape(name)+"/share", ShareRequest{shared})
 	return resp.Template, err
 }
 

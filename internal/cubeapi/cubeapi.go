@@ -26,6 +26,7 @@ const QueryRedirect = "redirect"
 const (
 	PathTemplate         = "/cube/template"
 	PathAlias            = "/cube/template/{template_id}/alias"
+	PathShare            = "/cube/template/{template_id}/share"
 	PathReceipt          = "/cube/template/{template_id}/receipt"
 	PathTemplateCompat   = "/cube/template/compat"
 	PathTemplateGC       = "/cube/template/gc"

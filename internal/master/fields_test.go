@@ -359,7 +359,7 @@ func TestATemplateOfAnArtifactOutlivesItsMaster(t *testing.T) {
 	r.view(func(ctx context.Context, tx *store.Tx) error {
 		var found bool
 		var err error
-		if j, found, err = templatedb.JobByRequest(ctx, tx, "whole-1", template.OpCreate); !found {
+		if j, found, err = templatedb.JobByRequest(ctx, tx, "", "whole-1", template.OpCreate); !found {
 			t.Error("the job is lost")
 		}
 		return err

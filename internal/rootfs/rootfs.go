@@ -49,8 +49,13 @@ type Request struct {
 	// InsecureRegistries are the registries that may be reached by plain HTTP,
 	// as host:port, or host:* for every port of a host.
 	InsecureRegistries []string
-	Platform           string // linux/amd64; empty: that of this program
-	GuestPath          string // file of the guest; empty: none is put in
+	// Tenant is whose image this is; empty for the operator. A tenant's build is untrusted (see
+	// source.Request), and shares neither its content key nor the cache with others: a manifest
+	// names layers by digest, and a registry of the tenant's own can claim any digest.
+	Tenant           string
+	TenantRegistries []string // see source.Request.PrivateRegistries
+	Platform         string   // linux/amd64; empty: that of this program
+	GuestPath        string   // file of the guest; empty: none is put in
 	// EgressCA is a file of certificates, in PEM, that are put into the image's
 	// trust stores. Empty: none are.
 	EgressCA string
@@ -89,6 +94,9 @@ type Image struct {
 // of source.Resolve; fault.ToolMissing when there is no guest;
 // fault.InvalidInput for a policy or a certificate that is none.
 func Resolve(ctx context.Context, r Request) (*Image, error) {
+	if r.Tenant != "" {
+		r.Cache = nil
+	}
 	im := &Image{Reference: r.Reference, req: r}
 	if err := r.Policy.Check(); err != nil {
 		return nil, err
@@ -107,6 +115,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 	im.told = &progress{tell: r.Progress}
 	im.src, err = source.Resolve(ctx, source.Request{
 		Reference: r.Reference, Local: r.Local, Auth: source.Auth(r.Auth), InsecureRegistries: r.InsecureRegistries,
+		Untrusted: r.Tenant != "", PrivateRegistries: r.TenantRegistries,
 		Platform: r.Platform, Limits: r.Limits.Source, Cache: r.Cache, Progress: im.told.arrived,
 	})
 	if err != nil {
@@ -126,7 +135,7 @@ func (im *Image) ContentKey() string {
 	parts := slices.Concat([]string{im.src.ConfigDigest}, im.src.DiffIDs(), im.directories())
 	holds := sha256.Sum256([]byte(strings.Join(parts, "\n")))
 	return template.ContentKey(template.ContentInputs{
-		Format: Format, ImageDigest: hex.EncodeToString(holds[:]), GuestSHA256: im.guestSum, CASHA256: im.CASHA256(), Policy: im.req.Policy.String(),
+		Format: Format, ImageDigest: hex.EncodeToString(holds[:]), GuestSHA256: im.guestSum, CASHA256: im.CASHA256(), Policy: im.req.Policy.String(), Tenant: im.req.Tenant,
 	})
 }
 

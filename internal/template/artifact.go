@@ -108,11 +108,16 @@ type ContentInputs struct {
 	GuestSHA256 string
 	CASHA256    string // empty: no certificate injected
 	Policy      string // what becomes of devices, set-id bits and capabilities
+	Tenant      string // empty for the operator's
 }
 
 // ContentKey returns the sha256, in hex, that names the bytes made from in.
 func ContentKey(in ContentInputs) string {
-	return fingerprint("content", in.Format, in.ImageDigest, in.GuestSHA256, in.CASHA256, in.Policy)
+	parts := []string{"content", in.Format, in.ImageDigest, in.GuestSHA256, in.CASHA256, in.Policy}
+	if in.Tenant != "" { // the keys of the operator's stored artifacts must not change
+		parts = append(parts, in.Tenant)
+	}
+	return fingerprint(parts...)
 }
 
 // ArtifactIDOf returns the id of the artifact with that content key.

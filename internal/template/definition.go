@@ -56,7 +56,9 @@ func (s State) Usable() bool { return s == Ready || s == PartiallyReady }
 // Definition is what sandboxes are made from.
 type Definition struct {
 	ID           ID
-	Alias        string
+	Tenant       string // its owner; empty for the operator's tenant
+	Shared       bool   // every tenant may use it
+	Alias        string // unique within its tenant
 	InstanceType string
 	State        State
 	Version      int64

@@ -129,6 +129,8 @@ const (
 type Job struct {
 	ID         JobID
 	TemplateID ID
+	Tenant     string // the owner of the job and its template
+	Requester  string // the caller's tenant, within which RequestID is unique
 	RequestID  string
 	Operation  Operation
 	AttemptNo  int

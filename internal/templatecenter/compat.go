@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -202,7 +203,7 @@ func (c *Center) compatDo(ctx context.Context, req client.CompatRequest) (update
 // adopt takes the guest of today for the one inside a template whose own nobody
 // noted, and returns how many ready replicas that is true of.
 func adopt(ctx context.Context, tx *store.Tx, name, guest string) (int, error) {
-	d, err := templatedb.Resolve(ctx, tx, name)
+	d, err := templatedb.Resolve(ctx, tx, auth.OperatorTenant, name)
 	if err != nil {
 		return 0, err
 	}

@@ -27,6 +27,8 @@ const (
 	ActionTemplateDelete      = "template.delete"
 	ActionTemplateRedo        = "template.redo"
 	ActionTemplateMigrate     = "template.migrate"
+	ActionTemplateShare       = "template.share"
+	ActionTemplateUnshare     = "template.unshare"
 	ActionJobCancel           = "job.cancel"
 	ActionTemplateForceDelete = "template.force_delete"
 	ActionAliasSet            = "alias.set"
@@ -81,6 +83,21 @@ func AsComponent(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, actorKey{}, name)
 }
 
+type ownerKey struct{}
+
+// For files the entries recorded with ctx under the tenant that owns their subject. Otherwise they
+// belong to the caller's tenant, which differs when an operator acts on another's object.
+func For(ctx context.Context, tenant string) context.Context {
+	return context.WithValue(ctx, ownerKey{}, tenant)
+}
+
+func ownerOf(ctx context.Context) string {
+	if tenant, ok := ctx.Value(ownerKey{}).(string); ok {
+		return tenant
+	}
+	return auth.PrincipalOf(ctx).Tenant
+}
+
 func actorOf(r *http.Request) string {
 	actor := "anonymous"
 	if key := auth.APIKeyOf(r.Header); key != "" {
@@ -106,7 +123,7 @@ func Record(ctx context.Context, tx *store.Tx, action, subject string, detail ..
 // auditEntry returns the entry for an action; ok is false if ctx has no actor.
 func auditEntry(ctx context.Context, action, subject string, detail ...string) (e template.AuditEntry, ok bool) {
 	actor, ok := ctx.Value(actorKey{}).(string)
-	e = template.AuditEntry{Actor: actor, Action: action, Subject: subject, RequestID: logs.RequestID(ctx)}
+	e = template.AuditEntry{Tenant: ownerOf(ctx), Actor: actor, Action: action, Subject: subject, RequestID: logs.RequestID(ctx)}
 	for i := 0; i+1 < len(detail); i += 2 {
 		if detail[i+1] == "" {
 			continue
@@ -135,7 +152,7 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 	limit, after, err := httpapi.ParsePage(r)
 	if err == nil {
 		err = l.db.View(r.Context(), func(tx *store.Tx) error {
-			list, err := templatedb.ListAudit(r.Context(), tx, r.URL.Query().Get("subject"), after.Place, limit+1)
+			list, err := templatedb.ListAudit(r.Context(), tx, httpapi.TenantFilter(r.Context()), r.URL.Query().Get("subject"), after.Place, limit+1)
 			resp.Data = resp.Data[:0]
 			for i, e := range list {
 				if i == limit {
@@ -143,7 +160,7 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 					resp.NextCursor = httpapi.Cursor{Place: templatedb.Place{At: last.At, ID: last.ID}}.String()
 					break
 				}
-				resp.Data = append(resp.Data, client.AuditEntry{ID: e.ID, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
+				resp.Data = append(resp.Data, client.AuditEntry{ID: e.ID, Tenant: e.Tenant, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
 			}
 			return err
 		})

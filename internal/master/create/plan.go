@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -22,7 +23,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -97,7 +97,7 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if name == "" {
 		return fault.New(fault.InvalidInput, "template_id is missing")
 	}
-	p.template, err = templatedb.Resolve(ctx, tx, name)
+	p.template, err = masterdb.Template(ctx, tx, name)
 	return err
 }
 

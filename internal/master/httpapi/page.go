@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
@@ -69,4 +71,12 @@ func (c Cursor) OrFirst() string {
 		c.At, c.ID = endOfTime, "~"
 	}
 	return c.String()
+}
+
+// TenantFilter returns the tenant to which a list is limited, or nil for an operator.
+func TenantFilter(ctx context.Context) *string {
+	if p := auth.PrincipalOf(ctx); !p.IsOperator() {
+		return &p.Tenant
+	}
+	return nil
 }

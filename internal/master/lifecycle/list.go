@@ -20,7 +20,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -117,7 +116,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []client.Sandbox, next string, partial []string, err error) {
 	page = []client.Sandbox{}
 	if name != "" { // An ID also matches a deleted template; an alias does not.
-		d, err := templatedb.Resolve(ctx, tx, name)
+		d, err := masterdb.Template(ctx, tx, name)
 		if err != nil && !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.TemplateNotReady) {
 			return nil, "", nil, err
 		}

@@ -38,12 +38,20 @@ func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 // setAlias sets or clears a template's alias, taking it from another template if necessary. Only a
 // usable template can claim one. The call is idempotent.
 func setAlias(ctx context.Context, tx *store.Tx, name, alias string) (template.Definition, error) {
-	d, err := templatedb.Resolve(ctx, tx, name)
+	d, err := templateToChange(ctx, tx, name)
 	if err != nil {
 		return d, err
 	}
 	if alias != "" && !d.State.Usable() || d.State == template.Deleting {
 		return d, fault.New(fault.TemplateNotReady, "template %s is %s", d.ID, d.State)
+	}
+	if err := checkAliasMove(ctx, tx, alias); err != nil {
+		return d, err
+	}
+	if d.Shared {
+		if err := checkSharedAlias(ctx, tx, d, alias); err != nil {
+			return d, err
+		}
 	}
 	if alias == d.Alias {
 		if alias != "" { // renew the claim, so that a job submitted earlier cannot take the alias
@@ -61,5 +69,5 @@ func setAlias(ctx context.Context, tx *store.Tx, name, alias string) (template.D
 	if err != nil {
 		return d, err
 	}
-	return d, audit.Record(ctx, tx, action, string(d.ID), "alias", alias, "before", before, "from", string(from))
+	return d, audit.Record(audit.For(ctx, d.Tenant), tx, action, string(d.ID), "alias", alias, "before", before, "from", string(from))
 }

@@ -82,6 +82,7 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 		id = n.ID
 	}
 	var build client.FromImageRequest
+	var owner string
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		n, err := masterdb.ReadySnapshot(ctx, tx, id)
 		if err != nil {
@@ -97,9 +98,9 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 		}
 		// Inherit the other settings from the snapshot's template. A custom guest agent is not
 		// stored, so the default one replaces it.
-		build = k.FromImageRequest
+		build, owner = k.FromImageRequest, n.Tenant
 		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, client.SnapshotRefPrefix+string(n.ID), "", 0, nil
-		return audit.Record(ctx, tx, audit.ActionSandboxCommit, string(n.SandboxID), "snapshot", string(n.ID), "alias", req.Alias)
+		return audit.Record(audit.For(ctx, owner), tx, audit.ActionSandboxCommit, string(n.SandboxID), "snapshot", string(n.ID), "alias", req.Alias)
 	})
 	if err == nil {
 		err = normalizeSpec(&build)
@@ -107,13 +108,13 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 	if err != nil {
 		return template.Job{}, err
 	}
-	return svc.submit(ctx, build)
+	return svc.submit(ctx, owner, build)
 }
 
 // findCommitJob returns the job of an earlier submission of the same request.
 func (svc *Service) findCommitJob(ctx context.Context, req client.CommitRequest) (j template.Job, found bool, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
-		if j, found, err = templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpCreate); err != nil || !found {
+		if j, found, err = templatedb.JobByRequest(ctx, tx, callerTenant(ctx), req.RequestID, template.OpCreate); err != nil || !found {
 			return err
 		}
 		source, ok := snapshotOf(j)

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -60,6 +61,7 @@ type deletion struct {
 	jobs       []template.Job
 	users      []sandbox.Sandbox
 	snapshots  []sandbox.Snapshot // that sandboxes can still start from
+	foreign    bool               // another tenant uses it too; users and snapshots omit those
 	artifact   template.Artifact  // zero if there is none
 	shared     bool               // something else references the artifact
 	placements []template.Placement
@@ -125,7 +127,7 @@ func (d *deletion) apply(ctx context.Context, tx *store.Tx, req client.TemplateD
 			}
 		}
 	}
-	if err := audit.Record(ctx, tx, action, string(d.id()), "alias", d.definition.Alias, "artifact", string(d.artifact.ID), "jobs", strings.Join(d.jobIDs(), " ")); err != nil {
+	if err := audit.Record(audit.For(ctx, d.definition.Tenant), tx, action, string(d.id()), "alias", d.definition.Alias, "artifact", string(d.artifact.ID), "jobs", strings.Join(d.jobIDs(), " ")); err != nil {
 		return err
 	}
 	if d.published && d.definition.Alias != "" {
@@ -146,7 +148,7 @@ func (d *deletion) apply(ctx context.Context, tx *store.Tx, req client.TemplateD
 
 // find resolves the template, falling back on the jobs of one that was never published.
 func (d *deletion) find(ctx context.Context, tx *store.Tx, name string) (err error) {
-	d.definition, err = templatedb.Resolve(ctx, tx, name)
+	d.definition, err = templateToChange(ctx, tx, name)
 	if err == nil {
 		d.published = true
 		return nil
@@ -154,11 +156,11 @@ func (d *deletion) find(ctx context.Context, tx *store.Tx, name string) (err err
 	if !errors.Is(err, fault.TemplateNotFound) {
 		return err
 	}
-	j, found, jobErr := templatedb.LatestJob(ctx, tx, template.ID(name))
+	j, found, jobErr := latestVisibleJob(ctx, tx, template.ID(name))
 	if jobErr != nil || !found {
 		return errors.Join(jobErr, err)
 	}
-	d.definition = template.Definition{ID: j.TemplateID, ArtifactID: j.ArtifactID}
+	d.definition = template.Definition{ID: j.TemplateID, Tenant: j.Tenant, ArtifactID: j.ArtifactID}
 	return nil
 }
 
@@ -174,6 +176,10 @@ func (d *deletion) loadDependents(ctx context.Context, tx *store.Tx) error {
 	if d.snapshots, err = sandboxdb.ListSnapshots(ctx, tx, sandboxdb.SnapshotFilter{Owners: sandboxdb.AllOwners(), TemplateID: d.id(), States: []sandbox.SnapshotState{sandbox.SnapCreating, sandbox.SnapReady}, Limit: maxListedUsers}); err != nil {
 		return err
 	}
+	p, all := auth.PrincipalOf(ctx), len(d.users)+len(d.snapshots)
+	d.users = slices.DeleteFunc(d.users, func(s sandbox.Sandbox) bool { return !p.Sees(s.Tenant) })
+	d.snapshots = slices.DeleteFunc(d.snapshots, func(n sandbox.Snapshot) bool { return !p.Sees(n.Tenant) })
+	d.foreign = len(d.users)+len(d.snapshots) < all
 	j, active, err := templatedb.ActiveJob(ctx, tx, d.id())
 	if err == nil && active {
 		j, err = templatedb.LockJob(ctx, tx, j.ID)
@@ -221,6 +227,8 @@ func (d *deletion) checkBlockers(force bool) error {
 		return fault.New(fault.TemplateInUse, "template %s is used by at least %d sandboxes, including %s", d.id(), maxListedUsers, strings.Join(d.userIDs()[:20], ", "))
 	case len(d.users)+len(d.snapshots) > 0:
 		return fault.New(fault.TemplateInUse, "template %s is used by these sandboxes and snapshots: %s", d.id(), strings.Join(d.userIDs(), ", "))
+	case d.foreign:
+		return &fault.Error{Code: fault.TemplateInUse, Message: "template " + string(d.id()) + " is used by sandboxes or snapshots of other tenants", Remedy: "ask the operator, who can list and delete them"}
 	case len(d.jobs) > 0 && !force:
 		j := d.jobs[0]
 		return &fault.Error{Code: fault.AttemptInProgress, Message: "template " + string(d.id()) + ": job " + string(j.ID) + " is " + cubeapi.JobStatus[j.State], Remedy: "wait for the job, or cancel it with `paddock tpl delete --force`"}

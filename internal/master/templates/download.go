@@ -14,9 +14,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -60,9 +60,13 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is required"))
 		return
 	}
+	if q.Get("link") == "true" && !auth.PrincipalOf(r.Context()).CanWrite() {
+		serve.WriteError(w, r, fault.New(fault.PermissionDenied, "a read-only key cannot get a download link"))
+		return
+	}
 	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		a, err := templatedb.GetArtifact(r.Context(), tx, template.ArtifactID(id))
+		a, err := visibleArtifact(r.Context(), tx, template.ArtifactID(id))
 		if err == nil && q.Get("link") == "true" {
 			resp.Download, err = svc.Distributor.downloadLink(a, tx.Now)
 		}
@@ -92,7 +96,7 @@ func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
 
 func (svc *Service) receipt(ctx context.Context, name string) (io.ReadCloser, error) {
 	d, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (template.Definition, error) {
-		return templatedb.Resolve(ctx, tx, name)
+		return masterdb.Template(ctx, tx, name)
 	})
 	switch {
 	case err != nil:

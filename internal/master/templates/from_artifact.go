@@ -77,6 +77,9 @@ func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreat
 	if err == nil {
 		err = normalizeSpec(&k.FromImageRequest)
 	}
+	if err == nil {
+		err = checkGrants(ctx, k.FromImageRequest)
+	}
 	if err != nil {
 		return template.Job{}, err
 	}
@@ -97,10 +100,10 @@ func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreat
 func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j template.Job, err error) {
 	fresh := template.Job{
 		ID: template.JobID(id.New(template.JobPrefix)), TemplateID: template.ID(id.New(template.IDPrefix)), RequestID: k.RequestID, Operation: template.OpCreate, AttemptNo: 1,
-		Alias: k.Alias, Phase: template.PhaseDistributing, ArtifactID: template.ArtifactID(k.ArtifactID), PhaseTimes: template.PhaseTimes{},
+		Tenant: callerTenant(ctx), Requester: callerTenant(ctx), Alias: k.Alias, Phase: template.PhaseDistributing, ArtifactID: template.ArtifactID(k.ArtifactID), PhaseTimes: template.PhaseTimes{},
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		old, found, err := templatedb.JobByRequest(ctx, tx, k.RequestID, template.OpCreate)
+		old, found, err := templatedb.JobByRequest(ctx, tx, fresh.Requester, k.RequestID, template.OpCreate)
 		if err != nil {
 			return err
 		}
@@ -108,12 +111,15 @@ func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j t
 			j = old
 			return checkSameCreate(old, k)
 		}
-		a, err := templatedb.GetArtifact(ctx, tx, fresh.ArtifactID)
+		a, err := visibleArtifact(ctx, tx, fresh.ArtifactID)
 		if err == nil {
 			err = checkServable(a)
 		}
 		if err == nil {
 			err = checkClaims(k, a)
+		}
+		if err == nil {
+			err = checkAliasMove(ctx, tx, k.Alias)
 		}
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -64,7 +65,7 @@ func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template
 	if err != nil {
 		return template.Definition{}, err
 	}
-	d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: j.TemplateID, InstanceType: req.InstanceType, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, Request: j.Request})
+	d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: j.TemplateID, Tenant: j.Tenant, InstanceType: req.InstanceType, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, Request: j.Request})
 	if err != nil || j.Alias == "" {
 		return d, err
 	}
@@ -76,8 +77,15 @@ func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template
 	case err != nil || from == "":
 		return named, err
 	}
+	previous, err := templatedb.GetDefinition(ctx, tx, from)
+	if err != nil {
+		return named, err
+	}
+	if previous.Shared { // a warning
+		j.Error = fmt.Sprintf("alias %s moved here from the shared template %s; other tenants cannot use the alias until an operator runs `paddock tpl share %s`", j.Alias, from, d.ID)
+	}
 	return named, errors.Join(logJob(ctx, tx, j.ID, "alias %s moved here from template %s", j.Alias, from),
-		audit.Record(ctx, tx, audit.ActionAliasMove, string(d.ID), "alias", j.Alias, "from", string(from)))
+		audit.Record(audit.For(ctx, j.Tenant), tx, audit.ActionAliasMove, string(d.ID), "alias", j.Alias, "from", string(from)))
 }
 
 // failJob marks an active job as failed and rolls it back.
@@ -150,6 +158,8 @@ func (svc *Service) cancel(ctx context.Context, id template.JobID, request strin
 			return err
 		}
 		switch {
+		case !auth.PrincipalOf(ctx).Sees(j.Tenant):
+			return templatedb.NoJob(id)
 		case j.State == template.JobFailed && j.ErrorCode == fault.BuildCancelled.Name:
 			return nil
 		case !j.State.Active():
@@ -161,7 +171,7 @@ func (svc *Service) cancel(ctx context.Context, id template.JobID, request strin
 		if err := rollBack(ctx, tx, j); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionJobCancel, string(j.TemplateID), "job", string(j.ID), "phase", string(j.Phase))
+		return audit.Record(audit.For(ctx, j.Tenant), tx, audit.ActionJobCancel, string(j.TemplateID), "job", string(j.ID), "phase", string(j.Phase))
 	})
 	if err != nil {
 		return j, err

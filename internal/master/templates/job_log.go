@@ -165,7 +165,7 @@ func parseBounded(s string, fallback, lo, hi int64) (int64, error) {
 
 func (svc *Service) readLog(ctx context.Context, id template.JobID, after int64, limit int) (a client.JobLogResponse, err error) {
 	err = svc.DB.View(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, id)
+		j, err := visibleJob(ctx, tx, id)
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ const (
 	minWritableBytes  = 16 << 20
 	maxWritableBytes  = 16 << 40
 	maxPriority       = 100
-	joinedHolder      = "from-image" // owns the request IDs that joined an existing job
+	joinedHolder      = "from-image" // with the tenant appended, owns the request IDs that joined an existing job
 )
 
 func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
@@ -55,7 +55,7 @@ func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 	}
 	var j template.Job
 	if err == nil {
-		j, err = svc.submit(r.Context(), req)
+		j, err = svc.submit(r.Context(), callerTenant(r.Context()), req)
 	}
 	svc.respondJob(w, r, req.RequestID, j, err, warnings...)
 }
@@ -155,9 +155,12 @@ func checkPorts(r *client.FromImageRequest) error {
 	return nil
 }
 
-// submit stores a job and its dispatch message in one transaction. A repeated request returns the
-// original job; credentials are not compared.
-func (svc *Service) submit(ctx context.Context, req client.FromImageRequest) (template.Job, error) {
+// submit stores a job and its dispatch message in one transaction. The template will belong to
+// owner. A repeated request returns the original job; credentials are not compared.
+func (svc *Service) submit(ctx context.Context, owner string, req client.FromImageRequest) (template.Job, error) {
+	if err := checkGrants(ctx, req); err != nil {
+		return template.Job{}, err
+	}
 	creds := credentials{req.RegistryUsername, req.RegistryPassword, req.Envd}
 	private := creds != credentials{}
 	req.RegistryUsername, req.RegistryPassword, req.Envd = "", "", "" // never stored
@@ -167,14 +170,14 @@ func (svc *Service) submit(ctx context.Context, req client.FromImageRequest) (te
 	}
 	fresh := template.Job{
 		ID: template.JobID(id.New(template.JobPrefix)), TemplateID: template.ID(id.New(template.IDPrefix)), RequestID: req.RequestID, Operation: template.OpCreate, AttemptNo: 1,
-		Alias: req.Alias, Priority: req.Priority, Phase: template.PhasePulling, Request: stored, ImageRef: req.SourceImageRef, PhaseTimes: template.PhaseTimes{},
+		Tenant: owner, Requester: callerTenant(ctx), Alias: req.Alias, Priority: req.Priority, Phase: template.PhasePulling, Request: stored, ImageRef: req.SourceImageRef, PhaseTimes: template.PhaseTimes{},
 	}
-	if fresh.SpecKey, err = specKey(req); err != nil {
+	if fresh.SpecKey, err = specKey(owner, req); err != nil {
 		return template.Job{}, err
 	}
 	var j template.Job
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		old, found, err := templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpCreate)
+		old, found, err := templatedb.JobByRequest(ctx, tx, fresh.Requester, req.RequestID, template.OpCreate)
 		if err != nil {
 			return err
 		}
@@ -183,6 +186,9 @@ func (svc *Service) submit(ctx context.Context, req client.FromImageRequest) (te
 			return checkSameRequest(old, stored)
 		}
 		if j, found, err = joinActiveJob(ctx, tx, req, stored, fresh.SpecKey); err != nil || found {
+			return err
+		}
+		if err := checkAliasMove(ctx, tx, req.Alias); err != nil {
 			return err
 		}
 		if err := svc.checkHosts(ctx, tx, req); err != nil {
@@ -195,7 +201,7 @@ func (svc *Service) submit(ctx context.Context, req client.FromImageRequest) (te
 		}
 		j, err = insertJob(ctx, tx, fresh)
 		if err == nil {
-			err = errors.Join(audit.Record(ctx, tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "image", j.ImageRef, "alias", j.Alias),
+			err = errors.Join(audit.Record(audit.For(ctx, owner), tx, audit.ActionTemplateCreate, string(j.TemplateID), "job", string(j.ID), "image", j.ImageRef, "alias", j.Alias),
 				logJob(ctx, tx, j.ID, "queued with priority %d: %s as template %s", j.Priority, j.ImageRef, j.TemplateID))
 		}
 		if err != nil || private {
@@ -217,11 +223,12 @@ func (svc *Service) submit(ctx context.Context, req client.FromImageRequest) (te
 	return j, nil
 }
 
-// specKey hashes the fields that determine a template's content.
-func specKey(req client.FromImageRequest) ([]byte, error) {
+// specKey hashes the fields that determine a template's content, and its owner, so that no request
+// joins another tenant's job.
+func specKey(owner string, req client.FromImageRequest) ([]byte, error) {
 	req.RequestID, req.Alias, req.Priority, req.DistributionScope = "", "", 0, nil
 	b, err := json.Marshal(req)
-	sum := sha256.Sum256(b)
+	sum := sha256.Sum256(append(b, owner...))
 	return sum[:], err
 }
 
@@ -230,8 +237,8 @@ func specKey(req client.FromImageRequest) ([]byte, error) {
 // request with a different alias, scope or priority.
 func joinActiveJob(ctx context.Context, tx *store.Tx, req client.FromImageRequest, stored, key []byte) (j template.Job, found bool, err error) {
 	errNone := errors.New("no job to join")
-	sum := sha256.Sum256(stored)
-	id, err := tx.Once(ctx, store.Submission{ID: req.RequestID, Holder: joinedHolder, Fingerprint: sum[:]}, func() ([]byte, error) {
+	sum, holder := sha256.Sum256(stored), joinedHolder+callerTenant(ctx)
+	id, err := tx.Once(ctx, store.Submission{ID: req.RequestID, Holder: holder, Fingerprint: sum[:]}, func() ([]byte, error) {
 		first, active, err := templatedb.JobBySpec(ctx, tx, key)
 		switch {
 		case err != nil:
@@ -253,7 +260,7 @@ func joinActiveJob(ctx context.Context, tx *store.Tx, req client.FromImageReques
 	}
 	j, err = templatedb.GetJob(ctx, tx, template.JobID(id))
 	if errors.Is(err, fault.JobNotFound) { // deleted with its template
-		return j, false, tx.Forget(ctx, joinedHolder, req.RequestID, id)
+		return j, false, tx.Forget(ctx, holder, req.RequestID, id)
 	}
 	return j, err == nil, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -63,7 +64,9 @@ func (svc *Service) serveMigrateJob(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
 		return
 	}
-	j, err := svc.DB.Job(r.Context(), template.JobID(name))
+	j, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
+		return visibleJob(r.Context(), tx, template.JobID(name))
+	})
 	if err == nil && j.Operation != template.OpMigrate {
 		err = fault.New(fault.JobNotFound, "job %s is not a migration; its operation is %s", j.ID, cubeapi.Operations.Word(j.Operation))
 	}
@@ -76,7 +79,7 @@ func (svc *Service) serveMigrateJob(w http.ResponseWriter, r *http.Request) {
 
 // loadMigratable returns a template and its artifact, if they can be migrated.
 func loadMigratable(ctx context.Context, tx *store.Tx, name string) (d template.Definition, a template.Artifact, err error) {
-	if d, err = templatedb.Resolve(ctx, tx, name); err != nil {
+	if d, err = templateToChange(ctx, tx, name); err != nil {
 		return d, a, err
 	}
 	switch {
@@ -100,7 +103,7 @@ func (svc *Service) submitMigrate(ctx context.Context, req client.MigrateRequest
 	fresh := template.JobID(id.New(template.JobPrefix))
 	var j template.Job
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		old, found, err := templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpMigrate)
+		old, found, err := templatedb.JobByRequest(ctx, tx, callerTenant(ctx), req.RequestID, template.OpMigrate)
 		if err != nil {
 			return err
 		}
@@ -128,7 +131,7 @@ func (svc *Service) submitMigrate(ctx context.Context, req client.MigrateRequest
 			return err
 		}
 		j, err = insertJob(ctx, tx, template.Job{
-			ID: fresh, TemplateID: d.ID, RequestID: req.RequestID, Operation: template.OpMigrate, AttemptNo: latest.AttemptNo + 1, RetryOf: latest.ID, Plan: template.Plan{Asked: req.TemplateID},
+			ID: fresh, TemplateID: d.ID, Tenant: d.Tenant, Requester: callerTenant(ctx), RequestID: req.RequestID, Operation: template.OpMigrate, AttemptNo: latest.AttemptNo + 1, RetryOf: latest.ID, Plan: template.Plan{Asked: req.TemplateID},
 			Phase: template.PhaseMigrating, Request: d.Request, ImageRef: d.ImageRef, Digest: d.Digest, ArtifactID: a.ID, Spec: latest.Spec, PhaseTimes: template.PhaseTimes{},
 		})
 		if err != nil {
@@ -138,7 +141,7 @@ func (svc *Service) submitMigrate(ctx context.Context, req client.MigrateRequest
 		if j, err = templatedb.MoveJob(ctx, tx, j, template.OnJobMoving); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionTemplateMigrate, string(d.ID), "job", string(j.ID), "artifact", string(a.ID))
+		return audit.Record(audit.For(ctx, d.Tenant), tx, audit.ActionTemplateMigrate, string(d.ID), "job", string(j.ID), "artifact", string(a.ID))
 	})
 	if err != nil || j.ID != fresh {
 		return j, err

@@ -11,7 +11,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -23,7 +25,7 @@ const maxPageReads = 20
 
 func parseFilter(r *http.Request) (f templatedb.Filter, err error) {
 	q := r.URL.Query()
-	f = templatedb.Filter{InstanceType: q.Get("instance_type"), AliasPrefix: q.Get("alias"), Image: q.Get("image")}
+	f = templatedb.Filter{Tenant: httpapi.TenantFilter(r.Context()), InstanceType: q.Get("instance_type"), AliasPrefix: q.Get("alias"), Image: q.Get("image")}
 	if len(f.InstanceType) > spec.MaxTypeLength || len(f.AliasPrefix) > spec.MaxTypeLength || len(f.Image) > maxImageRefLength {
 		return f, fault.New(fault.InvalidInput, "instance_type, alias or image is too long")
 	}
@@ -64,9 +66,9 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 	resp := client.TemplateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	var request []byte
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		d, err := templatedb.Resolve(r.Context(), tx, name)
+		d, err := masterdb.Template(r.Context(), tx, name)
 		if errors.Is(err, fault.TemplateNotFound) {
-			j, found, jobErr := templatedb.LatestJob(r.Context(), tx, template.ID(name))
+			j, found, jobErr := latestVisibleJob(r.Context(), tx, template.ID(name))
 			if jobErr == nil && found {
 				resp.Template = unpublishedView(j)
 				return nil
@@ -76,8 +78,10 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 		if err != nil {
 			return err
 		}
-		request = d.Request
-		if j, err := templatedb.GetJob(r.Context(), tx, d.JobID); err == nil { // old jobs are purged
+		if auth.PrincipalOf(r.Context()).Sees(d.Tenant) {
+			request = d.Request
+		}
+		if j, err := visibleJob(r.Context(), tx, d.JobID); err == nil { // old jobs are purged
 			resp.Warnings = jobWarnings(j)
 		}
 		v := r.URL.Query().Get("include_request")
@@ -144,7 +148,7 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 	pull, cached := svc.cachedPull(r.Context(), template.JobID(id))
 	var ready []byte // the job's request, once it has succeeded
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(r.Context(), tx, template.JobID(id))
+		j, err := visibleJob(r.Context(), tx, template.JobID(id))
 		if err != nil {
 			return err
 		}
@@ -205,7 +209,9 @@ func (svc *Service) cachedPull(ctx context.Context, id template.JobID) (template
 }
 
 func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
-	j, err := svc.DB.Job(r.Context(), template.JobID(r.PathValue("build_id")))
+	j, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
+		return visibleJob(r.Context(), tx, template.JobID(r.PathValue("build_id")))
+	})
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return

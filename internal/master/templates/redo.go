@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -42,6 +43,9 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		err = checkRedo(&req)
+	}
+	if err == nil {
+		err = checkGrants(r.Context(), client.FromImageRequest{DistributionScope: req.DistributionScope})
 	}
 	resp := client.RedoResponse{Envelope: cubeapi.OK(req.RequestID)}
 	switch {
@@ -108,7 +112,7 @@ func (r *redoState) id() template.ID { return r.latest.TemplateID }
 
 // loadRedo loads a redo's state and validates it against the database.
 func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req client.RedoRequest) (r redoState, err error) {
-	r.definition, err = templatedb.Resolve(ctx, tx, req.TemplateID)
+	r.definition, err = templateToChange(ctx, tx, req.TemplateID)
 	r.published = err == nil
 	if err != nil && !errors.Is(err, fault.TemplateNotFound) {
 		return r, err
@@ -118,20 +122,25 @@ func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req client.RedoR
 		name = r.definition.ID
 	}
 	var found bool
-	if r.latest, found, err = templatedb.LatestJob(ctx, tx, name); err != nil {
+	if r.latest, found, err = latestVisibleJob(ctx, tx, name); err != nil {
 		return r, err
 	}
 	switch {
 	case !found || r.latest.TemplateID != name: // MySQL treats "x " and "x" as equal
-		return r, fault.New(fault.TemplateNotFound, "template %.128q", req.TemplateID)
+		return r, templatedb.NoTemplate(req.TemplateID)
 	case r.published && r.definition.State == template.Deleting:
 		return r, fault.New(fault.StateConflict, "template %s is being deleted", name)
-	case r.latest.State.Active() && r.latest.Operation == template.OpRedo && r.latest.RequestID == req.RequestID:
+	case r.latest.State.Active() && r.latest.Operation == template.OpRedo && r.latest.RequestID == req.RequestID && r.latest.Requester == callerTenant(ctx):
 		return r, errStaleRead // a duplicate request committed first
 	case r.latest.State.Active():
 		return r, fault.New(fault.AttemptInProgress, "template %s: job %s is %s", name, r.latest.ID, cubeapi.JobStatus[r.latest.State])
 	}
 	if err := r.readSource(ctx, tx); err != nil {
+		return r, err
+	}
+	source := r.request.FromImageRequest
+	source.Priority = 0                              // a redo does not inherit it
+	if err := checkGrants(ctx, source); err != nil { // a grant may have been withdrawn since
 		return r, err
 	}
 	if err := r.readArtifact(ctx, tx); err != nil {
@@ -280,7 +289,7 @@ func (svc *Service) tryRedo(ctx context.Context, req client.RedoRequest) (templa
 
 // findRedoJob returns the job of an earlier submission of the same request.
 func findRedoJob(ctx context.Context, tx *store.Tx, req client.RedoRequest) (template.Job, bool, error) {
-	j, found, err := templatedb.JobByRequest(ctx, tx, req.RequestID, template.OpRedo)
+	j, found, err := templatedb.JobByRequest(ctx, tx, callerTenant(ctx), req.RequestID, template.OpRedo)
 	if err != nil || !found {
 		return j, false, err
 	}
@@ -319,10 +328,11 @@ func (svc *Service) storeRedo(ctx context.Context, req client.RedoRequest, seen 
 		if j, err = r.newJob(req, fresh, private); err != nil {
 			return err
 		}
+		j.Tenant, j.Requester = r.latest.Tenant, callerTenant(ctx)
 		if err := beginRedo(ctx, tx, r, &j, private); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionTemplateRedo, string(r.id()), "job", string(j.ID), "mode", string(redoMode(req)), "scope", strings.Join(req.DistributionScope, " "), "rebuild", r.rebuildReason)
+		return audit.Record(audit.For(ctx, j.Tenant), tx, audit.ActionTemplateRedo, string(r.id()), "job", string(j.ID), "mode", string(redoMode(req)), "scope", strings.Join(req.DistributionScope, " "), "rebuild", r.rebuildReason)
 	})
 	if err != nil || j.ID != fresh {
 		svc.dropCredentials(fresh)
@@ -448,7 +458,7 @@ func (svc *Service) planRedo(ctx context.Context, req client.RedoRequest) (*clie
 		p.Reason = fmt.Sprintf("the store has all %d bytes", r.artifact.SizeBytes)
 	}
 	for _, f := range r.targets {
-		t := client.RedoTarget{NodeID: string(f.ID), NodeIP: f.IP, Replica: cubeapi.ReplicaPhase.Word(r.replicas[f.ID].State), HasArtifact: r.hasArtifact && slices.Contains(f.Artifacts, string(r.artifact.ID))}
+		t := client.RedoTarget{NodeID: string(f.ID), NodeIP: hostAddress(ctx, f.IP), Replica: cubeapi.ReplicaPhase.Word(r.replicas[f.ID].State), HasArtifact: r.hasArtifact && slices.Contains(f.Artifacts, string(r.artifact.ID))}
 		if !t.HasArtifact {
 			p.BytesToMove += r.artifact.SizeBytes
 		}
@@ -466,7 +476,7 @@ func templatesSharing(ctx context.Context, tx *store.Tx, d template.Definition) 
 	}
 	list, err := templatedb.DefinitionsOf(ctx, tx, d.ArtifactID, maxSharingTemplates)
 	for _, other := range list {
-		if other.ID != d.ID {
+		if other.ID != d.ID && auth.PrincipalOf(ctx).Sees(other.Tenant) {
 			names = append(names, string(other.ID))
 		}
 	}

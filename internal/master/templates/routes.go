@@ -74,6 +74,11 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveAlias,
 		},
 		{
+			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathShare, Tag: "templates", Summary: "Shares a template with all tenants, or stops sharing it.", In: openapi.JSON(client.ShareRequest{}), Out: openapi.JSON(client.TemplateResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
+			Handler:   svc.serveShare,
+		},
+		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathReceipt, Tag: "templates", Summary: "Returns the build receipt, which lists what a template's image was built from.", Out: openapi.Bytes("application/json"), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveReceipt,

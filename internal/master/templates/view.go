@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -54,7 +55,7 @@ func templateView(d template.Definition) client.Template {
 	}
 	k, _ := spec.DecodeTemplate(d.Request) // an undecodable request must not hide its template
 	return client.Template{
-		TemplateID: string(d.ID), Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: cubeapi.TemplateStatus.Word(d.State), LastError: d.Error,
+		TemplateID: string(d.ID), Tenant: d.Tenant, Shared: d.Shared, Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: cubeapi.TemplateStatus.Word(d.State), LastError: d.Error,
 		ArtifactID: string(d.ArtifactID), CreatedAt: httpapi.Timestamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Resources: templateSizes(k.FromImageRequest),
 	}
 }
@@ -69,6 +70,9 @@ func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition
 	for _, d := range list {
 		t := templateView(d)
 		t.Backend = backends[d.ArtifactID]
+		if !auth.PrincipalOf(ctx).Sees(d.Tenant) {
+			t.Tenant, t.JobID, t.ArtifactID, t.Backend, t.LastError = "", "", "", "", ""
+		}
 		page = append(page, t)
 	}
 	return page, err
@@ -76,7 +80,7 @@ func templateViews(ctx context.Context, tx *store.Tx, list []template.Definition
 
 // unpublishedView describes a template that exists only as a running or failed job.
 func unpublishedView(j template.Job) client.Template {
-	d := template.Definition{ID: j.TemplateID, State: template.Creating, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, CreatedAt: j.CreatedAt}
+	d := template.Definition{ID: j.TemplateID, Tenant: j.Tenant, State: template.Creating, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, CreatedAt: j.CreatedAt}
 	if !j.State.Active() {
 		d.State, d.Error = template.Failed, j.Error
 	}
@@ -96,13 +100,17 @@ func (svc *Service) respondJob(w http.ResponseWriter, r *http.Request, id string
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
-// templateDetail describes a template with its replicas.
+// templateDetail describes a template with its replicas. Only its owner and operators see those, and
+// the request.
 func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, request bool) (client.Template, error) {
 	page, err := templateViews(ctx, tx, []template.Definition{d})
 	if err != nil {
 		return client.Template{}, err
 	}
 	t := page[0]
+	if !auth.PrincipalOf(ctx).Sees(d.Tenant) {
+		return t, nil
+	}
 	if request {
 		t.CreateRequest = json.RawMessage(d.Request)
 	}
@@ -118,7 +126,7 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 		if hostErr != nil && !errors.Is(hostErr, fault.HostUnknown) {
 			return t, hostErr
 		}
-		view.NodeIP, view.InstanceType = f.IP, f.InstanceType
+		view.NodeIP, view.InstanceType = hostAddress(ctx, f.IP), f.InstanceType
 		t.Replicas = append(t.Replicas, view)
 	}
 	return t, err

@@ -122,6 +122,7 @@ type TemplateCenter struct {
 	WorkDir             string        `yaml:"work_dir" env:"CUBE_TEMPLATE_CENTER_ARTIFACT_WORK_DIR" doc:"scratch directory for builds; empty: work/ in the data directory"`
 	MaxConcurrentBuilds int           `yaml:"max_concurrent_builds" env:"CUBE_TEMPLATE_CENTER_MAX_CONCURRENT_BUILDS" doc:"maximum number of concurrent builds; further jobs are queued"`
 	InsecureRegistries  []string      `yaml:"insecure_registries" env:"PADDOCK_INSECURE_REGISTRIES" doc:"host:port of registries that may be reached over plain HTTP"`
+	TenantRegistries    []string      `yaml:"tenant_registries" env:"PADDOCK_TENANT_REGISTRIES" doc:"host:port of registries at private or loopback addresses from which tenants other than the operator may build"`
 	CacheDir            string        `yaml:"cache_dir" env:"PADDOCK_LAYER_CACHE_DIR" doc:"cache of downloaded image layers; empty: layers/ in the data directory"`
 	CacheQuotaMiB       int           `yaml:"cache_quota_mib" env:"PADDOCK_LAYER_CACHE_QUOTA_MIB" doc:"size limit of the layer cache in MiB; layers in use by running builds may exceed it"`
 	EgressCA            string        `yaml:"egress_ca" env:"PADDOCK_EGRESS_CA" doc:"PEM file of CA certificates to add to every template's trust stores; empty: none"`

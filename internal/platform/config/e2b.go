@@ -7,13 +7,14 @@ const DefaultE2BListen = "127.0.0.1:3000"
 type E2B struct {
 	Listen         string `yaml:"listen" env:"PADDOCK_E2B_LISTEN" doc:"listen address of the E2B API; empty: 127.0.0.1:3000, and if that is taken, paddock up warns and chooses a free loopback port"`
 	MetricsListen  string `yaml:"metrics_listen" env:"PADDOCK_E2B_METRICS_LISTEN" doc:"listen address for /metrics and /notify/health of a standalone E2B API; empty: no such listener"`
+	OnProxy        bool   `yaml:"on_proxy" env:"PADDOCK_E2B_ON_PROXY" doc:"whether the proxy serves the E2B API at api.DOMAIN, which clients need if they set only E2B_DOMAIN"`
 	InternetAccess bool   `yaml:"internet_access" env:"PADDOCK_E2B_INTERNET_ACCESS" doc:"whether a sandbox created through the E2B API reaches the internet when neither the request nor the template decides"`
 	VolumeSizeMiB  int    `yaml:"volume_size_mib" env:"PADDOCK_E2B_VOLUME_SIZE_MIB" doc:"size of a volume created through the E2B API, in MiB"`
 	VolumeTemplate string `yaml:"volume_template" env:"PADDOCK_E2B_VOLUME_TEMPLATE" doc:"template of the temporary sandbox through which the E2B API reads and writes a volume that no sandbox holds; it needs sh, find, stat and realpath"`
 }
 
 func defaultE2B() E2B {
-	return E2B{InternetAccess: true, VolumeSizeMiB: 1024, VolumeTemplate: "base"}
+	return E2B{OnProxy: true, InternetAccess: true, VolumeSizeMiB: 1024, VolumeTemplate: "base"}
 }
 
 func (c E2B) check(k *checker) {

@@ -38,13 +38,17 @@ func (e *plainError) Error() string {
 //     resolved to before.
 //
 // A registry's own host may be anywhere: the reference names it, and where it
-// is not listed its certificate must be right.
+// is not listed its certificate must be right. An untrusted request reaches
+// only the private addresses that were opened to it.
 type guard struct {
 	registry string // host, or host:port
 	own      string // its host
 	listed   []string
 	tlsOnly  bool // the reference says https://, so plain HTTP is off even for listed hosts
 	next     *http.Transport
+
+	untrusted bool
+	private   []string // the hosts at private addresses that an untrusted request may reach
 
 	mu      sync.Mutex
 	proxies map[string]bool // which the operator chose, so they may be anywhere
@@ -75,7 +79,7 @@ func (g *guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	// Behind a proxy nothing is dialled here, but an address can still be told.
 	if ip, err := netip.ParseAddr(r.URL.Hostname()); err == nil && netaddress.Private(ip) && !g.allows(r.URL.Host) {
-		return nil, refused(r.URL.Host, ip)
+		return nil, g.refused(r.URL.Host, ip)
 	}
 	if r.URL.Scheme != "https" && (g.tlsOnly || !config.InsecureRegistry(g.listed, r.URL.Host)) {
 		return nil, &plainError{quoted(r.URL.Host)}
@@ -115,8 +119,8 @@ func (g *guard) dial(ctx context.Context, network, address string) (net.Conn, er
 // check is asked with each address before it is dialled.
 func (g *guard) check(address, dialled string) error {
 	to, err := netip.ParseAddrPort(dialled)
-	if err != nil || netaddress.Private(to.Addr()) && to.Addr().Unmap().String() != g.own {
-		return refused(address, to.Addr())
+	if err != nil || netaddress.Private(to.Addr()) && (g.untrusted || to.Addr().Unmap().String() != g.own) {
+		return g.refused(address, to.Addr())
 	}
 	return nil
 }
@@ -127,11 +131,21 @@ func (g *guard) allows(address string) bool {
 	if err != nil {
 		host = hostOf(address)
 	}
-	return strings.EqualFold(host, g.own) || config.InsecureRegistry(g.listed, address) ||
-		(port == "443" || port == "80") && config.InsecureRegistry(g.listed, strings.TrimSuffix(address, ":"+port))
+	listed := g.listed
+	if g.untrusted {
+		listed = g.private
+	}
+	return !g.untrusted && strings.EqualFold(host, g.own) || config.InsecureRegistry(listed, address) ||
+		(port == "443" || port == "80") && config.InsecureRegistry(listed, strings.TrimSuffix(address, ":"+port))
 }
 
-func refused(address string, ip netip.Addr) error {
+func (g *guard) refused(address string, ip netip.Addr) error {
+	if g.untrusted {
+		return &fault.Error{
+			Code: fault.ImageDenied, Message: quoted(address) + " has a private address, which is not open to tenants",
+			Remedy: "ask the operator to list " + quoted(address) + " in templatecenter.tenant_registries",
+		}
+	}
 	return &fault.Error{
 		Code: fault.RegistryRedirect, Message: "the registry redirected to " + quoted(address) + ", which resolves to the private address " + ip.String(),
 		Remedy: "list " + quoted(address) + " in templatecenter.insecure_registries if you trust it",

@@ -42,6 +42,7 @@ func openRegistry(ctx context.Context, r Request, want platform) (*Image, error)
 		return nil, err
 	}
 	o := &registry{repo: ref.Context(), limits: r.Limits, guard: newGuard(ref.Context().RegistryStr(), r.InsecureRegistries)}
+	o.guard.untrusted, o.guard.private = r.Untrusted, r.PrivateRegistries
 	o.guard.tlsOnly = strings.HasPrefix(strings.TrimSpace(r.Reference), "https://")
 	im, err := o.image(ctx, ref, r, want)
 	if err != nil {
@@ -73,7 +74,9 @@ func (o *registry) login(ctx context.Context, a Auth) error {
 	ctx, cancel := o.briefly(ctx)
 	defer cancel()
 	auth := authn.Authenticator(&authn.Basic{Username: a.Username, Password: a.Password})
-	if a == (Auth{}) {
+	if a == (Auth{}) && o.guard.untrusted {
+		auth = authn.Anonymous
+	} else if a == (Auth{}) {
 		var err error
 		if auth, err = authn.Resolve(ctx, authn.DefaultKeychain, o.repo); err != nil {
 			return fault.Wrap(fault.ImageDenied, err, "credentials for %s", o.repo.RegistryStr())

@@ -39,8 +39,13 @@ type Request struct {
 	// servers at private addresses must be listed too, unless they are on the
 	// registry's own host.
 	InsecureRegistries []string
-	Platform           string // linux/arm/v7; empty: that of this program
-	Limits             Limits
+	// Untrusted means that the reference comes from someone who has none of this machine's
+	// rights: its registry logins are not used, and of private addresses only those of
+	// PrivateRegistries, which has the form of InsecureRegistries, are dialed.
+	Untrusted         bool
+	PrivateRegistries []string
+	Platform          string // linux/arm/v7; empty: that of this program
+	Limits            Limits
 	// Cache keeps the layers of registries. Nil: they are streamed. Layers of
 	// this machine are read where they lie.
 	Cache *blobcache.Cache

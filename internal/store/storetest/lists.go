@@ -110,7 +110,7 @@ func uniqueRowsAreRefused(t *testing.T, fresh Fresh) {
 		}
 	}
 	update(t, s, func(ctx context.Context, tx *store.Tx) error {
-		d, found, err := templatedb.DefinitionByAlias(ctx, tx, "wanted")
+		d, found, err := templatedb.DefinitionByAlias(ctx, tx, "", "wanted")
 		if !found || d.ID != definition(15).ID {
 			t.Errorf("the alias is held by %q", d.ID)
 		}

@@ -41,7 +41,7 @@ func namesAreBytes(t *testing.T, fresh Fresh) {
 	}
 	for i, name := range names {
 		view(t, s, func(ctx context.Context, tx *store.Tx) error {
-			d, err := templatedb.Resolve(ctx, tx, name)
+			d, err := templatedb.Resolve(ctx, tx, "", name)
 			if err == nil && (d.ID != definition(i).ID || d.Alias != name) {
 				t.Errorf("alias %q is of %s with alias %q", name, d.ID, d.Alias)
 			}

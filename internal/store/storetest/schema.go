@@ -45,6 +45,8 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{16, `ALTER TABLE sandbox DROP COLUMN ended_paused`},
 		{16, `DROP INDEX snapshot_tenant`},
 		{16, `ALTER TABLE snapshot DROP COLUMN tenant`},
+		{17, `DROP INDEX audit_tenant`},
+		{17, `ALTER TABLE audit DROP COLUMN tenant`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

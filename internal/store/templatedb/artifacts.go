@@ -45,7 +45,7 @@ func scanArtifact(r store.Scanner) (a template.Artifact, err error) {
 func GetArtifact(ctx context.Context, tx *store.Tx, id template.ArtifactID) (template.Artifact, error) {
 	a, ok, err := store.First(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact WHERE id = ?`, string(id))
 	if err == nil && (!ok || a.ID != id) { // MySQL takes "x " for "x"
-		err = fault.New(fault.ArtifactNotFound, "artifact %.128q", id)
+		err = NoArtifact(id)
 	}
 	return a, err
 }
@@ -153,4 +153,16 @@ func ListPlacements(ctx context.Context, tx *store.Tx, id template.ArtifactID) (
 func DeletePlacement(ctx context.Context, tx *store.Tx, id template.ArtifactID, h host.ID) error {
 	_, err := tx.Exec(ctx, `DELETE FROM placement WHERE artifact_id = ? AND host_id = ?`, string(id), []byte(h))
 	return err
+}
+
+// TenantHasArtifact reports whether a template or job of a tenant refers to an artifact.
+func TenantHasArtifact(ctx context.Context, tx *store.Tx, tenant string, id template.ArtifactID) (bool, error) {
+	var one int
+	return tx.Row(ctx, `SELECT 1 FROM definition WHERE artifact_id = ? AND tenant = ? UNION SELECT 1 FROM job WHERE artifact_id = ? AND tenant = ?`,
+		[]any{string(id), []byte(tenant), string(id), []byte(tenant)}, &one)
+}
+
+// NoArtifact is the error for an artifact that is missing or hidden from the caller.
+func NoArtifact(id template.ArtifactID) error {
+	return fault.New(fault.ArtifactNotFound, "artifact %.128q", id)
 }

@@ -24,8 +24,8 @@ func AddAudit(ctx context.Context, tx *store.Tx, e template.AuditEntry) error {
 		e.At = tx.Now
 	}
 	cut := func(s string) []byte { return []byte(s[:min(len(s), maxAudited)]) }
-	return tx.Insert(ctx, nil, `INSERT INTO audit (id, at_us, actor, action, subject, request_id, detail) VALUES (?, ?, ?, ?, ?, ?, ?)`,
-		id.New("aud-"), e.At.UnixMicro(), cut(e.Actor), e.Action, cut(e.Subject), cut(e.RequestID), detail)
+	return tx.Insert(ctx, nil, `INSERT INTO audit (id, at_us, actor, action, subject, request_id, detail, tenant) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
+		id.New("aud-"), e.At.UnixMicro(), cut(e.Actor), e.Action, cut(e.Subject), cut(e.RequestID), detail, []byte(e.Tenant))
 }
 
 // Place is where a page of a list ended: the next begins behind it.
@@ -43,21 +43,24 @@ func (p Place) behind(at, id string) (string, []any) {
 }
 
 // ListAudit returns what was changed, newest first, at most limit (0: 100).
-// subject, when not empty, narrows it to one thing.
-func ListAudit(ctx context.Context, tx *store.Tx, subject string, after Place, limit int) ([]template.AuditEntry, error) {
+// subject, when not empty, narrows it to one thing, and tenant, when not nil, to one tenant.
+func ListAudit(ctx context.Context, tx *store.Tx, tenant *string, subject string, after Place, limit int) ([]template.AuditEntry, error) {
 	where, args := after.behind("at_us", "id")
+	if tenant != nil {
+		where, args = where+" AND tenant = ?", append(args, []byte(*tenant))
+	}
 	if subject != "" {
 		where, args = where+" AND subject = ?", append(args, []byte(subject))
 	}
 	return store.Collect(ctx, tx, func(r store.Scanner) (e template.AuditEntry, err error) {
 		var at int64
 		var detail []byte
-		if err := r.Scan(&e.ID, &at, &e.Actor, &e.Action, &e.Subject, &e.RequestID, &detail); err != nil {
+		if err := r.Scan(&e.ID, &at, &e.Actor, &e.Action, &e.Subject, &e.RequestID, &detail, &e.Tenant); err != nil {
 			return e, err
 		}
 		e.At = time.UnixMicro(at)
 		return e, json.Unmarshal(detail, &e.Detail)
-	}, `SELECT id, at_us, actor, action, subject, request_id, detail FROM audit WHERE `+where+` ORDER BY at_us DESC, id DESC LIMIT ?`, append(args, limitOf(limit))...)
+	}, `SELECT id, at_us, actor, action, subject, request_id, detail, tenant FROM audit WHERE `+where+` ORDER BY at_us DESC, id DESC LIMIT ?`, append(args, limitOf(limit))...)
 }
 
 // ForgetAudit removes entries older than the given time, at most limit.

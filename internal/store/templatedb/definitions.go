@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -13,22 +14,22 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-const definitionColumns = `id, alias, instance_type, state, version, artifact_id, job_id, image_ref, digest, request, error, created_us, changed_us`
+const definitionColumns = `id, alias, instance_type, state, version, artifact_id, job_id, image_ref, digest, request, error, created_us, changed_us, tenant, shared`
 
 // AddDefinition stores a new template in its first state, without an alias:
 // ClaimAlias gives it one.
 func AddDefinition(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
 	d.State, d.Version, d.Alias, d.CreatedAt, d.ChangedAt = template.Definitions.Initial(), 1, "", tx.Now, tx.Now
 	return d, tx.Insert(ctx, fault.New(fault.AlreadyExists, "template %s", d.ID),
-		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), bytesOf(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro())
+		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), bytesOf(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro(), []byte(d.Tenant), d.Shared)
 }
 
 func scanDefinition(r store.Scanner) (d template.Definition, err error) {
 	var alias sql.NullString
 	var failure []byte
 	var created, changed int64
-	err = r.Scan(&d.ID, &alias, &d.InstanceType, &d.State, &d.Version, &d.ArtifactID, &d.JobID, &d.ImageRef, &d.Digest, &d.Request, &failure, &created, &changed)
+	err = r.Scan(&d.ID, &alias, &d.InstanceType, &d.State, &d.Version, &d.ArtifactID, &d.JobID, &d.ImageRef, &d.Digest, &d.Request, &failure, &created, &changed, &d.Tenant, &d.Shared)
 	d.Alias, d.Error, d.CreatedAt, d.ChangedAt = alias.String, string(failure), time.UnixMicro(created), time.UnixMicro(changed)
 	return d, err
 }
@@ -37,24 +38,52 @@ func scanDefinition(r store.Scanner) (d template.Definition, err error) {
 func GetDefinition(ctx context.Context, tx *store.Tx, id template.ID) (template.Definition, error) {
 	d, ok, err := store.First(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE id = ?`, string(id))
 	if err == nil && (!ok || d.ID != id) { // MySQL takes "x " for "x"
-		err = fault.New(fault.TemplateNotFound, "template %.128q", id)
+		err = NoTemplate(string(id))
 	}
 	return d, err
 }
 
-// DefinitionByAlias returns the template that has an alias now.
-func DefinitionByAlias(ctx context.Context, tx *store.Tx, alias string) (template.Definition, bool, error) {
-	return store.First(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE alias = ?`, []byte(alias))
+// NoTemplate is the error for a template that is missing or hidden from the caller.
+func NoTemplate(name string) error {
+	return fault.New(fault.TemplateNotFound, "template %.128q", name)
 }
 
-// Resolve returns the template called name, an id or an alias, or
-// fault.TemplateNotFound.
-func Resolve(ctx context.Context, tx *store.Tx, name string) (template.Definition, error) {
-	d, ok, err := DefinitionByAlias(ctx, tx, name)
+// DefinitionByAlias returns the template that has an alias in a tenant.
+func DefinitionByAlias(ctx context.Context, tx *store.Tx, tenant, alias string) (template.Definition, bool, error) {
+	return store.First(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE alias = ? AND tenant = ?`, []byte(alias), []byte(tenant))
+}
+
+// SharedByAlias returns the shared template that has an alias. Should there be two, the
+// operator's wins.
+func SharedByAlias(ctx context.Context, tx *store.Tx, alias string) (template.Definition, bool, error) {
+	return store.First(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE shared = 1 AND alias = ? ORDER BY tenant LIMIT 1`, []byte(alias))
+}
+
+// Resolve returns the template with the alias name in a tenant, else the shared one with that
+// alias, else the template of any tenant with that id, or fault.TemplateNotFound.
+func Resolve(ctx context.Context, tx *store.Tx, tenant, name string) (template.Definition, error) {
+	if strings.HasPrefix(name, template.IDPrefix) { // no alias does
+		return GetDefinition(ctx, tx, template.ID(name))
+	}
+	d, ok, err := DefinitionByAlias(ctx, tx, tenant, name)
+	if err == nil && !ok {
+		d, ok, err = SharedByAlias(ctx, tx, name)
+	}
 	if err != nil || ok {
 		return d, err
 	}
 	return GetDefinition(ctx, tx, template.ID(name))
+}
+
+// SetShared shares a template with all tenants, or stops sharing it.
+func SetShared(ctx context.Context, tx *store.Tx, d template.Definition, shared bool) (template.Definition, error) {
+	d, err := TouchDefinition(ctx, tx, d)
+	if err != nil {
+		return d, err
+	}
+	d.Shared = shared
+	_, err = tx.Exec(ctx, `UPDATE definition SET shared = ? WHERE id = ?`, shared, string(d.ID))
+	return d, err
 }
 
 // MoveDefinition is the only statement that changes a template's state. It
@@ -82,13 +111,13 @@ func MoveDefinition(ctx context.Context, tx *store.Tx, d template.Definition, on
 // the later has it, whoever is ready first: one that was asked for later is
 // fault.AliasTaken.
 func ClaimAlias(ctx context.Context, tx *store.Tx, d template.Definition, alias string, asked time.Time) (named template.Definition, from template.ID, err error) {
-	other, held, err := DefinitionByAlias(ctx, tx, alias)
+	other, held, err := DefinitionByAlias(ctx, tx, d.Tenant, alias)
 	if err != nil {
 		return d, "", err
 	}
 	if held && other.ID != d.ID {
 		var last int64
-		if _, err := tx.Row(ctx, `SELECT asked_us FROM alias_claim WHERE alias = ?`, []any{[]byte(alias)}, &last); err != nil {
+		if _, err := tx.Row(ctx, `SELECT asked_us FROM alias_claim WHERE alias = ? AND tenant = ?`, []any{[]byte(alias), []byte(d.Tenant)}, &last); err != nil {
 			return d, "", err
 		}
 		if last > asked.UnixMicro() {
@@ -100,29 +129,29 @@ func ClaimAlias(ctx context.Context, tx *store.Tx, d template.Definition, alias 
 		from = other.ID
 	}
 	if d.Alias != "" && d.Alias != alias {
-		if err := forgetClaim(ctx, tx, d.Alias); err != nil {
+		if err := forgetClaim(ctx, tx, d.Tenant, d.Alias); err != nil {
 			return d, "", err
 		}
 	}
 	if d, err = writeAlias(ctx, tx, d, alias, []byte(alias)); err != nil {
 		return d, "", err
 	}
-	if err := forgetClaim(ctx, tx, alias); err != nil {
+	if err := forgetClaim(ctx, tx, d.Tenant, alias); err != nil {
 		return d, "", err
 	}
-	return d, from, tx.Insert(ctx, fault.VersionConflict, `INSERT INTO alias_claim (alias, asked_us) VALUES (?, ?)`, []byte(alias), asked.UnixMicro())
+	return d, from, tx.Insert(ctx, fault.VersionConflict, `INSERT INTO alias_claim (alias, tenant, asked_us) VALUES (?, ?, ?)`, []byte(alias), []byte(d.Tenant), asked.UnixMicro())
 }
 
 // ClearAlias takes d's alias away.
 func ClearAlias(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
-	if err := forgetClaim(ctx, tx, d.Alias); err != nil {
+	if err := forgetClaim(ctx, tx, d.Tenant, d.Alias); err != nil {
 		return d, err
 	}
 	return writeAlias(ctx, tx, d, "", nil)
 }
 
-func forgetClaim(ctx context.Context, tx *store.Tx, alias string) error {
-	_, err := tx.Exec(ctx, `DELETE FROM alias_claim WHERE alias = ?`, []byte(alias))
+func forgetClaim(ctx context.Context, tx *store.Tx, tenant, alias string) error {
+	_, err := tx.Exec(ctx, `DELETE FROM alias_claim WHERE alias = ? AND tenant = ?`, []byte(alias), []byte(tenant))
 	return err
 }
 

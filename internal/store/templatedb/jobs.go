@@ -20,9 +20,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-const jobColumns = `id, template_id, request_id, operation, attempt_no, retry_of, alias, state, version, phase, progress, error, error_code, request, result, pull, phase_times, image_ref, digest, artifact_id, spec, expected_hosts, ready_hosts, failed_hosts, created_us, changed_us, priority, plan, spec_key`
+const jobColumns = `id, template_id, request_id, operation, attempt_no, retry_of, alias, state, version, phase, progress, error, error_code, request, result, pull, phase_times, image_ref, digest, artifact_id, spec, expected_hosts, ready_hosts, failed_hosts, created_us, changed_us, priority, plan, spec_key, tenant, requester`
 
-// AddJob stores a new job in its first state. A second job of one request id
+// AddJob stores a new job in its first state. A second job of one requester, request id
 // and operation, of one template and attempt, or of one spec while the first is
 // at work on it, is fault.AlreadyExists.
 func AddJob(ctx context.Context, tx *store.Tx, j template.Job) (template.Job, error) {
@@ -56,7 +56,7 @@ func jobArgs(j template.Job) ([]any, error) {
 	return []any{
 		string(j.ID), string(j.TemplateID), []byte(j.RequestID), string(j.Operation), j.AttemptNo, string(j.RetryOf), []byte(j.Alias), string(j.State), j.Version, string(j.Phase), j.Progress,
 		[]byte(j.Error), j.ErrorCode, bytesOf(j.Request), bytesOf(j.Result), pull, times, []byte(j.ImageRef), []byte(j.Digest), string(j.ArtifactID), []byte(j.Spec), j.Expected, j.Ready, j.Failed,
-		j.CreatedAt.UnixMicro(), j.ChangedAt.UnixMicro(), j.Priority, plan, j.SpecKey,
+		j.CreatedAt.UnixMicro(), j.ChangedAt.UnixMicro(), j.Priority, plan, j.SpecKey, []byte(j.Tenant), []byte(j.Requester),
 	}, err
 }
 
@@ -80,7 +80,7 @@ func scanJob(r store.Scanner) (j template.Job, err error) {
 	var failure, pull, times, plan []byte
 	var created, changed int64
 	err = r.Scan(&j.ID, &j.TemplateID, &j.RequestID, &j.Operation, &j.AttemptNo, &j.RetryOf, &j.Alias, &j.State, &j.Version, &j.Phase, &j.Progress,
-		&failure, &j.ErrorCode, &j.Request, &j.Result, &pull, &times, &j.ImageRef, &j.Digest, &j.ArtifactID, &j.Spec, &j.Expected, &j.Ready, &j.Failed, &created, &changed, &j.Priority, &plan, &j.SpecKey)
+		&failure, &j.ErrorCode, &j.Request, &j.Result, &pull, &times, &j.ImageRef, &j.Digest, &j.ArtifactID, &j.Spec, &j.Expected, &j.Ready, &j.Failed, &created, &changed, &j.Priority, &plan, &j.SpecKey, &j.Tenant, &j.Requester)
 	if err != nil {
 		return j, err
 	}
@@ -110,14 +110,17 @@ func LockJob(ctx context.Context, tx *store.Tx, id template.JobID) (template.Job
 func jobByID(ctx context.Context, tx *store.Tx, id template.JobID, lock string) (template.Job, error) {
 	j, ok, err := store.First(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE id = ?`+lock, string(id))
 	if err == nil && (!ok || j.ID != id) { // MySQL takes "x " for "x"
-		err = fault.New(fault.JobNotFound, "job %.128q", id)
+		err = NoJob(id)
 	}
 	return j, err
 }
 
-// JobByRequest returns the job that a request id asked for.
-func JobByRequest(ctx context.Context, tx *store.Tx, requestID string, op template.Operation) (template.Job, bool, error) {
-	return store.First(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE request_id = ? AND operation = ?`, []byte(requestID), string(op))
+// NoJob is the error for a job that is missing or hidden from the caller.
+func NoJob(id template.JobID) error { return fault.New(fault.JobNotFound, "job %.128q", id) }
+
+// JobByRequest returns the job of a tenant's request id.
+func JobByRequest(ctx context.Context, tx *store.Tx, requester, requestID string, op template.Operation) (template.Job, bool, error) {
+	return store.First(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE request_id = ? AND operation = ? AND requester = ?`, []byte(requestID), string(op), []byte(requester))
 }
 
 // JobBySpec returns the create that is at work on what key stands for.

@@ -10,6 +10,7 @@ import (
 
 // Filter narrows a list of templates; zero fields do not.
 type Filter struct {
+	Tenant       *string // only this tenant's templates, and the shared ones
 	States       []template.State
 	InstanceType string
 	AliasPrefix  string
@@ -33,6 +34,9 @@ func (f Filter) where(created, id, alias, image, digest string) (string, []any) 
 // PageOfDefinitions returns templates, newest first.
 func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.Definition, error) {
 	where, args := f.where("created_us", "id", "alias", "image_ref", "digest")
+	if f.Tenant != nil {
+		where, args = where+" AND (tenant = ? OR shared = 1)", append(args, []byte(*f.Tenant))
+	}
 	if len(f.States) > 0 {
 		where += " AND " + in("state", len(f.States))
 		for _, s := range f.States {
@@ -51,6 +55,9 @@ func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.
 // request has it.
 func PageOfPending(ctx context.Context, tx *store.Tx, f Filter) ([]template.Job, error) {
 	where, args := f.where("j.created_us", "j.id", "j.alias", "j.image_ref", "j.digest")
+	if f.Tenant != nil {
+		where, args = where+" AND j.tenant = ?", append(args, []byte(*f.Tenant))
+	}
 	if len(f.States) > 0 {
 		var jobs []string
 		for _, s := range f.States {

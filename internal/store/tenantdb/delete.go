@@ -10,6 +10,8 @@ import (
 
 // liveObjects selects, for each kind of object, the rows that keep a tenant from being deleted.
 var liveObjects = []struct{ kind, from string }{
+	{"templates", `definition WHERE tenant = ?`},
+	{"active template jobs", `job WHERE tenant = ? AND state NOT IN ('ready', 'failed')`},
 	{"Projects", `project WHERE tenant_id = ? AND hidden = 0 AND state <> '` + string(workspace.ProjectDeleted) + `'`},
 	{"Workspaces", `workspace WHERE tenant_id = ? AND state <> '` + string(workspace.Deleted) + `'`},
 }

@@ -31,12 +31,19 @@ func Command(a *cli.App) *cobra.Command {
 		},
 	}
 	c.AddCommand(fromImageCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job's status", false), jobCommand(a, "watch", "Follow a job until it finishes", true), listCommand(a), infoCommand(a), receiptCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
+		shareCommand(a, "share", "Let every tenant use a template", true), shareCommand(a, "unshare", "Stop sharing a template; its sandboxes keep running", false),
 		buildStatusCommand(a, "build-status", "Show a build's status in E2B's format", false), buildStatusCommand(a, "build-watch", "Follow a build until it finishes, in E2B's format", true))
 	return c
 }
 
 func printTemplate(w io.Writer, t client.Template) {
 	cli.Printf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
+	if t.Tenant != "" {
+		cli.Printf(w, "tenant:\t%s\n", t.Tenant)
+	}
+	if t.Shared {
+		fmt.Fprintln(w, "shared:\tyes")
+	}
 	if t.Driver != "" {
 		cli.Printf(w, "driver:\t%s\n", t.Driver)
 	}

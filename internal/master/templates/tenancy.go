@@ -1,0 +1,111 @@
+package templates
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// callerTenant returns the tenant that owns the caller's request IDs and what it builds.
+func callerTenant(ctx context.Context) string { return auth.PrincipalOf(ctx).Tenant }
+
+// templateToChange resolves a template that the caller is about to change or delete. Other tenants
+// rely on a shared template, so not even its owner may.
+func templateToChange(ctx context.Context, tx *store.Tx, name string) (template.Definition, error) {
+	d, err := masterdb.Template(ctx, tx, name)
+	if p := auth.PrincipalOf(ctx); err == nil && !p.IsOperator() && (d.Shared || d.Tenant != p.Tenant) {
+		return template.Definition{}, errShared(d)
+	}
+	return d, err
+}
+
+func errShared(d template.Definition) error {
+	return fault.New(fault.PermissionDenied, "template %s is shared: only an operator can change it", d.ID)
+}
+
+// checkAliasMove rejects taking an alias from a shared template, unless an operator does it.
+func checkAliasMove(ctx context.Context, tx *store.Tx, alias string) error {
+	p := auth.PrincipalOf(ctx)
+	if alias == "" || p.IsOperator() {
+		return nil
+	}
+	holder, found, err := templatedb.DefinitionByAlias(ctx, tx, p.Tenant, alias)
+	if err == nil && found && holder.Shared {
+		return errShared(holder)
+	}
+	return err
+}
+
+// visibleJob returns a job of the caller's. Sharing a template does not share its jobs.
+func visibleJob(ctx context.Context, tx *store.Tx, id template.JobID) (template.Job, error) {
+	j, err := templatedb.GetJob(ctx, tx, id)
+	if err == nil && !auth.PrincipalOf(ctx).Sees(j.Tenant) {
+		return template.Job{}, templatedb.NoJob(id)
+	}
+	return j, err
+}
+
+// latestVisibleJob returns the last job of one of the caller's templates.
+func latestVisibleJob(ctx context.Context, tx *store.Tx, id template.ID) (template.Job, bool, error) {
+	j, found, err := templatedb.LatestJob(ctx, tx, id)
+	if err != nil || !found || !auth.PrincipalOf(ctx).Sees(j.Tenant) {
+		return template.Job{}, false, err
+	}
+	return j, true, nil
+}
+
+// visibleArtifact returns an artifact that one of the caller's own templates or jobs refers to.
+func visibleArtifact(ctx context.Context, tx *store.Tx, id template.ArtifactID) (template.Artifact, error) {
+	a, err := templatedb.GetArtifact(ctx, tx, id)
+	p := auth.PrincipalOf(ctx)
+	if err != nil || p.IsOperator() {
+		return a, err
+	}
+	if has, err := templatedb.TenantHasArtifact(ctx, tx, p.Tenant, id); err != nil || !has {
+		return template.Artifact{}, cmp.Or(err, templatedb.NoArtifact(id))
+	}
+	return a, nil
+}
+
+// checkGrants rejects a build with settings that the caller has not been granted. The trial sandbox
+// of a build already runs with them.
+func checkGrants(ctx context.Context, r client.FromImageRequest) error {
+	p := auth.PrincipalOf(ctx)
+	if p.IsOperator() {
+		return nil
+	}
+	o := cmp.Or(r.Overrides, &client.ContainerOverride{})
+	addsCapabilities := o.Security != nil && o.Security.Capabilities != nil && len(o.Security.Capabilities.Add) > 0
+	for _, need := range []struct {
+		missing      bool
+		field, grant string
+	}{
+		{len(r.DistributionScope) > 0 && !p.Grants.Hosts, "distribution_scope", "hosts"},
+		{r.Driver != "" && !p.Grants.Drivers, "driver", "drivers"},
+		{len(o.VolumeMounts) > 0 && !p.Grants.HostMounts, "volume_mounts", "host_mounts"},
+		{addsCapabilities && !p.Grants.Capabilities, "security_context.capabilities.add", "capabilities"},
+	} {
+		if need.missing {
+			return fault.New(fault.PermissionDenied, "%s needs the grant %s", need.field, need.grant)
+		}
+	}
+	if r.Priority > 0 { // all tenants share the queue
+		return fault.New(fault.PermissionDenied, "priority %d: only an operator can raise a build's priority above 0", r.Priority)
+	}
+	return nil
+}
+
+// hostAddress returns a host's address for operators, and "" for tenants.
+func hostAddress(ctx context.Context, ip string) string {
+	if auth.PrincipalOf(ctx).IsOperator() {
+		return ip
+	}
+	return ""
+}
