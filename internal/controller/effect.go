@@ -144,16 +144,16 @@ func (o *operation) terminate(ctx context.Context, w *pb.OperationWorkspace) err
 		return err
 	}
 	fenced := &pb.EffectEvidence{Evidence: &pb.EffectEvidence_SandboxTerminated{SandboxTerminated: &pb.SandboxTerminated{LateEnsureFenced: true}}}
-	return o.remove(ctx, pb.EffectKind_EFFECT_KIND_SANDBOX_TERMINATE, w, fenced, func(ctx context.Context, _ *pb.RuntimeEffectPermit) error {
+	return o.remove(ctx, pb.EffectKind_EFFECT_KIND_SANDBOX_TERMINATE, w, fenced, func(ctx context.Context, p *pb.RuntimeEffectPermit) error {
 		o.closeNode(box.GetId())
-		return o.substrate.Terminate(ctx, box.GetId())
+		return o.substrate.Terminate(ctx, p.GetTenantId(), box.GetId())
 	})
 }
 
 func (o *operation) deleteData(ctx context.Context, w *pb.OperationWorkspace) error {
 	deleted := &pb.EffectEvidence{Evidence: &pb.EffectEvidence_WorkspaceDataDeleted{WorkspaceDataDeleted: &pb.WorkspaceDataDeleted{}}}
-	return o.remove(ctx, pb.EffectKind_EFFECT_KIND_WORKSPACE_DATA_DELETE, w, deleted, func(ctx context.Context, _ *pb.RuntimeEffectPermit) error {
-		return o.substrate.DeleteData(ctx, w.GetId())
+	return o.remove(ctx, pb.EffectKind_EFFECT_KIND_WORKSPACE_DATA_DELETE, w, deleted, func(ctx context.Context, p *pb.RuntimeEffectPermit) error {
+		return o.substrate.DeleteData(ctx, p.GetTenantId(), w.GetId())
 	})
 }
 
@@ -209,7 +209,7 @@ func (t *term) forceStop(ctx context.Context, plan *pb.RuntimeForceStopPlan) err
 	for _, e := range plan.GetEffects() {
 		err := t.withPermit(ctx, e.GetId(), plan.GetId(), func(ctx context.Context, p *pb.RuntimeEffectPermit) error {
 			t.closeNode(p.GetSandboxId())
-			return t.substrate.Terminate(ctx, p.GetSandboxId())
+			return t.substrate.Terminate(ctx, p.GetTenantId(), p.GetSandboxId())
 		})
 		if err != nil {
 			return err

@@ -2,6 +2,8 @@ package workspacehttp
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
@@ -18,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -36,11 +39,14 @@ const (
 type identity struct {
 	user     workspace.UserID
 	tenant   workspace.TenantID // empty only behind a gateway: any that the user is a member of
-	operator bool               // the credential is auth.api_key, or auth.insecure_open makes it unnecessary
+	operator bool               // the credential is an operator key, or auth.insecure_open makes it unnecessary
+	readOnly bool
 }
 
-// authenticator admits nobody but those whom the configuration names.
+// authenticator admits the credentials that the configuration names, and the keys that the master issued.
 type authenticator struct {
+	store          *core.Store
+	operatorTenant workspace.TenantID
 	// keys are looked up by digest, so timing tells nothing about a key.
 	keys            map[[sha256.Size]byte]identity
 	anonymous       *identity // of auth.insecure_open
@@ -49,12 +55,13 @@ type authenticator struct {
 	maxLife         time.Duration
 }
 
-func newAuthenticator(shared config.Auth, c config.WorkspaceAPI) (a *authenticator, err error) {
+func newAuthenticator(store *core.Store, shared config.Auth, c config.WorkspaceAPI) (a *authenticator, err error) {
 	a = &authenticator{keys: map[[sha256.Size]byte]identity{}, maxLife: c.JWT.MaxLife, parser: jwt.NewParser(
 		jwt.WithValidMethods([]string{"EdDSA", "ES256", "ES384", "RS256", "PS256"}), jwt.WithAudience(c.JWT.Audience),
 		jwt.WithIssuer(c.JWT.Issuer), jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(clockSkew),
 	)}
 	operator := identity{user: workspace.UserID(c.User), tenant: core.TenantOf(c.Tenant), operator: true}
+	a.store, a.operatorTenant = store, operator.tenant
 	if shared.APIKey != "" {
 		a.keys[sha256.Sum256([]byte(shared.APIKey.Reveal()))] = operator
 	}
@@ -117,7 +124,7 @@ func readPublicKeys(path string) (set jwt.VerificationKeySet, err error) {
 
 // identify returns who sent h, or fault.Unauthenticated. It looks at one kind
 // of credential, and never tries another when that is wrong.
-func (a *authenticator) identify(h http.Header) (identity, error) {
+func (a *authenticator) identify(ctx context.Context, h http.Header) (identity, error) {
 	scheme, given, _ := strings.Cut(h.Get("Authorization"), " ")
 	if given = strings.TrimSpace(given); !strings.EqualFold(scheme, "bearer") {
 		given = ""
@@ -135,10 +142,23 @@ func (a *authenticator) identify(h http.Header) (identity, error) {
 		return identity{}, fault.New(fault.Unauthenticated, "the request has no credential")
 	case known:
 		return who, nil
+	case auth.IsIssuedKey(given):
+		return a.issuedKey(ctx, given)
 	case strings.Count(given, ".") == 2:
 		return a.user(given, "")
 	}
 	return identity{}, fault.New(fault.Unauthenticated, "the API key is unknown")
+}
+
+func (a *authenticator) issuedKey(ctx context.Context, secret string) (identity, error) {
+	key, err := a.store.Authenticate(ctx, secret)
+	if err != nil {
+		return identity{}, err
+	}
+	return identity{
+		user: workspace.UserID(key.User), tenant: cmp.Or(workspace.TenantID(key.Tenant), a.operatorTenant),
+		operator: key.Role == auth.RoleOperator, readOnly: key.Role == auth.RoleReadOnly,
+	}, nil
 }
 
 type claims struct {

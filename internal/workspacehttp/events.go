@@ -103,7 +103,7 @@ func (f *follower) follow(p core.RunProgress) (err error) {
 		case <-f.streams.Shutdown:
 			return nil
 		case <-keepAlive.C:
-			if _, err := f.auth.identify(f.r.Header); err != nil { // a JWT expires
+			if _, err := f.auth.identify(f.r.Context(), f.r.Header); err != nil { // a JWT expires, and a key can be revoked
 				return err
 			}
 			f.write(": keep-alive\n\n")

@@ -31,9 +31,9 @@ func fileRoutes() []route {
 	return []route{
 		put,
 		rawRoute(http.MethodHead, atUpload, "Check that an uploaded file exists, and renew its grace period", openapi.Body{}, checkUpload),
-		rawRoute(http.MethodGet, atUpload, "Download an uploaded file; supports Range", openapi.Bytes(mediaBytes), getUpload),
+		rawRoute(http.MethodGet, atUpload, "Download an uploaded file; supports Range", openapi.Bytes(mediaBytes), getUpload).withFiles(),
 		rawRoute(http.MethodGet, atRun+"/revision/bundle", "Download a Revision's Git bundle; supports Range",
-			openapi.Bytes(mediaBytes), getRevision(core.RevisionBundle, mediaBytes)),
+			openapi.Bytes(mediaBytes), getRevision(core.RevisionBundle, mediaBytes)).withFiles(),
 		rawRoute(http.MethodGet, atRun+"/revision/history", "Download a Revision's session history; supports Range",
 			openapi.Bytes(mediaHistory), getRevision(core.RevisionHistory, mediaHistory)),
 	}

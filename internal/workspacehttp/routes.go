@@ -109,6 +109,7 @@ type route struct {
 	maxBody int64
 	run     func(*request, *core.Store) (any, error)
 	raw     rawFunc // in place of run
+	files   bool    // it returns the content of files, which a read-only key may not have
 }
 
 func read[R core.Request[A], A, Out any](path, summary string, ask func(*request) R, show func(*request, A) Out) route {
@@ -164,6 +165,11 @@ func (rt route) paged() route {
 
 func (rt route) withPrompt() route {
 	rt.maxBody = maxMessageBody
+	return rt
+}
+
+func (rt route) withFiles() route {
+	rt.files = true
 	return rt
 }
 

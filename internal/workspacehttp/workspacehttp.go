@@ -37,7 +37,7 @@ type Options struct {
 // serve.Middleware, and creates the operator's tenant if it is missing.
 // Credentials that cannot be loaded are fault.BadConfig.
 func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
-	auth, err := newAuthenticator(o.Auth, o.API)
+	auth, err := newAuthenticator(o.Store, o.Auth, o.API)
 	if err != nil {
 		return err
 	}
@@ -114,9 +114,12 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h handler) answer(w http.ResponseWriter, raw *http.Request) error {
-	who, err := h.auth.identify(raw.Header)
+	who, err := h.auth.identify(raw.Context(), raw.Header)
 	if err != nil {
 		return err
+	}
+	if who.readOnly && (h.Method != http.MethodGet || h.files) {
+		return fault.New(fault.PermissionDenied, "the API key is read-only")
 	}
 	r := &request{Request: raw, who: who, maxBody: h.maxBody, by: core.Caller{User: who.user, Key: raw.Header.Get(headerKey)}}
 	if name := raw.PathValue("tenant"); name != "" {

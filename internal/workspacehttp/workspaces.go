@@ -115,7 +115,7 @@ func showControl(r *request, w *workspace.Workspace) Control {
 	out := Control{State: c.State, ControlEpoch: c.Epoch, Version: c.Version}
 	if c.InSession() {
 		out.HolderUserID, out.ExpiresAt = c.User, showTime(c.Expires)
-		if c.User == r.by.User {
+		if c.User == r.by.User && !r.who.readOnly {
 			out.SessionID = c.Session
 		}
 	}

@@ -69,8 +69,12 @@ func (s *Substrate) Ensure(ctx context.Context, r Request) (*client.Sandbox, err
 }
 
 func (s *Substrate) findOrCreate(ctx context.Context, r Request) (*client.Sandbox, error) {
+	master, err := s.creator(ctx, r)
+	if err != nil {
+		return nil, err
+	}
 	if r.Repeated { // the settings may have changed, and then the repeated create would conflict
-		found, err := s.Master.ListSandboxes(ctx, client.SandboxQuery{Labels: map[string]string{LabelEffect: r.EffectID}})
+		found, err := master.ListSandboxes(ctx, client.SandboxQuery{Labels: map[string]string{LabelEffect: r.EffectID}})
 		if err != nil {
 			return nil, err
 		}
@@ -85,11 +89,11 @@ func (s *Substrate) findOrCreate(ctx context.Context, r Request) (*client.Sandbo
 		return nil, err
 	}
 	if len(request.NamedVolumes) > 0 {
-		if err := s.ensureVolume(ctx, r); err != nil {
+		if err := s.ensureVolume(ctx, master, r); err != nil {
 			return nil, err
 		}
 	}
-	created, err := s.Master.CreateSandbox(ctx, request)
+	created, err := master.CreateSandbox(ctx, request)
 	switch {
 	case errors.Is(err, fault.TemplateNotFound):
 		return nil, templateNotFound(r, request.TemplateID)
@@ -165,9 +169,9 @@ func (s *Substrate) checkFits(ctx context.Context, r Request) error {
 	}
 }
 
-func (s *Substrate) ensureVolume(ctx context.Context, r Request) error {
+func (s *Substrate) ensureVolume(ctx context.Context, master *client.Client, r Request) error {
 	size := cmp.Or(r.Spec.GetDiskBytes(), int64(s.Defaults.VolumeMiB)<<20)
-	_, err := s.Master.CreateVolume(ctx, client.VolumeCreateRequest{Name: VolumeName(r.WorkspaceID), SizeBytes: size})
+	_, err := master.CreateVolume(ctx, client.VolumeCreateRequest{Name: VolumeName(r.WorkspaceID), SizeBytes: size})
 	if err != nil && !errors.Is(err, fault.AlreadyExists) { // it keeps its size when the setting changes
 		return err
 	}
@@ -176,17 +180,21 @@ func (s *Substrate) ensureVolume(ctx context.Context, r Request) error {
 
 // Terminate removes the sandbox of an ensure effect. After a nil result its host has confirmed the
 // end, and the master rejects any create of that effect, even one that is still in flight.
-func (s *Substrate) Terminate(ctx context.Context, effectID string) error {
-	if err := s.Master.DeleteSandboxByRequestID(ctx, effectID); err != nil {
-		return err
+func (s *Substrate) Terminate(ctx context.Context, tenant, effectID string) error {
+	for _, owner := range s.owners(tenant) {
+		if err := owner.DeleteSandboxByRequestID(ctx, effectID); err != nil {
+			return err
+		}
 	}
 	return fail.Point("controller.sandbox.deleted")
 }
 
 // DeleteData removes a Workspace's volume, if it has one.
-func (s *Substrate) DeleteData(ctx context.Context, workspaceID string) error {
-	if err := s.Master.DeleteVolume(ctx, VolumeName(workspaceID)); err != nil && !errors.Is(err, fault.VolumeNotFound) {
-		return err
+func (s *Substrate) DeleteData(ctx context.Context, tenant, workspaceID string) error {
+	for _, owner := range s.owners(tenant) {
+		if err := owner.DeleteVolume(ctx, VolumeName(workspaceID)); err != nil && !errors.Is(err, fault.VolumeNotFound) {
+			return err
+		}
 	}
 	return fail.Point("controller.volume.deleted")
 }

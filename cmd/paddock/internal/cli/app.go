@@ -28,7 +28,7 @@ type App struct {
 	ConfigFile, DataDir string
 	address, apiKey     string
 	cloudAddress        string
-	tenant              string
+	tenant, asTenant    string
 	Output              string // table, json or yaml
 	Wide                bool   // -o wide: a table with all columns
 
@@ -58,6 +58,9 @@ func (a *App) newClient() (*client.Client, error) {
 	if address != "" && !strings.Contains(address, "://") {
 		return nil, fault.New(fault.InvalidInput, "address of the master: must begin with http:// or https://, such as http://127.0.0.1:8089")
 	}
+	if strings.ContainsFunc(a.asTenant, unsafeRune) {
+		return nil, fault.New(fault.InvalidInput, "--as-tenant %.64q: must be a tenant's name or ID", a.asTenant)
+	}
 	if address == "" || key == "" {
 		saved, err := datadir.ReadClient(a.ClientDir())
 		if err != nil && address == "" {
@@ -65,7 +68,7 @@ func (a *App) newClient() (*client.Client, error) {
 		}
 		address, key = cmp.Or(address, saved.Address), cmp.Or(key, saved.APIKey)
 	}
-	return client.New(address, key, client.WithWarningHandler(a.Warn)), nil
+	return client.New(address, key, client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
 }
 
 // flagOrEnv returns a flag's value, or else a variable's. Either is often read from a file, with a

@@ -72,6 +72,7 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 	f.StringVar(&a.DataDir, "data-dir", "", "data directory (default: PADDOCK_DATA_DIR, else /var/lib/paddock)")
 	f.StringVar(&a.address, "address", "", "URL of the master (default: PADDOCK_ADDRESS, else the one that \"paddock up\" saved in the data directory)")
 	f.StringVar(&a.apiKey, "api-key", "", "API key (default: PADDOCK_API_KEY, else the one that \"paddock up\" saved in the data directory)")
+	f.StringVar(&a.asTenant, "as-tenant", "", "with an operator key, call the master as a member of this tenant")
 	f.StringVarP(&a.Output, "output", "o", "table", "output format: table, json or yaml; PADDOCK_OUTPUT overrides the default")
 	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fault.Wrap(fault.InvalidInput, err, "command line") })
