@@ -11,11 +11,11 @@ import (
 // of a listed root must be covered; roots that are not listed have no order.
 var layers = map[string][][]string{
 	"internal/cubelet": {
-		{"child", "durable", "runtime", "guestclient", "sysstat"},
+		{"child", "durable", "runtime", "guestclient"},
 		{"cgroup", "images", "layer", "mount", "network", "readiness", "sandboxlog", "savedstate"},
-		{"volume"},
-		{"hostpolicy", "microvm", "oci", "probe", "runsc", "runtime/runtimetest"},
-		{"journal", "rootdir"},
+		{"sysstat", "volume"},
+		{"hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
+		{"journal", "probe", "rootdir"},
 		{"."},
 		{"hostgrpc", "leftovers"},
 	},

@@ -12,9 +12,6 @@ package cubelet
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -51,8 +48,8 @@ type Deps struct {
 // terminateAllTimeout bounds the termination of all sandboxes at shutdown.
 const terminateAllTimeout = time.Minute
 
-// StopTime is how long Run may take to return if the shutdown terminates the sandboxes.
-const StopTime = terminateAllTimeout + cleanupTimeout + 10*time.Second
+// StopTime is how long Run may take to return if the shutdown pauses or terminates the sandboxes.
+const StopTime = max(pauseAllTimeout, terminateAllTimeout) + cleanupTimeout + 10*time.Second
 
 // ChunkSize is the size of the data in one message of a stream.
 const ChunkSize = 64 << 10
@@ -104,11 +101,13 @@ type Cubelet struct {
 
 // Open prepares the host and runs recovery: it adopts the sandboxes that an earlier process left
 // running and removes that process's other resources. The caller must then call Run.
-func Open(ctx context.Context, d Deps) (*Cubelet, error) {
+func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
+	if err := checkPlatform(d.Config.Cubelet); err != nil {
+		return nil, err
+	}
 	dir := filepath.Join(d.Config.DataDir, "cubelet")
-	tag := Tag(d.Config.DataDir)
 	c := &Cubelet{
-		cfg: d.Config, log: d.Log, version: d.Version, port: d.GRPCPort, dir: dir, runDir: "/run/paddock-" + tag,
+		cfg: d.Config, log: d.Log, version: d.Version, port: d.GRPCPort, dir: dir,
 		mounts:       mount.New(filepath.Join(dir, "mounts")),
 		journal:      journal.Journal{Dir: filepath.Join(dir, "sandboxes")},
 		volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
@@ -117,7 +116,6 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 		sandboxes: map[string]*Instance{},
 		warm:      newWarmPool(), transitions: map[string]*transition{}, snapshots: map[string]*snapshot{},
 	}
-	c.roots = rootdir.Mounts{Dir: filepath.Join(c.runDir, "binds"), Config: d.Config.Cubelet}
 	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, RedirectTo: d.Config.Redirects()})
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that are ready to be claimed."}, c.warmReady))
@@ -133,10 +131,17 @@ func Open(ctx context.Context, d Deps) (*Cubelet, error) {
 			return nil, fault.Wrap(fault.DataDirUnusable, err, "cubelet")
 		}
 	}
-	if err := claimRunDir(c.runDir, dir); err != nil {
+	tag, groups, err := claimTag(dir, d.Config.Cubelet.CgroupParent, c.journal)
+	if err != nil {
 		return nil, err
 	}
-	var err error
+	c.runDir, c.cgroups = runDirOf(tag), groups
+	defer func() {
+		if err != nil {
+			_ = groups.Remove() // fails, rightly, if it has sandboxes
+		}
+	}()
+	c.roots = rootdir.Mounts{Dir: filepath.Join(c.runDir, "binds"), Config: d.Config.Cubelet}
 	if c.revision, err = openRevisionCounter(filepath.Join(dir, "revision")); err != nil {
 		return nil, err
 	}
@@ -170,9 +175,6 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "nftables rules for sandbox networks")
 	}
-	if c.cgroups, err = cgroup.Open("paddock-" + tag); err != nil {
-		return fault.Wrap(fault.RuntimeFailed, err, "cgroups")
-	}
 	if _, c.defaultAllocatable, err = c.capacity(); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "host capacity")
 	}
@@ -190,40 +192,12 @@ func (c *Cubelet) capacity() (physical, allocatable host.Resources, err error) {
 // Config returns the cubelet's settings.
 func (c *Cubelet) Config() config.Cubelet { return c.cfg.Cubelet }
 
-// Tag returns the short name that marks a data directory's resources, so that several cubelets can
-// share a machine.
-func Tag(dataDir string) string {
-	sum := sha256.Sum256([]byte(filepath.Join(dataDir, "cubelet")))
-	return hex.EncodeToString(sum[:2])
-}
-
-// claimRunDir creates the run directory, or fails if it belongs to another data directory. Tags are
-// short, and two cubelets with the same tag would remove each other's sandboxes.
-func claimRunDir(run, dir string) error {
-	if err := os.MkdirAll(run, 0o700); err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "cubelet")
-	}
-	path := filepath.Join(run, "owner")
-	b, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		if err := os.WriteFile(path, []byte(dir), 0o600); err != nil {
-			return fault.Wrap(fault.DataDirUnusable, err, "cubelet")
-		}
-		return nil
-	case err != nil:
-		return fault.Wrap(fault.DataDirUnusable, err, "cubelet")
-	case string(b) != dir && len(b) > 0:
-		return fault.New(fault.DataDirLocked, "%s belongs to data directory %s, whose short name collides with that of %s: choose a different directory name", run, b, dir)
-	}
-	return os.WriteFile(path, []byte(dir), 0o600)
-}
-
 // Run supervises the sandboxes and sends heartbeats until ctx ends. It then leaves the sandboxes
-// running or terminates them, according to cubelet.on_stop. If none is left running, it also
+// running, pauses them or terminates them, according to cubelet.on_stop. If none is left running, it also
 // removes the host-wide rules, cgroups and mounts.
 func (c *Cubelet) Run(ctx context.Context) error {
 	c.wg.Go(func() { c.housekeep(ctx) })
+	c.wg.Go(func() { c.autosaveLoop(ctx) })
 	c.wg.Go(func() { c.refillWarm(ctx) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool) })
 	c.guardNetworks(ctx)

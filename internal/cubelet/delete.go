@@ -125,6 +125,7 @@ func (c *Cubelet) release(ctx context.Context, s *Instance) error {
 	var parts errgroup.Group
 	parts.Go(func() error { return c.releaseNetwork(s) })
 	parts.Go(func() error { return os.RemoveAll(filepath.Join(c.boxDir(s), "runtime")) })
+	parts.Go(func() error { return os.RemoveAll(c.autosavePath(s)) })
 	var err error
 	if s.mounted {
 		if err = c.mounts.Release(s.spec.ArtifactID); err == nil {

@@ -49,7 +49,7 @@ type driverKind struct {
 // driverKinds is the table of runtime drivers, by their names in package host.
 var driverKinds = map[string]driverKind{
 	host.DriverRunsc: {
-		open:    func(cfg config.Cubelet, dir string) (driver, error) { return runsc.Open(cfg.Runsc, dir) },
+		open:    openRunsc,
 		setting: "cubelet.runsc", state: "*", warm: true, volumes: true,
 	},
 	host.DriverOCI: {
@@ -60,6 +60,26 @@ var driverKinds = map[string]driverKind{
 		open:    func(cfg config.Cubelet, dir string) (driver, error) { return microvm.Open(cfg.MicroVM, dir) },
 		setting: "cubelet.microvm", state: "*", check: checkMicroVM,
 	},
+}
+
+// checkPlatform returns an error if the configured gVisor platform cannot work on this machine.
+func checkPlatform(cfg config.Cubelet) error {
+	if cfg.RunscPlatform != "kvm" || !slices.Contains(cfg.Drivers, host.DriverRunsc) {
+		return nil
+	}
+	if err := runsc.CheckKVM(); err != nil {
+		return fault.Wrap(fault.BadConfig, err, "cubelet.runsc_platform is kvm, which this machine does not offer")
+	}
+	return nil
+}
+
+func openRunsc(cfg config.Cubelet, dir string) (driver, error) {
+	d, err := runsc.Open(cfg.Runsc, dir)
+	if err != nil {
+		return nil, err
+	}
+	d.Platform = cfg.RunscPlatform
+	return d, nil
 }
 
 // checkMicroVM describes e before its mounts and layer have paths: only their

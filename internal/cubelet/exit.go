@@ -24,9 +24,12 @@ func (c *Cubelet) watch(s *Instance) {
 // listed until it is deleted or exitedRetention expires.
 func (c *Cubelet) handleExit(s *Instance) {
 	c.mu.Lock()
-	memBytes := s.spec.Resources.MemBytes
+	memBytes, rebooted := s.spec.Resources.MemBytes, s.status.Kernel.FromEarlierBoot()
 	c.mu.Unlock()
 	cause, reason := exitCause(s, memBytes)
+	if rebooted {
+		reason = "exited: the host restarted without pausing the sandbox, and had no autosave of its files"
+	}
 	if !c.markExited(s, reason) {
 		return // the cubelet stopped it
 	}

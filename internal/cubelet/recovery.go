@@ -30,6 +30,11 @@ func (c *Cubelet) recoverSandboxes(ctx context.Context) error {
 	if err := c.openSnapshots(); err != nil {
 		return err
 	}
+	for i := range entries {
+		if err := c.recoverAutosave(ctx, &entries[i]); err != nil {
+			return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", entries[i].ID)
+		}
+	}
 	policies := map[network.Network]network.Policy{}
 	for _, e := range entries {
 		if !e.Released {

@@ -48,7 +48,10 @@ func (c *Cubelet) shutdown() error {
 	defer cancel()
 	c.evictWarm(evictCtx.Done(), "the host is shutting down", func(journal.Spec) bool { return true })
 	var err error
-	if c.cfg.Cubelet.OnStop == "kill" {
+	switch onStop := c.cfg.Cubelet.OnStop; {
+	case onStop == "pause", onStop == "keep" && c.holdsResources() && machineIsStopping():
+		c.pauseAll()
+	case onStop == "kill":
 		c.mu.Lock()
 		c.deletedAtStop, _ = c.countSandboxesLocked()
 		c.mu.Unlock()

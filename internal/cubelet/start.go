@@ -237,6 +237,9 @@ func (c *Cubelet) activate(ctx context.Context, s *Instance) error {
 	c.mu.Lock()
 	s.status.Steps = maps.Clone(s.steps)
 	c.mu.Unlock()
+	if err := c.seedAutosave(s); err != nil {
+		return fault.Wrap(fault.DataDirUnusable, err, "autosave of sandbox %s", s.id)
+	}
 	if err := c.timed(s, "confirm", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}

@@ -37,39 +37,8 @@ type Limits struct {
 	PIDs     int64
 }
 
-// Parent holds the groups of one cubelet.
-type Parent struct {
-	name    string
-	v2      bool
-	folders []string // one on v2, one per controller on v1
-}
-
-// Open makes the parent group called name.
-func Open(name string) (*Parent, error) {
-	p := &Parent{name: name, v2: unified()}
-	if p.v2 {
-		p.folders = []string{filepath.Join(root, name)}
-		if err := enableRoot(); err != nil {
-			return nil, err
-		}
-	} else {
-		for _, c := range controllers {
-			p.folders = append(p.folders, filepath.Join(root, c, name))
-		}
-	}
-	for _, f := range p.folders {
-		if err := os.MkdirAll(f, 0o755); err != nil {
-			return nil, fmt.Errorf("cgroup %s: %w", name, err)
-		}
-	}
-	if p.v2 {
-		return p, enable(p.folders[0])
-	}
-	return p, nil
-}
-
 // Check tells which kind of cgroups this machine has, and what of them is
-// missing. Nothing is made.
+// missing. It leaves nothing changed.
 func Check() (kind string, err error) {
 	if !unified() {
 		return "v1", checkV1()
@@ -84,7 +53,10 @@ func Check() (kind string, err error) {
 			errs = append(errs, fmt.Errorf("the kernel does not provide the %s controller", c))
 		}
 	}
-	return "v2", errors.Join(append(errs, writable(root))...)
+	if err := errors.Join(append(errs, writable(root))...); err != nil {
+		return "v2", err
+	}
+	return "v2", tryCPU()
 }
 
 func checkV1() error {
@@ -129,44 +101,11 @@ func write(folder, file, value string) error {
 // Group is the processes of one sandbox.
 type Group struct {
 	v2      bool
+	id      string
 	folders []string
-}
-
-// Group returns the group called id, which may not exist yet.
-func (p *Parent) Group(id string) *Group {
-	g := &Group{v2: p.v2}
-	for _, f := range p.folders {
-		g.folders = append(g.folders, filepath.Join(f, id))
-	}
-	return g
-}
-
-// List returns the ids of all groups.
-func (p *Parent) List() ([]string, error) {
-	seen := map[string]bool{}
-	var ids []string
-	for _, f := range p.folders {
-		entries, err := os.ReadDir(f)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range entries {
-			if e.IsDir() && !seen[e.Name()] {
-				seen[e.Name()] = true
-				ids = append(ids, e.Name())
-			}
-		}
-	}
-	return ids, nil
-}
-
-// Remove removes the parent; it fails while groups are left.
-func (p *Parent) Remove() error {
-	var errs []error
-	for _, f := range p.folders {
-		errs = append(errs, rmdir(f))
-	}
-	return errors.Join(errs...)
+	// shared are the parent's folders in the v1 hierarchies that set no limits. All sandboxes
+	// join them directly, which keeps their creation cheap.
+	shared []string
 }
 
 // Create makes the group with the limits of memory and processes. The CPU limit
@@ -249,11 +188,12 @@ func (g *Group) Command(ctx context.Context, name string, args ...string) *exec.
 	// A shell joins the group and becomes the program: on v1 there is no call
 	// that starts a process inside a group.
 	const join = `n=$1; shift; while [ "$n" -gt 0 ]; do echo $$ >"$1/cgroup.procs" || exit 125; shift; n=$((n-1)); done; exec "$@"`
-	list := append([]string{"-c", join, "sh", strconv.Itoa(len(g.folders))}, g.joined()...)
+	folders := slices.Concat(g.joined(), g.shared)
+	list := append([]string{"-c", join, "sh", strconv.Itoa(len(folders))}, folders...)
 	return child.Command(ctx, "/bin/sh", append(append(list, name), args...)...)
 }
 
-// joined returns the folders that Command puts a process into.
+// joined returns the group's own folders that Command puts a process into.
 func (g *Group) joined() []string {
 	if g.v2 {
 		return []string{filepath.Join(g.folders[0], leaf)}
@@ -284,7 +224,11 @@ func gone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(e
 
 // trees returns all folders of the group.
 func (g *Group) trees() (list []string, err error) {
-	for _, f := range g.folders {
+	folders := slices.Clone(g.folders)
+	for _, f := range g.shared {
+		folders = append(folders, filepath.Join(f, g.id)) // runc creates these
+	}
+	for _, f := range folders {
 		below, err := tree(f)
 		if err != nil {
 			return nil, err

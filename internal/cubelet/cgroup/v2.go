@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,28 +17,75 @@ import (
 // group, which must still be within the sandbox's limits.
 const leaf = "init"
 
-func enable(folder string) error {
-	return write(folder, "cgroup.subtree_control", "+cpu +memory +pids")
+// createV2 creates the parent and passes the controllers down to it.
+func (p *Parent) createV2() error {
+	own := p.folders[0]
+	if err := os.MkdirAll(own, 0o755); err != nil {
+		return err
+	}
+	for _, folder := range slices.Backward(ancestry("", strings.TrimPrefix(own, root))) {
+		err := enable(folder)
+		// The root is an ordinary group inside a container, and a delegated group has its unit's
+		// process. Other groups' processes are not ours to move.
+		if errors.Is(err, unix.EBUSY) && (folder == root || folder == filepath.Dir(own)) {
+			err = evacuate(folder)
+		}
+		if err != nil {
+			return fmt.Errorf("enabling controllers in %s: %w", folder, err)
+		}
+	}
+	return nil
 }
 
-// enableRoot enables the controllers at the top. Inside a container that is an
-// ordinary group, whose processes first have to move to a leaf; the container's
-// limits still cover them there. The machine's real root is never busy.
-func enableRoot() error {
+func enabled(folder, controller string) bool {
+	return slices.Contains(strings.Fields(read(folder, "cgroup.subtree_control")), controller)
+}
+
+// enable passes the controllers on to the children of folder. It writes nothing if they are enabled,
+// as in the groups that systemd manages above a delegated one.
+func enable(folder string) error {
+	if !slices.ContainsFunc(controllers, func(c string) bool { return !enabled(folder, c) }) {
+		return nil
+	}
+	return explainCPU(write(folder, "cgroup.subtree_control", "+cpu +memory +pids"))
+}
+
+func explainCPU(err error) error {
+	if errors.Is(err, unix.EINVAL) {
+		return fmt.Errorf("%w: the kernel refuses the cpu controller while a real-time thread runs outside the root cgroup; "+
+			"`ps -eLo cls,pid,comm | grep -E 'RR|FF'` lists them, and on Ubuntu it is usually multipathd", err)
+	}
+	return err
+}
+
+// tryCPU checks that the cpu controller can be enabled, and disables it again.
+func tryCPU() error {
+	// Only the machine's real root lacks cgroup.type, and only there can the write fail.
+	if enabled(root, "cpu") || exists(filepath.Join(root, "cgroup.type")) {
+		return nil
+	}
+	if err := write(root, "cgroup.subtree_control", "+cpu"); err != nil {
+		return explainCPU(err)
+	}
+	_ = write(root, "cgroup.subtree_control", "-cpu") // fails if a group has begun to use it
+	return nil
+}
+
+// evacuate moves the processes of folder to a leaf, where its limits still cover them, and then
+// enables the controllers.
+func evacuate(folder string) error {
+	to := filepath.Join(folder, leaf)
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		return err
+	}
 	for try := 0; ; try++ { // again for what was forked meanwhile
-		err := enable(root)
-		if !errors.Is(err, unix.EBUSY) || try == 16 {
-			return err
-		}
-		to := filepath.Join(root, leaf)
-		pids, err := os.ReadFile(filepath.Join(root, "cgroup.procs"))
-		if err := errors.Join(err, os.MkdirAll(to, 0o755)); err != nil {
-			return err
-		}
-		for _, pid := range strings.Fields(string(pids)) {
+		for _, pid := range strings.Fields(read(folder, "cgroup.procs")) {
 			if err := write(to, "cgroup.procs", pid); err != nil && !errors.Is(err, unix.ESRCH) {
 				return err
 			}
+		}
+		if err := enable(folder); !errors.Is(err, unix.EBUSY) || try == 16 {
+			return err
 		}
 	}
 }

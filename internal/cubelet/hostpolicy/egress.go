@@ -26,7 +26,7 @@ func WithNameServers(egress *network.Policy, r *Resolver, hostConf string) netwo
 		return network.Policy{}
 	}
 	policy := *egress
-	policy.DNS.HostServers = nameServers(hostConf)
+	policy.DNS.HostServers = NameServers(hostConf)
 	if r != nil {
 		for _, s := range r.Servers {
 			ip, _ := netip.ParseAddr(s) // an invalid address is never queried
@@ -126,8 +126,8 @@ func ResolvConf(egress *network.Policy, requested *Resolver, hostConf string) st
 	return b.String()
 }
 
-// nameServers returns the name servers in a resolv.conf file.
-func nameServers(hostConf string) (servers []netip.Addr) {
+// NameServers returns the name servers in a resolv.conf file.
+func NameServers(hostConf string) (servers []netip.Addr) {
 	b, err := os.ReadFile(hostConf)
 	if err != nil {
 		return nil // start the sandbox without DNS rather than fail

@@ -152,7 +152,7 @@ func loop(image *os.File, path string, flags uint32) (*os.File, error) {
 		if flags&unix.LO_FLAGS_READ_ONLY != 0 {
 			way = os.O_RDONLY
 		}
-		device, err := os.OpenFile(fmt.Sprintf("/dev/loop%d", n), way, 0)
+		device, err := openLoop(n, way)
 		if err != nil {
 			return nil, err
 		}

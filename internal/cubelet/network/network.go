@@ -188,34 +188,6 @@ func (p *Pool) Release(n Network) {
 	delete(p.used, n.Slot)
 }
 
-// taken returns where the machine's routes lead, as far as that is in the
-// subnet. All tables count: VPNs have their own, and the machine's addresses are
-// in the local one. The default route is no claim, nor are the two halves that
-// VPNs replace it with.
-func (p *Pool) taken() ([]netip.Prefix, error) {
-	routes, err := dump(func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("listing routes: %w", err)
-	}
-	var list []netip.Prefix
-	for _, r := range routes {
-		if r.Dst == nil {
-			continue
-		}
-		ip, ok := netip.AddrFromSlice(r.Dst.IP.To4())
-		bits, _ := r.Dst.Mask.Size()
-		if r.Table == unix.RT_TABLE_LOCAL && ip == p.Gateway() {
-			continue // every veth has it
-		}
-		if d := netip.PrefixFrom(ip, bits); ok && bits > 1 && d.Overlaps(p.subnet) {
-			list = append(list, d)
-		}
-	}
-	return list, nil
-}
-
 // dump reads a table of the kernel, again when it changed during the read.
 func dump[T any](read func() ([]T, error)) (list []T, err error) {
 	for range 10 {

@@ -27,6 +27,9 @@ import (
 // Driver is one runsc binary with one root directory for its state. It
 // implements runtime.Driver.
 type Driver struct {
+	// Platform is gVisor's platform for new sandboxes; empty: systrap. Set it before the first start.
+	Platform string
+
 	binary  string
 	root    string
 	patched bool // it enforces limits: see limits.go
@@ -44,7 +47,7 @@ func Open(binary, root string) (*Driver, error) {
 	if n := len(filepath.Join(root, socketOf(strings.Repeat("x", idLength)))); n >= socketPathMax {
 		return nil, fmt.Errorf("%s: the path is %d bytes too long to hold a Unix socket", root, n-socketPathMax+1)
 	}
-	return &Driver{binary, root, patched(binary)}, os.MkdirAll(root, 0o700)
+	return &Driver{binary: binary, root: root, patched: patched(binary)}, os.MkdirAll(root, 0o700)
 }
 
 const (
@@ -60,7 +63,7 @@ func archive(s runtime.Sandbox) string { return filepath.Join(s.Dir, "files.tar"
 // Flags returns the runtime's flags for s: limits and networks are made by the
 // cubelet, and writes go to a private file with a size.
 func (d *Driver) Flags(s runtime.Sandbox) []string {
-	flags := append(d.common(), "--network=sandbox", "--platform=systrap", "--allow-rootfs-tar-annotation", "--host-settings=ignore",
+	flags := append(d.common(), "--network=sandbox", "--platform="+cmp.Or(d.Platform, "systrap"), "--allow-rootfs-tar-annotation", "--host-settings=ignore",
 		fmt.Sprintf("--overlay2=root:dir=%s,size=%d", upper(s), s.WritableBytes))
 	if !s.Privileges.NoNewPrivs { // the runtime's default is that files give none
 		flags = append(flags, "--allow-suid")
@@ -219,4 +222,13 @@ func capabilities(list []string) *specs.LinuxCapabilities {
 		list = sandbox.UsualCapabilities()
 	}
 	return &specs.LinuxCapabilities{Bounding: list, Effective: list, Permitted: list}
+}
+
+// CheckKVM checks that the kvm platform can be used.
+func CheckKVM() error {
+	f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	return f.Close()
 }

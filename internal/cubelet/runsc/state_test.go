@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
@@ -47,5 +48,13 @@ func TestDeleteWaitsForAProcessThatIsSlowToExit(t *testing.T) {
 	check(d.Delete(t.Context(), id))
 	if p.Alive() {
 		t.Error("Delete returned while the process was still exiting")
+	}
+}
+
+func TestPlatformFlag(t *testing.T) {
+	for platform, want := range map[string]string{"": "--platform=systrap", "kvm": "--platform=kvm"} {
+		if flags := (&runsc.Driver{Platform: platform}).Flags(runtime.Sandbox{}); !slices.Contains(flags, want) {
+			t.Errorf("%v lacks %s", flags, want)
+		}
 	}
 }

@@ -56,6 +56,9 @@ var boot = sync.OnceValue(func() string {
 	return strings.TrimSpace(string(b))
 })
 
+// FromEarlierBoot reports whether the machine has restarted since p began.
+func (p Process) FromEarlierBoot() bool { return p.PID > 0 && !strings.HasSuffix(p.Born, "@"+boot()) }
+
 // Alive reports whether p may still run. It is false only on proof, because
 // callers delete a sandbox whose kernel is dead.
 func (p Process) Alive() bool {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
@@ -18,7 +19,8 @@ import (
 const diskReserveDivisor = 10
 
 // Capacity returns the machine's physical resources and the amount that sandboxes may reserve, with
-// the disk measured at dir. Overcommit is applied here and nowhere else.
+// the disk measured at dir. Cgroup limits and the capacity settings lower both. Overcommit is applied
+// here and nowhere else.
 func Capacity(dir string, c config.Cubelet) (physical, allocatable host.Resources, err error) {
 	mem, err := Meminfo("MemTotal")
 	if err != nil {
@@ -30,6 +32,9 @@ func Capacity(dir string, c config.Cubelet) (physical, allocatable host.Resource
 	}
 	free := int64(s.Bavail) * s.Bsize
 	physical = host.Resources{MilliCPU: int64(runtime.NumCPU()) * 1000, MemBytes: mem, DiskBytes: free, Slots: int64(c.MaxSandboxes)}
+	ceiling := cgroup.CeilingOf(c.CgroupParent)
+	physical.MilliCPU = cgroup.Lower(physical.MilliCPU, cgroup.Lower(ceiling.MilliCPU, int64(c.CapacityCPUMilli)))
+	physical.MemBytes = cgroup.Lower(physical.MemBytes, cgroup.Lower(ceiling.MemBytes, int64(c.CapacityMemoryMiB)<<20))
 	allocatable = host.Resources{
 		MilliCPU:  int64(float64(physical.MilliCPU) * c.CPUOvercommit),
 		MemBytes:  int64(float64(physical.MemBytes) * c.MemOvercommit),

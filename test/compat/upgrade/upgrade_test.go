@@ -51,13 +51,16 @@ func TestUpgrade(t *testing.T) {
 			s.use(in)
 			in.stop()
 
-			in.start()
+			in.start("PADDOCK_ON_STOP=pause")
 			s.checkGuestsAreOpen(in)
 			in.stop()
+			for _, line := range in.leftovers() {
+				t.Errorf("left behind with every sandbox paused: %s", line)
+			}
 
 			in.start("PADDOCK_OPEN_GUESTS=false", "PADDOCK_ON_STOP=kill")
 			checkNewGuestsAreClosed(in)
-			s.checkIntact(in, s.running)
+			s.checkPausedByTheStop(in)
 			s.deleteAll(in)
 			in.stop()
 			for _, line := range in.leftovers() {
@@ -220,6 +223,18 @@ func (s *stored) use(in *installation) {
 	s.checkIntact(in, s.pausedWithMemory)
 	in.run("sandbox", "rollback", s.running, s.snapshot)
 	s.checkIntact(in, s.running)
+}
+
+// checkPausedByTheStop resumes sandboxes that the cubelet paused without the master. One of them
+// was still running on the release's runtime.
+func (s *stored) checkPausedByTheStop(in *installation) {
+	for _, id := range []string{s.running, s.secure} {
+		in.eventually("the master records the pause", func() bool {
+			return strings.Contains(in.run("sandbox", "list", "--state", "PAUSED", "-o", "json"), id)
+		})
+		in.run("sandbox", "resume", id)
+		s.checkIntact(in, id)
+	}
 }
 
 func warnsOfOpenGuests(in *installation) bool {

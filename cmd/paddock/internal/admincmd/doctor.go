@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
+	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -159,6 +160,7 @@ func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
 		case host.DriverRunsc:
 			version, err := probe.Runtime(ctx, c.Cubelet.Runsc)
 			list = append(list, findingFromError("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` builds bin/runsc; or set cubelet.runsc"))
+			list = append(list, checkGVisorHost(c.Cubelet)...)
 		case host.DriverOCI:
 			version, err := probe.Runc(ctx, c.Cubelet.Runc)
 			list = append(list, findingFromError("driver oci", err, c.Cubelet.Runc+", "+version, "apt-get install runc e2fsprogs; or set cubelet.runc"))
@@ -169,6 +171,24 @@ func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
 	}
 	guest := c.TemplateCenter.GuestBinary
 	return append(list, findingFromError("guest", probe.Guest(guest), guest, "`make build` builds bin/paddock-guest; or set templatecenter.guest_binary"))
+}
+
+// checkGVisorHost checks what gVisor needs of the kernel. The cubelet turns runsc's own checks off,
+// because they would run at every start of a sandbox.
+func checkGVisorHost(c config.Cubelet) []finding {
+	const mappings = 4194304 // what gVisor recommends
+	maps := findingFromError("memory mappings", probe.SysctlAtLeast(probe.SysctlDir, "vm.max_map_count", mappings), "vm.max_map_count is high enough for large sandboxes",
+		fmt.Sprintf("sysctl -w vm.max_map_count=%d; a sandbox that reaches the limit ends", mappings))
+	maps.Needed = maps.OK
+	list := []finding{
+		findingFromError("user namespaces", probe.SysctlAtLeast(probe.SysctlDir, "user.max_user_namespaces", 2), "gVisor can create user namespaces",
+			fmt.Sprintf("sysctl -w user.max_user_namespaces=%d; the kernel needs CONFIG_USER_NS", max(15000, 4*c.MaxSandboxes))),
+		maps,
+	}
+	if c.RunscPlatform == "kvm" {
+		list = append(list, findingFromError("cubelet.runsc_platform", runsc.CheckKVM(), "/dev/kvm can be opened", "enable KVM, or set cubelet.runsc_platform to systrap"))
+	}
+	return list
 }
 
 func checkAddresses(ctx context.Context, c config.Config) []finding {
@@ -184,9 +204,11 @@ func checkAddresses(ctx context.Context, c config.Config) []finding {
 	if err == nil && subnet.Addr().Is4() {
 		pool := network.New(cubelet.Tag(c.DataDir), subnet)
 		list = append(list, checkFirewall(ctx, pool))
-		_, err = pool.Reserve("doctor")
+		if err = probe.SubnetOverlap(subnet); err == nil {
+			_, err = pool.Reserve("doctor")
+		}
 	}
-	return append(list, findingFromError("cubelet.subnet", err, c.Cubelet.Subnet+" has addresses that this machine does not use", "set cubelet.subnet to another network"))
+	return append(list, findingFromError("cubelet.subnet", err, c.Cubelet.Subnet+" overlaps no route or name server of this machine", "set cubelet.subnet to another network"))
 }
 
 // checkFirewall looks for other programs' chains that drop sandbox traffic. Most such chains do not

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/hostgrpc"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -49,7 +50,7 @@ func UpCommand(a *cli.App) *cobra.Command {
 		Use: "up", Short: "Run all roles in one process", Args: cli.Args(0, 0),
 		Long: `Run the master, template center, cubelet, proxy, e2b, cloud and controller roles in one process. They
 still communicate over HTTP and gRPC. Sandboxes keep running when the process stops, and the next
-start adopts them; with cubelet.on_stop=kill they are deleted. The controller takes the lease
+start adopts them; cubelet.on_stop can pause or delete them instead. The controller takes the lease
 after the first ` + "`paddock agent add`" + `, unless controller.lease says otherwise.`,
 		Example: `  paddock up
   paddock up --data-dir /srv/paddock --config paddock.yaml`,
@@ -95,6 +96,13 @@ type process struct {
 }
 
 func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err error) {
+	if os.Getpid() == 1 && slices.Contains(roles, "cubelet") && ctx.Err() == nil {
+		status, err := child.RunUnderInit()
+		if err == nil && status != 0 {
+			return cli.ExitStatus(status)
+		}
+		return err
+	}
 	if err := fail.Check(); err != nil {
 		return err
 	}

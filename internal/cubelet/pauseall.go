@@ -1,0 +1,78 @@
+package cubelet
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
+	"github.com/paddock-dev/paddock/internal/cubelet/journal"
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+)
+
+const (
+	// pauseAllTimeout bounds the pausing of all sandboxes at shutdown.
+	pauseAllTimeout = 5 * time.Minute
+	// pauseAllMemoryTime is how long into that memory is saved too. The rest is for files.
+	pauseAllMemoryTime = time.Minute
+)
+
+// machineIsStopping reports whether systemd is shutting the machine down.
+func machineIsStopping() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	// The command fails in every state but "running", and where there is no systemd.
+	state, _ := child.Command(ctx, "systemctl", "is-system-running").Output()
+	return strings.TrimSpace(string(state)) == "stopping"
+}
+
+// pauseAll pauses the running sandboxes. Those that cannot be paused keep running.
+func (c *Cubelet) pauseAll() {
+	ctx, cancel := context.WithTimeout(context.Background(), pauseAllTimeout)
+	defer cancel()
+	memoryCtx, cancelMemory := context.WithTimeout(ctx, pauseAllMemoryTime)
+	defer cancelMemory()
+	var group errgroup.Group
+	group.SetLimit(4)
+	for _, s := range c.instances() {
+		group.Go(func() error {
+			if _, ok := s.driver.(runtime.Checkpointer); ok && c.pauseForStop(memoryCtx, s.id, true) == nil {
+				return nil
+			}
+			if err := c.pauseForStop(ctx, s.id, false); err != nil {
+				c.log.ErrorContext(ctx, "failed to pause a sandbox at shutdown; it will not survive a reboot", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // failures are logged above
+}
+
+// pauseForStop waits for a transition in progress, then pauses the sandbox if it runs. It keeps the
+// generation, which only the master may raise; the master's reconciler follows the new state.
+func (c *Cubelet) pauseForStop(ctx context.Context, id string, withMemory bool) error {
+	const reason = "the host shut down"
+	for ctx.Err() == nil {
+		c.mu.Lock()
+		s, t := c.sandboxes[id], c.transitions[id]
+		if t != nil {
+			c.mu.Unlock()
+			_ = t.wait(ctx) // its caller gets the result
+			continue
+		}
+		if s == nil || s.state != running {
+			c.mu.Unlock()
+			return nil
+		}
+		t = c.beginTransitionLocked(s, journal.Pausing, s.status.Generation)
+		s.state, s.reason = pausing, reason
+		c.mu.Unlock()
+		deadline, _ := ctx.Deadline()
+		c.runTransition(ctx, s, t, time.Until(deadline), func(ctx context.Context) error { return c.pause(ctx, s, t.generation, withMemory, reason) })
+		return t.wait(ctx)
+	}
+	return ctx.Err()
+}
