@@ -17,6 +17,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"io"
@@ -72,6 +73,12 @@ type Option func(*Client)
 // redirects. The Timeout of hc also limits uploads and downloads.
 func WithHTTPClient(hc *http.Client) Option {
 	return func(c *Client) { c.caller.HTTP = apicall.WithoutRedirects(*hc) }
+}
+
+// WithTLSConfig uses the default transport with config for an https address, for
+// example the result of client.TrustCA. It and [WithHTTPClient] replace each other.
+func WithTLSConfig(config *tls.Config) Option {
+	return func(c *Client) { c.caller.HTTP = apicall.NewHTTPClient(config) }
 }
 
 // WithRetryTime sets how long a call is retried while the server is unavailable.

@@ -21,6 +21,8 @@ import (
 // HeaderTenant names the tenant that an operator key acts for.
 const HeaderTenant = "X-Paddock-Tenant"
 
+const untrustedRemedy = "trust the cluster's CA with --ca-file or PADDOCK_CA_FILE, and use an address that its certificate names (see tls.names)"
+
 // Caller sends authenticated requests to one server.
 type Caller struct {
 	Base           string // URL without a trailing slash
@@ -38,6 +40,7 @@ func NewHTTPClient(config *tls.Config) *http.Client {
 	return WithoutRedirects(http.Client{Transport: &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
 		TLSClientConfig:     config,
+		TLSHandshakeTimeout: 30 * time.Second,
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
 	}})
@@ -85,6 +88,9 @@ func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, con
 		if u, ok := errors.AsType[*url.Error](err); ok {
 			err = u.Err // the URL may contain sensitive values
 		}
+		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: c.Peer + " at " + c.Base, Cause: err, Remedy: untrustedRemedy}
+		}
 		return nil, fault.Wrap(fault.PeerUnavailable, err, "%s at %s", c.Peer, c.Base)
 	}
 	if resp.StatusCode < http.StatusMultipleChoices {
@@ -95,6 +101,10 @@ func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, con
 		Error *fault.Detail `json:"error"`
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&failure); err != nil || failure.Error == nil {
+		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // how net/http refuses plain text
+			err = &fault.Error{Code: fault.PeerUnavailable, Message: c.Peer + " at " + c.Base + " refused plain HTTP", Remedy: "use https:// in its address"}
+			return nil, &StatusError{resp.StatusCode, err}
+		}
 		err = fault.New(fault.PeerUnavailable, "%s at %s returned HTTP %d without a Paddock error body; check that the address belongs to a %s", c.Peer, c.Base, resp.StatusCode, c.Peer)
 		return nil, &StatusError{resp.StatusCode, err}
 	}

@@ -50,6 +50,9 @@ var (
 // ValidIdentity reports whether s is the SPIFFE ID of a workload.
 func ValidIdentity(s string) bool { return identityForm.MatchString(s) }
 
+// ValidName reports whether s is a DNS name, possibly with a leading wildcard.
+func ValidName(s string) bool { return hostForm.MatchString(s) }
+
 // Dir is a directory that holds an authority and the certificates it issued.
 type Dir string
 

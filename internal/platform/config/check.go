@@ -47,6 +47,7 @@ func (c *Config) check() []error {
 	c.Database.check(k)
 	c.Redis.check(k)
 	c.checkAuth(k)
+	c.checkTLS(k)
 	c.checkStore(k)
 	c.checkMaster(k)
 	c.CubeMaster.check(k)

@@ -17,6 +17,7 @@ type Config struct {
 	Database       Database       `yaml:"database"`
 	Redis          Redis          `yaml:"redis"`
 	Auth           Auth           `yaml:"auth"`
+	TLS            TLS            `yaml:"tls"`
 	ArtifactStore  ArtifactStore  `yaml:"artifact_store"`
 	Master         Master         `yaml:"master"`
 	CubeMaster     CubeMaster     `yaml:"cubemaster"`

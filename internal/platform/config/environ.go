@@ -11,7 +11,7 @@ import (
 const FileVariable = "PADDOCK_CONFIG"
 
 // others are variables that begin like settings and are read elsewhere.
-var others = []string{FileVariable, "PADDOCK_ADDRESS", "PADDOCK_CLOUD_ADDRESS", "PADDOCK_CONTROLLER_ID", "PADDOCK_EPOCH", "PADDOCK_FAILPOINTS", "PADDOCK_OUTPUT", "PADDOCK_TENANT"}
+var others = []string{FileVariable, "PADDOCK_ADDRESS", "PADDOCK_CA_FILE", "PADDOCK_CLOUD_ADDRESS", "PADDOCK_CONTROLLER_ID", "PADDOCK_EPOCH", "PADDOCK_FAILPOINTS", "PADDOCK_OUTPUT", "PADDOCK_TENANT"}
 
 // rename is an older spelling of a variable. When the two count in other units,
 // the old one's value is divided by per.

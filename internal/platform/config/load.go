@@ -22,6 +22,7 @@ func Default() Config {
 		Telemetry: Telemetry{SampleRatio: 1},
 		Database:  Database{AutoMigrate: true, MaxConnections: 58},
 		Auth:      Auth{OpenGuests: OpenGuestsAuto},
+		TLS:       TLS{Lifetime: 30 * 24 * time.Hour},
 		ArtifactStore: ArtifactStore{
 			Backend: "dir",
 			S3:      S3{PathStyle: true, Presign: true, PresignFor: 15 * time.Minute},
@@ -224,10 +225,10 @@ func derive(c *Config) {
 	set(&c.TemplateCenter.CacheDir, filepath.Join(c.DataDir, "layers"))
 	if c.Master.Addr == "" && c.Master.TemplateCenterAddr == "" && loopback(reachable(c.Master.Listen)) {
 		// Hosts are on this machine: the bytes need not go through the master.
-		set(&c.Master.DownloadBaseURL, "http://"+reachable(c.TemplateCenter.Listen))
+		set(&c.Master.DownloadBaseURL, c.TLS.URL(c.TemplateCenter.Listen))
 	}
-	set(&c.Master.Addr, "http://"+reachable(c.Master.Listen))
-	set(&c.Master.TemplateCenterAddr, "http://"+reachable(c.TemplateCenter.Listen))
+	set(&c.Master.Addr, c.TLS.URL(c.Master.Listen))
+	set(&c.Master.TemplateCenterAddr, c.TLS.URL(c.TemplateCenter.Listen))
 	set(&c.Master.DownloadBaseURL, c.Master.Addr)
 	if c.Database.DSN == "" {
 		c.Database.DSN = Secret("sqlite:" + filepath.Join(c.DataDir, "paddock.db"))

@@ -243,8 +243,9 @@ func place(path string, content []byte, name func(from, to string) error) error 
 type Client struct {
 	Address string `json:"address"`
 	APIKey  string `json:"api_key"`
-	Tenant  string `json:"tenant,omitempty"` // only for the cloud role
-	Domain  string `json:"domain,omitempty"` // only for the proxy: its domain, with its port unless that is the default
+	CAFile  string `json:"ca_file,omitempty"` // the cluster's CA, if it uses TLS
+	Tenant  string `json:"tenant,omitempty"`  // only for the cloud role
+	Domain  string `json:"domain,omitempty"`  // only for the proxy: its domain, with its port unless that is the default
 }
 
 // Each role has its own file, because they can run as separate processes.

@@ -152,6 +152,7 @@ const (
 // id passed on, and failures turned back into faults (see FromGRPC).
 func DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
+		grpc.WithNoProxy(), // HTTPS_PROXY is for outside services; roles reach each other directly
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: aliveEvery, Timeout: aliveWait, PermitWithoutStream: true}),
 		grpc.WithStatsHandler(otelgrpc.NewClientHandler()),
 		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, o ...grpc.CallOption) error {

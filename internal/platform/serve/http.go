@@ -64,10 +64,11 @@ func HTTPOn(l net.Listener, log *slog.Logger, h http.Handler) *HTTPServer {
 	}}
 }
 
-// WithHTTP2 has the server speak HTTP/2 too, without TLS, to who begins with it.
+// WithHTTP2 has the server speak HTTP/2 too, to a client that negotiates it or begins with it.
 func (s *HTTPServer) WithHTTP2() *HTTPServer {
 	s.server.Protocols = new(http.Protocols)
 	s.server.Protocols.SetHTTP1(true)
+	s.server.Protocols.SetHTTP2(true)
 	s.server.Protocols.SetUnencryptedHTTP2(true)
 	return s
 }
