@@ -18,6 +18,6 @@ const (
 	RunTemplatesGranted = "granted" // if the tenant has the grant run_templates
 )
 
-// HeaderRequireWrite makes the master reject a read-only key even on a route that only reads. The
-// proxy sends it when it checks a key before it lets a request into a guest.
+// HeaderRequireWrite makes the master reject a read-only key even on a route that only reads. Other
+// roles send it before they give a key access to a guest or to a volume's content.
 const HeaderRequireWrite = "X-Paddock-Require-Write"

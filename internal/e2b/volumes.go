@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
@@ -68,7 +69,16 @@ func (c *call) getVolume() error {
 	if err != nil {
 		return err
 	}
-	v, err := c.api.GetVolume(c.ctx, name)
+	writer := c.api.With(client.WithRequestHook(func(r *http.Request) {
+		cubeapi.Propagate(r)
+		r.Header.Set(cubeapi.HeaderRequireWrite, "true")
+	}))
+	v, err := writer.GetVolume(c.ctx, name)
+	if errors.Is(err, fault.PermissionDenied) { // a read-only key gets no token
+		if v, err = c.api.GetVolume(c.ctx, name); err == nil {
+			return c.reply(http.StatusOK, volumeInfo{VolumeID: v.Name, Name: v.Name})
+		}
+	}
 	if err != nil {
 		return err
 	}

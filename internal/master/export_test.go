@@ -219,3 +219,6 @@ func (m *Master) RoutesByHand(hook redis.Hook) {
 
 // SweepRoutes holds the routes against the rows once.
 func (m *Master) SweepRoutes(ctx context.Context) error { return m.routing.Sync(ctx) }
+
+// RecheckKeysEvery sets how often the key of a request in progress is checked again.
+func (m *Master) RecheckKeysEvery(d time.Duration) { m.tenants.RecheckInterval = d }

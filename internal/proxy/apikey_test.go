@@ -12,6 +12,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 )
 
 // keySource is a master with one API key and one guest token.
@@ -71,7 +72,8 @@ func TestAPIKeyIsExchangedForTheGuestToken(t *testing.T) {
 }
 
 func TestOnlyPaddocksKeyIsDroppedForOtherPorts(t *testing.T) {
-	h := header(cubeapi.HeaderAPIKey, "right", cubeapi.HeaderAPIKey, "the app's", "Authorization", "Bearer right")
+	h := header(cubeapi.HeaderAPIKey, "right", cubeapi.HeaderAPIKey, "the app's", "Authorization", "Bearer right",
+		cubeapi.HeaderAPIKey, auth.NewKey(), "Authorization", "Bearer "+auth.NewKey())
 	(&Proxy{apiKey: "right"}).dropAPIKey(h)
 	if want := header(cubeapi.HeaderAPIKey, "the app's"); !reflect.DeepEqual(h, want) {
 		t.Errorf("got %v, want %v", h, want)

@@ -4,23 +4,28 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// liveObjects selects, for each kind of object, the rows that keep a tenant from being deleted.
-var liveObjects = []struct{ kind, from string }{
-	{"templates", `definition WHERE tenant = ?`},
-	{"active template jobs", `job WHERE tenant = ? AND state NOT IN ('ready', 'failed')`},
-	{"Projects", `project WHERE tenant_id = ? AND hidden = 0 AND state <> '` + string(workspace.ProjectDeleted) + `'`},
-	{"Workspaces", `workspace WHERE tenant_id = ? AND state <> '` + string(workspace.Deleted) + `'`},
-}
-
 // LiveObjects describes what a tenant still owns, with one entry such as "volumes: 2" for each kind.
 func LiveObjects(ctx context.Context, tx *store.Tx, id string) (owned []string, _ error) {
-	for _, o := range liveObjects {
+	owner := []byte(id) // the master's tables store it as bytes, and SQLite does not compare those with text
+	for _, o := range []struct {
+		kind, from string
+		tenant     any
+	}{
+		{"sandboxes", `sandbox WHERE tenant = ? AND state <> '` + string(sandbox.Terminated) + `'`, owner},
+		{"snapshots", `snapshot WHERE tenant = ? AND state <> '` + string(sandbox.SnapGone) + `'`, owner},
+		{"volumes", `volume WHERE tenant = ?`, owner},
+		{"templates", `definition WHERE tenant = ?`, owner},
+		{"active template jobs", `job WHERE tenant = ? AND state NOT IN ('ready', 'failed')`, owner},
+		{"Projects", `project WHERE tenant_id = ? AND hidden = 0 AND state <> '` + string(workspace.ProjectDeleted) + `'`, id},
+		{"Workspaces", `workspace WHERE tenant_id = ? AND state <> '` + string(workspace.Deleted) + `'`, id},
+	} {
 		var n int
-		if _, err := tx.Row(ctx, `SELECT COUNT(*) FROM `+o.from, []any{id}, &n); err != nil {
+		if _, err := tx.Row(ctx, `SELECT COUNT(*) FROM `+o.from, []any{o.tenant}, &n); err != nil {
 			return nil, err
 		}
 		if n > 0 {
