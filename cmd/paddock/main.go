@@ -36,6 +36,7 @@ var version = "dev"
 const duplicateSignalWindow = time.Second
 
 func main() {
+	ensureHome()
 	// `go install` sets no linker flags, but records the module's version.
 	if info, ok := debug.ReadBuildInfo(); ok && version == "dev" && strings.HasPrefix(info.Main.Version, "v") {
 		version = info.Main.Version

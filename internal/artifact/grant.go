@@ -64,6 +64,13 @@ func (s *S3) grant(ctx context.Context, method, key string, headers map[string]s
 	defer cancel()
 	// A signature counts whole seconds; rounding down never promises too much.
 	expires := time.Now().Truncate(time.Second).Add(life.Truncate(time.Second))
+	creds, err := s.client.GetCreds()
+	if err != nil {
+		return workspace.Grant{}, s.refused(err, key)
+	}
+	if end := creds.Expiration; !end.IsZero() && end.Before(expires) {
+		expires = end // a link ends with the temporary credentials that signed it
+	}
 	u, err := s.client.PresignHeader(ctx, method, s.bucket, s.Location(key), life, nil, signed)
 	if err != nil {
 		return workspace.Grant{}, s.refused(err, key)

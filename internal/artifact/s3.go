@@ -5,19 +5,15 @@ import (
 	"errors"
 	"io"
 	"math"
-	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"path"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 // MaxPresign is the longest life of a signed link; the signature knows no
@@ -33,35 +29,6 @@ const (
 type S3 struct {
 	client         *minio.Client
 	bucket, prefix string
-}
-
-// NewS3 returns the store in c's bucket. Nothing is asked of it yet.
-func NewS3(c config.S3) (*S3, error) {
-	endpoint, secure := c.Endpoint, c.UseSSL
-	if u, err := url.Parse(c.Endpoint); err == nil && u.Host != "" {
-		endpoint, secure = u.Host, u.Scheme == "https"
-	}
-	lookup := minio.BucketLookupAuto
-	if c.PathStyle {
-		lookup = minio.BucketLookupPath
-	}
-	client, err := minio.New(endpoint, &minio.Options{
-		Creds:  credentials.NewStaticV4(c.AccessKey.Reveal(), c.SecretKey.Reveal(), ""),
-		Secure: secure, Region: c.Region, BucketLookup: lookup, MaxRetries: maxTries,
-		Transport: &http.Transport{
-			Proxy:                 http.ProxyFromEnvironment,
-			DialContext:           (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
-			TLSHandshakeTimeout:   10 * time.Second,
-			ResponseHeaderTimeout: askTime,
-			MaxIdleConnsPerHost:   16,
-			IdleConnTimeout:       time.Minute,
-			DisableCompression:    true, // or a range would be of other bytes
-		},
-	})
-	if err != nil {
-		return nil, fault.Wrap(fault.BadConfig, err, "artifact_store.s3")
-	}
-	return &S3{client, c.Bucket, c.Prefix}, nil
 }
 
 // Backend returns the word that artifact rows keep.

@@ -29,7 +29,7 @@ func (m *Master) wire(d Deps) (err error) {
 	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
 	center := cubeapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal())
 	pulls := d.Board
-	if pulls == nil && c.Redis.Addr != "" {
+	if pulls == nil && c.Redis.Enabled() {
 		r := progress.NewRedis(c.Redis)
 		pulls, m.progress = r, r
 	}

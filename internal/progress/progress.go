@@ -17,6 +17,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/redisconn"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -84,11 +85,7 @@ type Redis struct{ client *redis.Client }
 
 // NewRedis returns the board in c's Redis. Nothing is asked of it yet.
 func NewRedis(c config.Redis) *Redis {
-	return &Redis{redis.NewClient(&redis.Options{
-		Addr: c.Addr, Password: c.Password.Reveal(),
-		DialTimeout: askTime, ReadTimeout: askTime, WriteTimeout: askTime, PoolTimeout: askTime,
-		MaxRetries: -1, ContextTimeoutEnabled: true, PoolSize: 4,
-	})}
+	return &Redis{redisconn.New(c, askTime, 4)}
 }
 
 // Close closes the connections.

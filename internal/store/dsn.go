@@ -1,7 +1,9 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -14,6 +16,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 // pools are the connections of one database; none is open yet.
@@ -22,16 +25,18 @@ type pools struct {
 	brief *sql.DB // of Attempt; db itself where rows have no locks
 	locks *sql.DB // nil where a lock needs no connection
 	scope string  // sets the locks of this database apart on its server
+
+	idle map[*sql.DB]int // the limit on each pool's idle connections
 }
 
-// connect returns the dialect of dsn and its pools. No error shows any part of
-// dsn: it may hold a password anywhere.
-func connect(dsn string) (dialect, pools, error) {
-	switch kind, source, _ := strings.Cut(dsn, ":"); kind {
+// connect returns the dialect of o.DSN and its pools. No error shows any part of
+// the DSN: it may hold a password anywhere.
+func connect(o Options) (dialect, pools, error) {
+	switch kind, source, _ := strings.Cut(o.DSN, ":"); kind {
 	case "sqlite":
 		return connectSQLite(source)
 	case "mysql":
-		return connectMySQL(strings.TrimPrefix(source, "//"))
+		return connectMySQL(strings.TrimPrefix(source, "//"), o)
 	}
 	return dialect{}, pools{}, badDSN("must start with sqlite: or mysql://")
 }
@@ -68,11 +73,20 @@ const (
 	briefAnswerTime = 10 * time.Second
 )
 
-func connectMySQL(source string) (dialect, pools, error) {
+func connectMySQL(source string, o Options) (dialect, pools, error) {
 	c, err := mysql.ParseDSN(source)
 	if err != nil || c.Net != "tcp" && c.Net != "unix" || c.DBName == "" {
 		return dialect{}, pools{}, badDSN("mysql:// is not followed by user:password@tcp(host:port)/name")
 	}
+	c.Passwd = cmp.Or(o.Password.Reveal(), c.Passwd)
+	if o.CAFile != "" {
+		roots, err := config.ReadCAs("database.ca_file", o.CAFile)
+		if err != nil {
+			return dialect{}, pools{}, err
+		}
+		c.TLS, c.AllowFallbackToPlaintext = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, false
+	}
+	c.RejectReadOnly = true  // a failover may leave connections open to what is now a replica
 	c.ClientFoundRows = true // a renewal within one clock tick must not read as a lost row
 	c.InterpolateParams = true
 	c.MultiStatements = false

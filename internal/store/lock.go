@@ -52,6 +52,8 @@ const (
 const (
 	maxLocks  = 24
 	idleLocks = 4
+
+	lockIdleTime = time.Minute
 )
 
 // lockConn returns a connection for one lock. All of them being taken for

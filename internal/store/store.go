@@ -22,6 +22,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
 // Options say which database to open.
@@ -30,6 +31,11 @@ type Options struct {
 	DSN         string
 	AutoMigrate bool
 	Log         *slog.Logger // nil: silent
+
+	// Only for MySQL; see config.Database. MaxConnections 0 is the default.
+	Password       config.Secret
+	CAFile         string
+	MaxConnections int
 }
 
 // Store is an open database. It is safe for concurrent use.
@@ -44,18 +50,11 @@ type Store struct {
 // Open connects, and brings the schema up to date unless it may not. It
 // refuses a schema that this program does not know with fault.SchemaUnknown.
 func Open(ctx context.Context, o Options) (*Store, error) {
-	d, p, err := connect(o.DSN)
+	d, p, err := connect(o)
 	if err != nil {
 		return nil, err
 	}
-	p.db.SetMaxOpenConns(d.maxConns)
-	p.db.SetMaxIdleConns(d.maxConns)
-	p.db.SetConnMaxLifetime(connLife)
-	if p.locks != nil {
-		p.locks.SetMaxOpenConns(maxLocks)
-		p.locks.SetMaxIdleConns(idleLocks)
-		p.locks.SetConnMaxIdleTime(time.Minute)
-	}
+	p.size(d, o.MaxConnections)
 	s := &Store{pools: p, d: d, log: o.Log}
 	if d.oneWriter {
 		s.turn = make(chan struct{}, 1)
@@ -168,7 +167,9 @@ func (s *Store) Update(ctx context.Context, fn func(tx *Tx) error) error {
 // Attempt is Update for a caller that has another way: fn runs at most once, and
 // a statement fails after waiting for a row's lock for one second.
 func (s *Store) Attempt(ctx context.Context, fn func(tx *Tx) error) error {
-	return s.coded(ctx, s.once(ctx, s.brief, sql.TxOptions{}, fn))
+	err := s.once(ctx, s.brief, sql.TxOptions{}, fn)
+	s.reconnectAfter(err)
+	return s.coded(ctx, err)
 }
 
 // Attempts returns how many calls of Attempt can be at the database at once.
@@ -190,6 +191,9 @@ var ErrLostRace = fmt.Errorf("lost a race: %w", fault.VersionConflict)
 func (s *Store) run(ctx context.Context, o sql.TxOptions, fn func(tx *Tx) error) error {
 	for try := 1; ; try++ {
 		err := s.once(ctx, s.db, o, fn)
+		if s.reconnectAfter(err) && try == 1 {
+			continue
+		}
 		if err == nil || !errors.Is(err, ErrLostRace) && !s.d.again(err) || try == maxTries {
 			return s.coded(ctx, err)
 		}
@@ -256,6 +260,9 @@ func (s *Store) coded(ctx context.Context, err error) error {
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("database: %w", ctx.Err()) // a driver words it in its own way
+	}
+	if errors.Is(err, driver.ErrBadConn) {
+		return fault.Wrap(fault.StoreUnavailable, err, "the database is read-only or closed the connection")
 	}
 	if s.d.full(err) {
 		return &fault.Error{Code: fault.DiskFull, Message: "database", Cause: err, Remedy: "free space on the disk of the database"}

@@ -101,7 +101,7 @@ func New(d Deps) (*Center, error) {
 		report:  cubeapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()),
 		metrics: newMetrics(d.Metrics),
 	}
-	if c.board == nil && d.Config.Redis.Addr != "" {
+	if c.board == nil && d.Config.Redis.Enabled() {
 		r := progress.NewRedis(d.Config.Redis)
 		c.board, c.closes = r, append(c.closes, r)
 	}

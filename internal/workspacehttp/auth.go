@@ -50,7 +50,7 @@ type authenticator struct {
 	// keys are looked up by digest, so timing tells nothing about a key.
 	keys            map[[sha256.Size]byte]identity
 	anonymous       *identity // of auth.insecure_open
-	users, gateways jwt.VerificationKeySet
+	users, gateways verifiers
 	parser          *jwt.Parser
 	maxLife         time.Duration
 }
@@ -73,10 +73,10 @@ func newAuthenticator(store *core.Store, shared config.Auth, c config.WorkspaceA
 			return nil, fault.Wrap(fault.BadConfig, err, "workspace_api.keys, entry %d", i+1)
 		}
 	}
-	if a.users, err = readPublicKeys(c.JWT.UserKeysFile); err != nil {
+	if a.users.static, err = readPublicKeys(c.JWT.UserKeysFile); err != nil {
 		return nil, fault.Wrap(fault.BadConfig, err, "workspace_api.jwt.user_keys_file")
 	}
-	if a.gateways, err = readPublicKeys(c.JWT.GatewayKeysFile); err != nil {
+	if a.gateways.static, err = readPublicKeys(c.JWT.GatewayKeysFile); err != nil {
 		return nil, fault.Wrap(fault.BadConfig, err, "workspace_api.jwt.gateway_keys_file")
 	}
 	return a, nil
@@ -205,14 +205,14 @@ func (a *authenticator) user(token, gateway string) (identity, error) {
 	return identity{}, badToken("user", err)
 }
 
-func (a *authenticator) verify(token string, keys jwt.VerificationKeySet) (c claims, err error) {
+func (a *authenticator) verify(token string, keys verifiers) (c claims, err error) {
 	switch {
-	case len(keys.Keys) == 0:
+	case keys.empty():
 		return c, errors.New("the server has no keys to verify this kind of token")
 	case len(token) > maxToken:
 		return c, errors.New("the token is too long")
 	}
-	switch parsed, err := a.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return keys, nil }); {
+	switch parsed, err := a.parser.ParseWithClaims(token, &c, keys.keysFor); {
 	case err != nil:
 		return c, err
 	case parsed.Header["crit"] != nil: // RFC 7515, 4.1.11

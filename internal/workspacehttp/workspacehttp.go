@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 
@@ -29,6 +30,7 @@ type Options struct {
 	Store *core.Store
 	Auth  config.Auth
 	API   config.WorkspaceAPI
+	Log   *slog.Logger // nil: silent
 
 	Streams StreamOptions
 }
@@ -41,6 +43,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 	if err != nil {
 		return err
 	}
+	auth.useKeySets(o.API.JWT, o.Log)
 	if err := ensureTenant(ctx, o); err != nil {
 		return fmt.Errorf("create workspace_api.tenant for workspace_api.user: %w", err)
 	}

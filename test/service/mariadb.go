@@ -105,6 +105,14 @@ func OwnMariaDB(tb testing.TB) *MariaDBServer {
 	return &MariaDBServer{DSN: m.database(tb), m: m}
 }
 
+// SQL runs statements as the server's root user.
+func (s *MariaDBServer) SQL(tb testing.TB, statements string) {
+	tb.Helper()
+	if err := s.m.sql(tb.Context(), statements); err != nil {
+		tb.Fatal(err)
+	}
+}
+
 // Stop ends the server and keeps its files.
 func (s *MariaDBServer) Stop(tb testing.TB) {
 	tb.Helper()

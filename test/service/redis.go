@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/tier"
@@ -41,6 +44,28 @@ func LaunchRedis() (addr string, stop func() error, err error) {
 		return "", nil, err
 	}
 	return address(port), p.stop, nil
+}
+
+// SecureRedis starts a Redis that accepts only TLS, with the given lines in its configuration
+// file. If one of them starts with "sentinel", it is a Sentinel.
+func SecureRedis(tb testing.TB, c Certificate, lines ...string) (addr string) {
+	tb.Helper()
+	tier.Integration(tb)
+	server, err := Program("redis-server")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	command := func(dir string, port int) ([]string, []string, error) {
+		file := filepath.Join(dir, "redis.conf")
+		text := fmt.Sprintf("bind 127.0.0.1\nport 0\ntls-port %d\ndir %s\ntls-cert-file %s\ntls-key-file %s\ntls-ca-cert-file %[3]s\ntls-auth-clients no\ntls-replication yes\n%[5]s\n",
+			port, dir, c.File, c.KeyFile, strings.Join(lines, "\n"))
+		args := []string{server, file}
+		if strings.Contains(text, "\nsentinel ") {
+			args = append(args, "--sentinel")
+		}
+		return nil, args, os.WriteFile(file, []byte(text), 0o600)
+	}
+	return run(tb, "redis", command, c.handshake)
 }
 
 func pong(ctx context.Context, port int) error {

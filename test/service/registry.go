@@ -46,6 +46,22 @@ func Registry(tb testing.TB) (hostport string) {
 	})
 }
 
+// SecureRegistry is Registry over TLS. It admits only clients that present c, which is also its own certificate.
+func SecureRegistry(tb testing.TB, c Certificate) (hostport string) {
+	tb.Helper()
+	tier.Integration(tb)
+	server, err := Program("docker-registry")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	command := func(dir string, port int) ([]string, []string, error) {
+		file := filepath.Join(dir, "config.yml")
+		text := fmt.Sprintf(registryConfig+"  tls: {certificate: %s, key: %s, clientcas: [%[3]s]}\n", filepath.Join(dir, "data"), address(port), c.File, c.KeyFile)
+		return nil, []string{server, "serve", file}, os.WriteFile(file, []byte(text), 0o600)
+	}
+	return run(tb, "registry", command, c.handshake)
+}
+
 // get asks for url and wants a 200.
 func get(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

@@ -119,7 +119,7 @@ func (g *Gateway) download(r *request, granted grant, what string) error {
 	if err != nil {
 		return err
 	}
-	resp, err := send(g.guard.open, req, transferTimeout)
+	resp, err := send(g.guard.forGrant(req.URL), req, transferTimeout)
 	if err != nil {
 		return connectError(err, fault.ObjectStoreUnavailable, "read "+what)
 	}
@@ -154,7 +154,7 @@ func (g *Gateway) upload(r *request, key string) error {
 		// Otherwise a store that already has the object may close the connection before its 412 is read.
 		req.Header.Set("Expect", "100-continue")
 	}
-	resp, err := send(g.guard.open, req, transferTimeout)
+	resp, err := send(g.guard.forGrant(req.URL), req, transferTimeout)
 	if err != nil {
 		return connectError(err, fault.ObjectStoreUnavailable, "store "+key)
 	}

@@ -75,6 +75,8 @@ type guard struct {
 	// open is for URLs that the operator chose. It has its own pool, so that a user's request
 	// cannot reuse an unchecked connection.
 	open *http.Transport
+	// direct is for the cloud role. Traffic between roles never goes through an HTTP proxy.
+	direct *http.Transport
 }
 
 func newGuard(allowed []string, caFile string) (*guard, error) {
@@ -89,6 +91,7 @@ func newGuard(allowed []string, caFile string) (*guard, error) {
 	g := &guard{allowed: list, checked: newTransport(roots), open: newTransport(roots)}
 	g.checked.DialContext = g.dial
 	g.open.DialContext = (&net.Dialer{Timeout: dialTimeout}).DialContext
+	g.direct = g.open.Clone()
 	g.open.Proxy = http.ProxyFromEnvironment
 	return g, nil
 }
@@ -137,6 +140,14 @@ func (g *guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	return g.open.RoundTrip(r)
 }
 
+// forGrant returns the transport for a signed link, which leads to S3 or to the cloud role's directory.
+func (g *guard) forGrant(link *url.URL) *http.Transport {
+	if link.Query().Has("X-Amz-Signature") {
+		return g.open
+	}
+	return g.direct
+}
+
 // checkProxied checks a URL that an HTTP proxy will resolve again, so the proxy has the last word.
 // A name that does not resolve here is rejected unless it is listed.
 func (g *guard) checkProxied(ctx context.Context, u *url.URL) error {
@@ -178,4 +189,5 @@ func (g *guard) dial(ctx context.Context, network, hostPort string) (net.Conn, e
 func (g *guard) closeIdle() {
 	g.checked.CloseIdleConnections()
 	g.open.CloseIdleConnections()
+	g.direct.CloseIdleConnections()
 }

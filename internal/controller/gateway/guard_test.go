@@ -116,4 +116,16 @@ func TestGuardWithProxy(t *testing.T) {
 	if host := <-proxied; host != "listed.localhost" {
 		t.Errorf("the proxy got a request for %s", host)
 	}
+
+	cloud := serve(t, func(http.ResponseWriter, *http.Request) {})
+	for link, want := range map[string]int{cloud.URL + "/objects/a?signature=s": 0, "http://s3.localhost/b/a?X-Amz-Signature=s": 1} {
+		u, err := url.Parse(link)
+		must(t, err)
+		must(t, getWith(t, g.forGrant(u), link))
+		if len(proxied) != want {
+			t.Errorf("%s: %d requests through the proxy, want %d", link, len(proxied), want)
+		} else if want > 0 {
+			<-proxied
+		}
+	}
 }

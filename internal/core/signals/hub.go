@@ -66,7 +66,7 @@ func New(o Options) *Hub {
 	if o.DB != nil {
 		h.waiting = h.queryWaiting
 	}
-	if o.Redis.Addr != "" {
+	if o.Redis.Enabled() {
 		h.outgoing = make(chan workspace.Signal, buffer)
 	}
 	metrics := promauto.With(o.Metrics)

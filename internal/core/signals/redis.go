@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/redisconn"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -39,11 +40,7 @@ func (h *Hub) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	client := redis.NewClient(&redis.Options{
-		Addr: h.options.Redis.Addr, Password: h.options.Redis.Password.Reveal(),
-		DialTimeout: redisTime, ReadTimeout: redisTime, WriteTimeout: redisTime, ContextTimeoutEnabled: true, PoolSize: 1,
-		MaxRetries: -1, // a retry could publish twice
-	})
+	client := redisconn.New(h.options.Redis, redisTime, 1)
 	origin := id.New("")
 	var both sync.WaitGroup
 	both.Go(func() { h.export(ctx, client, origin) })

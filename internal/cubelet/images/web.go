@@ -27,20 +27,25 @@ import (
 // web asks over HTTP. It follows one redirect, to an object store: without the
 // artifact's token, and never to a private address that is not listed.
 type web struct {
-	named  *http.Client // for addresses that we were told of
-	led    *http.Client // for those that an answer leads to
-	listed []string
+	named *http.Client // for addresses that we were told of
+	led   *http.Client // for those that an answer leads to
+	// proxied is for an object store that HTTPS_PROXY or HTTP_PROXY applies to.
+	proxied *http.Client
+	proxy   func(*http.Request) (*url.URL, error)
+	listed  []string
 }
 
 func newWeb(listed []string) *web {
-	return &web{named: newClient(nil), led: newClient(refusePrivate), listed: listed}
+	w := &web{named: newClient(nil), led: newClient(refusePrivate), proxied: newClient(nil), proxy: http.ProxyFromEnvironment, listed: listed}
+	w.proxied.Transport.(*http.Transport).Proxy = func(r *http.Request) (*url.URL, error) { return w.proxy(r) }
+	return w
 }
 
 func newClient(control func(network, addr string, _ syscall.RawConn) error) *http.Client {
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			Proxy:                 nil, // the master and its store are reached directly
+			Proxy:                 nil, // other roles are reached directly
 			DialContext:           (&net.Dialer{Timeout: 10 * time.Second, Control: control}).DialContext,
 			TLSHandshakeTimeout:   10 * time.Second,
 			ResponseHeaderTimeout: 30 * time.Second,
@@ -54,6 +59,7 @@ func newClient(control func(network, addr string, _ syscall.RawConn) error) *htt
 func (w *web) close() {
 	w.named.CloseIdleConnections()
 	w.led.CloseIdleConnections()
+	w.proxied.CloseIdleConnections()
 }
 
 // refusePrivate is asked with each address before it is dialled.
@@ -105,11 +111,7 @@ func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Re
 	if to.Scheme != "http" && to.Scheme != "https" {
 		return nil, errors.New("not an HTTP or HTTPS URL")
 	}
-	client := o.w.led
-	if from, err := url.Parse(o.url); slices.Contains(o.w.listed, withPort(to)) || err == nil && withPort(from) == withPort(to) {
-		client = o.w.named
-	}
-	answer, err := o.w.ask(ctx, client, to.String(), "", span)
+	answer, err := o.w.ask(ctx, o.clientFor(to), to.String(), "", span)
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +120,23 @@ func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Re
 		return answer, nil
 	}
 	return nil, errors.Join(fmt.Errorf("the redirect target returned HTTP status %d", answer.StatusCode), answer.Body.Close())
+}
+
+// clientFor returns the client that may follow a redirect to this URL.
+func (o *origin) clientFor(to *url.URL) *http.Client {
+	if from, err := url.Parse(o.url); err == nil && withPort(from) == withPort(to) {
+		return o.w.named
+	}
+	listed := slices.Contains(o.w.listed, withPort(to))
+	ip, err := netip.ParseAddr(to.Hostname())
+	forbidden := !listed && err == nil && address.Private(ip)
+	switch proxy, _ := o.w.proxy(&http.Request{URL: to}); {
+	case proxy != nil && !forbidden:
+		return o.w.proxied
+	case listed:
+		return o.w.named
+	}
+	return o.w.led
 }
 
 func (w *web) ask(ctx context.Context, client *http.Client, link, token, span string) (*http.Response, error) {

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/redisconn"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -73,12 +74,8 @@ func New(c Config) *Publisher {
 			SyncInterval: time.Minute,
 		},
 	}
-	if r := c.Server; r.Addr != "" {
-		pub.Redis = redis.NewClient(&redis.Options{
-			Addr: r.Addr, Password: r.Password.Reveal(),
-			DialTimeout: redisTimeout, ReadTimeout: redisTimeout, WriteTimeout: redisTimeout, PoolTimeout: redisTimeout,
-			MaxRetries: -1, ContextTimeoutEnabled: true, PoolSize: 8,
-		})
+	if c.Server.Enabled() {
+		pub.Redis = redisconn.New(c.Server, redisTimeout, 8)
 		c.Outbox.Handle(outbox.TopicRoute, 4, pub.handleRoute)
 	}
 	return pub

@@ -1,12 +1,16 @@
 package config
 
 import (
+	"crypto/x509"
 	"errors"
 	"net"
 	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
 )
 
 // MinConnections is the smallest database.max_connections with which every pool can make progress.
@@ -24,6 +28,23 @@ func (d Database) check(k *checker) {
 	if d.CAFile != "" {
 		k.path("database.ca_file", d.CAFile)
 	}
+}
+
+// ReadCAs returns the certificates in the PEM file that the setting key names. For no file it
+// returns nil, which to crypto/tls means the system's CAs.
+func ReadCAs(key, file string) (*x509.CertPool, error) {
+	if file == "" {
+		return nil, nil
+	}
+	text, err := input.ReadFile(file)
+	if err != nil {
+		return nil, fault.Wrap(fault.BadConfig, err, "%s", key)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fault.New(fault.BadConfig, "%s: %s has no PEM certificate", key, file)
+	}
+	return pool, nil
 }
 
 // RedisServer is where and how to connect to Redis.

@@ -53,7 +53,7 @@ func (p *process) openCloud(ctx context.Context, control, web net.Listener) erro
 	mux.HandleFunc("GET /healthz", cloudHealth(db.Ping))
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
 	shutdown := make(chan struct{})
-	api := workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI, Streams: workspacehttp.StreamOptions{Shutdown: shutdown}}
+	api := workspacehttp.Options{Store: s, Auth: p.cfg.Auth, API: p.cfg.WorkspaceAPI, Log: log, Streams: workspacehttp.StreamOptions{Shutdown: shutdown}}
 	endStreams := serve.Func(func(ctx context.Context) error {
 		<-ctx.Done()
 		close(shutdown)

@@ -33,6 +33,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/redisconn"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 	"github.com/paddock-dev/paddock/internal/progress"
@@ -141,6 +142,7 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 		p.log.WarnContext(ctx, "failpoints are armed: this process will fail on purpose", slog.Any("places", armed))
 	}
 	telemetry.LogErrors(p.log)
+	redisconn.LogTo(p.log)
 	flush, err := telemetry.Setup(ctx, cfg.Telemetry, "paddock-"+name)
 	if err != nil {
 		return err
@@ -215,7 +217,7 @@ func (p *process) open(ctx context.Context, roles []string) error {
 			return err
 		}
 	}
-	if len(roles) > 1 && p.cfg.Redis.Addr == "" {
+	if len(roles) > 1 && !p.cfg.Redis.Enabled() {
 		p.progress = &progress.Memory{}
 	}
 	for _, role := range roles {
@@ -246,7 +248,10 @@ func (p *process) open(ctx context.Context, roles []string) error {
 
 func (p *process) store(ctx context.Context) (_ *store.Store, err error) {
 	if p.db == nil {
-		p.db, err = store.Open(ctx, store.Options{DSN: p.cfg.Database.DSN.Reveal(), AutoMigrate: p.cfg.Database.AutoMigrate, Log: p.log})
+		if err := redisconn.Check(p.cfg.Redis); err != nil { // the roles that use Redis are those that use the database
+			return nil, err
+		}
+		p.db, err = store.Open(ctx, store.OptionsOf(p.cfg.Database, p.log))
 	}
 	return p.db, err
 }

@@ -1,0 +1,69 @@
+package telemetry
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/url"
+	"os"
+	"strings"
+
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/sdk/resource"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+)
+
+// providerOptions combines the settings with OpenTelemetry's standard variables, most of which
+// the SDK reads by itself. A setting that differs from its default wins.
+func providerOptions(ctx context.Context, c config.Telemetry, service string) ([]sdktrace.TracerProviderOption, error) {
+	own := resource.NewSchemaless(attribute.String("service.name", service), attribute.String("service.version", version()))
+	merged, err := resource.Merge(own, resource.Environment())
+	if err != nil {
+		return nil, fault.Wrap(fault.BadConfig, err, "OTEL_RESOURCE_ATTRIBUTES")
+	}
+	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(merged)}
+	if c.SampleRatio != 1 || os.Getenv("OTEL_TRACES_SAMPLER") == "" {
+		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(c.SampleRatio))))
+	}
+	var to []otlptracehttp.Option
+	switch {
+	case c.OTLPEndpoint != "":
+		u, err := url.Parse(c.OTLPEndpoint)
+		if err != nil {
+			return nil, fault.Wrap(fault.BadConfig, err, "telemetry.otlp_endpoint")
+		}
+		if u.Path == "" || u.Path == "/" {
+			u.Path = "/v1/traces"
+		}
+		to = append(to, otlptracehttp.WithEndpointURL(u.String()))
+	case !environmentExports():
+		return options, nil
+	}
+	exporter, err := otlptracehttp.New(ctx, to...)
+	if err != nil {
+		return nil, fault.Wrap(fault.BadConfig, err, "telemetry.otlp_endpoint or the OTEL_EXPORTER_OTLP variables")
+	}
+	return append(options, sdktrace.WithBatcher(exporter)), nil
+}
+
+// environmentExports reports whether the standard variables name a collector that speaks OTLP/HTTP.
+func environmentExports() bool {
+	otlp := func(name string) string {
+		return cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), os.Getenv("OTEL_EXPORTER_OTLP_"+name))
+	}
+	exporters := strings.ToLower(cmp.Or(os.Getenv("OTEL_TRACES_EXPORTER"), "otlp"))
+	if otlp("ENDPOINT") == "" || !strings.Contains(exporters, "otlp") || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") {
+		return false
+	}
+	if strings.EqualFold(otlp("PROTOCOL"), "grpc") {
+		// A cluster may inject these variables into every pod, so this does not stop the start.
+		otel.Handle(errors.New("OTLP over gRPC is not supported: set telemetry.otlp_endpoint to the collector's HTTP port, usually 4318"))
+		return false
+	}
+	return true
+}
