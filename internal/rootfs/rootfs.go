@@ -62,9 +62,10 @@ type Request struct {
 	WorkDir  string // scratch of one process: Sweep empties it
 	// Cache keeps the layers of registries. One is enough for a process; nil:
 	// layers are not kept.
-	Cache  *blobcache.Cache
-	Limits Limits
-	Policy Policy
+	Cache      *blobcache.Cache
+	Registries *source.Registries // may be nil
+	Limits     Limits
+	Policy     Policy
 	// Progress is told of each phase when it begins, and often while layers
 	// arrive. It is called by one goroutine at a time and must return soon. It
 	// may be nil.
@@ -116,7 +117,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 	im.src, err = source.Resolve(ctx, source.Request{
 		Reference: r.Reference, Local: r.Local, Auth: source.Auth(r.Auth), InsecureRegistries: r.InsecureRegistries,
 		Untrusted: r.Tenant != "", PrivateRegistries: r.TenantRegistries,
-		Platform: r.Platform, Limits: r.Limits.Source, Cache: r.Cache, Progress: im.told.arrived,
+		Platform: r.Platform, Limits: r.Limits.Source, Cache: r.Cache, Registries: r.Registries, Progress: im.told.arrived,
 	})
 	if err != nil {
 		return nil, err

@@ -234,7 +234,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Auth: rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
 		InsecureRegistries: c.cfg.TemplateCenter.InsecureRegistries, GuestPath: guest, WorkDir: c.cfg.TemplateCenter.WorkDir,
 		EgressCA: ca, Cache: c.cache, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Policy: rootfs.PolicyOf(c.cfg.TemplateCenter.ImagePolicy),
-		Tenant: j.job.Tenant, TenantRegistries: c.cfg.TemplateCenter.TenantRegistries, Progress: t.event, Free: c.free,
+		Tenant: j.job.Tenant, TenantRegistries: c.cfg.TemplateCenter.TenantRegistries, Progress: t.event, Free: c.free, Registries: c.registries,
 	})
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = fault.Wrap(fault.RegistryUnavailable, err, "image %.200q: the registry did not respond in time", req.SourceImageRef)

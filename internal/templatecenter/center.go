@@ -31,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/progress"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/internal/rootfs/source"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -86,6 +87,8 @@ type Center struct {
 	ready   atomic.Bool
 	health  health
 
+	registries *source.Registries
+
 	opened sync.Mutex
 	keep   keeper
 	legacy *artifact.Dir // that of before, when keep is another; may be nil
@@ -99,7 +102,7 @@ func New(d Deps) (*Center, error) {
 	c := &Center{
 		cfg: d.Config, db: d.Store, log: d.Log, board: d.Board, free: d.Free,
 		report:  cubeapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()),
-		metrics: newMetrics(d.Metrics),
+		metrics: newMetrics(d.Metrics), registries: source.NewRegistries(d.Config.TemplateCenter),
 	}
 	if c.board == nil && d.Config.Redis.Enabled() {
 		r := progress.NewRedis(d.Config.Redis)

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Certificate is a self-signed certificate for 127.0.0.1, which serves as its own CA.
+// Certificate is a self-signed certificate for 127.0.0.1 and localhost, which serves as its own CA.
 type Certificate struct {
 	File, KeyFile string
 	// TLS trusts and presents it, as a client or as a server.
@@ -35,7 +35,7 @@ func NewCertificate(tb testing.TB) Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: word()}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		Subject: pkix.Name{CommonName: word()}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
 	}

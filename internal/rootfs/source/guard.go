@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -44,7 +45,8 @@ type guard struct {
 	registry string // host, or host:port
 	own      string // its host
 	listed   []string
-	tlsOnly  bool // the reference says https://, so plain HTTP is off even for listed hosts
+	referred []string // further hosts that may be at private addresses, but not use plain HTTP
+	tlsOnly  bool     // the reference says https://, so plain HTTP is off even for listed hosts
 	next     *http.Transport
 
 	untrusted bool
@@ -131,7 +133,7 @@ func (g *guard) allows(address string) bool {
 	if err != nil {
 		host = hostOf(address)
 	}
-	listed := g.listed
+	listed := slices.Concat(g.listed, g.referred)
 	if g.untrusted {
 		listed = g.private
 	}
@@ -148,7 +150,7 @@ func (g *guard) refused(address string, ip netip.Addr) error {
 	}
 	return &fault.Error{
 		Code: fault.RegistryRedirect, Message: "the registry redirected to " + quoted(address) + ", which resolves to the private address " + ip.String(),
-		Remedy: "list " + quoted(address) + " in templatecenter.insecure_registries if you trust it",
+		Remedy: "list " + quoted(address) + " in templatecenter.private_registry_hosts if you trust it, or for plain HTTP in templatecenter.insecure_registries",
 	}
 }
 

@@ -360,5 +360,5 @@ func TestTLSIsVerified(t *testing.T) {
 	r := request(host + "/app:1")
 	r.InsecureRegistries = nil
 	_, err := source.Resolve(t.Context(), r)
-	refused(t, err, fault.RegistryUnavailable, "certificate")
+	refused(t, err, fault.RegistryCertificate, "certificate")
 }

@@ -111,7 +111,7 @@ func (l *line) connect() error {
 	if l.at > 0 {
 		h.Set("Range", fmt.Sprintf("bytes=%d-", l.at))
 	}
-	resp, err := l.get(ctx, "blobs", l.digest, h) //nolint:bodyclose // hang closes it
+	resp, err := l.send(ctx, http.MethodGet, "blobs", l.digest, h) //nolint:bodyclose // hang closes it
 	l.idle.Stop()
 	if err != nil {
 		err = l.fault(ctx, err)

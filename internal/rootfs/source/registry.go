@@ -3,12 +3,14 @@ package source
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -26,7 +28,7 @@ const (
 )
 
 // again are the answers after which a request is sent once more.
-var again = []int{http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+var again = []int{http.StatusRequestTimeout, http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 
 // registry is a repository of a registry, with the right to read it.
 type registry struct {
@@ -34,6 +36,8 @@ type registry struct {
 	limits Limits
 	guard  *guard
 	client *http.Client
+
+	manifests *manifestCache
 }
 
 func openRegistry(ctx context.Context, r Request, want platform) (*Image, error) {
@@ -41,10 +45,39 @@ func openRegistry(ctx context.Context, r Request, want platform) (*Image, error)
 	if err != nil {
 		return nil, err
 	}
-	o := &registry{repo: ref.Context(), limits: r.Limits, guard: newGuard(ref.Context().RegistryStr(), r.InsecureRegistries)}
-	o.guard.untrusted, o.guard.private = r.Untrusted, r.PrivateRegistries
+	if r.Registries == nil {
+		r.Registries = &Registries{}
+	}
+	var failures []string
+	for _, mirror := range r.Registries.mirrorsOf(ref.Context(), r.InsecureRegistries) {
+		im, err := openRepository(ctx, mirror, ref.Identifier(), r.throughMirror(mirror), want)
+		if err == nil || ctx.Err() != nil {
+			return im, err
+		}
+		failures = append(failures, mirror.RegistryStr()+": "+fault.Of(err).Name)
+	}
+	im, err := openRepository(ctx, ref.Context(), ref.Identifier(), r, want)
+	if err != nil && len(failures) > 0 {
+		err = fmt.Errorf("after the mirrors failed (%s): %w", strings.Join(failures, ", "), err)
+	}
+	return im, err
+}
+
+// throughMirror returns r for a mirror, which never gets the credentials for the registry. The
+// operator chose the mirror, so an untrusted request may reach it too.
+func (r Request) throughMirror(mirror name.Repository) Request {
+	r.Auth, r.PrivateRegistries = Auth{}, append(slices.Clip(r.PrivateRegistries), mirror.RegistryStr())
+	return r
+}
+
+func openRepository(ctx context.Context, repo name.Repository, identifier string, r Request, want platform) (_ *Image, err error) {
+	o := &registry{repo: repo, limits: r.Limits, guard: newGuard(repo.RegistryStr(), r.InsecureRegistries), manifests: &r.Registries.manifests}
+	o.guard.untrusted, o.guard.private, o.guard.referred = r.Untrusted, r.PrivateRegistries, r.Registries.privateHosts
 	o.guard.tlsOnly = strings.HasPrefix(strings.TrimSpace(r.Reference), "https://")
-	im, err := o.image(ctx, ref, r, want)
+	if o.guard.next.TLSClientConfig, err = r.Registries.tlsConfig(repo.RegistryStr(), !r.Untrusted); err != nil {
+		return nil, err
+	}
+	im, err := o.image(ctx, identifier, r, want)
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
@@ -52,11 +85,11 @@ func openRegistry(ctx context.Context, r Request, want platform) (*Image, error)
 	return im, nil
 }
 
-func (o *registry) image(ctx context.Context, ref name.Reference, r Request, want platform) (*Image, error) {
+func (o *registry) image(ctx context.Context, identifier string, r Request, want platform) (*Image, error) {
 	if err := o.login(ctx, r.Auth); err != nil {
 		return nil, err
 	}
-	d, err := o.manifest(ctx, ref.Identifier())
+	d, err := o.manifest(ctx, identifier)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +119,7 @@ func (o *registry) login(ctx context.Context, a Auth) error {
 		transport.WithRetryBackoff(transport.Backoff{Duration: retryDelay, Factor: 2, Steps: lineTries}),
 		transport.WithRetryPredicate(isBroken),
 		transport.WithRetryStatusCodes(again...))
-	t, err := transport.NewWithContext(ctx, o.repo.Registry, auth, steady, []string{o.repo.Scope(transport.PullScope)})
+	t, err := transport.NewWithContext(ctx, o.repo.Registry, auth, rateLimited{steady, o.repo.RegistryStr()}, []string{o.repo.Scope(transport.PullScope)})
 	if err != nil {
 		return o.fault(ctx, err)
 	}
@@ -115,11 +148,13 @@ func (o *registry) briefly(ctx context.Context) (context.Context, context.Cancel
 	return context.WithTimeoutCause(ctx, answerTime, fault.New(fault.RegistryUnavailable, "registry %s: no complete response within %s", o.repo.RegistryStr(), answerTime))
 }
 
-// manifest reads a manifest or index by tag or digest.
-func (o *registry) manifest(ctx context.Context, identifier string) (document, error) {
-	ctx, cancel := o.briefly(ctx)
-	defer cancel()
-	resp, err := o.get(ctx, "manifests", identifier, http.Header{"Accept": {strings.Join([]string{ociIndex, dockerList, ociManifest, dockerManifest}, ", ")}})
+func acceptManifests() http.Header {
+	return http.Header{"Accept": {strings.Join([]string{ociIndex, dockerList, ociManifest, dockerManifest}, ", ")}}
+}
+
+// getManifest downloads a manifest or index by tag or digest.
+func (o *registry) getManifest(ctx context.Context, identifier string) (document, error) {
+	resp, err := o.send(ctx, http.MethodGet, "manifests", identifier, acceptManifests())
 	if err != nil {
 		return document{}, o.fault(ctx, err)
 	}
@@ -138,11 +173,11 @@ func (o *registry) manifest(ctx context.Context, identifier string) (document, e
 	return d, nil
 }
 
-// get asks the registry for a thing of the repository. An answer of a status
+// send asks the registry for a thing of the repository. An answer of a status
 // that is no success is an error.
-func (o *registry) get(ctx context.Context, what, id string, h http.Header) (*http.Response, error) {
+func (o *registry) send(ctx context.Context, method, what, id string, h http.Header) (*http.Response, error) {
 	u := url.URL{Scheme: o.repo.Scheme(), Host: o.repo.RegistryStr(), Path: "/v2/" + o.repo.RepositoryStr() + "/" + what + "/" + id}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -171,6 +206,10 @@ func (o *registry) fault(ctx context.Context, err error) error {
 	var coded *fault.Error
 	if errors.As(err, &coded) {
 		return coded
+	}
+	var untrusted *tls.CertificateVerificationError
+	if errors.As(err, &untrusted) {
+		return fault.Wrap(fault.RegistryCertificate, brief{untrusted}, "registry %s", o.repo.RegistryStr())
 	}
 	// Of its own host the library tries both, so that TLS may have failed first.
 	var plain *plainError

@@ -46,6 +46,7 @@ type Request struct {
 	PrivateRegistries []string
 	Platform          string // linux/arm/v7; empty: that of this program
 	Limits            Limits
+	Registries        *Registries // nil: no mirrors and only the system's CAs
 	// Cache keeps the layers of registries. Nil: they are streamed. Layers of
 	// this machine are read where they lie.
 	Cache *blobcache.Cache
@@ -149,7 +150,8 @@ type origin interface {
 // Resolve finds the image and reads what it says of itself. Refusals:
 // fault.ImageRefInvalid, ImageNotFound, ImageDenied, ImagePlatform, ImageInvalid,
 // ManifestAmbiguous, ManifestTooLarge, ImageConfigRefused, LayerForeign,
-// LayerMediaType, LayerDigest, ImageBytes, RegistryUnavailable, RegistryRedirect.
+// LayerMediaType, LayerDigest, ImageBytes, RegistryUnavailable, RegistryRedirect,
+// RegistryRateLimited, RegistryCertificate.
 func Resolve(ctx context.Context, r Request) (*Image, error) {
 	want, err := platformOf(r.Platform)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/rootfs/blobcache"
+	"github.com/paddock-dev/paddock/internal/rootfs/source"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -105,6 +106,7 @@ func buildImage(ctx context.Context, a *cli.App, b buildOptions) (err error) {
 		return err
 	}
 	b.request.Limits, b.request.Policy = rootfs.LimitsOf(l.TemplateCenter.ImageLimits), rootfs.PolicyOf(l.TemplateCenter.ImagePolicy)
+	b.request.Registries = source.NewRegistries(l.TemplateCenter)
 	outDir := filepath.Dir(b.out)
 	if b.request.WorkDir == "" {
 		b.request.WorkDir = outDir
