@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +93,7 @@ func (c *Cubelet) recoverAutosave(ctx context.Context, e *journal.Entry) error {
 	if err := savedstate.Commit(&k, draft, path, &k); err != nil {
 		return err
 	}
-	e.Phase, e.Saved = journal.Paused, &k
+	e.Phase, e.Saved = cmp.Or(e.Phase, journal.Paused), &k // recoverTransition fails an interrupted transition
 	if err := c.journal.Put(*e); err != nil {
 		return err
 	}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 func (w *world) mustHaveFile(id, path, want string) {
@@ -109,6 +112,22 @@ func TestAutosaveSurvivesAPowerLoss(t *testing.T) {
 	w.delete(id)
 }
 
+func TestLossInARebootIsNamed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.cfg.Cubelet.OnStop = "keep"
+	id := w.open().hold().create(request()).GetSandboxId()
+	w.losePower(id)
+	path := w.path("sandboxes", id, "journal.json")
+	entry, err := os.ReadFile(path)
+	check(t, err)
+	check(t, os.WriteFile(path, regexp.MustCompile(`("born":"\d+@)`).ReplaceAll(entry, []byte("${1}earlier-")), 0o600))
+	if s, err := w.open().get(id); err != nil || s.GetState() != isExited || !strings.Contains(s.GetReason(), "the host restarted") {
+		t.Errorf("%v, %v", s, err)
+	}
+	w.delete(id)
+}
+
 // Two containers have different storage at the same path.
 func TestInstallationsWithOnePathKeepApart(t *testing.T) {
 	t.Parallel()
@@ -157,15 +176,25 @@ func TestChangingTheCgroupParentKeepsSandboxes(t *testing.T) {
 	}
 }
 
+// The test runs itself in a mount namespace with an empty /dev.
 func TestKVMPlatformNeedsKVM(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.cfg.Cubelet.RunscPlatform = "kvm"
-	if _, err := os.Stat("/dev/kvm"); err == nil {
-		t.Skip("this tests a machine without KVM")
+	tier.Integration(t)
+	const variable = "PADDOCK_TEST_EMPTY_DEV"
+	if os.Getenv(variable) == "" {
+		self, err := os.Executable()
+		check(t, err)
+		c := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
+		c.Env, c.SysProcAttr = append(os.Environ(), variable+"=1"), &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+		if out, err := c.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		return
 	}
-	_, err := cubelet.Open(t.Context(), deps(w.cfg))
-	if !errors.Is(err, fault.BadConfig) || !strings.Contains(err.Error(), "cubelet.runsc_platform") {
+	check(t, syscall.Mount("tmpfs", "/dev", "tmpfs", 0, "size=64k"))
+	cfg := settings(t.TempDir(), "10.229.0.0/24")
+	cfg.Cubelet.RunscPlatform = "kvm"
+	if _, err := cubelet.Open(t.Context(), deps(cfg)); !errors.Is(err, fault.BadConfig) || !strings.Contains(err.Error(), "cubelet.runsc_platform") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -16,7 +16,8 @@ import (
 const (
 	// pauseAllTimeout bounds the pausing of all sandboxes at shutdown.
 	pauseAllTimeout = 5 * time.Minute
-	// pauseAllMemoryTime is how long into that memory is saved too. The rest is for files.
+	// pauseAllMemoryTime is the part of it in which pauses with memory begin; later ones save only
+	// files. It is no deadline, because an interrupted checkpoint may end its sandbox.
 	pauseAllMemoryTime = time.Minute
 )
 
@@ -33,13 +34,13 @@ func machineIsStopping() bool {
 func (c *Cubelet) pauseAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), pauseAllTimeout)
 	defer cancel()
-	memoryCtx, cancelMemory := context.WithTimeout(ctx, pauseAllMemoryTime)
-	defer cancelMemory()
+	began := time.Now()
 	var group errgroup.Group
 	group.SetLimit(4)
 	for _, s := range c.instances() {
 		group.Go(func() error {
-			if _, ok := s.driver.(runtime.Checkpointer); ok && c.pauseForStop(memoryCtx, s.id, true) == nil {
+			_, canSaveMemory := s.driver.(runtime.Checkpointer)
+			if canSaveMemory && time.Since(began) < pauseAllMemoryTime && c.pauseForStop(ctx, s.id, true) == nil {
 				return nil
 			}
 			if err := c.pauseForStop(ctx, s.id, false); err != nil {
