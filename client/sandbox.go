@@ -24,7 +24,8 @@ const (
 // Sandbox is an isolated environment that runs on one host.
 type Sandbox struct {
 	SandboxID  string            `json:"sandbox_id"`
-	Status     string            `json:"status"` // such as SandboxRunning
+	Tenant     string            `json:"tenant,omitempty"` // name of its owner
+	Status     string            `json:"status"`           // such as SandboxRunning
 	HostID     string            `json:"host_id,omitempty"`
 	TemplateID string            `json:"template_id"`
 	SandboxIP  string            `json:"sandbox_ip,omitempty"`
@@ -90,7 +91,7 @@ func (c *Client) GetSandbox(ctx context.Context, id string) (*Sandbox, error) {
 }
 
 // GetSandboxWithTokens is [Client.GetSandbox] with the sandbox's AccessToken and
-// TrafficToken.
+// TrafficToken. A read-only key gets neither.
 func (c *Client) GetSandboxWithTokens(ctx context.Context, id string) (*Sandbox, error) {
 	return c.callForSandbox(ctx, http.MethodGet, query{"sandbox_id": {id}, "tokens": {"true"}}.on("/cube/sandbox/info"), nil)
 }
@@ -100,6 +101,7 @@ func (c *Client) GetSandboxWithTokens(ctx context.Context, id string) (*Sandbox,
 type SandboxQuery struct {
 	All        bool     // include terminated sandboxes
 	States     []string // values of Sandbox.Status
+	Tenant     string   // name or ID; for operator keys, which otherwise list all tenants
 	HostID     string
 	TemplateID string
 	Labels     map[string]string // all must match
@@ -138,7 +140,7 @@ func (c *Client) ListSandboxes(ctx context.Context, q SandboxQuery) ([]Sandbox, 
 // ListSandboxesPage returns one page of sandboxes. Its cursor stays valid while
 // sandboxes are created and deleted.
 func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (SandboxListResponse, error) {
-	params := query{"state": q.States}.set("host_id", q.HostID).set("template_id", q.TemplateID).set("cursor", q.Cursor).limit(max(q.Limit, 0))
+	params := query{"state": q.States}.set("tenant", q.Tenant).set("host_id", q.HostID).set("template_id", q.TemplateID).set("cursor", q.Cursor).limit(max(q.Limit, 0))
 	if q.All {
 		params.set("all", "true")
 	}

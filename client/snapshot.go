@@ -8,6 +8,7 @@ import (
 // Snapshot is the saved state of a sandbox, stored on that sandbox's host.
 type Snapshot struct {
 	SnapshotID string `json:"snapshot_id"`
+	Tenant     string `json:"tenant,omitempty"` // name of its owner
 	Name       string `json:"name,omitempty"`
 	Status     string `json:"status"` // such as CREATING, READY or FAILED
 	SandboxID  string `json:"sandbox_id"`
@@ -73,6 +74,7 @@ func (c *Client) ListSnapshots(ctx context.Context, sandboxID string) ([]Snapsho
 // SnapshotQuery filters a list of snapshots. Zero fields match all snapshots.
 type SnapshotQuery struct {
 	SandboxID  string
+	Tenant     string // name or ID; for operator keys, which otherwise list all tenants
 	NamePrefix string
 	Limit      int    // page size; 0 lets the server choose
 	Cursor     string // Next of the previous page
@@ -80,7 +82,7 @@ type SnapshotQuery struct {
 
 // ListSnapshotsPage returns one page of the snapshots that match q.
 func (c *Client) ListSnapshotsPage(ctx context.Context, q SnapshotQuery) (SnapshotListResponse, error) {
-	params := query{}.set("sandbox_id", q.SandboxID).set("name_prefix", q.NamePrefix).set("cursor", q.Cursor).limit(max(q.Limit, 0))
+	params := query{}.set("tenant", q.Tenant).set("sandbox_id", q.SandboxID).set("name_prefix", q.NamePrefix).set("cursor", q.Cursor).limit(max(q.Limit, 0))
 	return callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.on("/cube/snapshots"), nil)
 }
 

@@ -16,7 +16,8 @@ const (
 // NamedVolume is a disk with a size limit that outlives sandboxes. It is placed
 // with the first sandbox that mounts it, and later sandboxes run on that host.
 type NamedVolume struct {
-	Name      string `json:"name"`
+	Name      string `json:"name"`                // unique within its tenant
+	Tenant    string `json:"tenant,omitempty"`    // name of its owner
 	VolumeID  string `json:"volume_id,omitempty"` // names its data on the host; empty without a host
 	Status    string `json:"status"`              // such as VolumeAvailable
 	SizeBytes int64  `json:"size_bytes"`
@@ -60,17 +61,28 @@ func (c *Client) GetVolume(ctx context.Context, name string) (*NamedVolume, erro
 	return resp.Volume, err
 }
 
-// VolumeListResponse contains a page of volumes, ordered by name.
+// VolumeListResponse contains a page of volumes, ordered by tenant and name.
 type VolumeListResponse struct {
 	Envelope
 	Data []NamedVolume `json:"data"`
 	Next string        `json:"next,omitempty"` // cursor of the next page; empty on the last
 }
 
-// ListVolumes returns all volumes, ordered by name.
+// ListVolumes returns all volumes that the key can see, which for an operator key
+// are those of every tenant. Each tenant's are ordered by name.
 func (c *Client) ListVolumes(ctx context.Context) ([]NamedVolume, error) {
+	return c.listVolumes(ctx, query{})
+}
+
+// ListOwnVolumes returns the volumes of the key's own tenant: those that the other
+// methods find by name.
+func (c *Client) ListOwnVolumes(ctx context.Context) ([]NamedVolume, error) {
+	return c.listVolumes(ctx, query{"own": {"true"}})
+}
+
+func (c *Client) listVolumes(ctx context.Context, params query) ([]NamedVolume, error) {
 	all := []NamedVolume{}
-	for params := (query{}); ; {
+	for {
 		page, err := callFor[VolumeListResponse](ctx, c, http.MethodGet, params.on("/cube/volumes"), nil)
 		if err != nil {
 			return nil, err

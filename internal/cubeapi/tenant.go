@@ -3,6 +3,7 @@ package cubeapi
 // The routes of tenants and keys.
 const (
 	PathTenant       = "/cube/tenant"
+	PathUsage        = "/cube/usage"
 	PathTenants      = "/cube/tenants"
 	PathTenantUpdate = "/cube/tenant/update"
 	PathKey          = "/cube/key"

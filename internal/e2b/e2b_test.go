@@ -55,6 +55,7 @@ func TestShouldRetry(t *testing.T) {
 		"a timeout":                  {failWith(fault.DeadlineExceeded), http.Header{}, 504, "false"},
 		"no capacity":                {failWith(fault.NoCapacity), http.Header{}, 503, "true"},
 		"a full queue":               {failWith(fault.QueueFull), http.Header{}, 429, ""},
+		"an exceeded quota":          {failWith(fault.QuotaExceeded), http.Header{}, 429, ""},
 		"a malformed key":            {failWith(fault.Internal), http.Header{"Idempotency-Key": {"K"}}, 400, ""},
 	} {
 		w := create(t, config.Default(), tc.master, tc.header)

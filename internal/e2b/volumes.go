@@ -42,7 +42,7 @@ func (c *call) createVolume() error {
 }
 
 func (c *call) listVolumes() error {
-	all, err := c.api.ListVolumes(c.ctx)
+	all, err := c.api.ListOwnVolumes(c.ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -33,7 +34,7 @@ func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
 	}
 	return slices.Concat(
 		m.templates.Routes(center), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
-		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.tenants.Routes(), m.audit.Routes(), own,
+		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), own,
 	)
 }
 

@@ -34,7 +34,7 @@ func (m *Master) wire(d Deps) (err error) {
 		pulls, m.progress = r, r
 	}
 
-	m.db = &masterdb.DB{Store: d.Store}
+	m.db = &masterdb.DB{Store: d.Store, OperatorTenant: c.WorkspaceAPI.Tenant}
 	m.tasks = background.NewGroup()
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(d.Store, d.Log)

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -16,22 +15,22 @@ import (
 // activityInterval is the longest time between two activity records of a sandbox in use.
 const activityInterval = 5 * time.Second
 
-// use returns the host client of a running sandbox and keeps the sandbox from timing out until done
+// use returns the host client and the row of a running sandbox, and keeps the sandbox from timing out until done
 // is called, which restarts its idle timer.
-func (svc *Service) use(ctx context.Context, id string) (client hostpb.HostServiceClient, of host.ID, done func(), err error) {
-	client, s, err := svc.runningHost(ctx, id)
+func (svc *Service) use(ctx context.Context, id string) (client hostpb.HostServiceClient, s sandbox.Sandbox, done func(), err error) {
+	client, s, err = svc.runningHost(ctx, id)
 	if err != nil {
-		return nil, s.HostID, nil, err
+		return nil, s, nil, err
 	}
 	if s.Life.Timeout <= 0 {
-		return client, s.HostID, func() {}, nil
+		return client, s, func() {}, nil
 	}
 	// Record activity even if the caller disconnects.
 	ctx = context.WithoutCancel(ctx)
 	record := func(ctx context.Context) { svc.recordActivity(ctx, s.ID) }
 	record(ctx)
 	stop := background.Every(ctx, min(activityInterval, s.Life.Timeout/3+time.Millisecond), record)
-	return client, s.HostID, func() { stop(); record(ctx) }, nil
+	return client, s, func() { stop(); record(ctx) }, nil
 }
 
 // recordActivity restarts a sandbox's idle timer. A failure is only logged, since the next call may

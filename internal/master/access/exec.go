@@ -176,13 +176,14 @@ func terminalToProto(t *client.TerminalSize) *hostpb.TerminalSize {
 
 // exec runs a command. An error means that nothing was sent to w yet.
 func (svc *Service) exec(ctx context.Context, w http.ResponseWriter, r *http.Request, c command) error {
-	hostClient, id, done, err := svc.use(ctx, c.SandboxID)
+	hostClient, s, done, err := svc.use(ctx, c.SandboxID)
 	if err != nil {
 		return err
 	}
 	defer done()
+	id := s.HostID
 	// Arguments and variables often hold secrets, so only the program is recorded.
-	svc.Audit.RecordAccess(ctx, audit.ActionSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionSandboxExec, c.SandboxID, "program", c.Command[0], "user", c.User, "cwd", c.Cwd)
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := hostClient.Exec(ctx)
 	if err != nil {

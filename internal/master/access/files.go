@@ -14,35 +14,35 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	var client hostpb.HostServiceClient
-	var id host.ID
+	var s sandbox.Sandbox
 	err := checkFileQuery(q)
 	if err == nil {
 		var done func()
-		if client, id, done, err = svc.use(r.Context(), q.Get("sandbox_id")); err == nil {
+		if client, s, done, err = svc.use(r.Context(), q.Get("sandbox_id")); err == nil {
 			defer done()
-			svc.Audit.RecordAccess(r.Context(), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+			svc.Audit.RecordAccess(audit.For(r.Context(), s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
 		}
 	}
 	var stream hostpb.HostService_ReadFileClient
 	if err == nil {
 		stream, err = client.ReadFile(r.Context(), &hostpb.ReadFileRequest{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"})
-		err = hostconn.Error(r.Context(), err, id)
+		err = hostconn.Error(r.Context(), err, s.HostID)
 	}
 	var first *hostpb.ReadFileResponse
 	if err == nil {
 		first, err = stream.Recv()
-		err = hostconn.Error(r.Context(), err, id)
+		err = hostconn.Error(r.Context(), err, s.HostID)
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)
@@ -115,17 +115,17 @@ func (svc *Service) serveWrite(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (*hostpb.WriteFileResponse, error) {
-	client, id, done, err := svc.use(ctx, target.GetSandboxId())
+	client, s, done, err := svc.use(ctx, target.GetSandboxId())
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	svc.Audit.RecordAccess(ctx, audit.ActionFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileWrite, target.GetSandboxId(), "path", target.GetPath(), "name", target.GetName(), "user", target.GetUser())
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an interrupted upload must not look complete
 	stream, err := client.WriteFile(ctx)
 	if err != nil {
-		return nil, hostconn.Error(ctx, err, id)
+		return nil, hostconn.Error(ctx, err, s.HostID)
 	}
 	err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}})
 	buffer := make([]byte, chunkSize)
@@ -143,5 +143,5 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 	}
 	// The response carries the cause of a failed send.
 	resp, err := stream.CloseAndRecv()
-	return resp, hostconn.Error(ctx, err, id)
+	return resp, hostconn.Error(ctx, err, s.HostID)
 }

@@ -35,7 +35,7 @@ func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) {
 
 // forward returns an error only if nothing was sent to w yet.
 func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID string, port int32) error {
-	client, id, done, err := svc.use(r.Context(), sandboxID)
+	client, s, done, err := svc.use(r.Context(), sandboxID)
 	if err != nil {
 		return err
 	}
@@ -44,14 +44,14 @@ func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID st
 	defer cancel()
 	stream, err := client.Forward(ctx)
 	if err != nil {
-		return hostconn.Error(ctx, err, id)
+		return hostconn.Error(ctx, err, s.HostID)
 	}
 	target := &hostpb.ForwardTarget{SandboxId: sandboxID, Port: port, Loopback: true}
 	if err := stream.Send(&hostpb.ForwardRequest{Message: &hostpb.ForwardRequest_Target{Target: target}}); err != nil && !errors.Is(err, io.EOF) {
-		return hostconn.Error(ctx, err, id) // after io.EOF, Recv returns the cause
+		return hostconn.Error(ctx, err, s.HostID) // after io.EOF, Recv returns the cause
 	}
 	if _, err := stream.Recv(); err != nil {
-		return hostconn.Error(ctx, err, id)
+		return hostconn.Error(ctx, err, s.HostID)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.WriteHeader(http.StatusOK)

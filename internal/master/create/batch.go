@@ -225,8 +225,10 @@ func (svc *Service) mergeBatch(ctx context.Context, b *batch) (earlier []string,
 				return fmt.Errorf("requests[%d]: %w", i, err)
 			}
 			// Equal requests share what is large, so that count does not multiply it.
-			if first := b.members[0]; bytes.Equal(p.row.Request, first.row.Request) {
+			if first := b.members[0]; i > 0 && bytes.Equal(p.row.Request, first.row.Request) {
 				p.envs, p.command, p.row.Request = first.envs, first.command, first.row.Request
+			} else if err := p.checkGrants(ctx, tx); err != nil {
+				return fmt.Errorf("requests[%d]: %w", i, err)
 			}
 		}
 		return nil
@@ -297,7 +299,11 @@ func (svc *Service) followBatch(ctx context.Context, b *batch, ids []string) (me
 		p := &member{plan: &plan{}}
 		if name, rejection := strings.CutPrefix(id, rejectedMark); rejection {
 			none++
-			p.err = fault.FromName(name, http.StatusServiceUnavailable, "no host was found")
+			why := "no host was found"
+			if name == fault.QuotaExceeded.Name {
+				why = "the tenant's quota was reached"
+			}
+			p.err = fault.FromName(name, http.StatusServiceUnavailable, why)
 		} else {
 			p.row, p.host, p.err = svc.follow(ctx, sandbox.ID(id))
 			if ctx.Err() != nil {
@@ -332,6 +338,9 @@ func (svc *Service) releaseAll(members []*member) {
 // storeBatch stores the rows and placements in tx, or returns errUnschedulable with the hosts that
 // have become so since they were chosen.
 func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (unschedulable map[host.ID]string, err error) {
+	if err := b.takeQuota(ctx, tx); err != nil {
+		return nil, err
+	}
 	if unschedulable, err = b.recheckHosts(ctx, tx, b.members); err != nil {
 		return unschedulable, err
 	}

@@ -74,7 +74,7 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 		return nil, err
 	}
 	if err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		return audit.Record(ctx, tx, audit.ActionSandboxClone, req.SandboxID, "snapshot", string(n.ID), "count", strconv.Itoa(batch.Count))
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxClone, req.SandboxID, "snapshot", string(n.ID), "count", strconv.Itoa(batch.Count))
 	}); err != nil {
 		return nil, err
 	}

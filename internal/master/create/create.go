@@ -49,7 +49,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	for step, us := range created.GetStepUs() {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
-	view := lifecycle.ViewWithTokens(s)
+	view := lifecycle.ViewWithTokens(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
 	resp := client.SandboxResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
 	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
 	serve.WriteJSON(w, http.StatusOK, resp)

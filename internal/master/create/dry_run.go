@@ -44,6 +44,9 @@ func (svc *Service) dryPlan(ctx context.Context, req client.SandboxCreateRequest
 		if p.request, err = p.schedulerRequest(); err != nil { // rejects what a create would reject
 			return err
 		}
+		if err := p.checkGrants(ctx, tx); err != nil {
+			return err
+		}
 		needs, err := p.volumes().Check(ctx, tx)
 		p.require(needs)
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -99,6 +100,11 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	}
 	p.template, err = masterdb.Template(ctx, tx, name)
 	return err
+}
+
+// checkGrants rejects a merged plan that asks for more than the caller's tenant was granted.
+func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
+	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID)
 }
 
 func (p *plan) templateName() string {

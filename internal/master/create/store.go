@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -70,6 +71,10 @@ func (p *plan) storeOnce(ctx context.Context, tx *store.Tx, sub store.Submission
 // store resolves the template and stores the sandbox, in a transaction that keeps the template from
 // being deleted.
 func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
+	account, err := quota.Open(ctx, tx, p.owner)
+	if err != nil {
+		return err
+	}
 	if err := p.read(ctx, tx); err != nil {
 		return err
 	}
@@ -83,6 +88,12 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 		return err
 	}
 	if p.request, err = p.schedulerRequest(); err != nil {
+		return err
+	}
+	if err := p.checkGrants(ctx, tx); err != nil {
+		return err
+	}
+	if err := account.Take(quota.ForCreate(p.row.Resources)); err != nil {
 		return err
 	}
 	p.row.ExpiresAt = spec.ExpiresAt(tx.Now, p.row.Life.Timeout)

@@ -56,6 +56,9 @@ var (
 	CursorParam = Query("cursor", "the value of next_cursor from the previous page")
 )
 
+// TenantParam narrows a list that an operator key gets for all tenants.
+var TenantParam = Query("tenant", "filter by tenant name or ID")
+
 // Query describes an optional query parameter.
 func Query(name, description string) openapi.Param {
 	return openapi.Param{Name: name, What: description}

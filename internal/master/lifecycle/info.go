@@ -61,9 +61,10 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 	if err != nil {
 		return resp, err
 	}
-	view := sandboxView(s)
+	tenant := svc.DB.TenantNamer(ctx)(s.Tenant)
+	view := sandboxView(s, tenant)
 	if tokens && auth.PrincipalOf(ctx).CanWrite() {
-		view = ViewWithTokens(s)
+		view = ViewWithTokens(s, tenant)
 	}
 	view.ShmBytes, view.E2B = shm, spec.E2B(s)
 	if exit != nil {

@@ -102,19 +102,24 @@ func cursorAfter(s sandbox.Sandbox) string {
 // serveList returns a page of sandboxes, ordered by creation so that a cursor stays valid while
 // others are created and deleted.
 func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
-	resp := client.SandboxListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.SandboxListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Sandbox{}}
 	f, name, err := parseFilter(r)
+	f.Owners = svc.DB.Owners(r.URL.Query().Get("tenant"))
+	var page []sandbox.Sandbox
 	if err == nil {
 		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
-			resp.Data, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f, name)
+			page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f, name)
 			return err
 		})
+	}
+	nameOf := svc.DB.TenantNamer(r.Context())
+	for _, s := range page {
+		resp.Data = append(resp.Data, sandboxView(s, nameOf(s.Tenant)))
 	}
 	httpapi.Reply(w, r, resp, err)
 }
 
-func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []client.Sandbox, next string, partial []string, err error) {
-	page = []client.Sandbox{}
+func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []sandbox.Sandbox, next string, partial []string, err error) {
 	if name != "" { // An ID also matches a deleted template; an alias does not.
 		d, err := masterdb.Template(ctx, tx, name)
 		if err != nil && !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.TemplateNotReady) {
@@ -137,10 +142,7 @@ func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.F
 	if len(list) > limit {
 		list, next = list[:limit], cursorAfter(list[limit-1])
 	}
-	for _, s := range list {
-		page = append(page, sandboxView(s))
-	}
-	return page, next, svc.staleHosts(hosts, list, tx.Now), err
+	return list, next, svc.staleHosts(hosts, list, tx.Now), err
 }
 
 // staleHosts returns the hosts of list that have no recent heartbeat. Their sandboxes are shown as

@@ -39,7 +39,7 @@ func (svc *Service) respondPause(w http.ResponseWriter, r *http.Request, req cli
 	if already {
 		warnings = append(warnings, alreadyDone+"the sandbox is paused")
 	}
-	respondSandbox(w, r, req.RequestID, s, err, warnings...)
+	svc.respondSandbox(w, r, req.RequestID, s, err, warnings...)
 }
 
 // pause saves a sandbox on its host and returns when it is paused. It first waits for any
@@ -62,7 +62,7 @@ func (svc *Service) pause(parent context.Context, id sandbox.ID, memory *bool) (
 		s, raced, err = svc.requestTransition(ctx, id, sandbox.OnPauseAsked, func(tx *store.Tx, s *sandbox.Sandbox) error {
 			s.Life.WithMemory = memory == nil || *memory
 			s.Life.Wish = sandbox.Wish{Memory: memory != nil && *memory}
-			return audit.Record(ctx, tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Life.WithMemory))
+			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxPause, string(id), "memory", strconv.FormatBool(s.Life.WithMemory))
 		})
 		if err == nil && !raced {
 			s, err = svc.awaitTransition(ctx, s, sandbox.Paused)

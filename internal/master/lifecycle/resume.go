@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,7 +11,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -50,7 +53,7 @@ func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req cl
 	if already {
 		warnings = append(warnings, alreadyDone+"the sandbox is running")
 	}
-	respondSandbox(w, r, req.RequestID, s, err, warnings...)
+	svc.respondSandbox(w, r, req.RequestID, s, err, warnings...)
 }
 
 // Resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It
@@ -81,6 +84,9 @@ func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s 
 					return fault.New(fault.SandboxNotReady, "sandbox %s is paused and does not resume on traffic, because auto_resume is off", id)
 				}
 			}
+			if err := admitResume(ctx, tx, *s, traffic); err != nil {
+				return err
+			}
 			timeout := timeout
 			if traffic && timeout == nil && s.Life.Timeout > 0 && s.Life.Timeout < minWakeSeconds*time.Second && spec.E2B(*s) != nil {
 				timeout = new(int64(minWakeSeconds))
@@ -95,7 +101,7 @@ func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s 
 			if s.Life.Wish.FilesOnly = req.FilesOnly; req.FilesOnly {
 				detail = append(detail, "files_only", "true")
 			}
-			return audit.Record(ctx, tx, audit.ActionSandboxResume, string(id), detail...)
+			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxResume, string(id), detail...)
 		})
 		if err == nil && !raced {
 			s, err = svc.awaitTransition(ctx, s, sandbox.Running)
@@ -104,6 +110,28 @@ func (svc *Service) Resume(parent context.Context, req client.ResumeRequest) (s 
 			return s, false, capacityError(s, err)
 		}
 	}
+}
+
+// admitResume checks the grants of a paused sandbox, and counts its CPU and memory against the quota
+// of its tenant, whoever resumes it.
+func admitResume(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic bool) error {
+	if err := grants.CheckRestart(ctx, tx, s, traffic); err != nil {
+		return err
+	}
+	account, err := quota.Open(ctx, tx, s.Tenant)
+	if err != nil {
+		return err
+	}
+	rejection := account.Take(quota.ForResume(s.Resources))
+	if rejection == nil {
+		return nil
+	}
+	// The use may include this sandbox, if another resume of it got the quota's lock first.
+	now, err := sandboxdb.GetSandbox(ctx, tx, s.ID)
+	if err == nil && now.Version != s.Version {
+		err = fault.VersionConflict
+	}
+	return cmp.Or(err, rejection)
 }
 
 // capacityError reports a full host as no_capacity, as a create does: no other host can resume the

@@ -7,6 +7,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -28,7 +29,7 @@ func (svc *Service) serveRollback(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		s, err = svc.rollback(r.Context(), sandbox.ID(req.SandboxID), sandbox.SnapshotID(req.SnapshotID))
 	}
-	respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	svc.respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was
@@ -52,8 +53,11 @@ func (svc *Service) rollback(parent context.Context, id sandbox.ID, to sandbox.S
 			if n.SandboxID != id && s.Life.Snapshot != to || n.HostID != s.HostID {
 				return fault.New(fault.InvalidInput, "snapshot %s belongs to sandbox %s: a sandbox can roll back only to its own snapshots or to the one that it was created from", to, n.SandboxID)
 			}
+			if err := grants.CheckRestart(ctx, tx, *s, false); err != nil {
+				return err
+			}
 			s.Life.Wish = sandbox.Wish{Snapshot: to}
-			return audit.Record(ctx, tx, audit.ActionSandboxRollback, string(id), "snapshot", string(to))
+			return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxRollback, string(id), "snapshot", string(to))
 		})
 		if err == nil && !raced {
 			s, err = svc.awaitTransition(ctx, s, sandbox.Running)

@@ -15,12 +15,12 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveDelete,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxList, Tag: "sandboxes", Summary: "List active sandboxes, newest first.", Params: []openapi.Param{{Name: "all", What: "include terminated sandboxes", Type: "boolean"}, httpapi.Query("host_id", "filter by host"), httpapi.Query("template_id", "filter by template id or alias"), httpapi.Query("state", "filter by state, such as RUNNING or PAUSED; separate several with commas"), httpapi.Query("label", "filter by label, as key=value; may be repeated"), httpapi.Query("created_since", "filter by earliest creation time, in RFC 3339"), httpapi.Query("order", "asc: oldest first; desc is the default"), {Name: "limit", What: "page size, 1 to 1000; without limit and cursor, the list is not paged", Type: "integer"}, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.SandboxListResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxList, Tag: "sandboxes", Summary: "List active sandboxes, newest first.", Params: []openapi.Param{{Name: "all", What: "include terminated sandboxes", Type: "boolean"}, httpapi.TenantParam, httpapi.Query("host_id", "filter by host"), httpapi.Query("template_id", "filter by template id or alias"), httpapi.Query("state", "filter by state, such as RUNNING or PAUSED; separate several with commas"), httpapi.Query("label", "filter by label, as key=value; may be repeated"), httpapi.Query("created_since", "filter by earliest creation time, in RFC 3339"), httpapi.Query("order", "asc: oldest first; desc is the default"), {Name: "limit", What: "page size, 1 to 1000; without limit and cursor, the list is not paged", Type: "integer"}, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.SandboxListResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveList,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxInfo, Tag: "sandboxes", Summary: "Get a sandbox.", Params: []openapi.Param{httpapi.Required("sandbox_id"), {Name: "tokens", What: "true: include its tokens", Type: "boolean"}, {Name: "inspect", What: "false: the stored state only, without asking the host", Type: "boolean"}}, Out: openapi.JSON(client.SandboxResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxInfo, Tag: "sandboxes", Summary: "Get a sandbox.", Params: []openapi.Param{httpapi.Required("sandbox_id"), {Name: "tokens", What: "true: include its tokens, unless the key is read-only", Type: "boolean"}, {Name: "inspect", What: "false: the stored state only, without asking the host", Type: "boolean"}}, Out: openapi.JSON(client.SandboxResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveInfo,
 		},
@@ -64,7 +64,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveRollback,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSnapshots, Tag: "lifecycle", Summary: "List snapshots in order of creation.", Params: []openapi.Param{httpapi.Query("sandbox_id", "filter by sandbox"), httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.SnapshotListResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSnapshots, Tag: "lifecycle", Summary: "List snapshots in order of creation.", Params: []openapi.Param{httpapi.Query("sandbox_id", "filter by sandbox"), httpapi.TenantParam, httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.SnapshotListResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveSnapshots,
 		},

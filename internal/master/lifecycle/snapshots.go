@@ -35,19 +35,19 @@ const (
 	maxSnapshotName = 128
 )
 
-func snapshotView(n sandbox.Snapshot) client.Snapshot {
+func snapshotView(n sandbox.Snapshot, tenant string) client.Snapshot {
 	return client.Snapshot{
-		SnapshotID: string(n.ID), Name: n.Name, Status: cubeapi.SnapshotStatus.Word(n.State), SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
+		SnapshotID: string(n.ID), Tenant: tenant, Name: n.Name, Status: cubeapi.SnapshotStatus.Word(n.State), SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
 		Memory: n.WithMemory, SizeBytes: n.Bytes, Error: n.Error, CreatedAt: httpapi.Timestamp(n.CreatedAt),
 	}
 }
 
-func respondSnapshot(w http.ResponseWriter, r *http.Request, id string, n sandbox.Snapshot, err error, warnings ...string) {
+func (svc *Service) respondSnapshot(w http.ResponseWriter, r *http.Request, id string, n sandbox.Snapshot, err error, warnings ...string) {
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	view := snapshotView(n)
+	view := snapshotView(n, svc.DB.TenantNamer(r.Context())(n.Tenant))
 	resp := client.SnapshotResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Snapshot: &view}
 	resp.Warnings = warnings
 	serve.WriteJSON(w, http.StatusOK, resp)
@@ -69,7 +69,7 @@ func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		n, err = svc.CreateSnapshot(r.Context(), req, 0)
 	}
-	respondSnapshot(w, r, req.RequestID, n, err, httpapi.UnknownFieldWarnings(unknown)...)
+	svc.respondSnapshot(w, r, req.RequestID, n, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
 // CreateSnapshot snapshots a sandbox and returns when the snapshot is ready. A positive ttl makes
@@ -132,7 +132,7 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 			if n, err = sandboxdb.AddSnapshot(ctx, tx, one); err != nil {
 				return nil, err
 			}
-			if err := audit.Record(ctx, tx, audit.ActionSnapshotCreate, string(n.ID), "sandbox", string(s.ID), "memory", strconv.FormatBool(n.WithMemory)); err != nil {
+			if err := audit.Record(audit.For(ctx, n.Tenant), tx, audit.ActionSnapshotCreate, string(n.ID), "sandbox", string(s.ID), "memory", strconv.FormatBool(n.WithMemory)); err != nil {
 				return nil, err
 			}
 			return []byte(n.ID), outbox.Enqueue(ctx, tx, outbox.TopicSnapshot, n.ID, outboxDelay)
@@ -195,20 +195,17 @@ func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 			err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
+	var list []sandbox.Snapshot
 	if err == nil {
-		f.Limit = limit + 1
-		err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
-			list, err := sandboxdb.ListSnapshots(r.Context(), tx, f)
-			resp.Data = resp.Data[:0]
-			for i, n := range list {
-				if i == limit {
-					resp.Next = string(list[limit-1].ID)
-					break
-				}
-				resp.Data = append(resp.Data, snapshotView(n))
-			}
-			return err
-		})
+		f.Owners, f.Limit = svc.DB.Owners(q.Get("tenant")), limit+1
+		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
+	}
+	if len(list) > limit {
+		list, resp.Next = list[:limit], string(list[limit-1].ID)
+	}
+	nameOf := svc.DB.TenantNamer(r.Context())
+	for _, n := range list {
+		resp.Data = append(resp.Data, snapshotView(n, nameOf(n.Tenant)))
 	}
 	httpapi.Reply(w, r, resp, err)
 }
@@ -223,7 +220,7 @@ func (svc *Service) serveSnapshotInfo(w http.ResponseWriter, r *http.Request) {
 	if err == nil && n.State == sandbox.SnapGone {
 		err = fault.New(fault.SnapshotNotFound, "snapshot %s was deleted", n.ID)
 	}
-	respondSnapshot(w, r, "", n, err)
+	svc.respondSnapshot(w, r, "", n, err)
 }
 
 func (svc *Service) serveSnapshotDelete(w http.ResponseWriter, r *http.Request) {
@@ -255,7 +252,7 @@ func (svc *Service) DeleteSnapshot(ctx context.Context, id sandbox.SnapshotID) (
 		if n.State == sandbox.SnapGone {
 			return fault.New(fault.SnapshotNotFound, "snapshot %s was deleted", id)
 		}
-		if err := audit.Record(ctx, tx, audit.ActionSnapshotDelete, string(id)); err != nil {
+		if err := audit.Record(audit.For(ctx, n.Tenant), tx, audit.ActionSnapshotDelete, string(id)); err != nil {
 			return err
 		}
 		n, err = svc.DeleteSnapshotTx(ctx, tx, n, outboxDelay)

@@ -171,7 +171,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 		if s, err = svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {
 			return err
 		}
-		return audit.Record(ctx, tx, audit.ActionSandboxDelete, string(id))
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxDelete, string(id))
 	})
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (svc *Service) DeleteTx(ctx context.Context, tx *store.Tx, id sandbox.ID) e
 	if _, err := svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {
 		return err
 	}
-	return audit.Record(ctx, tx, audit.ActionSandboxDelete, string(id))
+	return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxDelete, string(id))
 }
 
 // ConfirmRemoval finishes a termination that has started. It returns nil when every host that may

@@ -47,7 +47,7 @@ func (svc *Service) serveTimeout(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		s, err = svc.setTimeout(r.Context(), id, req)
 	}
-	respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	svc.respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
 // parseSandboxID returns the ID given as sandbox_id or as its alias sandboxID.
@@ -101,7 +101,7 @@ func (svc *Service) setTimeout(ctx context.Context, id sandbox.ID, req client.Ti
 		if req.AutoResume != nil {
 			s.Life.AutoResume = *req.AutoResume
 		}
-		return audit.Record(ctx, tx, audit.ActionSandboxTimeout, string(id), "timeout", strconv.FormatInt(req.Timeout, 10), "on_timeout", req.OnTimeout)
+		return audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxTimeout, string(id), "timeout", strconv.FormatInt(req.Timeout, 10), "on_timeout", req.OnTimeout)
 	})
 	if err == nil && req.Timeout == 0 {
 		svc.Sweeper.Trigger()
@@ -137,7 +137,7 @@ func (svc *Service) serveRefresh(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		s, err = svc.refresh(r.Context(), id, req.Duration)
 	}
-	respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	svc.respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
 }
 
 // refresh postpones the expiry to at least the given time from now. 0 means the sandbox's timeout.

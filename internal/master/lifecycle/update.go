@@ -51,7 +51,7 @@ func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
 			warnings = append(warnings, "the host has not applied the change yet; it will be retried: "+hostErr.Error())
 		}
 	}
-	respondSandbox(w, r, req.RequestID, s, err, warnings...)
+	svc.respondSandbox(w, r, req.RequestID, s, err, warnings...)
 }
 
 // serveAction handles pause and resume sent as the action of an update, as CubeSandbox's clients
@@ -124,7 +124,7 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 				s.Metadata[spec.LabelCaller] = caller
 			}
 		}
-		if err := audit.Record(ctx, tx, audit.ActionSandboxUpdate, string(id), "network_revision", strconv.FormatInt(s.Life.Revision, 10), "network", strconv.FormatBool(networkChanged), "labels", strconv.FormatBool(req.Labels != nil)); err != nil {
+		if err := audit.Record(audit.For(ctx, s.Tenant), tx, audit.ActionSandboxUpdate, string(id), "network_revision", strconv.FormatInt(s.Life.Revision, 10), "network", strconv.FormatBool(networkChanged), "labels", strconv.FormatBool(req.Labels != nil)); err != nil {
 			return err
 		}
 		return svc.saveUpdate(ctx, tx, &s, networkChanged, outboxDelay)

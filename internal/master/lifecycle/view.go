@@ -13,18 +13,18 @@ import (
 )
 
 // respondSandbox responds to a call that changed a sandbox.
-func respondSandbox(w http.ResponseWriter, r *http.Request, id string, s sandbox.Sandbox, err error, warnings ...string) {
+func (svc *Service) respondSandbox(w http.ResponseWriter, r *http.Request, id string, s sandbox.Sandbox, err error, warnings ...string) {
 	if err != nil {
 		serve.WriteError(w, r, err)
 		return
 	}
-	view := sandboxView(s)
+	view := sandboxView(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
 	resp := client.SandboxResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}
 	resp.Warnings = warnings
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 
-func sandboxView(s sandbox.Sandbox) client.Sandbox {
+func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
 	end := ""
 	if !s.ExpiresAt.IsZero() {
 		end = httpapi.Timestamp(s.ExpiresAt)
@@ -32,7 +32,7 @@ func sandboxView(s sandbox.Sandbox) client.Sandbox {
 	l := s.Life
 	view := client.Sandbox{
 		Generation: int64(l.Generation), Timeout: spec.NoTimeout, OnTimeout: string(l.OnTimeout), AutoResume: l.AutoResume, Driver: l.Driver, SnapshotID: string(l.Snapshot), Memory: l.WithMemory, SavedBytes: l.KeptBytes,
-		EndAt: end, SandboxID: string(s.ID), Status: cubeapi.SandboxStatus.Word(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
+		EndAt: end, SandboxID: string(s.ID), Tenant: tenant, Status: cubeapi.SandboxStatus.Word(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
 	view.NamedVolumes = spec.NamedVolumes(s)
@@ -46,8 +46,8 @@ func sandboxView(s sandbox.Sandbox) client.Sandbox {
 }
 
 // ViewWithTokens returns the API view of a sandbox, including its tokens.
-func ViewWithTokens(s sandbox.Sandbox) client.Sandbox {
-	view := sandboxView(s)
+func ViewWithTokens(s sandbox.Sandbox, tenant string) client.Sandbox {
+	view := sandboxView(s, tenant)
 	view.AccessToken, view.TrafficToken = s.Life.AccessToken, s.Life.TrafficToken
 	return view
 }

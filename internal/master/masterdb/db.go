@@ -41,7 +41,10 @@ var ErrNewSubmission = errors.New("new request id")
 var LiveStates = []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Running, sandbox.Pausing, sandbox.Paused, sandbox.Resuming, sandbox.RollingBack, sandbox.Terminating}
 
 // DB is the database of the master.
-type DB struct{ *store.Store }
+type DB struct {
+	*store.Store
+	OperatorTenant string // the name of the operator's tenant
+}
 
 // UpdateWithRetry is store.Update for transactions that read, decide and write. After a version
 // conflict it runs fn again.

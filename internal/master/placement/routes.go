@@ -11,7 +11,7 @@ func (pl *Placer) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxDecisions, Tag: "scheduling", Summary: "List a sandbox's scheduling decisions, one for each attempt.", Params: []openapi.Param{httpapi.Required("sandbox_id")}, Out: openapi.JSON(client.DecisionsResponse{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Operator,
+			Access:    httpapi.Read,
 			Handler:   pl.serveDecisions,
 		},
 		{

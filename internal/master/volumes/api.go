@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
@@ -36,7 +37,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveGet,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolumes, Tag: "volumes", Summary: "List volumes by name.", Params: []openapi.Param{httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.VolumeListResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolumes, Tag: "volumes", Summary: "List volumes by tenant and name.", Params: []openapi.Param{httpapi.TenantParam, {Name: "own", What: "true: filter by the key's own tenant", Type: "boolean"}, httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.VolumeListResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveList,
 		},
@@ -48,8 +49,8 @@ func (svc *Service) Routes() []httpapi.Route {
 	}
 }
 
-func view(v sandbox.Volume) client.NamedVolume {
-	out := client.NamedVolume{Name: v.Name, Status: client.VolumeAvailable, SizeBytes: v.Bytes, SandboxID: string(v.Holder), CreatedAt: httpapi.Timestamp(v.CreatedAt)}
+func view(v sandbox.Volume, tenant string) client.NamedVolume {
+	out := client.NamedVolume{Name: v.Name, Tenant: tenant, Status: client.VolumeAvailable, SizeBytes: v.Bytes, SandboxID: string(v.Holder), CreatedAt: httpapi.Timestamp(v.CreatedAt)}
 	if v.State != sandbox.VolumeCreating { // that placement may still be abandoned
 		out.VolumeID, out.HostID = string(v.ID), string(v.HostID)
 	}
@@ -65,7 +66,7 @@ func view(v sandbox.Volume) client.NamedVolume {
 }
 
 func respond(w http.ResponseWriter, r *http.Request, requestID string, v sandbox.Volume, err error, warnings ...string) {
-	resp := client.VolumeResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Volume: new(view(v))}
+	resp := client.VolumeResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Volume: new(view(v, auth.PrincipalOf(r.Context()).TenantName))}
 	resp.Warnings = warnings
 	httpapi.Reply(w, r, resp, err)
 }
@@ -87,9 +88,16 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 func (svc *Service) create(ctx context.Context, name string, size int64) (v sandbox.Volume, err error) {
 	tenant := auth.PrincipalOf(ctx).Tenant
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		account, err := quota.Open(ctx, tx, tenant)
+		if err != nil {
+			return err
+		}
 		v, err = sandboxdb.GetVolume(ctx, tx, tenant, name)
 		switch {
 		case errors.Is(err, fault.VolumeNotFound):
+			if err := account.Take(quota.Demand{DiskBytes: size}); err != nil {
+				return err
+			}
 			if v, err = sandboxdb.AddVolume(ctx, tx, sandbox.Volume{Tenant: tenant, Name: name, Bytes: size}); err != nil {
 				return err
 			}
@@ -124,7 +132,10 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	resp := client.VolumeListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.NamedVolume{}}
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
-	f := sandboxdb.VolumeFilter{Named: true, Limit: limit + 1}
+	f := sandboxdb.VolumeFilter{Owners: svc.DB.Owners(r.URL.Query().Get("tenant")), Named: true, Limit: limit + 1}
+	if r.URL.Query().Get("own") == "true" {
+		f.Owners = sandboxdb.OwnedBy(auth.PrincipalOf(r.Context()).Tenant)
+	}
 	if f.AfterTenant, f.AfterName = splitKey(cursor); cursor != "" && sandbox.CheckVolumeName(f.AfterName) != nil {
 		err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 	}
@@ -137,8 +148,9 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	if len(list) > limit {
 		list, resp.Next = list[:limit], keyOf(list[limit-1])
 	}
+	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, v := range list {
-		resp.Data = append(resp.Data, view(v))
+		resp.Data = append(resp.Data, view(v, nameOf(v.Tenant)))
 	}
 	httpapi.Reply(w, r, resp, err)
 }

@@ -29,9 +29,12 @@ func Command(a *cli.App) *cobra.Command {
 					return err
 				}
 				return a.Show(list, func(w io.Writer) {
-					fmt.Fprintln(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
+					endLine := tenantColumn(w, list, func(s client.Sandbox) string { return s.Tenant })
+					fmt.Fprint(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
+					endLine("TENANT")
 					for _, s := range list {
-						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+						endLine(s.Tenant)
 					}
 				})
 			})

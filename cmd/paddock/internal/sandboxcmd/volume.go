@@ -56,9 +56,12 @@ func volumeListCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				return a.Show(list, func(w io.Writer) {
-					fmt.Fprintln(w, "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT")
+					endLine := tenantColumn(w, list, func(v client.NamedVolume) string { return v.Tenant })
+					fmt.Fprint(w, "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT")
+					endLine("TENANT")
 					for _, v := range list {
-						cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
+						cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
+						endLine(v.Tenant)
 					}
 				})
 			})

@@ -1,0 +1,56 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// TenantUsage is what a tenant's sandboxes used in a range of time, and what they
+// hold now. The seconds count running time, not time spent starting or paused,
+// and sizes are those that the sandboxes were created with.
+type TenantUsage struct {
+	Tenant           string         `json:"tenant"`
+	SandboxSeconds   float64        `json:"sandbox_seconds"`
+	CPUSeconds       float64        `json:"cpu_seconds"` // cores times seconds
+	MemoryGiBSeconds float64        `json:"memory_gib_seconds"`
+	DiskGiBSeconds   float64        `json:"disk_gib_seconds"` // of writable layers, without volumes
+	Current          TenantHoldings `json:"current"`
+	Quota            TenantQuota    `json:"quota"`
+}
+
+// TenantHoldings are what counts against a [TenantQuota].
+type TenantHoldings struct {
+	Sandboxes   int64 `json:"sandboxes"`    // including paused ones
+	CPUMillis   int64 `json:"cpu_millis"`   // of those that are not paused
+	MemoryBytes int64 `json:"memory_bytes"` // of those that are not paused
+	DiskBytes   int64 `json:"disk_bytes"`   // of all sandboxes and volumes
+}
+
+// TenantUsageQuery selects a usage report. The zero value covers the last 30 days
+// of every tenant that the key can see.
+type TenantUsageQuery struct {
+	Tenant string    // name or ID
+	From   time.Time // inclusive; zero means 30 days before To
+	To     time.Time // exclusive; zero means now
+}
+
+// TenantUsageResponse contains a usage report, ordered by tenant.
+type TenantUsageResponse struct {
+	Envelope
+	From string        `json:"from"`
+	To   string        `json:"to"` // never later than the time of the report
+	Data []TenantUsage `json:"data"`
+}
+
+// GetTenantUsage returns a usage report. Only an operator key sees other tenants
+// than its own. Reports of adjacent ranges add up.
+func (c *Client) GetTenantUsage(ctx context.Context, q TenantUsageQuery) (TenantUsageResponse, error) {
+	params := query{}.set("tenant", q.Tenant)
+	for name, t := range map[string]time.Time{"from": q.From, "to": q.To} {
+		if !t.IsZero() {
+			params.set(name, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	return callFor[TenantUsageResponse](ctx, c, http.MethodGet, params.on("/cube/usage"), nil)
+}

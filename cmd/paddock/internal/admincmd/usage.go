@@ -1,0 +1,95 @@
+package admincmd
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// UsageCommand returns `paddock usage`.
+func UsageCommand(a *cli.App) *cobra.Command {
+	var from, to string
+	var q client.TenantUsageQuery
+	c := &cobra.Command{
+		Use: "usage [TENANT]", Short: "Show tenants' running time, current use and quotas", Args: cli.Args(0, 1),
+		Long: "Show how long each tenant's sandboxes ran in a range of time, and what the tenant holds now against its quota.\nOnly an operator key sees other tenants than its own.",
+		Example: `  paddock usage
+  paddock usage acme --from 2026-03-01 --to 2026-04-01 -o json
+  paddock usage --from 24h`,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if len(args) > 0 {
+				q.Tenant = args[0]
+			}
+			now := time.Now()
+			if q.From, err = parseTime("--from", from, now); err != nil {
+				return err
+			}
+			if q.To, err = parseTime("--to", to, now); err != nil {
+				return err
+			}
+			return a.WithClient(func(api *client.Client) error {
+				report, err := api.GetTenantUsage(c.Context(), q)
+				if err != nil {
+					return err
+				}
+				shown := usageReport{report.From, report.To, report.Data}
+				return a.Show(shown, shown.print)
+			})
+		},
+	}
+	c.Flags().StringVar(&from, "from", "", "start of the range: a UTC date, an RFC 3339 time, or a duration before now; the default is 30 days before its end")
+	c.Flags().StringVar(&to, "to", "", "end of the range, exclusive, in the same forms; the default is now")
+	return c
+}
+
+// parseTime returns the zero time for an empty value.
+func parseTime(flag, value string, now time.Time) (time.Time, error) {
+	if value == "" {
+		return time.Time{}, nil
+	}
+	for _, layout := range []string{time.DateOnly, time.RFC3339Nano} {
+		if t, err := time.Parse(layout, value); err == nil {
+			return t, nil
+		}
+	}
+	if ago, err := time.ParseDuration(value); err == nil && ago >= 0 {
+		return now.Add(-ago), nil
+	}
+	return time.Time{}, fault.New(fault.InvalidInput, "%s %.64q: must be a date (2026-03-01), an RFC 3339 time or a duration (24h)", flag, value)
+}
+
+type usageReport struct {
+	From    string               `json:"from"`
+	To      string               `json:"to"`
+	Tenants []client.TenantUsage `json:"tenants"`
+}
+
+func (r usageReport) print(w io.Writer) {
+	cli.Printf(w, "From %s to %s:\n", r.From, r.To)
+	fmt.Fprintln(w, "TENANT\tSANDBOX_SECONDS\tCPU_SECONDS\tMEMORY_GIB_SECONDS\tDISK_GIB_SECONDS")
+	for _, u := range r.Tenants {
+		cli.Printf(w, "%s\t%.1f\t%.1f\t%.1f\t%.1f\n", u.Tenant, u.SandboxSeconds, u.CPUSeconds, u.MemoryGiBSeconds, u.DiskGiBSeconds)
+	}
+	fmt.Fprintln(w, "\nNow, as use/limit:\nTENANT\tSANDBOXES\tCPU\tMEMORY_MIB\tDISK_MIB")
+	for _, u := range r.Tenants {
+		now, limit := u.Current, u.Quota
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", u.Tenant, ofLimit(now.Sandboxes, limit.Sandboxes, 1), ofLimit(now.CPUMillis, limit.CPUMillis, 1000),
+			ofLimit(now.MemoryBytes, limit.MemoryBytes, 1<<20), ofLimit(now.DiskBytes, limit.DiskBytes, 1<<20))
+	}
+}
+
+// ofLimit formats use and limit as multiples of unit, with a dash for no limit.
+func ofLimit(used, limit int64, unit float64) string {
+	format := func(n int64) string { return strconv.FormatFloat(float64(n)/unit, 'g', 10, 64) }
+	if limit == 0 {
+		return format(used) + "/-"
+	}
+	return format(used) + "/" + format(limit)
+}

@@ -1,0 +1,151 @@
+// Package grants checks that a tenant may start a sandbox with the host, driver, host mounts and
+// capabilities that its request and its template ask for.
+package grants
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/scheduler"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// CheckCreate returns fault.PermissionDenied unless the caller may create a sandbox. r includes what
+// it has inherited from a snapshot, and at is that snapshot's host, if any.
+func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateRequest, d template.Definition, at host.ID) error {
+	p := auth.PrincipalOf(ctx)
+	if p.IsOperator() {
+		return nil
+	}
+	t, err := chargedSpec(p, d)
+	if err != nil {
+		return err
+	}
+	annotations := r.Annotations
+	if t.Overrides != nil {
+		annotations = spec.MergeAnnotations(r.Annotations, t.Overrides.Annotations)
+	}
+	if strings.EqualFold(annotations[client.AnnotationForce], "true") {
+		return fault.New(fault.PermissionDenied, "annotation %s needs an operator key", client.AnnotationForce)
+	}
+	if what := hostChoice(r, annotations); what != "" && !p.Grants.Hosts {
+		return denied(p, what, "hosts")
+	}
+	return checkRuntime(ctx, tx, p, r, t, at)
+}
+
+// CheckRestart is CheckCreate for a sandbox that is resumed or rolled back, and so stays on its host.
+// Traffic has no caller, and is checked against the grants of the sandbox's tenant.
+func CheckRestart(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic bool) error {
+	p := auth.PrincipalOf(ctx)
+	if traffic && s.Tenant != auth.OperatorTenant {
+		t, err := tenantdb.Get(ctx, tx, s.Tenant)
+		if err != nil && !errors.Is(err, fault.TenantNotFound) {
+			return err
+		}
+		p = auth.Principal{Tenant: s.Tenant, TenantName: cmp.Or(t.Slug, s.Tenant), Role: auth.RoleMember, Grants: t.Grants}
+	}
+	if p.IsOperator() {
+		return nil
+	}
+	var r client.SandboxCreateRequest
+	if err := json.Unmarshal(s.Request, &r); err != nil {
+		return fault.Wrap(fault.Internal, err, "stored request of sandbox %s", s.ID)
+	}
+	d, err := templatedb.GetDefinition(ctx, tx, s.TemplateID)
+	if err != nil {
+		return err
+	}
+	t, err := chargedSpec(p, d)
+	if err != nil {
+		return err
+	}
+	return checkRuntime(ctx, tx, p, r, t, s.HostID)
+}
+
+// chargedSpec returns the template's settings that need p's grants. Those of the operator's own
+// templates need none when the controller starts a run from one.
+func chargedSpec(p auth.Principal, d template.Definition) (spec.StoredTemplate, error) {
+	if p.OperatorTemplates && d.Tenant == auth.OperatorTenant {
+		return spec.StoredTemplate{}, nil
+	}
+	return spec.DecodeTemplate(d.Request)
+}
+
+// hostChoice names the first setting that steers a sandbox to certain hosts, or returns "".
+func hostChoice(r client.SandboxCreateRequest, annotations map[string]string) string {
+	switch {
+	case r.InsID != "" || r.InsIP != "":
+		return "ins_id or ins_ip"
+	case len(r.Scope) > 0:
+		return "distribution_scope"
+	case r.Affinity != nil && len(r.Affinity.Required)+len(r.Affinity.Preferred) > 0:
+		return "affinity to host labels"
+	}
+	for _, name := range []string{scheduler.AnnotationCluster, scheduler.AnnotationInstanceType, scheduler.AnnotationSelector} {
+		if annotations[name] != "" {
+			return "annotation " + name
+		}
+	}
+	return ""
+}
+
+func checkRuntime(ctx context.Context, tx *store.Tx, p auth.Principal, r client.SandboxCreateRequest, t spec.StoredTemplate, at host.ID) error {
+	if len(spec.Mounts(t.Overrides, r.Containers)) > 0 && !p.Grants.HostMounts {
+		return denied(p, "mounting a host directory", "host_mounts")
+	}
+	privileges, err := spec.Privileges(spec.Security(t.Overrides, r.Containers))
+	if err != nil {
+		return err
+	}
+	if added := sandbox.BeyondUsual(privileges.GetCapabilities()); len(added) > 0 && !p.Grants.Capabilities {
+		return denied(p, "adding "+strings.Join(added, ", "), "capabilities")
+	}
+	driver := cmp.Or(r.Driver, t.Driver)
+	if driver == "" || p.Grants.Drivers {
+		return nil
+	}
+	if ok, err := isDefault(ctx, tx, driver, at); err != nil || ok {
+		return err
+	}
+	return denied(p, "driver "+driver, "drivers")
+}
+
+// isDefault reports whether a driver is the default of the given host, or without one, of every host
+// that offers it.
+func isDefault(ctx context.Context, tx *store.Tx, driver string, at host.ID) (bool, error) {
+	other := func(f host.Facts) bool { return cmp.Or(f.DefaultDriver, host.DriverRunsc) != driver }
+	if at != "" {
+		f, err := sandboxdb.GetHost(ctx, tx, at)
+		return !other(f), err
+	}
+	hosts, err := sandboxdb.ListHosts(ctx, tx)
+	hosts = slices.DeleteFunc(hosts, func(f host.Facts) bool { return !f.Offers(driver) })
+	return len(hosts) > 0 && !slices.ContainsFunc(hosts, other), err
+}
+
+func denied(p auth.Principal, what, grant string) error {
+	e := &fault.Error{
+		Code: fault.PermissionDenied, Message: fmt.Sprintf("%s needs the grant %q, which tenant %s lacks", what, grant, p.TenantName),
+		Remedy: "remove the setting from the request or its template, or ask the operator to run `paddock tenant set " + p.TenantName + " --grant " + grant + "`",
+	}
+	if p.Tenant == auth.OperatorTenant { // whose grants are fixed
+		e.Remedy = "remove the setting from the request or its template, or use an operator key"
+	}
+	return e
+}

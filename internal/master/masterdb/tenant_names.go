@@ -1,0 +1,45 @@
+package masterdb
+
+import (
+	"context"
+
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/workspace"
+)
+
+// OwnerOf returns what is stored as the owner of the objects of the tenant with a name or ID.
+func (db *DB) OwnerOf(tenant string) string {
+	if id := workspace.TenantIDOf(tenant); id != workspace.TenantIDOf(db.OperatorTenant) {
+		return string(id)
+	}
+	return auth.OperatorTenant
+}
+
+// Owners returns the filter for a list's tenant parameter, which may be empty.
+func (db *DB) Owners(tenant string) sandboxdb.Owners {
+	if tenant == "" {
+		return sandboxdb.Owners{}
+	}
+	return sandboxdb.OwnedBy(db.OwnerOf(tenant))
+}
+
+// TenantNamer returns a function that names the owners of the objects in one response. It reads the
+// database once for each tenant other than the caller's, so do not call it in a transaction. A tenant
+// whose record cannot be read is named by its ID.
+func (db *DB) TenantNamer(ctx context.Context) func(owner string) string {
+	p := auth.PrincipalOf(ctx)
+	names := map[string]string{p.Tenant: p.TenantName}
+	names[auth.OperatorTenant] = db.OperatorTenant
+	return func(owner string) string {
+		if _, known := names[owner]; !known {
+			t, err := Read(ctx, db, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(ctx, tx, owner) })
+			if names[owner] = t.Slug; err != nil {
+				names[owner] = owner
+			}
+		}
+		return names[owner]
+	}
+}

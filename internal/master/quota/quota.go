@@ -1,0 +1,118 @@
+// Package quota enforces tenants' quotas and reports their usage.
+//
+// Use is not a counter. It is summed from the tenant's rows under a lock that every transaction
+// which takes resources holds until it commits, so it is exact under several masters, and nothing
+// has to be given back when a sandbox ends.
+package quota
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+)
+
+// Demand is what an operation adds to a tenant's use.
+type Demand struct {
+	Sandboxes int64 // each is also one create
+	MilliCPU  int64
+	MemBytes  int64
+	DiskBytes int64
+}
+
+// ForCreate returns the demand of new sandboxes of the given sizes.
+func ForCreate(sizes ...host.Resources) (d Demand) {
+	for _, r := range sizes {
+		d = Demand{d.Sandboxes + 1, d.MilliCPU + r.MilliCPU, d.MemBytes + r.MemBytes, d.DiskBytes + r.DiskBytes}
+	}
+	return d
+}
+
+// ForResume returns the demand of a paused sandbox, which has kept its place and its disk.
+func ForResume(r host.Resources) Demand { return Demand{MilliCPU: r.MilliCPU, MemBytes: r.MemBytes} }
+
+// Account is a tenant's quota and use within one transaction.
+type Account struct {
+	name    string
+	limit   auth.Quota
+	held    sandboxdb.Holdings
+	creates int64 // in the last second
+}
+
+// Open returns a tenant's account. Call it before tx locks or adds any row. For a tenant without
+// limits it locks nothing, and for the caller's own it also reads nothing.
+func Open(ctx context.Context, tx *store.Tx, tenant string) (a *Account, err error) {
+	p := auth.PrincipalOf(ctx)
+	a = &Account{}
+	switch tenant {
+	case auth.OperatorTenant:
+	case p.Tenant:
+		a.name, a.limit = p.TenantName, p.Quota
+	default:
+		t, err := tenantdb.Get(ctx, tx, tenant)
+		if err != nil && !errors.Is(err, fault.TenantNotFound) {
+			return nil, err
+		}
+		a.name, a.limit = t.Slug, t.Quota
+	}
+	if a.limit == (auth.Quota{}) {
+		return a, nil
+	}
+	if err := sandboxdb.LockQuota(ctx, tx, tenant); err != nil {
+		return nil, err
+	}
+	if a.held, err = sandboxdb.HoldingsOf(ctx, tx, tenant); err != nil || a.limit.CreatesPerSecond == 0 {
+		return a, err
+	}
+	// This includes the creates of transactions that began after tx and got the lock first.
+	a.creates, err = sandboxdb.CountCreatedAfter(ctx, tx, tenant, tx.Now.Add(-time.Second))
+	return a, err
+}
+
+// Take adds d to the account, or changes nothing and returns fault.QuotaExceeded. The caller stores
+// the rows that d stands for in the same transaction.
+func (a *Account) Take(d Demand) error {
+	count := func(n int64) string { return strconv.FormatInt(n, 10) }
+	for _, q := range []struct {
+		name              string
+		limit, used, more int64
+		format            func(int64) string
+		remedy            string
+	}{
+		{"sandboxes", a.limit.Sandboxes, a.held.Sandboxes, d.Sandboxes, count, "delete sandboxes (paused ones count too)"},
+		{"cpu", a.limit.CPUMillis, a.held.MilliCPU, d.MilliCPU, func(n int64) string { return count(n) + "m" }, "pause or delete sandboxes"},
+		{"memory", a.limit.MemoryBytes, a.held.MemBytes, d.MemBytes, formatBytes, "pause or delete sandboxes"},
+		{"disk", a.limit.DiskBytes, a.held.DiskBytes, d.DiskBytes, formatBytes, "delete sandboxes or volumes"},
+		{"creates_per_second", a.limit.CreatesPerSecond, a.creates, d.Sandboxes, count, "retry in a second, with no more sandboxes in one request than the limit"},
+	} {
+		if q.limit > 0 && q.more > 0 && q.more > q.limit-q.used {
+			return &fault.Error{
+				Code:    fault.QuotaExceeded,
+				Message: fmt.Sprintf("tenant %s would exceed its quota %q: the limit is %s, it uses %s, and the request needs %s more", a.name, q.name, q.format(q.limit), q.format(q.used), q.format(q.more)),
+				Remedy:  q.remedy + ", or ask the operator to raise the quota",
+			}
+		}
+	}
+	a.held.Sandboxes += d.Sandboxes
+	a.held.MilliCPU += d.MilliCPU
+	a.held.MemBytes += d.MemBytes
+	a.held.DiskBytes += d.DiskBytes
+	a.creates += d.Sandboxes
+	return nil
+}
+
+func formatBytes(n int64) string {
+	if n == 0 {
+		return "0"
+	}
+	return sandbox.FormatBytes(n)
+}
