@@ -201,7 +201,7 @@ func TestSandboxObjectsBelongToTheirTenant(t *testing.T) {
 			must(t, r.api.DeleteSandboxByRequestID(ctx, "same"))
 			must(t, b.DeleteSandboxByRequestID(ctx, "same"))
 			refused(t, errOf(b.CreateSandbox(ctx, request)), fault.RequestRevoked)
-			if again := a.sandbox(request); again != ofA || !h.holds(ofA) || h.holds(ofB) {
+			if again := a.sandbox(request); again != ofA || !slices.Contains(h.live(), ofA) || slices.Contains(h.live(), ofB) {
 				t.Errorf("a's replay got %s, want %s; the host has %v", again, ofA, h.live())
 			}
 		})
