@@ -393,6 +393,11 @@ func (r *rig) image(name, content string) string {
 // job stores a job for ref, as the master would.
 func (r *rig) job(ref string, change ...func(*client.FromImageRequest)) cubeapi.TCBuildRequest {
 	r.t.Helper()
+	return r.jobOf("", ref, change...)
+}
+
+func (r *rig) jobOf(tenant, ref string, change ...func(*client.FromImageRequest)) cubeapi.TCBuildRequest {
+	r.t.Helper()
 	req := client.FromImageRequest{RequestID: id.New("req-"), SourceImageRef: ref, InstanceType: "cubebox", NetworkType: "tap", WritableLayerSize: "1Gi"}
 	for _, c := range change {
 		c(&req)
@@ -407,7 +412,7 @@ func (r *rig) job(ref string, change ...func(*client.FromImageRequest)) cubeapi.
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	j := template.Job{ID: template.JobID(id.New("job-")), TemplateID: template.ID(id.New("tpl-")), RequestID: req.RequestID, Operation: template.OpCreate, AttemptNo: 1, Phase: template.PhasePulling, Request: stored, ImageRef: ref, PhaseTimes: template.PhaseTimes{}}
+	j := template.Job{ID: template.JobID(id.New("job-")), TemplateID: template.ID(id.New("tpl-")), Tenant: tenant, RequestID: req.RequestID, Operation: template.OpCreate, AttemptNo: 1, Phase: template.PhasePulling, Request: stored, ImageRef: ref, PhaseTimes: template.PhaseTimes{}}
 	r.update(func(ctx context.Context, tx *store.Tx) error { _, err := templatedb.AddJob(ctx, tx, j); return err })
 	return cubeapi.TCBuildRequest{JobID: string(j.ID), TemplateID: string(j.TemplateID), Request: req}
 }

@@ -110,6 +110,9 @@ func TestAPI(t *testing.T) {
 		_, err = c.Master.GetTemplate(t.Context(), "twin")
 		check(t, err)
 	})
+	t.Run("namespaces", func(t *testing.T) { namespaces(t, c.For(t), byURL["E2B_API_URL"]) })
+	t.Run("tenants", func(t *testing.T) { tenants(t, c.For(t), byURL["E2B_API_URL"]) })
+	t.Run("a proxy without the API", func(t *testing.T) { proxyWithoutAPI(t, c.For(t)) })
 	t.Run("a template is deleted by its alias", func(t *testing.T) {
 		c := c.For(t)
 		c.AddTemplate("doomed", service.Image(t, c.Registry, "doomed", service.File{Name: "file"}))

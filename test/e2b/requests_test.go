@@ -53,6 +53,7 @@ func badRequests(t *testing.T, c *cluster.Cluster, base string) {
 		{create, with(`"timeout":-1`), 400, "timeout"},
 		{create, with(`"timeout":99999999999`), 400, "timeout"},
 		{create, with(`"envVars":{"A":"` + strings.Repeat("x", 1<<20) + `"}`), 400, "larger"},
+		{create, with(`"metadata":{"paddock.dev/volume-access":"x"}`), 400, "reserved"},
 		{create, with(`"gpu":1`), 400, "gpu"},
 		{create, with(`"mcp":{}`), 400, "mcp"},
 		{create, with(`"iam":{"tokens":{}}`), 400, "iam"},

@@ -236,6 +236,27 @@ func TestCredentials(t *testing.T) {
 	}
 	try("docker's", source.Auth{}, nil)
 	try("given ones before docker's", source.Auth{Username: "ann", Password: "wrong"}, fault.ImageDenied)
+
+	untrusted := request(ref)
+	untrusted.Untrusted, untrusted.PrivateRegistries = true, []string{host}
+	if err := readAll(t, untrusted); fault.Of(err) != fault.ImageDenied {
+		t.Errorf("an untrusted request with docker's: %v", err)
+	}
+	untrusted.Auth = source.Auth{Username: "ann", Password: "open"}
+	if err := readAll(t, untrusted); err != nil {
+		t.Errorf("an untrusted request with its own: %v", err)
+	}
+}
+
+func TestAnUntrustedRequestReachesNoPrivateAddress(t *testing.T) {
+	host, requests, _ := elsewhere(t, "127.0.0.1", nil)
+	for _, registry := range []string{host, strings.Replace(host, "127.0.0.1", "localhost", 1)} {
+		r := request(registry + "/app")
+		r.Untrusted, r.InsecureRegistries = true, []string{registry}
+		if err := readAll(t, r); fault.Of(err) != fault.ImageDenied || requests.Load() > 0 {
+			t.Errorf("%s: %d requests: %v", registry, requests.Load(), err)
+		}
+	}
 }
 
 // Credentials stay with the registry, even next door.
