@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// OwnTenant, as the argument of [WithTenant], names the tenant of the key.
+const OwnTenant = "."
+
 // WithTenant makes an operator key act as a member of the tenant with the given
 // name or ID: it sees that tenant's objects, and what it creates is the tenant's
 // and counts against its quota. Other keys may name only their own tenant.

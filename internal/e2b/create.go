@@ -39,6 +39,8 @@ func (r createRequest) check() error {
 	switch {
 	case r.TemplateID == "":
 		return fault.New(fault.InvalidInput, "templateID is missing")
+	case r.Metadata[helperLabel] != "":
+		return fault.New(fault.InvalidInput, "the metadata key %s is reserved", helperLabel)
 	case r.MCP != nil:
 		return unsupported("mcp")
 	case r.IAM != nil:
@@ -112,21 +114,20 @@ func (c *call) requestID() (string, error) {
 	return "e2b:" + hex.EncodeToString(sum[:]), nil
 }
 
-// createFrom creates a sandbox from the template with the given name, or else from the snapshot.
+// createFrom creates a sandbox from the template or snapshot with the given name.
 func (c *call) createFrom(given string, req client.SandboxCreateRequest) (client.SandboxResponse, error) {
 	name, err := parseName(given)
 	if err != nil {
 		return client.SandboxResponse{}, err
 	}
-	if name.canBeTemplate() {
+	var created client.SandboxResponse
+	found, err := c.lookUp(name, func() (err error) {
 		req.TemplateID = name.base
-		if created, err := c.api.CreateSandbox(c.ctx, req); !errors.Is(err, fault.TemplateNotFound) {
-			return created, err
-		}
-	}
-	found, err := c.findSnapshots(name)
-	if err != nil {
-		return client.SandboxResponse{}, err
+		created, err = c.api.CreateSandbox(c.ctx, req)
+		return err
+	})
+	if len(found) == 0 {
+		return created, err
 	}
 	req.TemplateID, req.SnapshotID = "", found[len(found)-1].SnapshotID
 	return c.api.CreateSandbox(c.ctx, req)

@@ -111,9 +111,11 @@ func (s *server) handler(do func(*call) error) http.HandlerFunc {
 	}
 }
 
+// useKey confines even an operator's key to its own tenant. E2B's clients identify snapshots and
+// volumes by name, and delete what they list.
 func (c *call) useKey(key string) {
 	c.key = key
-	c.api = client.New(c.master, key, client.WithHTTPClient(c.http), client.WithRequestHook(func(r *http.Request) {
+	c.api = client.New(c.master, key, client.WithHTTPClient(c.http), client.WithTenant(client.OwnTenant), client.WithRequestHook(func(r *http.Request) {
 		r.Header.Set("X-Request-Id", logs.RequestID(c.ctx))
 	}))
 }

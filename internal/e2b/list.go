@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,15 +25,30 @@ func (c *call) list() error {
 		}
 		q.TemplateID = name.base
 	}
-	page, err := c.api.ListSandboxesPage(c.ctx, q)
+	page, next, err := c.pageWithoutHelpers(q)
 	if err != nil {
 		return err
 	}
-	list, err := c.listed(page.Data)
+	list, err := c.listed(page)
 	if err != nil {
 		return err
 	}
-	return c.replyPage(list, page.Next)
+	return c.replyPage(list, next)
+}
+
+// pageWithoutHelpers returns a page that is full unless it is the last.
+func (c *call) pageWithoutHelpers(q client.SandboxQuery) (list []client.Sandbox, next string, _ error) {
+	for {
+		page, err := c.api.ListSandboxesPage(c.ctx, q)
+		if err != nil {
+			return nil, "", err
+		}
+		kept := slices.DeleteFunc(page.Data, isHelper)
+		list, q.Limit, q.Cursor = append(list, kept...), q.Limit-len(kept), page.Next
+		if q.Limit <= 0 || q.Cursor == "" {
+			return list, q.Cursor, nil
+		}
+	}
 }
 
 // replyEmpty answers a query that nothing can match.
@@ -100,7 +116,7 @@ func (c *call) listRunning() error {
 	if err != nil {
 		return err
 	}
-	list, err := c.listed(all)
+	list, err := c.listed(slices.DeleteFunc(all, isHelper))
 	if err != nil {
 		return err
 	}

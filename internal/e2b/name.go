@@ -12,15 +12,16 @@ import (
 const defaultTag = "default"
 
 var (
-	nameForm       = regexp.MustCompile(`^(?:[a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
+	nameForm       = regexp.MustCompile(`^([a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
 	snapshotIDForm = regexp.MustCompile(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
 )
 
 // name is E2B's reference to a template or a snapshot: [NAMESPACE/]BASE[:TAG]. The namespace is
-// dropped, since a key sees only one.
+// part of a snapshot's name. Templates have none, so a lookup of one ignores it.
 type name struct {
-	base string
-	tag  string // empty if none was given
+	namespace string // with its slash; empty if none was given
+	base      string
+	tag       string // empty if none was given
 }
 
 func parseName(given string) (name, error) {
@@ -28,11 +29,14 @@ func parseName(given string) (name, error) {
 	if m == nil {
 		return name{}, fault.New(fault.InvalidInput, "name %.200q: must be NAME or NAME:TAG, of letters, digits, - and _", given)
 	}
-	return name{m[1], m[2]}, nil
+	return name{m[1], m[2], m[3]}, nil
 }
 
 // String returns the form in which a snapshot's name is stored.
-func (n name) String() string { return n.base + ":" + cmp.Or(n.tag, defaultTag) }
+func (n name) String() string { return n.prefix() + cmp.Or(n.tag, defaultTag) }
+
+// prefix returns what the stored names of all tags start with.
+func (n name) prefix() string { return n.namespace + n.base + ":" }
 
 func (n name) isSnapshotID() bool { return snapshotIDForm.MatchString(n.base) }
 

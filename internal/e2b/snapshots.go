@@ -49,6 +49,25 @@ func (c *call) findSnapshots(n name) (found []client.Snapshot, err error) {
 	return found, nil
 }
 
+// lookUp calls asTemplate for a name that may be a template's. If there is no such template, it
+// returns the snapshots with that name. A name with a namespace matches a snapshot more exactly, so
+// for it the order is reversed.
+func (c *call) lookUp(n name, asTemplate func() error) ([]client.Snapshot, error) {
+	if !n.canBeTemplate() {
+		return c.findSnapshots(n)
+	}
+	if n.namespace != "" {
+		if found, err := c.findSnapshots(n); !errors.Is(err, fault.SnapshotNotFound) {
+			return found, err
+		}
+		return nil, asTemplate()
+	}
+	if err := asTemplate(); !errors.Is(err, fault.TemplateNotFound) {
+		return nil, err
+	}
+	return c.findSnapshots(n)
+}
+
 func (c *call) createSnapshot() error {
 	var in struct {
 		Name   string `json:"name"`
@@ -87,7 +106,7 @@ func (c *call) snapshotName(given string) (string, []client.Snapshot, error) {
 	if n.isSnapshotID() {
 		return "", nil, fault.New(fault.InvalidInput, "name %q: must not have the form of a snapshot id", given)
 	}
-	if n.canBeTemplate() { // a template would hide the snapshot
+	if n.namespace == "" && n.canBeTemplate() { // a template would hide the snapshot
 		if _, err := c.api.GetTemplate(c.ctx, n.base); err == nil {
 			return "", nil, fault.New(fault.AlreadyExists, "name %q belongs to a template", given)
 		} else if !errors.Is(err, fault.TemplateNotFound) {
@@ -121,7 +140,7 @@ func (c *call) listSnapshots() error {
 		if n, err = parseName(given); err != nil {
 			return err
 		}
-		q.NamePrefix = n.base + ":"
+		q.NamePrefix = n.prefix()
 	}
 	var page client.SnapshotListResponse
 	if n.isSnapshotID() || n.tag != "" {

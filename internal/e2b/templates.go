@@ -39,7 +39,7 @@ func templateOf(t client.Template) templateInfo {
 		names = append(names, t.Alias)
 	}
 	return templateInfo{
-		TemplateID: t.TemplateID, BuildID: t.JobID, BuildStatus: cmp.Or(buildStatuses[t.Status], "building"), Aliases: names, Names: names,
+		TemplateID: t.TemplateID, BuildID: t.JobID, BuildStatus: cmp.Or(buildStatuses[t.Status], "building"), Aliases: names, Names: names, Public: t.Shared,
 		CPUCount: cores(size.MilliCPU), MemoryMB: size.MemBytes >> 20, DiskSizeMB: size.DiskBytes >> 20, EnvdVersion: EnvdVersion, CreatedAt: t.CreatedAt, UpdatedAt: t.CreatedAt,
 	}
 }
@@ -58,53 +58,50 @@ func (c *call) listTemplates() error {
 	return c.reply(http.StatusOK, list)
 }
 
-// resolve returns the ID of the template that the path names, or else the snapshots.
-func (c *call) resolve() (templateID string, snapshots []client.Snapshot, err error) {
+func (c *call) templateByAlias() error {
 	given := c.r.PathValue("name")
 	n, err := parseName(given)
 	if err != nil {
-		return "", nil, err
-	}
-	if n.canBeTemplate() {
-		if t, err := c.api.GetTemplate(c.ctx, n.base); !errors.Is(err, fault.TemplateNotFound) {
-			return t.TemplateID, nil, err
-		}
-	}
-	if snapshots, err = c.findSnapshots(n); errors.Is(err, fault.SnapshotNotFound) {
-		err = templateNotFound(given, err)
-	}
-	return "", snapshots, err
-}
-
-func (c *call) templateByAlias() error {
-	id, snapshots, err := c.resolve()
-	if err != nil {
 		return err
 	}
-	if id == "" {
-		id = snapshots[len(snapshots)-1].SnapshotID
+	var t client.Template
+	snapshots, err := c.lookUp(n, func() (err error) {
+		t, err = c.api.GetTemplate(c.ctx, n.base)
+		return err
+	})
+	if err != nil {
+		return orTemplateNotFound(given, err)
 	}
-	return c.reply(http.StatusOK, map[string]any{"templateID": id, "public": false})
+	if len(snapshots) > 0 {
+		t = client.Template{TemplateID: snapshots[len(snapshots)-1].SnapshotID}
+	}
+	return c.reply(http.StatusOK, map[string]any{"templateID": t.TemplateID, "public": t.Shared})
 }
 
-// deleteTemplate deletes a template or a snapshot, which E2B does not tell apart.
+// deleteTemplate deletes a template or a snapshot, which E2B does not tell apart. A name with a
+// namespace or a tag deletes only a snapshot, so that a repeated request cannot delete a template.
 func (c *call) deleteTemplate() error {
-	// A named snapshot's id has a tag, and a template may have taken the same name since.
-	if n, err := parseName(c.r.PathValue("name")); err == nil && n.tag != "" {
-		snapshots, err := c.findSnapshots(n)
-		if err == nil {
-			return c.done(c.deleteSnapshots(snapshots))
-		}
-		if !errors.Is(err, fault.SnapshotNotFound) {
-			return err
-		}
-	}
-	id, snapshots, err := c.resolve()
+	given := c.r.PathValue("name")
+	n, err := parseName(given)
 	if err != nil {
 		return err
 	}
-	if id == "" {
-		return c.done(c.deleteSnapshots(snapshots))
+	snapshots, err := c.lookUp(n, func() error {
+		if n.namespace != "" || n.tag != "" {
+			return fault.TemplateNotFound
+		}
+		return c.api.DeleteTemplate(c.ctx, n.base)
+	})
+	if err != nil {
+		return orTemplateNotFound(given, err)
 	}
-	return c.done(c.api.DeleteTemplate(c.ctx, id))
+	return c.done(c.deleteSnapshots(snapshots))
+}
+
+// orTemplateNotFound returns err, in E2B's words if it says that a name matches nothing.
+func orTemplateNotFound(name string, err error) error {
+	if errors.Is(err, fault.TemplateNotFound) || errors.Is(err, fault.SnapshotNotFound) {
+		return templateNotFound(name, err)
+	}
+	return err
 }

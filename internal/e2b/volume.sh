@@ -1,20 +1,35 @@
 # Runs one operation of the volume content API inside a sandbox, with GNU or BusyBox tools.
 # usage: OPERATION MOUNT PATH, with options in v_* variables. PATH is absolute and clean.
 # volume_content.go explains the exit statuses 64 to 69 and parses the entries.
+#
+# The sandbox's processes can replace any part of PATH by a link at any time. So the script enters
+# a directory or opens a file first, then checks where that is, and works only through it.
 set -e
 umask 022
-operation=$1 root=$2 file=$2${3%/}
-parent=${file%/*}
-[ "$file" != "$root" ] || parent=$root
+operation=$1 root=$2 rest=${3#/}
+opened=/proc/self/fd/3
 
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
 
-# confine PATH: fails if the part of PATH that exists leads out of the volume.
+# confine PATH: fails if PATH leads out of the volume.
 confine() {
-	known=$1
-	until exists "$known"; do known=${known%/*}; done
-	real=$(realpath "$known" 2>/dev/null && echo .) || exit 64
+	real=$(realpath "$1" 2>/dev/null && echo .) || exit 64
 	case ${real%??}/ in "$root"/*) ;; *) exit 68 ;; esac
+}
+
+# enter DIR STATUS: changes to DIR, or fails with STATUS if it is not a directory.
+enter() {
+	if cd -P "$1" 2>/dev/null; then return; fi
+	if exists "$1"; then confine "$1"; fi
+	exit "$2"
+}
+
+# open PATH: opens a file or directory of the volume as $opened.
+open() {
+	confine "$1"
+	[ -f "$1" ] || [ -d "$1" ] || exit 66
+	exec 3<"$1"
+	confine $opened
 }
 
 # Prints the entry at $f under the name $name. It is text because find runs it too.
@@ -22,63 +37,72 @@ entry='stat -c "0x%f %s %u %g %X %Y %Z" "$f" && printf "\0%s\0" "$name" && { [ !
 show() { f=$file name=. && eval "$entry"; }
 
 apply() {
-	[ -z "$v_uid" ] || chown "$v_uid" "$1"
-	[ -z "$v_gid" ] || chgrp "$v_gid" "$1"
-	[ -z "$v_mode" ] || chmod "$v_mode" "$1"
+	[ -z "$v_uid" ] || chown "$v_uid" $opened
+	[ -z "$v_gid" ] || chgrp "$v_gid" $opened
+	[ -z "$v_mode" ] || chmod "$v_mode" $opened
 }
 
-make_parent() {
-	[ -d "$parent" ] || [ "$v_force" = true ] || exit 69
-	mkdir -p "$parent"
-}
-
-confine "$parent"
+case $operation in mkdir | write) no_parent=69 ;; *) no_parent=64 v_force= ;; esac
+cd "$root"
+while [ "${rest#*/}" != "$rest" ]; do
+	dir=./${rest%%/*} rest=${rest#*/}
+	if [ "$v_force" = true ] && ! exists "$dir"; then
+		confine .
+		mkdir -p "$dir"
+	fi
+	enter "$dir" $no_parent
+done
+confine .
+file=./$rest
 case $operation in mkdir | write) ;; *) exists "$file" || exit 64 ;; esac
-case $operation in stat | remove) ;; *) confine "$file" ;; esac
 
 case $operation in
 stat) show ;;
 remove) rm -rf "$file" ;;
 update)
-	apply "$file"
+	open "$file"
+	apply
 	show
 	;;
 read)
-	[ -f "$file" ] || exit 66
-	cat "$file"
+	open "$file"
+	[ -f $opened ] || exit 66
+	cat <&3
 	;;
 list)
-	[ -d "$file" ] || exit 67
-	cd "$file"
+	enter "$file" 67
+	confine .
 	find . -mindepth 1 -maxdepth "$v_depth" -exec sh -c "for f; do name=\$f; $entry; done" sh {} +
 	;;
 mkdir)
-	if exists "$file"; then [ -d "$file" ] && [ "$v_force" = true ] || exit 65; fi
-	make_parent
+	if exists "$file"; then
+		confine "$file"
+		[ -d "$file" ] && [ "$v_force" = true ] || exit 65
+	fi
 	mkdir -p "$file"
-	apply "$file"
+	open "$file"
+	apply
 	show
 	;;
 write)
+	owner='' mode=644
 	if exists "$file"; then
-		[ -f "$file" ] || exit 66
+		open "$file"
+		[ -f $opened ] || exit 66
 		[ "$v_force" != false ] || exit 65
+		owner=$(stat -Lc %u:%g $opened) mode=$(stat -Lc %a $opened)
 	fi
-	make_parent
 	end=paddock-upload-complete
-	new=$(mktemp "$parent/.upload.XXXXXX")
+	new=$(mktemp ./.upload.XXXXXX)
 	trap 'rm -f "$new"' EXIT
-	cat >"$new"
-	[ "$(tail -c ${#end} "$new")" = $end ]
-	truncate -s $(($(stat -c %s "$new") - ${#end})) "$new"
-	if exists "$file"; then
-		chown "$(stat -Lc %u:%g "$file")" "$new"
-		chmod "$(stat -Lc %a "$file")" "$new"
-	else
-		chmod 644 "$new"
-	fi
-	apply "$new"
-	mv -f "$new" "$file"
+	open "$new"
+	cat >$opened
+	[ "$(tail -c ${#end} $opened)" = $end ]
+	truncate -s $(($(stat -Lc %s $opened) - ${#end})) $opened
+	[ -z "$owner" ] || chown "$owner" $opened
+	chmod "$mode" $opened
+	apply
+	mv -fT "$new" "$file"
 	show
 	;;
 esac

@@ -26,6 +26,8 @@ const (
 	maxPathBytes = 4096
 )
 
+func isHelper(s client.Sandbox) bool { return s.Labels[helperLabel] != "" }
+
 // volumeLocks lets the requests of this process take turns on a volume, which one sandbox holds at
 // a time. Its zero value is ready for use.
 type volumeLocks struct {
@@ -80,12 +82,9 @@ func onVolume(do func(*content) error) func(*call) error {
 			return err
 		}
 		c.useKey(key)
-		v, err := c.api.GetVolume(c.ctx, c.r.PathValue("id"))
+		v, err := c.tokenVolume(createdAt)
 		if err != nil {
 			return err
-		}
-		if v.CreatedAt != createdAt {
-			return errVolumeToken
 		}
 		given := c.query("path")
 		if given == "" || len(given) > maxPathBytes || strings.Contains(given, "\x00") {
@@ -95,6 +94,15 @@ func onVolume(do func(*content) error) func(*call) error {
 		defer func() { request.unmount() }()
 		return do(request)
 	}
+}
+
+// tokenVolume returns the volume in the path, unless it is a later one than the token's.
+func (c *call) tokenVolume(createdAt string) (*client.NamedVolume, error) {
+	v, err := c.api.GetVolume(c.ctx, c.r.PathValue("id"))
+	if err == nil && v.CreatedAt != createdAt {
+		return nil, errVolumeToken
+	}
+	return v, err
 }
 
 // errBusy means that the volume's holder is about to release it or to start.
@@ -117,7 +125,7 @@ func (c *content) mount() error {
 }
 
 func (c *content) tryMount() error {
-	v, err := c.api.GetVolume(c.ctx, c.volume.Name)
+	v, err := c.tokenVolume(c.volume.CreatedAt)
 	if err != nil {
 		return err
 	}
@@ -130,7 +138,7 @@ func (c *content) tryMount() error {
 		return err
 	case stateOf(holder) == statePaused:
 		return fault.New(fault.SandboxNotReady, "the paused sandbox %s holds volume %s: resume or kill it first", holder.SandboxID, v.Name)
-	case holder.Status != client.SandboxRunning || holder.Labels[helperLabel] != "":
+	case holder.Status != client.SandboxRunning || isHelper(*holder):
 		return errBusy
 	}
 	for _, m := range holder.NamedVolumes {
@@ -150,7 +158,7 @@ func (c *content) startHelper() error {
 		Network:      &client.NetworkConfig{AllowInternetAccess: new(false), AllowPublicTraffic: new(false)},
 	})
 	if errors.Is(err, fault.TemplateNotFound) { // a 404 would mean that the path is missing
-		return fault.New(fault.Unsupported, "the content of a volume that no sandbox holds needs the template %q: create it, or set e2b.volume_template", c.cfg.VolumeTemplate)
+		return fault.New(fault.Unsupported, "the content of a volume that no sandbox holds needs the template %q: create or share it, or set e2b.volume_template", c.cfg.VolumeTemplate)
 	}
 	if err != nil {
 		return err
@@ -165,5 +173,7 @@ func (c *content) startHelper() error {
 			c.log.WarnContext(ctx, "failed to delete a volume's temporary sandbox; its timeout will", "sandbox_id", created.SandboxID, "error", err.Error())
 		}
 	})
-	return nil
+	// The helper mounted the volume by name. Now that it holds it, the name cannot change hands.
+	_, err = c.tokenVolume(c.volume.CreatedAt)
+	return err
 }

@@ -69,7 +69,7 @@ func failure[T any](_ T, err error) error { return err }
 
 // templateCalls returns the result of every call that names a template, job or artifact.
 func templateCalls(ctx context.Context, api *client.Client, j *client.Job) map[string]error {
-	fromArtifact := client.TemplateCreateRequest{Containers: []client.TemplateContainer{{Image: client.TemplateImage{Image: j.ArtifactID}}}}
+	fromArtifact := client.TemplateCreateRequest{Containers: []client.TemplateContainer{{Image: client.ContainerImage{Image: j.ArtifactID}}}}
 	return map[string]error{
 		"get":           failure(api.GetTemplate(ctx, j.TemplateID)),
 		"receipt":       api.TemplateReceipt(ctx, j.TemplateID, io.Discard),
@@ -79,10 +79,10 @@ func templateCalls(ctx context.Context, api *client.Client, j *client.Job) map[s
 		"delete":        failure(api.DeleteTemplateWithOptions(ctx, client.TemplateDeleteRequest{TemplateID: j.TemplateID, Force: true})),
 		"job":           failure(api.GetJob(ctx, j.JobID)),
 		"build status":  failure(api.GetBuildStatus(ctx, j.JobID)),
-		"log":           failure(api.GetJobLog(ctx, j.JobID, client.JobLogQuery{})),
+		"log":           failure(api.JobLogs(ctx, j.JobID, 0, 0)),
 		"cancel":        failure(api.CancelJob(ctx, j.JobID)),
 		"artifact":      failure(api.GetArtifact(ctx, j.ArtifactID)),
-		"link":          failure(api.GetDownloadLink(ctx, j.ArtifactID)),
+		"link":          failure(api.GetArtifactLink(ctx, j.ArtifactID)),
 		"from artifact": failure(api.CreateTemplate(ctx, fromArtifact)),
 	}
 }
@@ -115,15 +115,15 @@ func TestTemplatesBelongToTenants(t *testing.T) {
 		refused(t, failure(acme.GetTemplate(ctx, "box")), fault.TemplateNotFound)
 		mustBeHidden(t, beta, a)
 
-		must(t, failure(acme.GetDownloadLink(ctx, a.ArtifactID)))
+		must(t, failure(acme.GetArtifactLink(ctx, a.ArtifactID)))
 		reader := acme.withRole(client.RoleReadOnly)
 		must(t, failure(reader.GetArtifact(ctx, a.ArtifactID)))
-		refused(t, failure(reader.GetDownloadLink(ctx, a.ArtifactID)), fault.PermissionDenied)
+		refused(t, failure(reader.GetArtifactLink(ctx, a.ArtifactID)), fault.PermissionDenied)
 
 		// What an operator does with a tenant's objects stays the tenant's.
 		redo, err := r.api.RedoTemplate(ctx, client.RedoRequest{TemplateID: a.TemplateID})
 		must(t, err)
-		must(t, failure(acme.GetJob(ctx, r.ended(redo.JobID).JobID)))
+		must(t, failure(acme.GetJob(ctx, r.ended(redo.Job.JobID).JobID)))
 		s, err := acme.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "app"})
 		must(t, err)
 		refused(t, failure(beta.Commit(ctx, client.CommitRequest{SandboxID: s.SandboxID})), fault.SandboxNotFound)
@@ -203,7 +203,7 @@ func TestBuildsNeedGrants(t *testing.T) {
 	own := acme.build("app")
 	refused(t, failure(acme.RedoTemplate(ctx, client.RedoRequest{TemplateID: "app", DistributionScope: []string{"host-a"}})), fault.PermissionDenied)
 	refused(t, failure(acme.CreateTemplate(ctx, client.TemplateCreateRequest{
-		Scope: []string{"host-a"}, Containers: []client.TemplateContainer{{Image: client.TemplateImage{Image: own.ArtifactID}}},
+		Scope: []string{"host-a"}, Containers: []client.TemplateContainer{{Image: client.ContainerImage{Image: own.ArtifactID}}},
 	})), fault.PermissionDenied)
 	refused(t, failure(acme.CreateTemplateFromImage(ctx, image(func(q *client.FromImageRequest) { q.Priority = 1 }))), fault.PermissionDenied)
 	for grant, change := range map[string]func(*client.FromImageRequest){

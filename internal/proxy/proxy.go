@@ -21,6 +21,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -113,6 +114,9 @@ type hop struct {
 	target
 	route cubeapi.Route
 	begun bool // an answer came
+
+	connected         atomic.Bool // the sandbox may have received the request
+	mayResend, resend bool        // see resendAfterPause
 }
 
 type hopKey struct{}
@@ -145,6 +149,15 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, t, *no)
 		return
 	}
+	first := &hop{target: t, route: route, mayResend: route.AutoResume && authorized(route, r, t.port)}
+	if p.send(w, r, first, asked); first.resend {
+		p.resendAfterPause(w, r, t)
+	}
+}
+
+// send forwards a request by a route that was looked up at the version asked.
+func (p *Proxy) send(w http.ResponseWriter, r *http.Request, h *hop, asked version) {
+	t, route := h.target, h.route
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	one, ok := p.streams.add(t.id, route.Generation, authorized(route, r, t.port), cancel)
@@ -159,7 +172,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.count.WithLabelValues("forwarded").Inc()
 	// Bodies flow both ways at once; with HTTP/2 they do so anyway.
 	_ = http.NewResponseController(w).EnableFullDuplex()
-	p.forward.ServeHTTP(w, r.WithContext(context.WithValue(ctx, hopKey{}, &hop{target: t, route: route})))
+	if r = r.WithContext(context.WithValue(ctx, hopKey{}, h)); h.mayResend {
+		r = h.watch(r)
+	}
+	p.forward.ServeHTTP(w, r)
 }
 
 func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, t target, no refusal) {
@@ -174,7 +190,12 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 	route, err := p.routes.of(ctx, t.id)
 	if err == nil && route.E2B && route.Status != "RUNNING" && route.Status != "TERMINATED" {
 		// E2B's clients call right after a resume and do not retry, so the news may not be here yet.
-		route, err = p.refresh(ctx, t.id)
+		// Without a token, though, nobody can make the proxy ask the master for every request.
+		if hasAnyToken(route, r) {
+			route, err = p.refresh(ctx, t.id)
+		} else {
+			route, err = p.routes.within(ctx, t.id, routePaused)
+		}
 	}
 	if err == nil && t.port == guestPort {
 		err = p.exchangeAPIKey(r, route)
@@ -182,30 +203,35 @@ func (p *Proxy) find(r *http.Request, t target) (cubeapi.Route, *refusal) {
 	if err == nil && !admits(route, r, t.port) {
 		return route, &refusal{http.StatusForbidden, "The sandbox requires its traffic token in header " + headersToken[0], 0, fault.TrafficTokenRejected}
 	}
-	if err == nil && (route.Status == "PAUSED" || route.Status == "PAUSING") && route.AutoResume && authorized(route, r, t.port) {
+	if err == nil && inPause(route) && route.AutoResume && authorized(route, r, t.port) {
 		route, err = p.wake(ctx, t.id)
 	}
+	return route, p.unreachable(ctx, t, route, err)
+}
+
+// unreachable returns why the result of a lookup cannot be used, or nil.
+func (p *Proxy) unreachable(ctx context.Context, t target, route cubeapi.Route, err error) *refusal {
 	switch {
 	case errors.Is(err, fault.Unauthenticated):
-		return route, &refusal{http.StatusUnauthorized, "The guest API needs the sandbox's token in header " + headerGuestToken + ", or a valid API key in header " + cubeapi.HeaderAPIKey, 0, fault.Unauthenticated}
+		return &refusal{http.StatusUnauthorized, "The guest API needs the sandbox's token in header " + headerGuestToken + ", or a valid API key in header " + cubeapi.HeaderAPIKey, 0, fault.Unauthenticated}
 	case errors.Is(err, fault.SandboxNotFound):
-		return route, &refusal{http.StatusNotFound, messageNotFound, 0, fault.SandboxNotFound}
+		return &refusal{http.StatusNotFound, messageNotFound, 0, fault.SandboxNotFound}
 	case errors.Is(err, fault.SandboxGone):
-		return route, &refusal{http.StatusGone, "The sandbox has ended", 0, fault.SandboxGone}
+		return &refusal{http.StatusGone, "The sandbox has ended", 0, fault.SandboxGone}
 	case err != nil:
 		p.log.WarnContext(ctx, "no route", slog.String("sandbox_id", t.id), slog.String("error", err.Error()))
-		return route, &refusal{http.StatusServiceUnavailable, "The sandbox cannot be reached now", soon, fault.Of(err)}
+		return &refusal{http.StatusServiceUnavailable, "The sandbox cannot be reached now", soon, fault.Of(err)}
 	}
 	if no := notRunning(route); no != nil {
-		return route, no
+		return no
 	}
 	if len(route.Ports) > 0 && t.port != guestPort && !slices.Contains(route.Ports, int32(t.port)) { //nolint:gosec // checked: 1 to 65535
-		return route, &refusal{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", t.port), 0, fault.PortNotOpen}
+		return &refusal{http.StatusForbidden, fmt.Sprintf("Port %d of the sandbox is not exposed", t.port), 0, fault.PortNotOpen}
 	}
 	if !here(route.HostIP) && route.HostPort == 0 {
-		return route, &refusal{http.StatusServiceUnavailable, "The host " + route.HostID + " of the sandbox is not known", soon, fault.HostUnreachable}
+		return &refusal{http.StatusServiceUnavailable, "The host " + route.HostID + " of the sandbox is not known", soon, fault.HostUnreachable}
 	}
-	return route, nil
+	return nil
 }
 
 // notRunning returns the refusal for a sandbox that is not running, or nil.
@@ -331,9 +357,15 @@ var errOver = errors.New("the sandbox was paused, restored or terminated")
 func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
 	h := hopOf(r.Context())
 	cut := errors.Is(context.Cause(r.Context()), errOver)
-	if h.e2b && (cut || r.Context().Err() == nil) {
-		// E2B's clients choose their error by whether the sandbox still runs.
-		if route, err := p.refresh(context.WithoutCancel(r.Context()), h.id); err == nil && notRunning(route) != nil {
+	if (h.e2b || h.route.AutoResume) && (cut || r.Context().Err() == nil) {
+		switch route, err := p.refresh(context.WithoutCancel(r.Context()), h.id); {
+		case err != nil:
+		case route.AutoResume && (inPause(route) || route.Status == "RUNNING" && route.Generation != h.route.Generation):
+			if h.resend = h.mayResend && !h.connected.Load(); h.resend {
+				return
+			}
+			cut = true // the sandbox is still there for the client's next attempt
+		case h.e2b && notRunning(route) != nil: // E2B's clients choose their error by whether the sandbox still runs
 			p.refuse(w, r, h.target, *notRunning(route))
 			return
 		}

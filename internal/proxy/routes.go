@@ -23,13 +23,14 @@ type Source interface {
 }
 
 const (
-	routeTime  = 5 * time.Second // of one question
-	routeFresh = time.Minute     // how long a route counts while changes are heard of
-	routeBlind = 2 * time.Second // and while they are not
-	routeNone  = time.Second     // how long it counts that there is no such sandbox
-	routesMost = 50_000
-	listenFor  = 20 * time.Second
-	listenRest = time.Second // after a master that did not answer
+	routeTime   = 5 * time.Second        // of one question
+	routeFresh  = time.Minute            // how long a route counts while changes are heard of
+	routeBlind  = 2 * time.Second        // and while they are not
+	routeNone   = time.Second            // how long it counts that there is no such sandbox
+	routePaused = 250 * time.Millisecond // how long the route of a paused E2B sandbox counts for requests without a token
+	routesMost  = 50_000
+	listenFor   = 20 * time.Second
+	listenRest  = time.Second // after a master that did not answer
 )
 
 // known is what was answered of a route, and when.
@@ -61,14 +62,18 @@ func newRoutes(s Source, log *slog.Logger) *routes {
 // of returns where a sandbox is, from memory or from the source. No answer of
 // the source while an older one is remembered is that one, unless it changed.
 func (r *routes) of(ctx context.Context, id string) (cubeapi.Route, error) {
+	return r.within(ctx, id, routeFresh)
+}
+
+// within is like of, for a route that is at most limit old.
+func (r *routes) within(ctx context.Context, id string, limit time.Duration) (cubeapi.Route, error) {
 	r.mu.Lock()
 	k, ok := r.known[id]
-	limit := routeBlind
-	if r.hears {
-		limit = routeFresh
+	if !r.hears {
+		limit = min(limit, routeBlind)
 	}
 	if k.err != nil {
-		limit = routeNone
+		limit = min(limit, routeNone)
 	}
 	r.mu.Unlock()
 	if ok && time.Since(k.at) < limit {

@@ -25,6 +25,11 @@ func authorized(route cubeapi.Route, r *http.Request, port int) bool {
 		port == guestPort && hasToken(r, route.AccessSHA256, headerGuestToken)
 }
 
+// hasAnyToken reports whether the request has one of the sandbox's tokens.
+func hasAnyToken(route cubeapi.Route, r *http.Request) bool {
+	return hasToken(r, route.AccessSHA256, headerGuestToken) || hasToken(r, route.TokenSHA256, headersToken...)
+}
+
 func hasToken(r *http.Request, sha256Hex string, headers ...string) bool {
 	for _, name := range headers {
 		for _, given := range r.Header.Values(name) {

@@ -27,7 +27,7 @@ func templateToChange(ctx context.Context, tx *store.Tx, name string) (template.
 }
 
 func errShared(d template.Definition) error {
-	return fault.New(fault.PermissionDenied, "template %s is shared: only an operator can change it", d.ID)
+	return &fault.Error{Code: fault.PermissionDenied, Message: "template " + string(d.ID) + " is shared", Remedy: "only an operator can change or delete it, with `paddock tpl`"}
 }
 
 // checkAliasMove rejects taking an alias from a shared template, unless an operator does it.

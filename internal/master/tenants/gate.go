@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/apicall"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -79,7 +80,10 @@ func (svc *Service) actFor(r *http.Request, p auth.Principal) (auth.Principal, e
 	if name == "" {
 		return p, nil
 	}
-	owner := svc.owner(idOf(name))
+	owner := p.Tenant
+	if name != client.OwnTenant {
+		owner = svc.owner(idOf(name))
+	}
 	switch {
 	case !p.IsOperator() && owner != p.Tenant:
 		return p, fault.New(fault.PermissionDenied, "only an operator key can act for another tenant")

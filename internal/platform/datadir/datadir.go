@@ -246,6 +246,7 @@ type Client struct {
 	CAFile  string `json:"ca_file,omitempty"` // the cluster's CA, if it uses TLS
 	Tenant  string `json:"tenant,omitempty"`  // only for the cloud role
 	Domain  string `json:"domain,omitempty"`  // only for the proxy: its domain, with its port unless that is the default
+	NoAPI   bool   `json:"no_api,omitempty"`  // only for the proxy: it does not serve the E2B API
 }
 
 // Each role has its own file, because they can run as separate processes.

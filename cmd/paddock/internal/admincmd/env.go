@@ -44,7 +44,7 @@ func e2bVariables(a *cli.App) (map[string]string, error) {
 	key, keyErr := a.APIKey()
 	proxy, err := datadir.ReadProxyClient(a.ClientDir())
 	vars := map[string]string{"E2B_API_KEY": key, "E2B_DOMAIN": proxy.Domain}
-	if err == nil && !strings.HasPrefix(proxy.Address, "https://") {
+	if err == nil && (proxy.NoAPI || !strings.HasPrefix(proxy.Address, "https://")) {
 		var api datadir.Client
 		api, err = datadir.ReadE2BClient(a.ClientDir())
 		vars["E2B_API_URL"], vars["E2B_VOLUME_API_URL"], vars["E2B_SANDBOX_URL"] = api.Address, api.Address, proxy.Address

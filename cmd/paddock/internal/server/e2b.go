@@ -40,6 +40,14 @@ func (p *process) e2bHandler() (_ http.Handler, err error) {
 	return p.e2b, err
 }
 
+// e2bOnProxy returns what the proxy serves at api.DOMAIN, or nil for nothing.
+func (p *process) e2bOnProxy() (h http.Handler, err error) {
+	if p.cfg.E2B.OnProxy {
+		h, err = p.e2bHandler()
+	}
+	return h, err
+}
+
 func (p *process) openE2B(l net.Listener) error {
 	h, err := p.e2bHandler()
 	if err == nil {
@@ -59,7 +67,7 @@ func (p *process) saveE2BAddresses(dir *datadir.Dir) error {
 	if err != nil {
 		return nil //nolint:nilerr // this process runs no proxy
 	}
-	saved := datadir.Client{Address: "http://" + dialable(p.proxyAddr), Domain: net.JoinHostPort(p.cfg.Proxy.Domain, port)}
+	saved := datadir.Client{Address: "http://" + dialable(p.proxyAddr), Domain: net.JoinHostPort(p.cfg.Proxy.Domain, port), NoAPI: !p.cfg.E2B.OnProxy}
 	if p.cfg.Proxy.TLSCert != "" {
 		if port == "443" {
 			saved.Domain = p.cfg.Proxy.Domain

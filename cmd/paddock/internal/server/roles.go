@@ -358,7 +358,7 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 
 func (p *process) openProxy(l net.Listener) error {
 	log := p.log.With("role", "proxy")
-	api, err := p.e2bHandler()
+	api, err := p.e2bOnProxy()
 	if err != nil {
 		return err
 	}
