@@ -8,7 +8,7 @@ import (
 // AuditEntry records one action that a user requested.
 type AuditEntry struct {
 	ID        string            `json:"id"`
-	Tenant    string            `json:"tenant,omitempty"` // the tenant's ID; empty for the operator's
+	Tenant    string            `json:"tenant,omitempty"` // name of the subject's owner; empty for the operator's tenant
 	At        string            `json:"at"`
 	Actor     string            `json:"actor"`  // fingerprint of the API key, and the caller's address
 	Action    string            `json:"action"` // such as "template.delete" or "host.remove"

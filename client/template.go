@@ -13,7 +13,7 @@ type Template struct {
 	TemplateID    string        `json:"template_id,omitempty"`
 	Alias         string        `json:"alias,omitempty"`
 	DisplayName   string        `json:"display_name,omitempty"` // legacy name of Alias
-	Tenant        string        `json:"tenant,omitempty"`       // its owner's ID; empty for the operator's tenant, and hidden from other tenants
+	Tenant        string        `json:"tenant,omitempty"`       // name of its owner; empty for the operator's tenant, and hidden from other tenants
 	Shared        bool          `json:"shared,omitempty"`       // every tenant may use it
 	Driver        string        `json:"driver,omitempty"`
 	InstanceType  string        `json:"instance_type,omitempty"`

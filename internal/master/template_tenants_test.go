@@ -16,15 +16,14 @@ import (
 // builder is a tenant that builds templates.
 type builder struct {
 	*client.Client
-	r        *rig
-	name, id string
+	r    *rig
+	name string
 }
 
 func (r *rig) builder(name string) builder {
 	r.t.Helper()
-	tenant, err := r.api.CreateTenant(r.t.Context(), client.TenantCreateRequest{Name: name})
-	must(r.t, err)
-	b := builder{r: r, name: name, id: tenant.ID}
+	must(r.t, failure(r.api.CreateTenant(r.t.Context(), client.TenantCreateRequest{Name: name})))
+	b := builder{r: r, name: name}
 	b.Client = b.withRole(client.RoleMember)
 	return b
 }
@@ -114,6 +113,9 @@ func TestTemplatesBelongToTenants(t *testing.T) {
 		refused(t, failure(r.api.GetTemplate(ctx, "app")), fault.TemplateNotFound)
 		refused(t, failure(acme.GetTemplate(ctx, "box")), fault.TemplateNotFound)
 		mustBeHidden(t, beta, a)
+		if got, err := r.api.GetTemplate(ctx, a.TemplateID); err != nil || got.Tenant != "acme" {
+			t.Errorf("the operator sees %+v (%v)", got, err)
+		}
 
 		must(t, failure(acme.GetArtifactLink(ctx, a.ArtifactID)))
 		reader := acme.withRole(client.RoleReadOnly)
@@ -134,7 +136,7 @@ func TestTemplatesBelongToTenants(t *testing.T) {
 		}
 		entries, _, err := acme.ListAuditPage(ctx, client.AuditQuery{})
 		must(t, err)
-		if slices.ContainsFunc(entries, func(e client.AuditEntry) bool { return e.Tenant != acme.id }) ||
+		if slices.ContainsFunc(entries, func(e client.AuditEntry) bool { return e.Tenant != "acme" }) ||
 			!slices.ContainsFunc(entries, func(e client.AuditEntry) bool { return e.Action == "template.redo" }) {
 			t.Errorf("audit log: %+v", entries)
 		}

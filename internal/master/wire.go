@@ -37,7 +37,7 @@ func (m *Master) wire(d Deps) (err error) {
 	m.db = &masterdb.DB{Store: d.Store, OperatorTenant: c.WorkspaceAPI.Tenant}
 	m.tasks = background.NewGroup()
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
-	m.audit = audit.NewLog(d.Store, d.Log)
+	m.audit = audit.NewLog(m.db, d.Log)
 	m.tenants = tenants.New(tenants.Config{DB: m.db, Auth: c.Auth, OperatorTenant: c.WorkspaceAPI.Tenant, OperatorUser: c.WorkspaceAPI.User})
 	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken)
 	m.fleet = fleet.NewCache(fleet.FromStore(d.Store, c.Master.HostStaleAfter), c.Master.HostStaleAfter)

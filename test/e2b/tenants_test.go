@@ -110,7 +110,9 @@ func tenants(t *testing.T, c *cluster.Cluster, base string) {
 		t.Errorf("a read-only key got a token: %s", info)
 	}
 	reader.want(403, create, fromBase)
-	caller{t, base, reader.field("token", 200, "GET /volumes/same", "")}.want(403, "GET "+file, "")
+	if reader.field("token", 200, "GET /volumes/same", "") != "" {
+		t.Error("a read-only key got a volume token")
+	}
 
 	for i, api := range []caller{operator, acme} {
 		own, foreign := ids[1-i], ids[i]

@@ -165,6 +165,12 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
+	nameOf := l.db.TenantNamer(r.Context())
+	for i, e := range resp.Data {
+		if e.Tenant != auth.OperatorTenant {
+			resp.Data[i].Tenant = nameOf(e.Tenant)
+		}
+	}
 	httpapi.Reply(w, r, resp, err)
 }
 

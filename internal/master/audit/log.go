@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -23,7 +24,7 @@ const (
 // A failed write is logged and fails no call: users can still save their files when
 // the database is full.
 type Log struct {
-	db  *store.Store
+	db  *masterdb.DB
 	log *slog.Logger
 
 	wake    chan struct{} // holds a value while entries are pending
@@ -34,7 +35,7 @@ type Log struct {
 }
 
 // NewLog returns a Log. Its entries are written while Run runs.
-func NewLog(db *store.Store, log *slog.Logger) *Log {
+func NewLog(db *masterdb.DB, log *slog.Logger) *Log {
 	return &Log{db: db, log: log, wake: make(chan struct{}, 1)}
 }
 

@@ -49,6 +49,21 @@ func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateReques
 	return checkRuntime(ctx, tx, p, r, t, at)
 }
 
+// CheckBuild is CheckCreate for the settings of a template, with which its build already runs a
+// trial sandbox.
+func CheckBuild(ctx context.Context, tx *store.Tx, r client.FromImageRequest) error {
+	switch p := auth.PrincipalOf(ctx); {
+	case p.IsOperator():
+		return nil
+	case r.Priority > 0: // all tenants share the queue
+		return fault.New(fault.PermissionDenied, "a priority above 0 needs an operator key")
+	case len(r.DistributionScope) > 0 && !p.Grants.Hosts:
+		return denied(p, "distribution_scope", "hosts")
+	default:
+		return checkRuntime(ctx, tx, p, client.SandboxCreateRequest{}, spec.StoredTemplate{FromImageRequest: r}, "")
+	}
+}
+
 // CheckRestart is CheckCreate for a sandbox that is resumed or rolled back, and so stays on its host.
 // Traffic has no caller, and is checked against the grants of the sandbox's tenant.
 func CheckRestart(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic bool) error {

@@ -32,6 +32,7 @@ func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
+	svc.nameOwners(r.Context(), &resp.Template)
 	httpapi.Reply(w, r, resp, err)
 }
 

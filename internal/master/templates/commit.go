@@ -68,6 +68,10 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 	if j, found, err := svc.findCommitJob(ctx, req); err != nil || found {
 		return j, err
 	}
+	// submit checks this too, but only after the snapshot has been taken.
+	if err := svc.DB.View(ctx, func(tx *store.Tx) error { return checkAliasMove(ctx, tx, req.Alias) }); err != nil {
+		return template.Job{}, err
+	}
 	id := sandbox.SnapshotID(req.SnapshotID)
 	if req.SandboxID != "" {
 		memory := false

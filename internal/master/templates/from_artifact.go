@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -67,6 +68,7 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 		}
 		resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), j.Request)...)
 	}
+	svc.nameOwners(r.Context(), &resp.Template)
 	httpapi.Reply(w, r, resp, err)
 }
 
@@ -76,9 +78,6 @@ func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreat
 	k, err := toBuildRequest(req)
 	if err == nil {
 		err = normalizeSpec(&k.FromImageRequest)
-	}
-	if err == nil {
-		err = checkGrants(ctx, k.FromImageRequest)
 	}
 	if err != nil {
 		return template.Job{}, err
@@ -120,6 +119,9 @@ func (svc *Service) storeCreate(ctx context.Context, k spec.StoredTemplate) (j t
 		}
 		if err == nil {
 			err = checkAliasMove(ctx, tx, k.Alias)
+		}
+		if err == nil {
+			err = grants.CheckBuild(ctx, tx, k.FromImageRequest)
 		}
 		if err != nil {
 			return err

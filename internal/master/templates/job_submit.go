@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
@@ -158,9 +159,6 @@ func checkPorts(r *client.FromImageRequest) error {
 // submit stores a job and its dispatch message in one transaction. The template will belong to
 // owner. A repeated request returns the original job; credentials are not compared.
 func (svc *Service) submit(ctx context.Context, owner string, req client.FromImageRequest) (template.Job, error) {
-	if err := checkGrants(ctx, req); err != nil {
-		return template.Job{}, err
-	}
 	creds := credentials{req.RegistryUsername, req.RegistryPassword, req.Envd}
 	private := creds != credentials{}
 	req.RegistryUsername, req.RegistryPassword, req.Envd = "", "", "" // never stored
@@ -184,6 +182,9 @@ func (svc *Service) submit(ctx context.Context, owner string, req client.FromIma
 		if found {
 			j = old
 			return checkSameRequest(old, stored)
+		}
+		if err := grants.CheckBuild(ctx, tx, req); err != nil {
+			return err
 		}
 		if j, found, err = joinActiveJob(ctx, tx, req, stored, fresh.SpecKey); err != nil || found {
 			return err

@@ -59,6 +59,11 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
+	page := make([]*client.Template, len(resp.Data))
+	for i := range page {
+		page[i] = &resp.Data[i]
+	}
+	svc.nameOwners(r.Context(), page...)
 	httpapi.Reply(w, r, resp, err)
 }
 
@@ -92,6 +97,7 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 		serve.WriteError(w, r, err)
 		return
 	}
+	svc.nameOwners(r.Context(), &resp.Template)
 	resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), request)...)
 	serve.WriteJSON(w, http.StatusOK, resp)
 }

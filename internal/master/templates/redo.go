@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
@@ -43,9 +44,6 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		req.RequestID = httpapi.ResponseID(r, req.RequestID)
 		err = checkRedo(&req)
-	}
-	if err == nil {
-		err = checkGrants(r.Context(), client.FromImageRequest{DistributionScope: req.DistributionScope})
 	}
 	resp := client.RedoResponse{Envelope: cubeapi.OK(req.RequestID)}
 	switch {
@@ -139,8 +137,8 @@ func (svc *Service) loadRedo(ctx context.Context, tx *store.Tx, req client.RedoR
 		return r, err
 	}
 	source := r.request.FromImageRequest
-	source.Priority = 0                              // a redo does not inherit it
-	if err := checkGrants(ctx, source); err != nil { // a grant may have been withdrawn since
+	source.Priority, source.DistributionScope = 0, req.DistributionScope // a redo inherits neither
+	if err := grants.CheckBuild(ctx, tx, source); err != nil {           // a grant may have been withdrawn since
 		return r, err
 	}
 	if err := r.readArtifact(ctx, tx); err != nil {

@@ -28,6 +28,7 @@ func (svc *Service) serveShare(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
+	svc.nameOwners(r.Context(), &resp.Template)
 	httpapi.Reply(w, r, resp, err)
 }
 

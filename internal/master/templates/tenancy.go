@@ -74,32 +74,15 @@ func visibleArtifact(ctx context.Context, tx *store.Tx, id template.ArtifactID) 
 	return a, nil
 }
 
-// checkGrants rejects a build with settings that the caller has not been granted. The trial sandbox
-// of a build already runs with them.
-func checkGrants(ctx context.Context, r client.FromImageRequest) error {
-	p := auth.PrincipalOf(ctx)
-	if p.IsOperator() {
-		return nil
-	}
-	o := cmp.Or(r.Overrides, &client.ContainerOverride{})
-	addsCapabilities := o.Security != nil && o.Security.Capabilities != nil && len(o.Security.Capabilities.Add) > 0
-	for _, need := range []struct {
-		missing      bool
-		field, grant string
-	}{
-		{len(r.DistributionScope) > 0 && !p.Grants.Hosts, "distribution_scope", "hosts"},
-		{r.Driver != "" && !p.Grants.Drivers, "driver", "drivers"},
-		{len(o.VolumeMounts) > 0 && !p.Grants.HostMounts, "volume_mounts", "host_mounts"},
-		{addsCapabilities && !p.Grants.Capabilities, "security_context.capabilities.add", "capabilities"},
-	} {
-		if need.missing {
-			return fault.New(fault.PermissionDenied, "%s needs the grant %s", need.field, need.grant)
+// nameOwners replaces the IDs of the templates' owners by their names. It reads the database, so it
+// must not run in a transaction.
+func (svc *Service) nameOwners(ctx context.Context, list ...*client.Template) {
+	nameOf := svc.DB.TenantNamer(ctx)
+	for _, t := range list {
+		if t.Tenant != "" {
+			t.Tenant = nameOf(t.Tenant)
 		}
 	}
-	if r.Priority > 0 { // all tenants share the queue
-		return fault.New(fault.PermissionDenied, "priority %d: only an operator can raise a build's priority above 0", r.Priority)
-	}
-	return nil
 }
 
 // hostAddress returns a host's address for operators, and "" for tenants.
