@@ -98,6 +98,8 @@ var contract = []string{
 	"POST /cube/route/wake hostToken",
 	"PUT /cube/sandbox/files apiKey",
 	"PUT /cube/template/{template_id}/alias apiKey",
+	"GET /cube/usage apiKey",
+	"PUT /cube/template/{template_id}/share apiKey",
 	"PUT /internal/meta/nodes/{node_id}/drain apiKey",
 	"PUT /internal/meta/nodes/{node_id}/isolation apiKey",
 	"PUT /internal/meta/nodes/{node_id}/labels apiKey",
