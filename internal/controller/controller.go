@@ -39,8 +39,10 @@ type Deps struct {
 	LeaseTime time.Duration
 	Cloud     *controlclient.Client
 	Master    *client.Client
-	Log       *slog.Logger
-	Metrics   prometheus.Registerer
+	// ClusterCAFile, if set, is trusted for the signed links of the cloud role.
+	ClusterCAFile string
+	Log           *slog.Logger
+	Metrics       prometheus.Registerer
 }
 
 // Controller competes for the lease, and does the contract's work while it holds it.
@@ -58,7 +60,7 @@ type Controller struct {
 // New returns a controller that does nothing until it runs.
 func New(d Deps) (*Controller, error) {
 	g, err := gateway.New(gateway.Options{
-		Conn: d.Cloud, AllowedAddresses: d.Config.AllowedAddresses, CAFile: d.Config.UpstreamCAFile, ModelTimeout: d.Config.ModelTimeout, Log: d.Log,
+		Conn: d.Cloud, AllowedAddresses: d.Config.AllowedAddresses, CAFile: d.Config.UpstreamCAFile, ClusterCAFile: d.ClusterCAFile, ModelTimeout: d.Config.ModelTimeout, Log: d.Log,
 	})
 	if err != nil {
 		return nil, err

@@ -33,6 +33,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
 // Deps holds the dependencies of a Cubelet.
@@ -43,6 +44,9 @@ type Deps struct {
 	Version string
 	// GRPCPort is the port that the host's gRPC server is bound to.
 	GRPCPort int
+	TLS      *mtls.Keyring // nil: plain text
+	// Refused, if not nil, is called when the master refuses the host's certificate.
+	Refused func()
 }
 
 // terminateAllTimeout bounds the termination of all sandboxes at shutdown.
@@ -58,6 +62,8 @@ const ChunkSize = 64 << 10
 type Cubelet struct {
 	cfg     config.Config
 	log     *slog.Logger
+	tls     *mtls.Keyring
+	refused func() // may be nil
 	version string
 	port    int
 	dir     string // state that survives a reboot
@@ -107,7 +113,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	}
 	dir := filepath.Join(d.Config.DataDir, "cubelet")
 	c := &Cubelet{
-		cfg: d.Config, log: d.Log, version: d.Version, port: d.GRPCPort, dir: dir,
+		cfg: d.Config, log: d.Log, tls: d.TLS, refused: d.Refused, version: d.Version, port: d.GRPCPort, dir: dir,
 		mounts:       mount.New(filepath.Join(dir, "mounts")),
 		journal:      journal.Journal{Dir: filepath.Join(dir, "sandboxes")},
 		volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
@@ -116,7 +122,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		sandboxes: map[string]*Instance{},
 		warm:      newWarmPool(), transitions: map[string]*transition{}, snapshots: map[string]*snapshot{},
 	}
-	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, RedirectTo: d.Config.Redirects()})
+	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, TLS: d.TLS, RedirectTo: d.Config.Redirects()})
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that are ready to be claimed."}, c.warmReady))
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(

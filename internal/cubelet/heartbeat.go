@@ -34,7 +34,7 @@ func (c *Cubelet) Reported() <-chan struct{} { return c.reported }
 // heartbeatLoop registers the host and sends heartbeats until ctx ends: periodically, at once after
 // a change, and with exponential backoff while they fail.
 func (c *Cubelet) heartbeatLoop(ctx context.Context) {
-	client := cubeapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal())
+	client := cubeapi.NewHostClient(c.cfg.Master.Addr, c.cfg.Auth.HostToken.Reveal()).WithTLS(c.tls.ClientTLS())
 	registered, logged, retry := false, false, backoff.New(minHeartbeatBackoff, maxHeartbeatBackoff)
 	accepted := sync.OnceFunc(func() { close(c.reported) })
 	var load sysstat.CPUSampler
@@ -50,6 +50,10 @@ func (c *Cubelet) heartbeatLoop(ctx context.Context) {
 		case errors.Is(err, fault.HostUnknown):
 			delay = minHeartbeatBackoff // the host only needs to register again
 		case ctx.Err() == nil:
+			if errors.Is(err, fault.HostRevoked) && c.refused != nil {
+				client.HTTP.CloseIdleConnections() // a connection keeps the certificate of its handshake
+				c.refused()
+			}
 			// Log once per outage.
 			if !logged {
 				c.log.WarnContext(ctx, "failed to send a heartbeat to the master", slog.String("error", err.Error()))

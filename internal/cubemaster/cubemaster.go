@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
@@ -40,6 +41,7 @@ type Deps struct {
 	APIKey    string // every request acts as this key
 	Log       *slog.Logger
 	Metrics   prometheus.Registerer
+	TLS       *mtls.Keyring // nil: plain text
 }
 
 type handler struct {
@@ -50,7 +52,7 @@ type handler struct {
 
 // New returns the handler of the listener.
 func New(d Deps) http.Handler {
-	connections := apicall.NewHTTPClient(nil)
+	connections := apicall.NewHTTPClient(d.TLS.ClientTLS())
 	h := &handler{
 		api: client.New(d.MasterURL, d.APIKey, client.WithHTTPClient(connections), client.WithRequestHook(cubeapi.Propagate)),
 		raw: apicall.Caller{Base: strings.TrimRight(d.MasterURL, "/"), Header: cubeapi.HeaderAPIKey, Secret: d.APIKey, Peer: "master", HTTP: connections},

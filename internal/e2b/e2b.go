@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
@@ -37,6 +38,7 @@ type Deps struct {
 	Config  config.Config
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
+	TLS     *mtls.Keyring // nil: plain text
 }
 
 type server struct {
@@ -65,7 +67,7 @@ func New(d Deps) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &server{cfg: d.Config.E2B, log: d.Log, master: d.Config.Master.Addr, http: apicall.NewHTTPClient(nil), tokens: tokens}
+	s := &server{cfg: d.Config.E2B, log: d.Log, master: d.Config.Master.Addr, http: apicall.NewHTTPClient(d.TLS.ClientTLS()), tokens: tokens}
 	mux, paths := http.NewServeMux(), http.NewServeMux()
 	allowed := map[string][]string{}
 	for _, route := range routes {

@@ -46,7 +46,7 @@ func document(table []httpapi.Route) openapi.Document {
 			httpapi.AuthAPIKey:        {Headers: []string{cubeapi.HeaderAPIKey, "Authorization"}, What: "The operator's configured key, or a key of a tenant. With the header X-Paddock-Tenant, an operator key acts as a member of that tenant."},
 			httpapi.AuthJobToken:      {Headers: []string{cubeapi.HeaderCallbackToken}, What: "A short-lived token for one job, or the token shared by the master and the template center."},
 			httpapi.AuthRoleToken:     {Headers: []string{cubeapi.HeaderCallbackToken}, What: "The token shared by the master and the template center."},
-			httpapi.AuthHostToken:     {Headers: []string{cubeapi.HeaderHostToken}, What: "The token shared by masters and cubelets."},
+			httpapi.AuthHostToken:     {Headers: []string{cubeapi.HeaderHostToken}, What: "The token shared by masters, proxies and cubelets. With TLS, a cubelet shows its certificate instead, and a proxy shows both."},
 			httpapi.AuthArtifactToken: {Headers: []string{cubeapi.HeaderArtifactToken}, What: "A short-lived token for downloading one artifact."},
 		},
 	}
@@ -81,6 +81,9 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 			h = m.tenants.Require(r.Access)(audit.WithActor(r.Handler))
 		} else {
 			h = gates[r.Security](r.Handler)
+		}
+		if r.Security == httpapi.AuthHostToken && d.TLS != nil {
+			h = requireCertificate(r, h)
 		}
 		if r.Mode == httpapi.FullDuplex {
 			h = httpapi.EnableFullDuplex(h) // outside authentication, whose rejection must not wait for the input either

@@ -38,6 +38,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -49,6 +50,7 @@ type Deps struct {
 	Metrics *prometheus.Registry
 	// Board reports the progress of pulls. If nil, the configured Redis is used, if any.
 	Board templates.ProgressCache
+	TLS   *mtls.Keyring // nil: plain text
 }
 
 // Master is the control plane. Create one with New.

@@ -27,7 +27,7 @@ import (
 func (m *Master) wire(d Deps) (err error) {
 	c := d.Config
 	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
-	center := cubeapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal())
+	center := cubeapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS())
 	pulls := d.Board
 	if pulls == nil && c.Redis.Enabled() {
 		r := progress.NewRedis(c.Redis)
@@ -39,7 +39,7 @@ func (m *Master) wire(d Deps) (err error) {
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(m.db, d.Log)
 	m.tenants = tenants.New(tenants.Config{DB: m.db, Auth: c.Auth, OperatorTenant: c.WorkspaceAPI.Tenant, OperatorUser: c.WorkspaceAPI.User})
-	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken)
+	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken, d.TLS)
 	m.fleet = fleet.NewCache(fleet.FromStore(d.Store, c.Master.HostStaleAfter), c.Master.HostStaleAfter)
 	m.outbox = outbox.New(outbox.Config{DB: m.db, Log: d.Log})
 	m.placer, err = placement.New(placement.Config{
@@ -75,6 +75,7 @@ func (m *Master) wire(d Deps) (err error) {
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
 		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates,
+		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr,
 		HostStaleAfter: c.Master.HostStaleAfter,
 	}
 	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle}
@@ -95,7 +96,7 @@ func (m *Master) wire(d Deps) (err error) {
 	})
 	m.templates = templates.New(templates.Config{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper, Outbox: m.outbox,
-		Hosts: m.hostConns, Center: center, Progress: pulls, Sandboxes: m.lifecycle, Verifier: m.verifier,
+		Hosts: m.hostConns, Center: center, CenterTLS: d.TLS.ClientTLS(), Progress: pulls, Sandboxes: m.lifecycle, Verifier: m.verifier,
 		Distributor: m.distributor, Cleaner: m.cleaner,
 		HostStaleAfter: c.Master.HostStaleAfter, BuiltStaleAfter: c.Master.BuiltStaleAfter,
 		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,

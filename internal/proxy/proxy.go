@@ -31,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
 const (
@@ -48,7 +49,8 @@ type Deps struct {
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 	Source  Source
-	API     http.Handler // serves api.DOMAIN; nil: nothing does
+	API     http.Handler  // serves api.DOMAIN; nil: nothing does
+	TLS     *mtls.Keyring // nil: plain text
 }
 
 // Proxy is safe for concurrent use. Make one with New; Run must follow.
@@ -77,7 +79,7 @@ func New(d Deps) *Proxy {
 	p := &Proxy{
 		cfg: d.Config.Proxy, log: d.Log, source: d.Source, api: d.API, routes: newRoutes(d.Source, d.Log), streams: newStreams(d.Config.Proxy.MaxRequests, d.Config.Proxy.MaxPerSandbox),
 		apiKey:   d.Config.Auth.APIKey,
-		hosts:    newHosts(d.Config.Auth.HostToken),
+		hosts:    newHosts(d.Config.Auth.HostToken, d.TLS),
 		changes:  make(chan string, 1024),
 		overflow: make(chan struct{}, 1),
 		count:    prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_proxy_requests_total", Help: "Requests by outcome: forwarded, or the fault code of the rejection."}, []string{"outcome"}),
@@ -447,7 +449,7 @@ func (p *Proxy) follow(ctx context.Context) {
 func (p *Proxy) look(ctx context.Context, id string) {
 	route, err := p.routes.of(ctx, id)
 	switch {
-	case errors.Is(err, fault.SandboxNotFound), err == nil && route.Status != "RUNNING":
+	case errors.Is(err, fault.SandboxNotFound), errors.Is(err, fault.HostRevoked), err == nil && route.Status != "RUNNING":
 		p.streams.cut(id, -1, errOver)
 	case err == nil:
 		p.streams.cut(id, route.Generation, errOver)

@@ -12,14 +12,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
 const (
@@ -35,10 +33,14 @@ var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.
 // for.
 type hosts struct {
 	token config.Secret
+	tls   *mtls.Keyring
 
 	mu    sync.Mutex
-	conns map[string]*hostConn
+	conns map[hostKey]*hostConn
 }
+
+// hostKey includes the id, because a connection is verified for one host.
+type hostKey struct{ id, address string }
 
 type hostConn struct {
 	conn *grpc.ClientConn
@@ -46,29 +48,27 @@ type hostConn struct {
 	open int
 }
 
-func newHosts(token config.Secret) *hosts {
-	return &hosts{token: token, conns: map[string]*hostConn{}}
+func newHosts(token config.Secret, keyring *mtls.Keyring) *hosts {
+	return &hosts{token: token, tls: keyring, conns: map[hostKey]*hostConn{}}
 }
 
 // to returns the connection to a host's face, and what is to be called when it
 // is needed no more.
-func (h *hosts) to(address string) (hostpb.HostServiceClient, func(), error) {
+func (h *hosts) to(id, address string) (hostpb.HostServiceClient, func(), error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := h.conns[address]
+	c := h.conns[hostKey{id, address}]
 	if c == nil {
 		if h.tidyLocked(); len(h.conns) >= hostsMost {
 			return nil, nil, fault.New(fault.TooManyRequests, "already connected to %d hosts", hostsMost)
 		}
-		conn, err := grpc.NewClient("passthrough:///"+address, append(serve.DialOptions(),
-			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithPerRPCCredentials(auth.Credentials(h.token)),
+		conn, err := grpc.NewClient("passthrough:///"+address, append(h.tls.DialHost(id, h.token),
 			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime, Backoff: reconnect}))...)
 		if err != nil {
 			return nil, nil, fault.Wrap(fault.HostUnreachable, err, "host at %s", address)
 		}
 		c = &hostConn{conn: conn}
-		h.conns[address] = c
+		h.conns[hostKey{id, address}] = c
 	}
 	c.open++
 	return hostpb.NewHostServiceClient(c.conn), func() {
@@ -81,10 +81,10 @@ func (h *hosts) to(address string) (hostpb.HostServiceClient, func(), error) {
 
 // tidyLocked closes the connections to hosts that nobody asked for in a while.
 func (h *hosts) tidyLocked() {
-	for address, c := range h.conns {
+	for key, c := range h.conns {
 		if c.open == 0 && time.Since(c.used) > hostRest {
 			_ = c.conn.Close() // nobody waits for anything of it
-			delete(h.conns, address)
+			delete(h.conns, key)
 		}
 	}
 }
@@ -93,9 +93,9 @@ func (h *hosts) close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var errs []error
-	for address, c := range h.conns {
+	for key, c := range h.conns {
 		errs = append(errs, c.conn.Close())
-		delete(h.conns, address)
+		delete(h.conns, key)
 	}
 	return errors.Join(errs...)
 }
@@ -105,7 +105,7 @@ func (h *hosts) close() error {
 // route's.
 func (h *hosts) tunnel(ctx context.Context, r cubeapi.Route, port int) (net.Conn, error) {
 	address := net.JoinHostPort(r.HostIP, strconv.Itoa(r.HostPort))
-	client, done, err := h.to(address)
+	client, done, err := h.to(r.HostID, address)
 	if err != nil {
 		return nil, err
 	}

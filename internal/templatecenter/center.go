@@ -27,6 +27,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/progress"
 	"github.com/paddock-dev/paddock/internal/rootfs"
@@ -71,6 +72,7 @@ type Deps struct {
 	Board Board
 	// Free returns the bytes free in a directory; nil asks the system.
 	Free func(dir string) (int64, error)
+	TLS  *mtls.Keyring // nil: plain text
 }
 
 // Center is the service.
@@ -101,7 +103,7 @@ type Center struct {
 func New(d Deps) (*Center, error) {
 	c := &Center{
 		cfg: d.Config, db: d.Store, log: d.Log, board: d.Board, free: d.Free,
-		report:  cubeapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()),
+		report:  cubeapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS()),
 		metrics: newMetrics(d.Metrics), registries: source.NewRegistries(d.Config.TemplateCenter),
 	}
 	if c.board == nil && d.Config.Redis.Enabled() {

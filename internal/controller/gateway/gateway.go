@@ -43,6 +43,8 @@ type Options struct {
 	AllowedAddresses []string
 	// CAFile names a PEM file of certificates to trust in addition to the system's.
 	CAFile string
+	// ClusterCAFile is another such file, for the signed links of the cloud role.
+	ClusterCAFile string
 	// ModelTimeout is how long a model may send nothing. The default is 5 minutes.
 	ModelTimeout time.Duration
 	Log          *slog.Logger
@@ -62,7 +64,7 @@ type Gateway struct {
 
 // New returns a Gateway. An invalid address or CA file is fault.BadConfig.
 func New(o Options) (*Gateway, error) {
-	guard, err := newGuard(o.AllowedAddresses, o.CAFile)
+	guard, err := newGuard(o.AllowedAddresses, o.CAFile, o.ClusterCAFile)
 	if err != nil {
 		return nil, err
 	}

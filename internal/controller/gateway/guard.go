@@ -79,12 +79,12 @@ type guard struct {
 	direct *http.Transport
 }
 
-func newGuard(allowed []string, caFile string) (*guard, error) {
+func newGuard(allowed []string, caFiles ...string) (*guard, error) {
 	list, err := parseAllowList(allowed)
 	if err != nil {
 		return nil, err
 	}
-	roots, err := loadRoots(caFile)
+	roots, err := loadRoots(caFiles)
 	if err != nil {
 		return nil, err
 	}
@@ -96,21 +96,24 @@ func newGuard(allowed []string, caFile string) (*guard, error) {
 	return g, nil
 }
 
-// loadRoots returns the system's CAs and those in file, or nil for the system's alone.
-func loadRoots(file string) (*x509.CertPool, error) {
-	if file == "" {
-		return nil, nil
-	}
-	pem, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fault.Wrap(fault.BadConfig, err, "controller.upstream_ca_file")
-	}
-	roots, err := x509.SystemCertPool()
-	if err != nil {
-		roots = x509.NewCertPool()
-	}
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fault.New(fault.BadConfig, "controller.upstream_ca_file: %s has no PEM certificate", file)
+// loadRoots returns the system's CAs and those in files, or nil for the system's alone.
+func loadRoots(files []string) (roots *x509.CertPool, err error) {
+	for _, file := range files {
+		if file == "" {
+			continue
+		}
+		if roots == nil {
+			if roots, err = x509.SystemCertPool(); err != nil {
+				roots = x509.NewCertPool()
+			}
+		}
+		pem, err := os.ReadFile(file)
+		if err != nil {
+			return nil, fault.Wrap(fault.BadConfig, err, "controller.upstream_ca_file")
+		}
+		if !roots.AppendCertsFromPEM(pem) {
+			return nil, fault.New(fault.BadConfig, "controller.upstream_ca_file: %s has no PEM certificate", file)
+		}
 	}
 	return roots, nil
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
@@ -49,7 +50,8 @@ var shaForm = regexp.MustCompile(`^[0-9a-f]{64}$`)
 type Options struct {
 	Dir   string // there already; its files are ours alone
 	Log   *slog.Logger
-	Token config.Secret // that hosts show each other
+	Token config.Secret // that hosts show each other without TLS
+	TLS   *mtls.Keyring // nil: plain text
 	// RedirectTo are the object stores, as host:port, to which a download may be
 	// led although their addresses are private.
 	RedirectTo []string
@@ -60,6 +62,7 @@ type Store struct {
 	dir     string
 	log     *slog.Logger
 	token   config.Secret
+	tls     *mtls.Keyring
 	web     *web
 	slots   chan struct{} // one for each download at once
 	readers chan struct{} // one for each stream to another host
@@ -107,7 +110,7 @@ func (p proof) same(o proof) bool { return p.SHA256 == o.SHA256 && p.Size == o.S
 // New returns the artifacts in a directory. Sweep should follow.
 func New(o Options) *Store {
 	return &Store{
-		dir: o.Dir, log: o.Log, token: o.Token, web: newWeb(o.RedirectTo), stall: stalls{origin: 30 * time.Second, peer: 10 * time.Second},
+		dir: o.Dir, log: o.Log, token: o.Token, tls: o.TLS, web: newWeb(o.TLS.ClientTLS(), o.RedirectTo), stall: stalls{origin: 30 * time.Second, peer: 10 * time.Second},
 		slots: make(chan struct{}, downloadsAtOnce), readers: make(chan struct{}, readersAtOnce), flights: map[string]*flight{},
 	}
 }

@@ -19,7 +19,7 @@ func TestOnlyTheObjectStoreIsReachedThroughAProxy(t *testing.T) {
 		}
 	}))
 	defer center.Close()
-	w := newWeb(nil)
+	w := newWeb(nil, nil)
 	defer w.close()
 	w.proxy = func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }
 	for to, want := range map[string]string{

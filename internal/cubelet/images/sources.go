@@ -14,13 +14,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 const (
@@ -167,8 +164,7 @@ func (a *assembly) takeRemote(ctx context.Context, r *hostpb.EnsureArtifactReque
 
 func (m *Store) dial(r *hostpb.EnsureArtifactRequest) (list []*peer, err error) {
 	for _, at := range r.GetPeers()[:min(len(r.GetPeers()), peersAtMost)] {
-		conn, err := grpc.NewClient("passthrough:///"+at, append(serve.DialOptions(),
-			grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(auth.Credentials(m.token)))...)
+		conn, err := grpc.NewClient("passthrough:///"+at, m.tls.DialAnyHost(m.token)...)
 		if err != nil {
 			for _, p := range list {
 				_ = p.conn.Close() // nothing was sent

@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,26 +28,32 @@ import (
 // web asks over HTTP. It follows one redirect, to an object store: without the
 // artifact's token, and never to a private address that is not listed.
 type web struct {
-	named *http.Client // for addresses that we were told of
-	led   *http.Client // for those that an answer leads to
+	cluster *http.Client // for the master and the template center
+	secure  bool         // cluster must use TLS
+	named   *http.Client // for listed object stores
+	led     *http.Client // for those that an answer leads to
 	// proxied is for an object store that HTTPS_PROXY or HTTP_PROXY applies to.
 	proxied *http.Client
 	proxy   func(*http.Request) (*url.URL, error)
 	listed  []string
 }
 
-func newWeb(listed []string) *web {
-	w := &web{named: newClient(nil), led: newClient(refusePrivate), proxied: newClient(nil), proxy: http.ProxyFromEnvironment, listed: listed}
+func newWeb(cluster *tls.Config, listed []string) *web {
+	w := &web{
+		cluster: newClient(cluster, nil), secure: cluster != nil, named: newClient(nil, nil), led: newClient(nil, refusePrivate),
+		proxied: newClient(nil, nil), proxy: http.ProxyFromEnvironment, listed: listed,
+	}
 	w.proxied.Transport.(*http.Transport).Proxy = func(r *http.Request) (*url.URL, error) { return w.proxy(r) }
 	return w
 }
 
-func newClient(control func(network, addr string, _ syscall.RawConn) error) *http.Client {
+func newClient(config *tls.Config, control func(network, addr string, _ syscall.RawConn) error) *http.Client {
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			Proxy:                 nil, // other roles are reached directly
 			DialContext:           (&net.Dialer{Timeout: 10 * time.Second, Control: control}).DialContext,
+			TLSClientConfig:       config,
 			TLSHandshakeTimeout:   10 * time.Second,
 			ResponseHeaderTimeout: 30 * time.Second,
 			IdleConnTimeout:       time.Minute,
@@ -57,6 +64,7 @@ func newClient(control func(network, addr string, _ syscall.RawConn) error) *htt
 }
 
 func (w *web) close() {
+	w.cluster.CloseIdleConnections()
 	w.named.CloseIdleConnections()
 	w.led.CloseIdleConnections()
 	w.proxied.CloseIdleConnections()
@@ -90,7 +98,7 @@ func (o *origin) get(ctx context.Context, span string) (*http.Response, error) {
 		u.RawQuery = q.Encode()
 		link = u.String()
 	}
-	answer, err := o.w.ask(ctx, o.w.named, link, o.token, span)
+	answer, err := o.w.ask(ctx, o.w.cluster, link, o.token, span)
 	if err != nil || !leadsOn(answer.StatusCode) {
 		return answer, err
 	}
@@ -125,7 +133,7 @@ func (o *origin) follow(ctx context.Context, to *url.URL, span string) (*http.Re
 // clientFor returns the client that may follow a redirect to this URL.
 func (o *origin) clientFor(to *url.URL) *http.Client {
 	if from, err := url.Parse(o.url); err == nil && withPort(from) == withPort(to) {
-		return o.w.named
+		return o.w.cluster
 	}
 	listed := slices.Contains(o.w.listed, withPort(to))
 	ip, err := netip.ParseAddr(to.Hostname())
@@ -143,6 +151,9 @@ func (w *web) ask(ctx context.Context, client *http.Client, link, token, span st
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, link, nil)
 	if err != nil {
 		return nil, fault.New(fault.InvalidInput, "invalid download URL")
+	}
+	if w.secure && client == w.cluster && req.URL.Scheme != "https" {
+		return nil, fault.New(fault.InvalidInput, "the download URL must begin with https:// when tls.enabled is true")
 	}
 	if token != "" {
 		req.Header.Set(cubeapi.HeaderArtifactToken, token)

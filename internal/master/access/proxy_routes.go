@@ -65,6 +65,13 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi
 			return nil
 		}
 		route.HostIP, route.HostPort = f.IP, f.GRPCPort
+		if err != nil || s.State == sandbox.Terminated {
+			return err
+		}
+		identity, err := sandboxdb.GetIdentity(ctx, tx, s.HostID)
+		if err == nil && identity.Revoked {
+			return fault.New(fault.HostRevoked, "the host of sandbox %s is revoked", s.ID)
+		}
 		return err
 	})
 	return route, err

@@ -35,6 +35,7 @@ type changeFeed struct {
 	at      time.Time  // of the last poll
 	from    time.Time  // the database's time at the last poll
 	seen    map[sandbox.ID]sandboxdb.Change
+	revoked int64 // sandboxdb.Revocations at the last poll
 
 	mu     sync.Mutex
 	next   int64
@@ -81,12 +82,16 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 	}
 	var list []sandboxdb.Change
 	var now time.Time
+	var revoked int64
 	idle := f.from.IsZero() || time.Since(f.at) > feedOverlap
 	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
 		now = tx.Now
 		from := f.from
 		if idle {
 			from = now
+		}
+		if revoked, err = sandboxdb.Revocations(ctx, tx); err != nil {
+			return err
 		}
 		list, err = sandboxdb.ChangedSince(ctx, tx, from.Add(-feedOverlap), feedPageSize)
 		return err
@@ -106,8 +111,8 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 			delete(f.seen, id)
 		}
 	}
-	f.add(fresh, idle || len(list) == feedPageSize)
-	f.at, f.from = time.Now(), now
+	f.add(fresh, idle || len(list) == feedPageSize || revoked != f.revoked)
+	f.at, f.from, f.revoked = time.Now(), now, revoked
 	return nil
 }
 

@@ -12,15 +12,13 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
 // dialTimeout bounds how long a host that is switched off can delay a call.
@@ -33,43 +31,62 @@ var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.
 type Pool struct {
 	db    *masterdb.DB
 	token config.Secret
+	tls   *mtls.Keyring
 	mu    sync.Mutex
-	conns map[string]*grpc.ClientConn
-	used  map[string]bool // addresses used since the last Prune
+	conns map[target]*grpc.ClientConn
+	used  map[target]bool // since the last Prune
 }
 
-// NewPool returns a Pool that authenticates to hosts with token.
-func NewPool(db *masterdb.DB, token config.Secret) *Pool {
-	return &Pool{db: db, token: token, conns: map[string]*grpc.ClientConn{}, used: map[string]bool{}}
+// target includes the id, because a connection is verified for one host.
+type target struct {
+	id      host.ID
+	address string
+}
+
+func targetOf(f host.Facts) target { return target{f.ID, Address(f)} }
+
+// NewPool returns a Pool that authenticates to hosts with keyring, or with token if that is nil.
+func NewPool(db *masterdb.DB, token config.Secret, keyring *mtls.Keyring) *Pool {
+	return &Pool{db: db, token: token, tls: keyring, conns: map[target]*grpc.ClientConn{}, used: map[target]bool{}}
 }
 
 // Client returns the client of a host. It connects on first use.
 func (d *Pool) Client(f host.Facts) (hostpb.HostServiceClient, error) {
-	addr := Address(f)
+	to := targetOf(f)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c := d.conns[addr]
+	c := d.conns[to]
 	if c == nil {
-		var err error
-		c, err = grpc.NewClient("passthrough:///"+addr, append(serve.DialOptions(),
-			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithPerRPCCredentials(auth.Credentials(d.token)),
-			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}))...)
-		if err != nil {
-			return nil, fault.Wrap(fault.HostUnreachable, err, "host %s at %s", f.ID, addr)
+		options := append(d.tls.DialHost(string(f.ID), d.token), grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTimeout, Backoff: reconnect}))
+		if d.tls != nil {
+			options = append(options, grpc.WithPerRPCCredentials(identityCheck{d, f.ID, func() { d.drop(to, c) }}))
 		}
-		d.conns[addr] = c
+		var err error
+		if c, err = grpc.NewClient("passthrough:///"+to.address, options...); err != nil {
+			return nil, fault.Wrap(fault.HostUnreachable, err, "host %s at %s", f.ID, to.address)
+		}
+		d.conns[to] = c
 	}
-	d.used[addr] = true
+	d.used[to] = true
 	return hostpb.NewHostServiceClient(c), nil
+}
+
+// drop closes c, so that the next Client connects again.
+func (d *Pool) drop(to target, c *grpc.ClientConn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.conns[to] == c {
+		delete(d.conns, to)
+		_ = c.Close() // fails only if it is closed already
+	}
 }
 
 // Prune closes the connections to addresses that no host has. A recently used one stays, because
 // its host may have registered after hosts was read.
 func (d *Pool) Prune(hosts []host.Facts) error {
-	known := map[string]bool{}
+	known := map[target]bool{}
 	for _, f := range hosts {
-		known[Address(f)] = true
+		known[targetOf(f)] = true
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -22,6 +22,9 @@ func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
 	}
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
+			if err := svc.admit(r, tx, host.ID(req.NodeID)); err != nil {
+				return err
+			}
 			if err := volumes.HostRegistered(r.Context(), tx, host.ID(req.NodeID)); err != nil {
 				return err
 			}
@@ -53,6 +56,9 @@ func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
 	var desired host.Wish
 	if err == nil {
 		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) (err error) {
+			if err := svc.admit(r, tx, id); err != nil {
+				return err
+			}
 			status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
 			if err = sandboxdb.HeardHost(r.Context(), tx, id, status); err == nil {
 				desired, err = sandboxdb.WishOf(r.Context(), tx, id)

@@ -71,8 +71,8 @@ func (svc *Service) checkRemovable(ctx context.Context, tx *store.Tx, f host.Fac
 	return nil
 }
 
-// removeHost deregisters a host, with its sandboxes, snapshots and replicas. If it returns, it
-// registers again and its contents are removed as orphans, except for its volumes.
+// removeHost deregisters a host, with its sandboxes, snapshots and replicas, and revokes it. If it
+// registers again, its contents are removed as orphans, except for its volumes.
 func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) error {
 	var ended []sandbox.Sandbox
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -81,6 +81,9 @@ func (svc *Service) removeHost(ctx context.Context, id host.ID, force bool) erro
 			return err
 		}
 		if err := svc.checkRemovable(ctx, tx, f, force); err != nil {
+			return err
+		}
+		if err := svc.revokeRemoved(ctx, tx, id); err != nil {
 			return err
 		}
 		if ended, err = sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{HostID: id, States: masterdb.LiveStates, Limit: masterdb.ListLimit}); err != nil {

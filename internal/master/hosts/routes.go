@@ -55,6 +55,25 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveDrainState,
 		},
 		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathJoinTokens, Tag: "hosts", Summary: "Create a token with which hosts join.", In: openapi.Body{Value: client.JoinTokenRequest{}, Optional: true}, Out: openapi.JSON(client.JoinTokenResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
+			Handler:   svc.serveJoinToken,
+		},
+		{
+			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathHostRevocation, Tag: "hosts", Summary: "Revoke a host's identity.", Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
+			Handler:   svc.serveRevoke,
+		},
+		{
+			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathHostRevocation, Tag: "hosts", Summary: "Let a revoked host join again.", Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Operator,
+			Handler:   svc.serveReadmit,
+		},
+		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathHostCertificate, Tag: "hosts", Summary: "Join a host or renew its certificate. For cubelets; the body holds the credentials.", In: openapi.JSON(cubeapi.HostCertificateRequest{}), Out: openapi.JSON(cubeapi.HostCertificateResponse{})},
+			Handler:   svc.serveCertificate,
+		},
+		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathHostRegister, Tag: "hosts", Summary: "Register a host. For cubelets.", In: openapi.JSON(cubeapi.HostRegisterRequest{}), Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthHostToken},
 			Handler:   svc.serveRegister,
 		},

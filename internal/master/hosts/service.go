@@ -1,4 +1,4 @@
-// Package hosts handles the registration and reports of hosts, and what operators
+// Package hosts handles the identities, registration and reports of hosts, and what operators
 // change: cordon, labels, quota, drain and removal.
 package hosts
 
@@ -14,6 +14,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
 // Service serves the host API.
@@ -26,6 +28,10 @@ type Service struct {
 	Routing              *routing.Publisher
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]cubeapi.WarmTemplate, error)
+
+	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
+	TLSConfig config.TLS
+	MasterURL string
 
 	HostStaleAfter time.Duration
 }

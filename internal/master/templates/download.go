@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/apicall"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -25,6 +26,7 @@ import (
 // the caller.
 func (svc *Service) centerProxy(center *url.URL, token string) http.Handler {
 	return &httputil.ReverseProxy{
+		Transport: apicall.NewHTTPClient(svc.CenterTLS).Transport,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(center)
 			if token != "" {

@@ -4,6 +4,7 @@ package templates
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"sync"
 	"time"
@@ -32,6 +33,7 @@ type Config struct {
 	Outbox      *outbox.Dispatcher
 	Hosts       *hostconn.Pool
 	Center      *cubeapi.CenterClient
+	CenterTLS   *tls.Config   // nil: plain text
 	Progress    ProgressCache // if nil, progress comes from the database only
 	Sandboxes   Sandboxes
 	Verifier    *Verifier

@@ -28,9 +28,6 @@ func defaultControl() Control {
 // DialAddr returns the host:port at which this machine reaches the control listener.
 func (c Control) DialAddr() string { return reachable(c.GRPCAddr) }
 
-// HTTPURL returns the URL at which this machine reaches the Workspace API.
-func (c Control) HTTPURL() string { return "http://" + reachable(c.HTTPAddr) }
-
 func (c Control) check(k *checker) {
 	k.address("control.grpc_addr", c.GRPCAddr)
 	k.address("control.http_addr", c.HTTPAddr)

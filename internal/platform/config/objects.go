@@ -17,14 +17,6 @@ func defaultObjects() Objects {
 	return Objects{MaxRevisionMiB: 5120, MaxUploadMiB: 2048, UploadGrace: 24 * time.Hour}
 }
 
-// BaseURL returns the URL of signed links, given the address of the listener that serves them.
-func (c Objects) BaseURL(listening string) string {
-	if c.URL != "" {
-		return c.URL
-	}
-	return "http://" + reachable(listening)
-}
-
 func (c Objects) check(k *checker) {
 	k.path("objects.dir", c.Dir)
 	if c.URL != "" {

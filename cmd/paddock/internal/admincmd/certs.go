@@ -13,13 +13,14 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
 // CertsCommand returns `paddock certs`.
 func CertsCommand(a *cli.App) *cobra.Command {
 	var dir string
 	var o certs.Options
-	c := &cobra.Command{Use: "certs", Short: "Issue and list the certificates of the control listener"}
+	c := &cobra.Command{Use: "certs", Short: "Create a cluster's CA, and issue and list the certificates of the control listener"}
 	c.PersistentFlags().StringVar(&dir, "dir", "", "directory of the certificates (default: secrets/control in the data directory)")
 	issue := &cobra.Command{
 		Use: "issue", Short: "Create a certificate authority and server and controller certificates", Args: cli.Args(0, 0),
@@ -45,7 +46,7 @@ The authority is never replaced. A running server uses the new files for its nex
 	f.StringVar(&o.Holder, "controller", "", "bind the controller certificate to this controller id")
 	f.DurationVar(&o.Life, "validity", certs.DefaultLife, "validity period of new certificates")
 	cli.AliasFlag(f, "validity", "life")
-	c.AddCommand(issue, &cobra.Command{
+	c.AddCommand(issue, caCommand(a, &dir), &cobra.Command{
 		Use: "list", Short: "Show the names and expiry of the certificates", Args: cli.Args(0, 0),
 		RunE: func(*cobra.Command, []string) error {
 			l, err := a.Load()
@@ -56,6 +57,24 @@ The authority is never replaced. A running server uses the new files for its nex
 		},
 	})
 	return c
+}
+
+func caCommand(a *cli.App, dir *string) *cobra.Command {
+	return &cobra.Command{
+		Use: "ca", Short: "Create a cluster's CA, for tls.ca_file and tls.ca_key_file", Args: cli.Args(0, 0),
+		Long: `Write ca.crt and ca.key to --dir, unless it has a ca.crt. Give them to the control roles of every
+machine. A single master needs no such step, because it generates a CA at its first start.`,
+		Example: "  paddock certs ca --dir ./ca",
+		RunE: func(*cobra.Command, []string) error {
+			if *dir == "" {
+				return fault.New(fault.InvalidInput, "--dir is required")
+			}
+			if err := mtls.EnsureCA(*dir); err != nil {
+				return err
+			}
+			return showCerts(a, *dir)
+		},
+	}
 }
 
 func showCerts(a *cli.App, dir string) error {

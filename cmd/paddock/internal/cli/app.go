@@ -25,12 +25,12 @@ type App struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
-	ConfigFile, DataDir string
-	address, apiKey     string
-	cloudAddress        string
-	tenant, asTenant    string
-	Output              string // table, json or yaml
-	Wide                bool   // -o wide: a table with all columns
+	ConfigFile, DataDir  string
+	address, apiKey      string
+	cloudAddress, caFile string
+	tenant, asTenant     string
+	Output               string // table, json or yaml
+	Wide                 bool   // -o wide: a table with all columns
 
 	warned sync.Map // warnings already printed
 }
@@ -61,14 +61,16 @@ func (a *App) newClient() (*client.Client, error) {
 	if strings.ContainsFunc(a.asTenant, unsafeRune) {
 		return nil, fault.New(fault.InvalidInput, "--as-tenant %.64q: must be a tenant's name or ID", a.asTenant)
 	}
-	if address == "" || key == "" {
-		saved, err := datadir.ReadClient(a.ClientDir())
-		if err != nil && address == "" {
-			return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
-		}
-		address, key = cmp.Or(address, saved.Address), cmp.Or(key, saved.APIKey)
+	saved, err := datadir.ReadClient(a.ClientDir())
+	if err != nil && address == "" {
+		return nil, &fault.Error{Code: fault.PeerUnavailable, Message: "no master address is configured", Cause: err, Remedy: "run `paddock up`, or pass --address and --api-key"}
 	}
-	return client.New(address, key, client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
+	address, key = cmp.Or(address, saved.Address), cmp.Or(key, saved.APIKey)
+	trust, err := a.trust(address, saved.CAFile)
+	if err != nil {
+		return nil, err
+	}
+	return client.New(address, key, client.WithTLSConfig(trust), client.WithWarningHandler(a.Warn), client.WithTenant(a.asTenant)), nil
 }
 
 // flagOrEnv returns a flag's value, or else a variable's. Either is often read from a file, with a

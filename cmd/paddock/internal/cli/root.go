@@ -71,6 +71,7 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 	f.StringVar(&a.ConfigFile, "config", "", "configuration file (default: PADDOCK_CONFIG, if set)")
 	f.StringVar(&a.DataDir, "data-dir", "", "data directory (default: PADDOCK_DATA_DIR, else /var/lib/paddock)")
 	f.StringVar(&a.address, "address", "", "URL of the master (default: PADDOCK_ADDRESS, else the one that \"paddock up\" saved in the data directory)")
+	f.StringVar(&a.caFile, "ca-file", "", "PEM file of the cluster's CA (default: PADDOCK_CA_FILE, else the one that \"paddock up\" saved in the data directory)")
 	f.StringVar(&a.apiKey, "api-key", "", "API key (default: PADDOCK_API_KEY, else the one that \"paddock up\" saved in the data directory)")
 	f.StringVar(&a.asTenant, "as-tenant", "", "with an operator key, call the master as a member of this tenant")
 	f.StringVarP(&a.Output, "output", "o", "table", "output format: table, json or yaml; PADDOCK_OUTPUT overrides the default")

@@ -34,6 +34,11 @@ func (a *App) WithWorkspaces(do func(*workspaces.Client) error) error {
 	if err != nil && address == "" {
 		return &fault.Error{Code: fault.PeerUnavailable, Message: "no address of the Workspace API is configured", Cause: err, Remedy: "run `paddock up`, or pass --cloud-address and --api-key"}
 	}
-	return do(workspaces.New(cmp.Or(address, saved.Address), cmp.Or(key, saved.APIKey), cmp.Or(tenant, saved.Tenant, config.Default().WorkspaceAPI.Tenant),
-		workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
+	address = cmp.Or(address, saved.Address)
+	trust, err := a.trust(address, saved.CAFile)
+	if err != nil {
+		return err
+	}
+	return do(workspaces.New(address, cmp.Or(key, saved.APIKey), cmp.Or(tenant, saved.Tenant, config.Default().WorkspaceAPI.Tenant),
+		workspaces.WithTLSConfig(trust), workspaces.WithRetryHandler(func(error) { a.Warnf("the Workspace API is unavailable; retrying") })))
 }

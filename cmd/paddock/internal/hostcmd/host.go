@@ -43,7 +43,8 @@ usage, quota and labels.`,
 			})
 		},
 	}
-	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a))
+	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a),
+		tokenCommand(a), joinCommand(a), revokeCommand(a), readmitCommand(a))
 	return c
 }
 

@@ -16,8 +16,8 @@ func removeCommand(a *cli.App) *cobra.Command {
 --force removes any host that has stopped reporting, so stop its cubelet first. Its sandboxes
 are marked lost and its template replicas are dropped.
 
-A cubelet that is still running, or restarts, registers again without its cordon, labels and
-quota.`,
+With TLS, a removed host is also revoked (see "paddock host readmit"). Without it, a cubelet that
+is still running, or restarts, registers again without its cordon, labels and quota.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithClient(func(api *client.Client) error {
 				return cli.ForEach(args, func(id string) error {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -38,12 +39,12 @@ func printBannerWhenReady(a *cli.App, dir *datadir.Dir, p *process) serve.Func {
 // run.
 func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 	if name == "up" || name == "master" {
-		if err := dir.WriteClient(datadir.Client{Address: p.cfg.Master.Addr, APIKey: p.cfg.Auth.APIKey.Reveal()}); err != nil {
+		if err := dir.WriteClient(datadir.Client{Address: p.cfg.Master.Addr, CAFile: p.controlKeys.CAFile(), APIKey: p.cfg.Auth.APIKey.Reveal()}); err != nil {
 			return err
 		}
 	}
 	if name == "up" || name == "cloud" {
-		saved := datadir.Client{Address: p.cfg.Control.HTTPURL(), APIKey: p.cfg.Auth.APIKey.Reveal(), Tenant: p.cfg.WorkspaceAPI.Tenant}
+		saved := datadir.Client{Address: p.cfg.TLS.URL(p.cfg.Control.HTTPAddr), CAFile: p.controlKeys.CAFile(), APIKey: p.cfg.Auth.APIKey.Reveal(), Tenant: p.cfg.WorkspaceAPI.Tenant}
 		if err := dir.WriteCloudClient(saved); err != nil {
 			return err
 		}
@@ -54,6 +55,9 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 	cli.Printf(a.Stderr, "paddock %s %s, data in %s\n", name, a.Version, dir.Path)
 	for _, f := range p.listening {
 		cli.Printf(a.Stderr, "  %s\n", f)
+	}
+	if ca := cmp.Or(p.controlKeys, p.hostKeys).CAFile(); ca != "" {
+		cli.Printf(a.Stderr, "  TLS             on, with the CA in %s\n", ca)
 	}
 	if name == "up" {
 		cli.Printf(a.Stderr, "  API key         %s\n  on stop         %s\n", describeAPIKey(a, dir, p), onStopText[p.cfg.Cubelet.OnStop])

@@ -131,5 +131,9 @@ func (p *process) controlTLS(log *slog.Logger) (*tls.Config, error) {
 		}
 		return nil //nolint:nilerr // shutdown
 	})})
-	return dir.Server().ServerTLS()
+	outside, err := dir.Server().ServerTLS()
+	if err != nil || p.controlKeys == nil {
+		return outside, err
+	}
+	return p.controlKeys.GRPCServerTLS(outside), nil // controllers of the cluster need no files
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
 )
@@ -46,7 +47,7 @@ func (p *process) openController(ctx context.Context, standalone bool) error {
 	}
 	role, err := controller.New(controller.Deps{
 		Config: c, LeaseTime: p.cfg.Control.LeaseTime, Cloud: conn, Log: log, Metrics: p.metrics,
-		Master: client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal()),
+		Master: client.New(p.cfg.Master.Addr, p.cfg.Auth.APIKey.Reveal(), client.WithTLSConfig(p.controlKeys.ClientTLS())), ClusterCAFile: p.controlKeys.CAFile(),
 	})
 	if err != nil {
 		return err
@@ -81,8 +82,12 @@ func (p *process) dialCloud(name string) (*controlclient.Client, error) {
 	reconnect := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: grpcbackoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: time.Second}, MinConnectTimeout: 20 * time.Second,
 	})
-	return controlclient.New(controlclient.Options{Address: p.cfg.ControllerDialAddr(), Controller: name, Instance: id.New("")},
-		reconnect, grpc.WithTransportCredentials(fileCredentials{credentials.NewTLS(nil), files}))
+	o := controlclient.Options{Address: p.cfg.ControllerDialAddr(), Controller: name, Instance: id.New("")}
+	if c.CertificateFile == "" && p.controlKeys != nil {
+		o.TLS = p.controlKeys.ClientTLS()
+		return controlclient.New(o, reconnect, grpc.WithNoProxy(), grpc.WithAuthority(mtls.ControlName))
+	}
+	return controlclient.New(o, reconnect, grpc.WithNoProxy(), grpc.WithTransportCredentials(fileCredentials{credentials.NewTLS(nil), files}))
 }
 
 // fileCredentials reads its files at each handshake, so that a renewal needs no restart.
@@ -119,7 +124,7 @@ func (p *process) openControllerHealth(ctx context.Context, role *controller.Con
 	})
 	mux.Handle("GET /metrics", telemetry.Handler(p.metrics))
 	h := serve.NewMiddleware("controller", p.log, p.metrics).Wrap(mux)
-	p.parts = append(p.parts, serve.Named{Name: "controller.http", Service: serve.HTTPOn(l, p.log, h)})
+	p.parts = append(p.parts, serve.Named{Name: "controller.http", Service: serve.HTTPOn(p.controlKeys.Listener(l), p.log, h)})
 	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", "controller", l.Addr()))
 	return nil
 }

@@ -35,7 +35,7 @@ func (p *process) listenE2B(ctx context.Context, alone bool) (net.Listener, erro
 // e2bHandler returns the E2B API, which its role and the proxy share.
 func (p *process) e2bHandler() (_ http.Handler, err error) {
 	if p.e2b == nil {
-		p.e2b, err = e2b.New(e2b.Deps{Config: p.cfg, Log: p.log.With("role", "e2b"), Metrics: p.metrics})
+		p.e2b, err = e2b.New(e2b.Deps{Config: p.cfg, TLS: p.controlKeys, Log: p.log.With("role", "e2b"), Metrics: p.metrics})
 	}
 	return p.e2b, err
 }
@@ -59,7 +59,7 @@ func (p *process) openE2B(l net.Listener) error {
 // saveE2BAddresses records for `paddock env` where this process serves E2B's clients.
 func (p *process) saveE2BAddresses(dir *datadir.Dir) error {
 	if p.e2bAddr != "" {
-		if err := dir.WriteE2BClient(datadir.Client{Address: "http://" + dialable(p.e2bAddr)}); err != nil {
+		if err := dir.WriteE2BClient(datadir.Client{Address: p.cfg.TLS.URL(p.e2bAddr), CAFile: p.controlKeys.CAFile()}); err != nil {
 			return err
 		}
 	}
@@ -67,20 +67,12 @@ func (p *process) saveE2BAddresses(dir *datadir.Dir) error {
 	if err != nil {
 		return nil //nolint:nilerr // this process runs no proxy
 	}
-	saved := datadir.Client{Address: "http://" + dialable(p.proxyAddr), Domain: net.JoinHostPort(p.cfg.Proxy.Domain, port), NoAPI: !p.cfg.E2B.OnProxy}
-	if p.cfg.Proxy.TLSCert != "" {
+	saved := datadir.Client{Address: p.cfg.TLS.URL(p.proxyAddr), CAFile: p.controlKeys.CAFile(), Domain: net.JoinHostPort(p.cfg.Proxy.Domain, port), NoAPI: !p.cfg.E2B.OnProxy}
+	if p.cfg.Proxy.TLSCert != "" || p.cfg.TLS.Enabled && p.cfg.Proxy.Domain != "localhost" { // glibc does not resolve *.localhost
 		if port == "443" {
 			saved.Domain = p.cfg.Proxy.Domain
 		}
 		saved.Address = "https://sandbox." + saved.Domain
 	}
 	return dir.WriteProxyClient(saved)
-}
-
-// dialable returns a listener's address, with loopback in place of a wildcard.
-func dialable(addr string) string {
-	if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host).IsUnspecified() {
-		return net.JoinHostPort("127.0.0.1", port)
-	}
-	return addr
 }

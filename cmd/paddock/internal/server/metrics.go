@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -32,7 +33,7 @@ func (p *process) openMetrics(ctx context.Context, role string) error {
 		mux.HandleFunc("GET /notify/ready", func(w http.ResponseWriter, r *http.Request) { readyAfter(p.cubelet.Reported(), w, r) })
 	}
 	h := serve.NewMiddleware(face, p.log, p.metrics).Wrap(mux)
-	p.parts = append(p.parts, serve.Named{Name: role + ".metrics", Service: serve.HTTPOn(l, p.log, h)})
+	p.parts = append(p.parts, serve.Named{Name: role + ".metrics", Service: serve.HTTPOn(cmp.Or(p.controlKeys, p.hostKeys).Listener(l), p.log, h)})
 	p.listening = append(p.listening, fmt.Sprintf("%-15s %s", role+" metrics", l.Addr()))
 	return nil
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 
@@ -25,7 +26,7 @@ func (p *process) openObjects(s *core.Store, mux *http.ServeMux, web net.Listene
 		return err
 	}
 	dir, err := artifact.OpenObjectDir(artifact.ObjectDirOptions{
-		Path: c.Dir, URL: c.BaseURL(web.Addr().String()), SigningKey: key, MaxBytes: int64(c.MaxRevisionMiB) << 20,
+		Path: c.Dir, URL: cmp.Or(c.URL, p.cfg.TLS.URL(web.Addr().String())), SigningKey: key, MaxBytes: int64(c.MaxRevisionMiB) << 20,
 	})
 	if err != nil {
 		return err

@@ -18,7 +18,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
@@ -28,11 +27,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/redisconn"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
@@ -91,6 +90,9 @@ type process struct {
 
 	e2b                http.Handler // see e2bHandler
 	e2bAddr, proxyAddr string       // empty if the process does not run that role
+
+	// Both are nil without TLS, and each if the process runs no role of its kind.
+	controlKeys, hostKeys *mtls.Keyring
 
 	keyConfigured bool             // the API key comes from the configuration, not from the data directory
 	cubelet       *cubelet.Cubelet // nil if the process does not run that role
@@ -212,6 +214,14 @@ func (p *process) open(ctx context.Context, roles []string) error {
 		}
 		listeners["e2b"] = l
 	}
+	if err := p.openTLS(roles); err != nil {
+		return err
+	}
+	for _, name := range []string{"master", "templatecenter", "e2b", "cloud"} {
+		if l := listeners[name]; l != nil {
+			listeners[name] = p.controlKeys.Listener(l)
+		}
+	}
 	if len(roles) == 1 {
 		if err := p.openMetrics(ctx, roles[0]); err != nil {
 			return err
@@ -264,7 +274,7 @@ func (p *process) openMaster(ctx context.Context, l net.Listener) error {
 	if err := p.resolveOpenGuests(ctx, db); err != nil {
 		return err
 	}
-	d := master.Deps{Config: p.cfg, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
+	d := master.Deps{Config: p.cfg, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
 	if p.progress != nil {
 		d.Board = p.progress
 	}
@@ -320,7 +330,7 @@ func (p *process) openCenter(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
-	d := templatecenter.Deps{Config: p.cfg, Store: db, Log: p.log.With("role", "templatecenter"), Metrics: p.metrics}
+	d := templatecenter.Deps{Config: p.cfg, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "templatecenter"), Metrics: p.metrics}
 	if p.progress != nil {
 		d.Board = p.progress
 	}
@@ -341,16 +351,16 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	if err != nil {
 		return err
 	}
-	c, err := cubelet.Open(ctx, cubelet.Deps{Config: p.cfg, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: number})
+	refused, err := p.openRenewer()
+	if err != nil {
+		return err
+	}
+	c, err := cubelet.Open(ctx, cubelet.Deps{Config: p.cfg, TLS: p.hostKeys, Refused: refused, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: number})
 	if err != nil {
 		return err
 	}
 	p.cubelet = c
-	a := p.cfg.Auth
-	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics,
-		grpc.ChainUnaryInterceptor(auth.UnaryServer(a.HostToken, a.InsecureOpen)),
-		grpc.ChainStreamInterceptor(auth.StreamServer(a.HostToken, a.InsecureOpen)),
-	)
+	s := serve.NewGRPC("cubelet", p.log.With("role", "cubelet"), p.metrics, p.hostKeys.HostServer(p.cfg.Auth)...)
 	hostpb.RegisterHostServiceServer(s, hostgrpc.NewServer(c))
 	p.parts = append(p.parts, serve.Named{Name: "cubelet", Service: c, StopTime: cubelet.StopTime}, serve.Named{Name: "cubelet.grpc", Service: serve.GRPCOn(l, s)})
 	return nil
@@ -363,7 +373,11 @@ func (p *process) openProxy(l net.Listener) error {
 		return err
 	}
 	p.proxyAddr = l.Addr().String()
-	x := proxy.New(proxy.Deps{Config: p.cfg, Log: log, API: api, Metrics: p.metrics, Source: cubeapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal())})
+	master := cubeapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal()).WithTLS(p.controlKeys.ClientTLS())
+	x := proxy.New(proxy.Deps{Config: p.cfg, TLS: p.controlKeys, Log: log, API: api, Metrics: p.metrics, Source: master})
+	if p.cfg.Proxy.TLSCert == "" {
+		l = p.controlKeys.Listener(l, "h2")
+	}
 	server := serve.HTTPOn(l, log, x).WithHTTP2()
 	if c := p.cfg.Proxy; c.TLSCert != "" {
 		if err := server.WithTLS(c.TLSCert, c.TLSKey); err != nil {

@@ -1,0 +1,99 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// admit checks that the caller's certificate may report as the host. It runs in the transaction of
+// the report, so a revocation by any master counts at once.
+func (svc *Service) admit(r *http.Request, tx *store.Tx, id host.ID) error {
+	if svc.TLS == nil {
+		return nil
+	}
+	p := mtls.PeerOf(r.TLS)
+	if p.HostID == "" || p.HostID != string(id) {
+		return fault.New(fault.IdentityRejected, "%s may not report as host %.128q", p, id)
+	}
+	i, err := sandboxdb.LockIdentity(r.Context(), tx, id)
+	if err != nil {
+		return err
+	}
+	if err := i.Admit(p.JoinedKey); err != nil || i.Known {
+		return err
+	}
+	return sandboxdb.PutIdentity(r.Context(), tx, i) // it did not join; from now on no token can take its id
+}
+
+func (svc *Service) serveRevoke(w http.ResponseWriter, r *http.Request) {
+	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
+	if svc.TLS == nil {
+		httpapi.Respond(w, r, "", &fault.Error{Code: fault.Unsupported, Message: "without TLS, hosts share one token and cannot be revoked", Remedy: "set tls.enabled on every role, or change auth.host_token"})
+		return
+	}
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		i, err := sandboxdb.LockIdentity(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		f, err := sandboxdb.GetHost(ctx, tx, id)
+		if err == nil {
+			err = sandboxdb.MarkNotReady(ctx, tx, f, "revoked")
+		} else if i.Known && errors.Is(err, fault.HostUnknown) { // joined, but not registered
+			err = nil
+		}
+		if err == nil {
+			err = revoke(ctx, tx, i)
+		}
+		if err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionHostRevoke, string(id))
+	})
+	svc.Fleet.Invalidate()
+	httpapi.Respond(w, r, "", err)
+}
+
+// revoke also deletes the tokens with which the host could replace its key.
+func revoke(ctx context.Context, tx *store.Tx, i host.Identity) error {
+	i.Revoked = true
+	if err := sandboxdb.PutIdentity(ctx, tx, i); err != nil {
+		return err
+	}
+	return sandboxdb.DeleteJoinTokens(ctx, tx, i.ID)
+}
+
+// revokeRemoved revokes a host that is being removed, unless it has never used TLS.
+func (svc *Service) revokeRemoved(ctx context.Context, tx *store.Tx, id host.ID) error {
+	i, err := sandboxdb.LockIdentity(ctx, tx, id)
+	if err != nil || !i.Known && svc.TLS == nil {
+		return err
+	}
+	return revoke(ctx, tx, i)
+}
+
+func (svc *Service) serveReadmit(w http.ResponseWriter, r *http.Request) {
+	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
+	httpapi.Respond(w, r, "", svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		i, err := sandboxdb.LockIdentity(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		if !i.Revoked {
+			return &fault.Error{Code: fault.StateConflict, Message: "host " + fault.Clip(string(id), 128) + " is not revoked", Remedy: "check the id; to replace a host that lost its key, run `paddock host revoke` first"}
+		}
+		if err := sandboxdb.DeleteIdentity(ctx, tx, id); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionHostReadmit, string(id))
+	}))
+}

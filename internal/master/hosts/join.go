@@ -1,0 +1,140 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+const (
+	defaultTokenSeconds = 3600
+	maxTokenSeconds     = 7 * 24 * 3600
+	maxTokenUses        = 10_000
+	maxJoinBytes        = 8 << 10 // the request needs no credential
+)
+
+func (svc *Service) serveJoinToken(w http.ResponseWriter, r *http.Request) {
+	var req client.JoinTokenRequest
+	resp := client.JoinTokenResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	err := serve.ReadOptionalJSON(r, maxJoinBytes, &req)
+	if err == nil {
+		resp.JoinToken, err = svc.createJoinToken(r.Context(), req)
+	}
+	httpapi.Reply(w, r, resp, err)
+}
+
+func checkTokenRequest(req client.JoinTokenRequest) error {
+	switch {
+	case req.TTLSeconds < 0 || req.TTLSeconds > maxTokenSeconds:
+		return fault.New(fault.InvalidInput, "ttl_seconds %d: must be 1 to %d", req.TTLSeconds, maxTokenSeconds)
+	case req.Uses < 0 || req.Uses > maxTokenUses:
+		return fault.New(fault.InvalidInput, "uses %d: must be 1 to %d", req.Uses, maxTokenUses)
+	case req.NodeID == "":
+		return nil
+	case req.Uses > 1:
+		return fault.New(fault.InvalidInput, "uses %d: a token for one host can be used once", req.Uses)
+	}
+	return mtls.CheckHostID(req.NodeID)
+}
+
+func (svc *Service) createJoinToken(ctx context.Context, req client.JoinTokenRequest) (client.JoinToken, error) {
+	if err := checkTokenRequest(req); err != nil {
+		return client.JoinToken{}, err
+	}
+	secret, err := svc.TLS.NewJoinToken()
+	if err != nil {
+		return client.JoinToken{}, err
+	}
+	token, uses := client.JoinToken{Token: secret.Reveal(), Master: svc.MasterURL}, max(req.Uses, 1)
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		token.ExpiresAt = tx.Now.Add(time.Duration(cmp.Or(req.TTLSeconds, defaultTokenSeconds)) * time.Second).UTC()
+		if err := sandboxdb.AddJoinToken(ctx, tx, mtls.Digest([]byte(token.Token)), host.ID(req.NodeID), uses, token.ExpiresAt); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionHostToken, cmp.Or(req.NodeID, "*"), "uses", strconv.Itoa(uses), "expires", token.ExpiresAt.Format(time.RFC3339))
+	})
+	return token, err
+}
+
+// serveCertificate joins a host or renews its certificate. A renewal needs only the signature of the
+// host's key, so a host that was off until its certificate expired recovers by itself.
+func (svc *Service) serveCertificate(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.HostCertificateRequest
+	resp := cubeapi.HostCertificateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	err := serve.ReadJSON(r, maxJoinBytes, &req)
+	if err == nil {
+		resp.Certificate, resp.CA, err = svc.certify(audit.AsComponent(r.Context(), "join"), req, r.RemoteAddr)
+	}
+	httpapi.Reply(w, r, resp, err)
+}
+
+func (svc *Service) certify(ctx context.Context, req cubeapi.HostCertificateRequest, from string) (certificate, ca string, err error) {
+	csr, err := mtls.ParseHostRequest(req.CSR)
+	if err == nil {
+		err = svc.TLS.CanIssue()
+	}
+	if err != nil {
+		return "", "", err
+	}
+	id := host.ID(csr.HostID)
+	if req.Token == "" {
+		err = svc.DB.View(ctx, func(tx *store.Tx) error {
+			i, err := sandboxdb.GetIdentity(ctx, tx, id)
+			return cmp.Or(err, i.Admit(csr.KeySHA256))
+		})
+	} else {
+		standing := svc.isStandingToken(ctx, req.Token)
+		err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return join(ctx, tx, csr, req.Token, standing, from) })
+	}
+	if err != nil {
+		return "", "", err
+	}
+	issued, trusted, err := svc.TLS.IssueHost(csr)
+	return string(issued), string(trusted), err
+}
+
+// isStandingToken reports whether token is the one in this master's configuration.
+func (svc *Service) isStandingToken(ctx context.Context, token string) bool {
+	standing, err := mtls.ConfiguredToken(svc.TLSConfig)
+	if err != nil {
+		svc.Log.WarnContext(ctx, "failed to read the join token", logs.Err(err))
+	}
+	return standing != "" && auth.EqualSecret(token, standing.Reveal())
+}
+
+// join binds the host's id to its key. A refusal rolls back the use of the token.
+func join(ctx context.Context, tx *store.Tx, csr mtls.HostRequest, token string, standing bool, from string) error {
+	i, err := sandboxdb.LockIdentity(ctx, tx, host.ID(csr.HostID))
+	if err != nil || i.Admit(csr.KeySHA256) == nil { // a repeated request
+		return err
+	}
+	var tokenHost host.ID
+	if !standing {
+		if tokenHost, err = sandboxdb.UseJoinToken(ctx, tx, mtls.Digest([]byte(token))); err != nil {
+			return err
+		}
+	}
+	if err := i.CheckJoin(tokenHost); err != nil {
+		return err
+	}
+	i.JoinedKey, i.Revoked = csr.KeySHA256, false
+	if err := sandboxdb.PutIdentity(ctx, tx, i); err != nil {
+		return err
+	}
+	return audit.Record(ctx, tx, audit.ActionHostJoin, csr.HostID, "from", from, "key_sha256", csr.KeySHA256, "replaced", strconv.FormatBool(i.Known))
+}
