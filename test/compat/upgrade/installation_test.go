@@ -42,7 +42,7 @@ func newInstallation(t *testing.T, dsn, subnet string) *installation {
 		"PADDOCK_MASTER_LISTEN=" + in.master, "CUBE_TEMPLATE_CENTER_LISTEN=" + center, "CUBE_TEMPLATE_CENTER_ADDR=http://" + center,
 		"PADDOCK_CUBELET_LISTEN=" + service.FreeAddr(t), "PADDOCK_PROXY_LISTEN=" + in.proxy,
 		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=" + in.cloud,
-		"PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s",
+		"PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", acmeKeySetting,
 	}
 	check(t, os.Mkdir(in.path("bin"), 0o755))
 	t.Cleanup(in.remove)

@@ -47,6 +47,7 @@ func TestUpgrade(t *testing.T) {
 			in.install(todaysPrograms(), "make build")
 			in.start()
 			s.checkRecords(in)
+			s.checkTenants(in)
 			s.checkGuestsAreOpen(in)
 			s.use(in)
 			in.stop()
@@ -108,6 +109,7 @@ func populate(in *installation, image string) *stored {
 	s.snapshot = field(in.t, in.run("sandbox", "snapshot", s.running, "--name", "before", "-o", "json"), "snapshot_id")
 	in.run("sandbox", "pause", s.pausedWithMemory)
 	in.run("sandbox", "pause", "--memory=false", s.pausedWithFiles)
+	addWorkspaceTenant(in)
 	s.project = in.call(http.MethodPost, in.cloud+projects, newProject)
 
 	for url, want := range map[string]string{

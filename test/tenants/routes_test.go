@@ -1,0 +1,282 @@
+package tenants
+
+// access is who may call a route. It decides what each key must get; see expect.
+type access int
+
+const (
+	public      access = iota + 1 // needs no key
+	tokenOnly                     // takes a token of another kind, and no API key
+	operator                      // operator keys only
+	anyKey                        // every valid key, about its own tenant
+	list                          // reads the objects of the caller's tenant
+	read                          // reads the object that the request names
+	write                         // changes or enters the object that the request names
+	writeOwn                      // writes in the caller's tenant, whatever the request names
+	unsupported                   // answers 501 to every valid key
+)
+
+// probe is a valid call of a route. Words in capitals stand for the objects of the first tenant.
+type probe struct {
+	access access
+	input  string // a query if it starts with "?", or else the body
+}
+
+const (
+	sandboxQuery = "?sandbox_id=SANDBOX"
+	sandboxBody  = `{"sandbox_id":"SANDBOX"}`
+	templateBody = `{"template_id":"TEMPLATE"}`
+	versionBody  = `{"version":1}`
+	sessionBody  = `{"version":1,"sessionId":"00000000-0000-4000-8000-000000000000"}`
+	projectBody  = `{"name":"p","repositoryUrl":"https://git.invalid/p.git","defaultBranch":"main"}`
+	issueRunBody = `{"executorType":"agent","executorId":"a/b","input":{"projectId":"PROJECT","prompt":"p"}}`
+)
+
+var masterRoutes = map[string]probe{
+	"GET /metrics":       {public, ""},
+	"GET /notify/health": {public, ""},
+	"GET /openapi.yaml":  {public, ""},
+
+	"GET /cube/route":                              {tokenOnly, sandboxQuery},
+	"GET /cube/route/events":                       {tokenOnly, ""},
+	"POST /cube/route/wake":                        {tokenOnly, sandboxBody},
+	"POST /cube/sandbox/activity":                  {tokenOnly, "{}"},
+	"GET /cube/snapshot/root":                      {tokenOnly, "?snapshot_id=SNAPSHOT"},
+	"GET /cube/template/artifact/download":         {tokenOnly, "?artifact_id=ARTIFACT"},
+	"GET /cube/template/artifact/manifest":         {tokenOnly, "?artifact_id=ARTIFACT"},
+	"POST /internal/meta/nodes/register":           {tokenOnly, "{}"},
+	"POST /internal/meta/nodes/{node_id}/status":   {tokenOnly, "{}"},
+	"POST /internal/template/jobs/{job_id}/status": {tokenOnly, "{}"},
+
+	"GET /internal/meta/nodes":                        {operator, ""},
+	"GET /internal/meta/nodes/{node_id}":              {operator, ""},
+	"DELETE /internal/meta/nodes/{node_id}":           {operator, ""},
+	"GET /internal/meta/nodes/{node_id}/drain":        {operator, ""},
+	"PUT /internal/meta/nodes/{node_id}/drain":        {operator, ""},
+	"PUT /internal/meta/nodes/{node_id}/isolation":    {operator, ""},
+	"DELETE /internal/meta/nodes/{node_id}/isolation": {operator, ""},
+	"PUT /internal/meta/nodes/{node_id}/labels":       {operator, "{}"},
+	"PUT /internal/meta/nodes/{node_id}/quota":        {operator, "{}"},
+	"GET /internal/scheduler/config":                  {operator, ""},
+	"POST /internal/fake_create":                      {operator, templateBody},
+	"POST /cube/schedule":                             {operator, templateBody},
+	"GET /cube/schedule/fleet":                        {operator, ""},
+	"GET /cube/schedule/trace":                        {operator, ""},
+	"GET /cube/sandbox/decisions":                     {operator, sandboxQuery},
+	"GET /cube/template/compat":                       {operator, ""},
+	"POST /cube/template/compat":                      {operator, `{"action":"rescan"}`},
+	"POST /cube/template/gc":                          {operator, "{}"},
+	"GET /cube/template/migrate":                      {operator, "?job_id=JOB"},
+	"POST /cube/template/migrate":                     {operator, templateBody},
+	"PUT /cube/template/{template_id}/share":          {operator, `{"shared":true}`},
+	"POST /cube/tenant":                               {operator, `{"name":"mine"}`},
+	"POST /cube/tenant/update":                        {operator, `{"name":"first","grants":{"hosts":true}}`},
+	"DELETE /cube/tenant":                             {operator, `{"name":"first"}`},
+	"GET /cube/tenants":                               {operator, ""},
+	"POST /cube/key":                                  {operator, `{"role":"operator"}`},
+	"GET /cube/keys":                                  {operator, ""},
+	"POST /cube/key/revoke":                           {operator, `{"id":"key-000000000000"}`},
+
+	"GET /cube/tenant": {anyKey, "?name=first"},
+	"GET /cube/audit":  {list, ""},
+	"GET /cube/usage":  {list, ""},
+
+	"GET /cube/template":                         {list, ""},
+	"GET /cube/rootfs-artifact":                  {read, "?artifact_id=ARTIFACT"},
+	"GET /cube/template/from-image":              {read, "?job_id=JOB"},
+	"GET /cube/template/build/{build_id}/status": {read, ""},
+	"GET /cube/template/jobs/{job_id}/logs":      {read, ""},
+	"GET /cube/template/{template_id}/receipt":   {read, ""},
+	"POST /cube/template/from-image":             {writeOwn, `{"source_image_ref":"127.0.0.1:1/none:1","alias":"ALIAS"}`},
+	"POST /cube/template":                        {write, `{"containers":[{"image":{"image":"ARTIFACT"}}]}`},
+	"POST /cube/template/redo":                   {write, templateBody},
+	"POST /cube/template/jobs/{job_id}/cancel":   {write, ""},
+	"PUT /cube/template/{template_id}/alias":     {write, `{"alias":"taken"}`},
+	"DELETE /cube/template":                      {write, `{"template_id":"TEMPLATE","force":true}`},
+
+	"GET /cube/sandbox/list":         {list, "?all=true"},
+	"GET /cube/sandbox/metrics":      {list, ""},
+	"GET /cube/sandbox/info":         {read, sandboxQuery + "&tokens=true"},
+	"GET /cube/sandbox/logs":         {read, sandboxQuery},
+	"POST /cube/sandbox":             {write, templateBody},
+	"POST /cube/sandbox/batch":       {write, `{"count":1,"request":{"template_id":"TEMPLATE"}}`},
+	"POST /cube/sandbox/preview":     {write, templateBody},
+	"POST /cube/sandbox/revoke":      {writeOwn, `{"create_request_id":"request-of-first"}`},
+	"DELETE /cube/sandbox":           {write, sandboxBody},
+	"POST /cube/sandbox/exec":        {write, `{"sandbox_id":"SANDBOX","command":["true"]}`},
+	"POST /cube/sandbox/exec/signal": {write, `{"sandbox_id":"SANDBOX","pid":9,"signal":15}`},
+	"POST /cube/sandbox/exec/resize": {write, `{"sandbox_id":"SANDBOX","pid":9,"terminal":{"cols":80,"rows":24}}`},
+	"GET /cube/sandbox/files":        {write, sandboxQuery + "&path=/etc/passwd"},
+	"PUT /cube/sandbox/files":        {write, sandboxQuery + "&path=/file"},
+	"POST /cube/sandbox/forward":     {write, sandboxQuery + "&port=49983"},
+	"POST /cube/sandbox/pause":       {write, sandboxBody},
+	"POST /cube/sandbox/resume":      {write, sandboxBody},
+	"POST /cube/sandbox/refresh":     {write, sandboxBody},
+	"POST /cube/sandbox/timeout":     {write, `{"sandbox_id":"SANDBOX","timeout":1}`},
+	"POST /cube/sandbox/update":      {write, `{"sandbox_id":"SANDBOX","labels":{"a":"b"}}`},
+	"POST /cube/sandbox/clone":       {write, sandboxBody},
+	"POST /cube/sandbox/commit":      {write, sandboxBody},
+	"POST /cube/sandbox/snapshot":    {write, sandboxBody},
+	"POST /cube/sandbox/rollback":    {write, `{"sandbox_id":"SANDBOX","snapshot_id":"SNAPSHOT"}`},
+
+	"GET /cube/snapshots":   {list, ""},
+	"GET /cube/snapshot":    {read, "?snapshot_id=SNAPSHOT"},
+	"DELETE /cube/snapshot": {write, `{"snapshot_id":"SNAPSHOT"}`},
+
+	"GET /cube/volumes":   {list, ""},
+	"GET /cube/volume":    {read, "?name=VOLUME"},
+	"POST /cube/volume":   {writeOwn, `{"name":"another","size_bytes":16777216}`},
+	"DELETE /cube/volume": {write, `{"name":"VOLUME"}`},
+}
+
+var centerRoutes = map[string]probe{
+	"GET /health":                          {public, ""},
+	"GET /metrics":                         {public, ""},
+	"GET /openapi.yaml":                    {public, ""},
+	"POST /tc/api/v1/build":                {tokenOnly, "{}"},
+	"POST /tc/api/v1/artifact/delete":      {tokenOnly, `{"artifact_id":"ARTIFACT"}`},
+	"POST /tc/api/v1/artifact/migrate":     {tokenOnly, `{"artifact_id":"ARTIFACT"}`},
+	"POST /tc/api/v1/artifact/upload":      {tokenOnly, ""},
+	"GET /tc/api/v1/artifact/stat":         {tokenOnly, "?artifact_id=ARTIFACT"},
+	"GET /tc/api/v1/artifact/receipt":      {tokenOnly, "?artifact_id=ARTIFACT"},
+	"GET /cube/template/artifact/download": {tokenOnly, "?artifact_id=ARTIFACT"},
+	"GET /cube/template/artifact/manifest": {tokenOnly, "?artifact_id=ARTIFACT"},
+	"GET /cube/template/compat":            {tokenOnly, ""},
+	"POST /cube/template/compat":           {tokenOnly, `{"action":"rescan"}`},
+}
+
+var e2bRoutes = map[string]probe{
+	"GET /sandboxes":                  {list, ""},
+	"GET /v2/sandboxes":               {list, ""},
+	"GET /sandboxes/metrics":          {list, "?sandbox_ids=SANDBOX"},
+	"GET /sandboxes/{id}":             {read, ""},
+	"GET /sandboxes/{id}/metrics":     {read, ""},
+	"GET /sandboxes/{id}/logs":        {read, ""},
+	"GET /v2/sandboxes/{id}/logs":     {read, ""},
+	"POST /sandboxes":                 {write, `{"templateID":"TEMPLATE"}`},
+	"POST /v2/sandboxes":              {write, `{"templateID":"SNAPSHOT"}`},
+	"DELETE /sandboxes/{id}":          {write, ""},
+	"POST /sandboxes/{id}/connect":    {write, `{"timeout":1}`},
+	"POST /v2/sandboxes/{id}/connect": {write, "{}"},
+	"POST /sandboxes/{id}/resume":     {write, "{}"},
+	"POST /sandboxes/{id}/pause":      {write, "{}"},
+	"POST /sandboxes/{id}/timeout":    {write, `{"timeout":1}`},
+	"POST /sandboxes/{id}/refreshes":  {write, "{}"},
+	"POST /sandboxes/{id}/fork":       {write, "{}"},
+	"PUT /sandboxes/{id}/network":     {write, "{}"},
+	"POST /sandboxes/{id}/snapshots":  {write, "{}"},
+	"GET /snapshots":                  {list, ""},
+
+	"GET /templates":                {list, ""},
+	"GET /templates/aliases/{name}": {read, ""},
+	"DELETE /templates/{name}":      {write, ""},
+
+	"GET /volumes":                    {list, ""},
+	"GET /volumes/{id}":               {read, ""},
+	"POST /volumes":                   {writeOwn, `{"name":"through-e2b"}`},
+	"DELETE /volumes/{id}":            {write, ""},
+	"GET /volumecontent/{id}/dir":     {tokenOnly, "?path=/"},
+	"POST /volumecontent/{id}/dir":    {tokenOnly, "?path=/a"},
+	"GET /volumecontent/{id}/path":    {tokenOnly, "?path=/a"},
+	"PATCH /volumecontent/{id}/path":  {tokenOnly, "?path=/a"},
+	"DELETE /volumecontent/{id}/path": {tokenOnly, "?path=/a"},
+	"GET /volumecontent/{id}/file":    {tokenOnly, "?path=/a"},
+	"PUT /volumecontent/{id}/file":    {tokenOnly, "?path=/a"},
+
+	"POST /templates":                             {unsupported, ""},
+	"POST /v2/templates":                          {unsupported, ""},
+	"POST /v3/templates":                          {unsupported, ""},
+	"POST /v2/templates/{name}/builds/{build}":    {unsupported, ""},
+	"GET /templates/{name}/files/{hash}":          {unsupported, ""},
+	"GET /templates/{name}/builds/{build}/status": {unsupported, ""},
+	"GET /templates/{name}/builds/{build}/logs":   {unsupported, ""},
+	"POST /templates/tags":                        {unsupported, ""},
+	"DELETE /templates/tags":                      {unsupported, ""},
+	"GET /templates/{name}/{part}":                {unsupported, ""},
+	"PATCH /v2/templates/{name}":                  {unsupported, ""},
+	"GET /teams":                                  {unsupported, ""},
+	"GET /secrets":                                {unsupported, ""},
+	"POST /secrets":                               {unsupported, ""},
+	"GET /secrets/{name}":                         {unsupported, ""},
+	"POST /secrets/{name}":                        {unsupported, ""},
+	"DELETE /secrets/{name}":                      {unsupported, ""},
+}
+
+// In workspaceRoutes, ~ stands for workspacePrefix.
+const workspacePrefix = "/api/v1/tenants/{tenant}"
+
+var workspaceRoutes = map[string]probe{
+	"POST /api/v1/tenants": {writeOwn, `{"name":"first","slug":"first"}`},
+	"GET ~":                {list, ""},
+	"GET ~/members":        {list, ""},
+	"PUT ~/members/{user}": {writeOwn, `{"role":"admin"}`},
+	"POST ~/clones":        {writeOwn, "{}"},
+
+	"GET ~/spaces/{space}/plugins/catalog":  {list, ""},
+	"POST ~/spaces/{space}/plugins/catalog": {writeOwn, "{}"},
+	"GET ~/spaces/{space}/plugins":          {list, ""},
+	"POST ~/spaces/{space}/plugins":         {writeOwn, "{}"},
+	"DELETE ~/spaces/{space}/plugins":       {writeOwn, "{}"},
+
+	"GET ~/projects":                       {list, ""},
+	"GET ~/spaces/{space}/projects":        {list, ""},
+	"POST ~/projects":                      {writeOwn, projectBody},
+	"POST ~/spaces/{space}/projects":       {writeOwn, projectBody},
+	"GET ~/projects/{project}":             {read, ""},
+	"DELETE ~/projects/{project}":          {write, versionBody},
+	"GET ~/projects/{project}/operations":  {read, ""},
+	"GET ~/projects/{project}/workspaces":  {read, ""},
+	"POST ~/projects/{project}/workspaces": {write, `{"title":"t"}`},
+	"GET ~/operations/{operation}":         {read, ""},
+	"POST ~/operations/{operation}/retry":  {write, versionBody},
+
+	"GET ~/workspaces/{workspace}":                      {read, ""},
+	"DELETE ~/workspaces/{workspace}":                   {write, sessionBody},
+	"POST ~/workspaces/{workspace}/start":               {write, sessionBody},
+	"POST ~/workspaces/{workspace}/stop":                {write, sessionBody},
+	"POST ~/workspaces/{workspace}/restart":             {write, sessionBody},
+	"POST ~/workspaces/{workspace}/administrative-stop": {write, versionBody},
+	"POST ~/workspaces/{workspace}/force-stop":          {write, `{"version":1,"reason":"r","impactConfirmed":true}`},
+	"GET ~/workspaces/{workspace}/force-stop":           {read, ""},
+	"GET ~/workspaces/{workspace}/control":              {read, ""},
+	"POST ~/workspaces/{workspace}/control/acquire":     {write, versionBody},
+	"POST ~/workspaces/{workspace}/control/renew":       {write, sessionBody},
+	"POST ~/workspaces/{workspace}/control/release":     {write, sessionBody},
+
+	"GET ~/models":                {list, ""},
+	"GET ~/models/{name}":         {read, ""},
+	"PUT ~/models/{name}":         {writeOwn, "{}"},
+	"DELETE ~/models/{name}":      {write, ""},
+	"GET ~/credentials":           {list, ""},
+	"PUT ~/credentials/{name}":    {writeOwn, "{}"},
+	"DELETE ~/credentials/{name}": {write, ""},
+	"GET ~/agents":                {list, ""},
+	"PUT ~/agents/{name}":         {writeOwn, "{}"},
+	"DELETE ~/agents/{name}":      {write, ""},
+	"PUT ~/uploads/{sha256}":      {writeOwn, "content"},
+	"HEAD ~/uploads/{sha256}":     {write, ""},
+	"GET ~/uploads/{sha256}":      {write, ""},
+
+	"GET ~/runs":                        {list, ""},
+	"GET ~/issues/{issue}/runs":         {list, ""},
+	"GET ~/workflows/{workflow}/runs":   {list, ""},
+	"POST ~/runs":                       {write, `{"prompt":"p","resume":"RUN"}`},
+	"POST ~/issues/{issue}/runs":        {write, issueRunBody},
+	"POST ~/workflows/{workflow}/runs":  {write, issueRunBody},
+	"GET ~/runs/{run}":                  {read, ""},
+	"DELETE ~/runs/{run}":               {write, versionBody},
+	"POST ~/runs/{run}/cancel":          {write, "{}"},
+	"GET ~/runs/{run}/thread":           {read, ""},
+	"GET ~/runs/{run}/thread/events":    {read, ""},
+	"POST ~/runs/{run}/thread/messages": {write, `{"content":[{"type":"text","text":"t"}]}`},
+	"POST ~/runs/{run}/thread/end":      {write, "{}"},
+	"GET ~/runs/{run}/revision/history": {read, ""},
+	"GET ~/runs/{run}/revision/bundle":  {write, ""},
+}
+
+// pathObjects maps a segment of a path to what the parameter after it names.
+var pathObjects = map[string]string{
+	"template": "TEMPLATE", "templates": "TEMPLATE", "aliases": "ALIAS", "jobs": "JOB", "build": "JOB",
+	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME",
+	"tenants": "TENANT", "spaces": "TENANT", "projects": "PROJECT", "workspaces": "WORKSPACE", "operations": "OPERATION", "runs": "RUN",
+	"models": "MODEL", "credentials": "CREDENTIAL", "agents": "AGENT", "uploads": "UPLOAD",
+}
