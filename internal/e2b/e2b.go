@@ -119,6 +119,10 @@ func (c *call) useKey(key string) {
 	c.key = key
 	c.api = client.New(c.master, key, client.WithHTTPClient(c.http), client.WithTenant(client.OwnTenant), client.WithRequestHook(func(r *http.Request) {
 		r.Header.Set("X-Request-Id", logs.RequestID(c.ctx))
+		// A connect or a resume may need no write, and must still fail for a read-only key.
+		if c.r.Method != http.MethodGet && c.r.Method != http.MethodHead {
+			r.Header.Set(cubeapi.HeaderRequireWrite, "true")
+		}
 	}))
 }
 

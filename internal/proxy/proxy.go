@@ -216,6 +216,8 @@ func (p *Proxy) unreachable(ctx context.Context, t target, route cubeapi.Route, 
 	switch {
 	case errors.Is(err, fault.Unauthenticated):
 		return &refusal{http.StatusUnauthorized, "The guest API needs the sandbox's token in header " + headerGuestToken + ", or a valid API key in header " + cubeapi.HeaderAPIKey, 0, fault.Unauthenticated}
+	case errors.Is(err, fault.PermissionDenied):
+		return &refusal{http.StatusForbidden, "The API key is read-only, or its tenant has no grant for sandboxes", 0, fault.PermissionDenied}
 	case errors.Is(err, fault.SandboxNotFound):
 		return &refusal{http.StatusNotFound, messageNotFound, 0, fault.SandboxNotFound}
 	case errors.Is(err, fault.SandboxGone):

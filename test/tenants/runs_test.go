@@ -1,12 +1,14 @@
 package tenants
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // runs checks whose templates a tenant's runs can use, and who owns their sandboxes.
@@ -34,6 +36,35 @@ func (w *world) runs(t *testing.T) {
 	check(t, err)
 	if len(all) != 1 || all[0].Status != client.SandboxTerminated {
 		t.Errorf("the tenant's sandboxes after one run: %+v", all)
+	}
+}
+
+// operatorsVolume checks that a Workspace keeps a volume of the operator's tenant, and removes it
+// in the end. It deletes the first tenant's Workspace.
+func (w *world) operatorsVolume(t *testing.T) {
+	ctx, api, id := t.Context(), workspaces.New(w.CloudURL, w.owner, "first"), w.objects["WORKSPACE"]
+	finish := func(operation workspaces.Operation, err error) {
+		t.Helper()
+		check(t, err)
+		_, err = api.WaitOperation(ctx, operation.ID, nil)
+		check(t, err)
+	}
+	change, err := api.StopWorkspace(ctx, id)
+	finish(change.Operation, err)
+	name := "workspace-" + id
+	check(t, client.New(w.master, w.owner).DeleteVolume(ctx, name))
+	_, err = w.Master.CreateVolume(ctx, client.VolumeCreateRequest{Name: name, SizeBytes: 64 << 20})
+	check(t, err)
+
+	change, err = api.StartWorkspace(ctx, id)
+	finish(change.Operation, err)
+	if volume, err := w.Master.GetVolume(ctx, name); err != nil || volume.Status != client.VolumeInUse {
+		t.Errorf("the operator's volume: %+v, %v", volume, err)
+	}
+	deletion, err := api.DeleteProject(ctx, w.objects["PROJECT"])
+	finish(deletion.Operation, err)
+	if _, err := w.Master.GetVolume(ctx, name); !errors.Is(err, fault.VolumeNotFound) {
+		t.Errorf("the operator's volume after the delete: %v", err)
 	}
 }
 

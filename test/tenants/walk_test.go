@@ -32,9 +32,11 @@ func TestTenants(t *testing.T) {
 		t.Errorf("the first tenant's objects changed from\n%s\nto\n%s", before, after)
 	}
 	t.Run("download links", w.downloadLinks)
+	t.Run("control session", w.controlSession)
 	t.Run("guest through the proxy", w.guestThroughProxy)
 	t.Run("runs", w.runs)
 	t.Run("commands", w.commands)
+	t.Run("a volume from before tenants", w.operatorsVolume)
 }
 
 type api struct {
@@ -61,7 +63,7 @@ func send(t *testing.T, method, url, body, key string, change ...func(*http.Requ
 	if strings.Contains(url, cubeapi.PathSandboxForward) {
 		r.Header.Set("Content-Type", cubeapi.ContentForward)
 	}
-	r.Header.Set("Idempotency-Key", rand.Text())
+	r.Header.Set("Idempotency-Key", strings.ToLower(rand.Text()))
 	if key != "" {
 		r.Header.Set("X-API-KEY", key)
 	}
@@ -115,7 +117,7 @@ func (w *world) walk(t *testing.T, a api) {
 }
 
 // secretField matches a JSON field that carries a token or a signed link.
-var secretField = regexp.MustCompile(`(?i)"\w*(token|secret|sessionId)": ?"[^"]|[?&](token|signature|X-Amz-Signature)=`)
+var secretField = regexp.MustCompile(`(?i)"\w*(token|secret)": ?"[^"]|[?&](token|signature|X-Amz-Signature)=`)
 
 // expect calls one route with each key.
 func (w *world) expect(t *testing.T, a api, route string, p probe) {
@@ -139,9 +141,6 @@ func (w *world) expect(t *testing.T, a api, route string, p probe) {
 		tokenOnly: {unauthenticated, unauthenticated}, operator: {forbidden, forbidden}, unsupported: {http.StatusNotImplemented, http.StatusNotImplemented},
 		anyKey: {ok, notFound}, list: {ok, ok}, read: {ok, notFound}, write: {forbidden, notFound}, writeOwn: {forbidden, 0},
 	}[p.access]
-	if strings.HasSuffix(route, "/force-stop") && p.access == read { // the Workspace has had none
-		want.readOnly = notFound
-	}
 	got := try("a read-only key", "first", w.readOnly, want.readOnly)
 	if secretField.MatchString(got.body) || strings.Contains(got.body, w.tokens[0]) || strings.Contains(got.body, w.tokens[1]) {
 		t.Errorf("%s gave a read-only key a secret: %s", route, got.body)
@@ -197,8 +196,25 @@ func (w *world) state(t *testing.T) string {
 func (w *world) downloadLinks(t *testing.T) {
 	url := w.master + cubeapi.PathRootfsArtifact + "?link=true&artifact_id=" + w.objects["ARTIFACT"]
 	for key, want := range map[string]bool{w.owner: true, w.readOnly: false, w.other: false} {
-		if got := send(t, http.MethodGet, url, "", key); strings.Contains(got.body, "token=") != want {
+		if got := send(t, http.MethodGet, url, "", key); secretField.MatchString(got.body) != want {
 			t.Errorf("want a link: %v, got %+v", want, got)
+		}
+	}
+}
+
+// A read-only key may stand for the user who holds a Workspace's control.
+func (w *world) controlSession(t *testing.T) {
+	writer, reader := w.key("first", "--user", "alice"), w.key("first", "--user", "alice", "--role", "read-only")
+	control, err := workspaces.New(w.CloudURL, writer, "first").AcquireControl(t.Context(), w.objects["WORKSPACE"])
+	check(t, err)
+	defer func() {
+		_, err := workspaces.New(w.CloudURL, writer, "first").ReleaseControl(t.Context(), w.objects["WORKSPACE"], control.SessionID)
+		check(t, err)
+	}()
+	url := w.CloudURL + "/api/v1/tenants/first/workspaces/" + w.objects["WORKSPACE"] + "/control"
+	for key, want := range map[string]bool{writer: true, reader: false} {
+		if got := send(t, http.MethodGet, url, "", key); got.status != http.StatusOK || strings.Contains(got.body, control.SessionID) != want {
+			t.Errorf("want the session's ID: %v, got %+v", want, got)
 		}
 	}
 }
