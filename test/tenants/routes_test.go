@@ -61,7 +61,6 @@ var masterRoutes = map[string]probe{
 	"POST /cube/schedule":                             {operator, templateBody},
 	"GET /cube/schedule/fleet":                        {operator, ""},
 	"GET /cube/schedule/trace":                        {operator, ""},
-	"GET /cube/sandbox/decisions":                     {operator, sandboxQuery},
 	"GET /cube/template/compat":                       {operator, ""},
 	"POST /cube/template/compat":                      {operator, `{"action":"rescan"}`},
 	"POST /cube/template/gc":                          {operator, "{}"},
@@ -78,7 +77,7 @@ var masterRoutes = map[string]probe{
 
 	"GET /cube/tenant": {anyKey, "?name=first"},
 	"GET /cube/audit":  {list, ""},
-	"GET /cube/usage":  {list, ""},
+	"GET /cube/usage":  {anyKey, "?tenant=first"},
 
 	"GET /cube/template":                         {list, ""},
 	"GET /cube/rootfs-artifact":                  {read, "?artifact_id=ARTIFACT"},
@@ -96,6 +95,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/sandbox/list":         {list, "?all=true"},
 	"GET /cube/sandbox/metrics":      {list, ""},
 	"GET /cube/sandbox/info":         {read, sandboxQuery + "&tokens=true"},
+	"GET /cube/sandbox/decisions":    {read, sandboxQuery},
 	"GET /cube/sandbox/logs":         {read, sandboxQuery},
 	"POST /cube/sandbox":             {write, templateBody},
 	"POST /cube/sandbox/batch":       {write, `{"count":1,"template_id":"TEMPLATE"}`},
