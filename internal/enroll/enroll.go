@@ -38,6 +38,8 @@ type Options struct {
 	HostID  string
 	DataDir string
 	CAFile  string // if set, it is trusted instead of the CA that Token names
+
+	now func() time.Time // nil: time.Now
 }
 
 // Joined is what the cubelet's configuration needs besides tls.enabled.
@@ -106,7 +108,7 @@ func (o Options) path(name string) string { return filepath.Join(config.TLSDir(o
 // host joins with the token and a new key, so that a revoked key never becomes valid again.
 func (o Options) obtain(ctx context.Context, roots *x509.CertPool) error {
 	master := cubeapi.NewHostClient(o.Master, "")
-	master.HTTP = apicall.NewHTTPClient(&tls.Config{MinVersion: tls.VersionTLS13, ServerName: mtls.ControlName, RootCAs: roots})
+	master.HTTP = apicall.NewHTTPClient(&tls.Config{MinVersion: tls.VersionTLS13, ServerName: mtls.ControlName, RootCAs: roots, Time: o.now})
 	defer master.HTTP.CloseIdleConnections()
 
 	key, err := os.ReadFile(o.path(mtls.HostKeyFile))

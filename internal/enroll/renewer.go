@@ -100,7 +100,7 @@ func (r *Renewer) renew(ctx context.Context) error {
 	if err != nil {
 		r.log.WarnContext(ctx, "failed to read the join token; only a renewal is possible", logs.Err(err))
 	}
-	o := Options{Master: r.cfg.Master.Addr, Token: token, HostID: r.cfg.Cubelet.NodeID, DataDir: r.cfg.DataDir, CAFile: r.cfg.TLS.CAFile}
+	o := Options{Master: r.cfg.Master.Addr, Token: token, HostID: r.cfg.Cubelet.NodeID, DataDir: r.cfg.DataDir, CAFile: r.cfg.TLS.CAFile, now: r.Now}
 	roots, err := readRoots(r.keyring.CAFile())
 	if err != nil && o.CAFile == "" && token != "" {
 		_, err = Join(ctx, o)

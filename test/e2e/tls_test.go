@@ -36,8 +36,9 @@ func TestSplitRolesUnderTLS(t *testing.T) {
 		c.data = append(c.data, filepath.Join(c.dir, name))
 		return append(more, "PADDOCK_NODE_ID="+name, "PADDOCK_DATA_DIR="+filepath.Join(c.dir, name), "PADDOCK_SANDBOX_SUBNET="+nextSubnet()+".0/22")
 	}
+	host1Metrics := service.FreeAddr(t)
 	c.spawn("master", "master", control...)
-	c.spawn("host1", "cubelet", host("host1", "PADDOCK_TLS_CA_FILE="+caFile, standing, "PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t))...)
+	c.spawn("host1", "cubelet", host("host1", "PADDOCK_TLS_CA_FILE="+caFile, standing, "PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+host1Metrics)...)
 	c.hosts(1)
 	for _, role := range []string{"templatecenter", "proxy", "e2b", "cloud", "controller"} {
 		c.spawn(role, role, control...)
@@ -94,6 +95,13 @@ func TestSplitRolesUnderTLS(t *testing.T) {
 	}
 
 	c.must("tpl", "create-from-image", "--image", busybox(t, service.Registry(t), "box:1"), "--alias", "box", "--writable-layer-size", "32Mi")
+	trust.ServerName = "host.paddock.internal"
+	_, metrics0 := get("https://"+listeners["PADDOCK_CUBELET_METRICS_LISTEN"]+"/metrics", "", "")
+	_, metrics1 := get("https://"+host1Metrics+"/metrics", "", "")
+	if !strings.Contains(metrics0+metrics1, "HostService/ReadArtifact") {
+		t.Errorf("neither host read the artifact from the other: %.200s, %.200s", metrics0, metrics1)
+	}
+	trust.ServerName = ""
 	id := strings.TrimSpace(c.must("sandbox", "create", "box", "--node", "host1"))
 	if out, errs, code := c.run("in\n", "sandbox", "exec", "-i", id, "--", "cat"); out != "in\n" || code != 0 {
 		t.Errorf("cat: %q, exit %d: %s", out, code, errs)

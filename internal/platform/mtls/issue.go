@@ -29,10 +29,11 @@ const (
 	backdate = time.Hour
 )
 
-// RenewalDue reports whether half the lifetime of a certificate that Paddock issued has passed.
+// RenewalDue reports whether half the lifetime of a certificate that Paddock issued has passed, or
+// the clock was set back to before it.
 func RenewalDue(c *x509.Certificate, now time.Time) bool {
 	issued := c.NotBefore.Add(backdate)
-	return now.Sub(issued) >= c.NotAfter.Sub(issued)/2
+	return now.Before(c.NotBefore) || now.Sub(issued) >= c.NotAfter.Sub(issued)/2
 }
 
 // NewKey returns a new private key, also as PEM.
