@@ -35,6 +35,7 @@ type FromImageRequest struct {
 	EnableIvshmem     *bool              `json:"enable_ivshmem,omitempty"` // true is rejected
 	TemplateID        string             `json:"template_id,omitempty"`    // rejected: the server assigns the ID
 	Wait              bool               `json:"wait,omitempty"`           // ignored: use Client.WaitForJob
+	Build             *BuildSpec         `json:"build,omitempty"`          // set by the server for a BuildRequest; rejected in a request
 }
 
 // SnapshotRefPrefix, followed by a snapshot's ID, is the source image reference

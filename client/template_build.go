@@ -1,0 +1,84 @@
+package client
+
+import (
+	"context"
+	"net/http"
+)
+
+// BuildRequest builds a template from a Dockerfile or a list of steps.
+type BuildRequest struct {
+	RequestID string    `json:"requestID"`
+	Build     BuildSpec `json:"build" api:"required"`
+	// Secrets are the values of RUN --mount=type=secret, by ID. They are never stored or logged.
+	Secrets map[string][]byte `json:"secrets,omitempty" max:"64"`
+	// The credentials are sent only to Build.Registry, which defaults to that of the first image
+	// that the build pulls. They are never stored or logged.
+	RegistryUsername string `json:"registry_username,omitempty"`
+	RegistryPassword string `json:"registry_password,omitempty"`
+
+	// The remaining fields describe the template, as in [FromImageRequest].
+	Alias             string             `json:"alias,omitempty"`
+	InstanceType      string             `json:"instance_type,omitempty"`
+	Driver            string             `json:"driver,omitempty"`
+	WritableLayerSize string             `json:"writable_layer_size,omitempty"`
+	ExposedPorts      []int              `json:"exposed_ports,omitempty"` // default: those of EXPOSE
+	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"`
+	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
+	Priority          int                `json:"priority,omitempty"`
+	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"`
+	Network           *NetworkConfig     `json:"cube_network_config,omitempty"`
+}
+
+// BuildSpec says what a build does. It has either a Dockerfile, or From and Steps.
+type BuildSpec struct {
+	Dockerfile string            `json:"dockerfile,omitempty"` // the file's text
+	Target     string            `json:"target,omitempty"`     // the stage to build; default: the last
+	Args       map[string]string `json:"args,omitempty" max:"1000"`
+	// Context lists uploads that are tar archives, plain or gzip. Together they are the
+	// build context; later archives replace the entries of earlier ones.
+	Context []string `json:"context,omitempty" max:"1000"`
+
+	From  string      `json:"from,omitempty"` // as after FROM
+	Steps []BuildStep `json:"steps,omitempty" max:"1000"`
+
+	// StartCommand is a shell command that replaces ENTRYPOINT and CMD. ReadyCommand is a shell
+	// command that replaces HEALTHCHECK: a create returns once it has succeeded.
+	StartCommand string `json:"start_command,omitempty"`
+	ReadyCommand string `json:"ready_command,omitempty"`
+
+	NoCache  bool   `json:"no_cache,omitempty"` // run every step, and replace its cached result
+	Registry string `json:"registry,omitempty"` // the host that the registry credentials are for
+
+	// Network is the policy of the sandboxes that execute RUN. Internet access is allowed
+	// unless AllowInternetAccess is false.
+	Network *NetworkConfig `json:"network,omitempty"`
+	CPU     string         `json:"cpu,omitempty"`    // of those sandboxes, such as "2" or "500m"
+	Memory  string         `json:"memory,omitempty"` // such as "2Gi"
+	// DebugSeconds, if positive, keeps the sandbox of a failed RUN until it has been idle for
+	// that long. The job's error message names it.
+	DebugSeconds int64 `json:"debug_seconds,omitempty"`
+}
+
+// BuildStep is a step in the format of E2B's SDKs.
+type BuildStep struct {
+	Type   string   `json:"type"` // COPY, RUN, ENV, WORKDIR or USER
+	Args   []string `json:"args" max:"10000"`
+	Upload string   `json:"upload,omitempty"` // for COPY: the archive that replaces the build context
+	Force  bool     `json:"force,omitempty"`  // ignore the cache from this step on
+}
+
+// Prefixes that select the kind of source after FROM and --from. A name without a prefix is a
+// stage, then a template's alias or ID, then an image.
+const (
+	FromTemplatePrefix = "template://"
+	FromImagePrefix    = "docker://"
+)
+
+// BuildRefPrefix starts the source image reference of a template that a [BuildRequest] made.
+const BuildRefPrefix = "build://"
+
+// BuildTemplate submits a build and returns its job without waiting for it. See
+// [Client.WaitForJob] and [Client.JobLogs].
+func (c *Client) BuildTemplate(ctx context.Context, r BuildRequest) (*Job, error) {
+	return c.callForJob(ctx, http.MethodPost, "/cube/template/build", r)
+}
