@@ -58,6 +58,12 @@ func TestRuns(t *testing.T) {
 	checkNoSecretOnServer(t, c)
 }
 
+// A local repository and a Revision pass through the cloud role's signed links.
+func TestRunsUnderTLS(t *testing.T) {
+	t.Parallel()
+	scenarios{"local path": fromLocalPath}.runOn(t, cluster.New(t, cluster.Options{TLS: true}))
+}
+
 func TestRunsOnS3(t *testing.T) {
 	t.Parallel()
 	s3 := service.S3(t)

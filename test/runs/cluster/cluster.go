@@ -8,7 +8,9 @@ package cluster
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -19,6 +21,8 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/test/mockmodel"
 	"github.com/paddock-dev/paddock/test/scriptagent"
 	"github.com/paddock-dev/paddock/test/service"
@@ -43,6 +47,8 @@ type Options struct {
 	Roles []string
 	// Env has settings for all processes. They override the cluster's own.
 	Env []string
+	// TLS sets tls.enabled.
+	TLS bool
 }
 
 // Cluster is one data directory, the processes that use it, and the servers that runs talk to.
@@ -62,6 +68,7 @@ type Cluster struct {
 	Master   *client.Client
 
 	tb        testing.TB
+	web       *http.Client // trusts the cluster's CA
 	program   string
 	env       []string
 	processes *processes
@@ -107,8 +114,17 @@ func Start(tb testing.TB, o Options) *Cluster {
 	c.ModelURL = model.URL
 
 	master, cloud, n := service.FreeAddr(tb), service.FreeAddr(tb), subnets.Add(1)
-	c.CloudURL = "http://" + cloud
-	c.API, c.Master = workspaces.New(c.CloudURL, c.APIKey, "default"), client.New("http://"+master, c.APIKey)
+	scheme, trust := "http://", (*tls.Config)(nil)
+	if o.TLS {
+		dir := config.TLSDir(c.DataDir)
+		c.check(mtls.EnsureCA(dir))
+		trust, err = client.TrustCA(filepath.Join(dir, mtls.CAFile))
+		c.check(err)
+		scheme, o.Env = "https://", append(o.Env, "PADDOCK_TLS=true")
+	}
+	c.CloudURL, c.web = scheme+cloud, &http.Client{Transport: &http.Transport{TLSClientConfig: trust}}
+	c.API = workspaces.New(c.CloudURL, c.APIKey, "default", workspaces.WithTLSConfig(trust))
+	c.Master = client.New(scheme+master, c.APIKey, client.WithTLSConfig(trust))
 	c.env = append(os.Environ(),
 		"PADDOCK_DATA_DIR="+c.DataDir, "PADDOCK_API_KEY="+c.APIKey, "PADDOCK_MASTER_LISTEN="+master, "CLOUD_CONTROL_HTTP_ADDR="+cloud,
 		fmt.Sprintf("PADDOCK_SANDBOX_SUBNET=10.252.%d.0/22", n%64*4), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s",

@@ -135,7 +135,7 @@ func (c *Cluster) WaitReady() {
 		if err != nil || len(hosts) == 0 || hosts[0].Health != "healthy" {
 			return false
 		}
-		resp, err := http.Get(c.CloudURL + "/healthz")
+		resp, err := c.web.Get(c.CloudURL + "/healthz")
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 	})
 }

@@ -50,7 +50,7 @@ revoked, unless --host names that id.`,
 					return err
 				}
 				token.Master = cmp.Or(master, token.Master)
-				return showToken(a, token)
+				return showToken(a, token, req.NodeID)
 			})
 		},
 	}
@@ -62,7 +62,7 @@ revoked, unless --host names that id.`,
 	return c
 }
 
-func showToken(a *cli.App, token client.JoinToken) error {
+func showToken(a *cli.App, token client.JoinToken, hostID string) error {
 	if u, err := url.Parse(token.Master); err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
 		a.Warnf("another machine cannot reach %s: set master.listen and master.addr, or pass --master", token.Master)
 	}
@@ -70,6 +70,9 @@ func showToken(a *cli.App, token client.JoinToken) error {
 		client.JoinToken
 		Command string `json:"command"`
 	}{token, "paddock install --join " + shellWord(token.Master) + " --token " + shellWord(token.Token)}
+	if hostID != "" {
+		out.Command += " --set cubelet.node_id=" + shellWord(hostID)
+	}
 	return a.Show(out, func(w io.Writer) {
 		cli.Printf(a.Stderr, "Run this as root on the new machine before %s:\n", token.ExpiresAt.Format(time.RFC3339))
 		cli.Printf(w, "%s\n", out.Command)
