@@ -75,6 +75,7 @@ func (c *Client) ListSnapshots(ctx context.Context, sandboxID string) ([]Snapsho
 type SnapshotQuery struct {
 	SandboxID  string
 	Tenant     string // name or ID; for operator keys, which otherwise list all tenants
+	Own        bool   // only those of the key's own tenant
 	NamePrefix string
 	Limit      int    // page size; 0 lets the server choose
 	Cursor     string // Next of the previous page
@@ -83,6 +84,9 @@ type SnapshotQuery struct {
 // ListSnapshotsPage returns one page of the snapshots that match q.
 func (c *Client) ListSnapshotsPage(ctx context.Context, q SnapshotQuery) (SnapshotListResponse, error) {
 	params := query{}.set("tenant", q.Tenant).set("sandbox_id", q.SandboxID).set("name_prefix", q.NamePrefix).set("cursor", q.Cursor).limit(max(q.Limit, 0))
+	if q.Own {
+		params.set("own", "true")
+	}
 	return callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.on("/cube/snapshots"), nil)
 }
 

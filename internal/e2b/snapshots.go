@@ -25,6 +25,7 @@ func snapshotOf(s client.Snapshot) snapshotInfo {
 func notReady(s client.Snapshot) bool { return s.Status != "READY" }
 
 // findSnapshots returns the ready snapshots with an ID or name, oldest first. There is at least one.
+// A name means a snapshot of the key's own tenant, although an operator key can see others.
 func (c *call) findSnapshots(n name) (found []client.Snapshot, err error) {
 	if n.isSnapshotID() {
 		s, err := c.api.GetSnapshot(c.ctx, n.base)
@@ -33,7 +34,7 @@ func (c *call) findSnapshots(n name) (found []client.Snapshot, err error) {
 		}
 		found = append(found, *s)
 	}
-	for q := (client.SnapshotQuery{NamePrefix: n.String()}); !n.isSnapshotID(); {
+	for q := (client.SnapshotQuery{Own: true, NamePrefix: n.String()}); !n.isSnapshotID(); {
 		page, err := c.api.ListSnapshotsPage(c.ctx, q)
 		if err != nil {
 			return nil, err
@@ -91,6 +92,8 @@ func (c *call) createSnapshot() error {
 	if err != nil {
 		return c.unrepeatable(err)
 	}
+	// The snapshot of another tenant's sandbox is that tenant's, and replaces none of the operator's.
+	replaced = slices.DeleteFunc(replaced, func(old client.Snapshot) bool { return old.Tenant != s.Tenant })
 	if err := c.deleteSnapshots(replaced); err != nil { // the name leads to the newest in any case
 		c.log.WarnContext(c.ctx, "failed to delete a replaced snapshot", "name", req.Name, "error", err.Error())
 	}
@@ -134,7 +137,7 @@ func (c *call) listSnapshots() error {
 	if err != nil {
 		return err
 	}
-	q := client.SnapshotQuery{SandboxID: c.query("sandboxID"), Limit: int(limit), Cursor: c.query("nextToken")}
+	q := client.SnapshotQuery{Own: true, SandboxID: c.query("sandboxID"), Limit: int(limit), Cursor: c.query("nextToken")}
 	var n name
 	if given := c.query("name"); given != "" {
 		if n, err = parseName(given); err != nil {

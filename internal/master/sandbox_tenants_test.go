@@ -3,13 +3,19 @@ package master_test
 import (
 	"context"
 	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/e2b"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/scheduler"
@@ -221,6 +227,33 @@ func TestSandboxObjectsBelongToTheirTenant(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestE2BSnapshotNamesArePerTenant(t *testing.T) {
+	t.Parallel()
+	r, h := sharedRig(t, sqlite(t))
+	api, err := e2b.New(e2b.Deps{Config: r.cfg, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	must(t, err)
+	post := func(key, path, body string, want int) {
+		t.Helper()
+		w, q := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, strings.NewReader(body))
+		q.Header.Set(cubeapi.HeaderAPIKey, key)
+		if api.ServeHTTP(w, q); w.Code != want {
+			t.Errorf("POST %s: %d %s, want %d", path, w.Code, w.Body, want)
+		}
+	}
+	u := r.tenantUser("a", client.TenantQuota{Sandboxes: 1})
+	post(u.key, "/sandboxes/"+u.sandbox(client.SandboxCreateRequest{TemplateID: "app"})+"/snapshots", `{"name":"ready"}`, http.StatusCreated)
+	post(u.key, "/sandboxes", `{"templateID":"ready"}`, http.StatusTooManyRequests)
+
+	// The operator must neither start from the tenant's snapshot nor replace it.
+	post(apiKey, "/sandboxes", `{"templateID":"ready"}`, http.StatusNotFound)
+	own, err := r.create("app")
+	must(t, err)
+	post(apiKey, "/sandboxes/"+own.SandboxID+"/snapshots", `{"name":"ready"}`, http.StatusCreated)
+	if got := h.snapshots(); len(got) != 2 {
+		t.Errorf("the host has the snapshots %v, want one of each tenant", got)
+	}
 }
 
 func TestSandboxesNeedGrants(t *testing.T) {

@@ -59,6 +59,9 @@ var (
 // TenantParam narrows a list that an operator key gets for all tenants.
 var TenantParam = Query("tenant", "filter by tenant name or ID")
 
+// OwnParam narrows such a list to the tenant in which the caller's names are looked up.
+var OwnParam = openapi.Param{Name: "own", What: "true: filter by the key's own tenant", Type: "boolean"}
+
 // Query describes an optional query parameter.
 func Query(name, description string) openapi.Param {
 	return openapi.Param{Name: name, What: description}

@@ -64,7 +64,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveRollback,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSnapshots, Tag: "lifecycle", Summary: "List snapshots in order of creation.", Params: []openapi.Param{httpapi.Query("sandbox_id", "filter by sandbox"), httpapi.TenantParam, httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.SnapshotListResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSnapshots, Tag: "lifecycle", Summary: "List snapshots in order of creation.", Params: []openapi.Param{httpapi.Query("sandbox_id", "filter by sandbox"), httpapi.TenantParam, httpapi.OwnParam, httpapi.Query("name_prefix", "filter by the start of the name"), httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.SnapshotListResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveSnapshots,
 		},

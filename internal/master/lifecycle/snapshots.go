@@ -197,7 +197,7 @@ func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	}
 	var list []sandbox.Snapshot
 	if err == nil {
-		f.Owners, f.Limit = svc.DB.Owners(q.Get("tenant")), limit+1
+		f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
 		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
 	}
 	if len(list) > limit {

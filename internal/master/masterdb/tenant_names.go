@@ -2,6 +2,7 @@ package masterdb
 
 import (
 	"context"
+	"net/url"
 
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -24,6 +25,14 @@ func (db *DB) Owners(tenant string) sandboxdb.Owners {
 		return sandboxdb.Owners{}
 	}
 	return sandboxdb.OwnedBy(db.OwnerOf(tenant))
+}
+
+// ListedOwners returns the filter for a list's parameters tenant and own.
+func (db *DB) ListedOwners(ctx context.Context, q url.Values) sandboxdb.Owners {
+	if q.Get("own") == "true" {
+		return sandboxdb.OwnedBy(auth.PrincipalOf(ctx).Tenant)
+	}
+	return db.Owners(q.Get("tenant"))
 }
 
 // TenantNamer returns a function that names the owners of the objects in one response. It reads the

@@ -37,7 +37,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveGet,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolumes, Tag: "volumes", Summary: "List volumes by tenant and name.", Params: []openapi.Param{httpapi.TenantParam, {Name: "own", What: "true: filter by the key's own tenant", Type: "boolean"}, httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.VolumeListResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolumes, Tag: "volumes", Summary: "List volumes by tenant and name.", Params: []openapi.Param{httpapi.TenantParam, httpapi.OwnParam, httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.VolumeListResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveList,
 		},
@@ -132,10 +132,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	resp := client.VolumeListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.NamedVolume{}}
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
-	f := sandboxdb.VolumeFilter{Owners: svc.DB.Owners(r.URL.Query().Get("tenant")), Named: true, Limit: limit + 1}
-	if r.URL.Query().Get("own") == "true" {
-		f.Owners = sandboxdb.OwnedBy(auth.PrincipalOf(r.Context()).Tenant)
-	}
+	f := sandboxdb.VolumeFilter{Owners: svc.DB.ListedOwners(r.Context(), r.URL.Query()), Named: true, Limit: limit + 1}
 	if f.AfterTenant, f.AfterName = splitKey(cursor); cursor != "" && sandbox.CheckVolumeName(f.AfterName) != nil {
 		err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 	}

@@ -60,11 +60,13 @@ func UsageBetween(ctx context.Context, tx *store.Tx, owners Owners, from, to tim
 	}{
 		{
 			`CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`,
-			`usage_interval`, `ended_us > ? AND started_us < ?`, []any{end, end, start, start, start, end},
+			`usage_interval`, `ended_us > ? AND started_us < ?`,
+			[]any{end, end, start, start, start, end},
 		},
 		{
 			`? - CASE WHEN running_since_us > ? THEN running_since_us ELSE ? END`,
-			`sandbox`, `state IN ` + runningStates + ` AND running_since_us > 0 AND running_since_us < ?`, []any{end, start, start, end},
+			`sandbox`, `state IN ` + runningStates + ` AND running_since_us > 0 AND running_since_us < ?`,
+			[]any{end, start, start, end},
 		},
 	} {
 		_, err := store.Collect(ctx, tx, func(r store.Scanner) (struct{}, error) {
