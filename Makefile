@@ -3,7 +3,7 @@ SHELL := /bin/bash
 STAMP := -s -w -X main.version=$(shell VERSION="$(VERSION)" scripts/version.sh)
 GO_BUILD := CGO_ENABLED=0 go build -trimpath
 
-.PHONY: help setup build package install demo up test-short test test-slice test-long check generate bench clean
+.PHONY: help setup build package install demo up test-short test test-slice test-long test-package test-deploy check generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
@@ -47,6 +47,14 @@ test-slice: build ## Run a seeded slice of the long tests, as CI does [TEST_SEED
 test-long: build ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
 	@scripts/setup.sh test
 	@scripts/test-long.sh long
+
+test-package: build package ## Check the files in dist/, and run a sandbox from the tarball
+	@scripts/setup.sh test
+	@scripts/test-deploy.sh ./test/deploy/dist
+
+test-deploy: build package ## Install the package under systemd in an emulated machine, and the chart on Kubernetes [PKG=./dir]
+	@scripts/setup.sh deploy
+	@scripts/test-deploy.sh $(or $(PKG),./test/deploy/...)
 
 check: ## Check formatting, lint, generated code and modules
 	@scripts/setup.sh check

@@ -85,6 +85,12 @@ add runsc/boot boot_limits
 edit loader.go '/^\tep.tg = l.k.GlobalInit\(\)/a if err := l.applyLimits(); err != nil { return err }'
 edit controller.go 's/checkpointVersion != currentVersion/!canRestore(checkpointVersion, currentVersion)/'
 
+# A package's version is a further line of --version, so that checkpoints do not depend on it.
+if [ -n "${PACKAGE_VERSION:-}" ]; then
+	package=gvisor/runsc/cli
+	edit cli.go '/"spec: %s/a fmt.Println("paddock: '"$PACKAGE_VERSION"'")'
+fi
+
 go mod edit -replace $module=./gvisor
 # The version goes into every checkpoint, and tells the cubelet that this build enforces limits.
 go build -trimpath -ldflags "-s -w -X $module/runsc/version.version=paddock-$pin" -o "$1" $module/runsc

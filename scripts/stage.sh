@@ -12,8 +12,8 @@ programs=(paddock paddock-guest paddock-vminit runsc)
 # build_programs DIR
 build_programs() {
 	quiet "paddock for $ARCH" env -C "$ROOT" CGO_ENABLED=0 GOOS=linux GOARCH="$ARCH" \
-		go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o "$1/" ./cmd/paddock ./cmd/paddock-guest ./cmd/paddock-vminit
-	quiet "gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" "$ROOT/scripts/runsc.sh" "$1/runsc"
+		go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o "$1/" ./cmd/paddock ./cmd/paddock-guest ./cmd/paddock-vminit
+	quiet "gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" PACKAGE_VERSION="$VERSION" "$ROOT/scripts/runsc.sh" "$1/runsc"
 }
 
 # modules DIR PACKAGE...: prints the path, version and directory of each module that the packages link.

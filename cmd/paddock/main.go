@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/ctlcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/hostcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/imagecmd"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/installcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/mcpcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/runcmd"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/sandboxcmd"
@@ -60,7 +61,7 @@ func newRoot(a *cli.App) *cobra.Command {
 		cli.Group{Title: "Connect other clients", Commands: []*cobra.Command{admincmd.EnvCommand(a), mcpcmd.Command(a)}},
 		cli.Group{Title: "Run agents", Commands: []*cobra.Command{runcmd.Command(a), agentcmd.AgentCommand(a), agentcmd.ModelCommand(a), agentcmd.CredentialCommand(a), workspacecmd.Command(a)}},
 		cli.Group{Title: "Build templates and images", Commands: []*cobra.Command{templatecmd.Command(a), imagecmd.Command(a)}},
-		cli.Group{Title: "Run Paddock", Commands: []*cobra.Command{server.UpCommand(a), admincmd.DoctorCommand(a), admincmd.ConfigCommand(a)}},
+		cli.Group{Title: "Run Paddock", Commands: []*cobra.Command{server.UpCommand(a), installcmd.InstallCommand(a), installcmd.UninstallCommand(a), installcmd.PauseAllCommand(a), admincmd.DoctorCommand(a), admincmd.ConfigCommand(a)}},
 		cli.Group{Title: "Run a single role", Commands: server.RoleCommands(a)},
 		cli.Group{Title: "Operate a cluster", Commands: []*cobra.Command{tenantcmd.Command(a), tenantcmd.KeyCommand(a), hostcmd.Command(a), schedulecmd.Command(a), schedulecmd.SimCommand(a), admincmd.UsageCommand(a), admincmd.AuditCommand(a)}},
 		cli.Group{Title: "Develop a controller", Commands: []*cobra.Command{ctlcmd.Command(a), admincmd.CertsCommand(a)}},

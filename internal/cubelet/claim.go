@@ -47,6 +47,10 @@ var tagPattern = regexp.MustCompile(`^[0-9a-f]{4}$`)
 // share a machine.
 func Tag(dataDir string) string { return storedClaim(filepath.Join(dataDir, "cubelet")).Tag }
 
+// RunDir returns the directory for a data directory's state that does not survive a reboot. It
+// exists while the cubelet or any of its sandboxes runs.
+func RunDir(dataDir string) string { return runDirOf(Tag(dataDir)) }
+
 func runDirOf(tag string) string { return "/run/paddock-" + tag }
 
 func shortHash(text string) string {

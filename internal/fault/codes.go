@@ -29,6 +29,7 @@ var (
 	DataDirUnusable = code("data_dir_unusable", ClassInvalid, 0, "the data directory or a file in it cannot be created, read or written", "check its permissions, or choose a writable directory with --data-dir")
 	DataDirLocked   = code("data_dir_locked", ClassConflict, 0, "another paddock process is using this data directory", "stop that process, or choose another --data-dir")
 	MachineUnfit    = code("machine_unfit", ClassUnavailable, 0, "this machine does not meet Paddock's requirements", "fix each failed check, then run `paddock doctor` again")
+	InstallFailed   = code("install_failed", ClassUnavailable, 0, "systemd could not start or stop Paddock", "correct the cause in the message and run the command again; `journalctl -u 'paddock*'` has the full log")
 	ToolMissing     = code("tool_missing", ClassUnavailable, 0, "a program that this role needs is not installed", "install the program that the message names; `make setup` installs all of them")
 	BackupFailed    = code("backup_failed", ClassUnavailable, 0, "the backup or support bundle could not be written, and no file was left", "correct the cause in the message and run the command again")
 	BackupInvalid   = code("backup_invalid", ClassInvalid, 0, "the file is not a complete, unaltered Paddock backup", "copy the archive again, or restore another one")

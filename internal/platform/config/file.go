@@ -20,27 +20,36 @@ type fileReader struct {
 	faults []error
 }
 
-// readFile changes the settings by the file at path. No path, no change.
-func readFile(path string, fields []field, from sources) []error {
+// readFile changes the settings by the file at path, or by text if that is not nil. No path, no change.
+func readFile(path string, text []byte, fields []field, from sources) []error {
 	if path == "" {
 		return nil
 	}
-	text, err := input.ReadFile(path)
-	if err != nil {
-		return []error{fmt.Errorf("configuration file: %w", err)}
+	if text == nil {
+		var err error
+		if text, err = input.ReadFile(path); err != nil {
+			return []error{fmt.Errorf("configuration file: %w", err)}
+		}
 	}
-	body, wrong := input.YAML(text).Parse()
-	if wrong != nil {
-		return []error{fmt.Errorf("%s:%d: %s", path, wrong.Line, wrong.Message)}
-	}
+	r := newFileReader(path, fields, from)
+	r.read(text)
+	return r.faults
+}
+
+func newFileReader(path string, fields []field, from sources) *fileReader {
 	r := &fileReader{path: path, fields: map[string]field{}, from: from}
 	for _, f := range withAliases(fields) {
 		r.fields[f.key] = f
 	}
-	if body != nil {
+	return r
+}
+
+func (r *fileReader) read(text []byte) {
+	if body, wrong := input.YAML(text).Parse(); wrong != nil {
+		r.faults = append(r.faults, fmt.Errorf("%s:%d: %s", r.path, wrong.Line, wrong.Message))
+	} else if body != nil {
 		r.section("", body)
 	}
-	return r.faults
 }
 
 func (r *fileReader) fault(n ast.Node, format string, args ...any) {

@@ -114,6 +114,7 @@ func Default() Config {
 // LoadOptions say where settings come from.
 type LoadOptions struct {
 	File    string   // YAML; empty: the file that PADDOCK_CONFIG names, if any
+	Text    []byte   // if not nil, the content of File, which then need not exist
 	Environ []string // KEY=value, as os.Environ returns
 	// Override changes what file and environment say, for flags.
 	Override func(*Config)
@@ -158,7 +159,7 @@ func Read(o LoadOptions) (*Loaded, error) {
 	if o.File == "" {
 		o.File = environ.vars[FileVariable]
 	}
-	faults := readFile(o.File, fields, l.from)
+	faults := readFile(o.File, o.Text, fields, l.from)
 	faults = append(faults, environ.apply(withAliases(fields), l.from)...)
 	if o.Override != nil {
 		l.change("command line", fields, o.Override)

@@ -38,8 +38,13 @@ func (t TLS) URL(address string) string {
 func (c *Config) checkTLS(k *checker) {
 	t := c.TLS
 	for _, f := range []struct{ key, path string }{
-		{"ca_file", t.CAFile}, {"ca_key_file", t.CAKeyFile}, {"cert_file", t.CertFile}, {"key_file", t.KeyFile},
-		{"role_cert_file", t.RoleCertFile}, {"role_key_file", t.RoleKeyFile}, {"join_token_file", t.JoinTokenFile},
+		{"ca_file", t.CAFile},
+		{"ca_key_file", t.CAKeyFile},
+		{"cert_file", t.CertFile},
+		{"key_file", t.KeyFile},
+		{"role_cert_file", t.RoleCertFile},
+		{"role_key_file", t.RoleKeyFile},
+		{"join_token_file", t.JoinTokenFile},
 	} {
 		if f.path != "" && k.require(t.Enabled, "tls."+f.key, f.path, "requires tls.enabled: true") {
 			k.path("tls."+f.key, f.path)
@@ -57,8 +62,10 @@ func (c *Config) checkTLS(k *checker) {
 		k.require(net.ParseIP(name) != nil || certs.ValidName(name), "tls.names", name, "must be a DNS name or an IP address, without a port")
 	}
 	for _, f := range []struct{ key, url string }{
-		{"master.addr", c.Master.Addr}, {"master.template_center_addr", c.Master.TemplateCenterAddr},
-		{"master.download_base_url", c.Master.DownloadBaseURL}, {"objects.url", c.Objects.URL},
+		{"master.addr", c.Master.Addr},
+		{"master.template_center_addr", c.Master.TemplateCenterAddr},
+		{"master.download_base_url", c.Master.DownloadBaseURL},
+		{"objects.url", c.Objects.URL},
 	} {
 		k.require(!t.Enabled || !strings.HasPrefix(strings.ToLower(f.url), "http://"), f.key, redacted(f.url), "must begin with https:// when tls.enabled is true")
 	}

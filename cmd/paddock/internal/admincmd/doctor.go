@@ -159,7 +159,7 @@ func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
 		switch driver {
 		case host.DriverRunsc:
 			version, err := probe.Runtime(ctx, c.Cubelet.Runsc)
-			list = append(list, findingFromError("runtime", err, c.Cubelet.Runsc+", "+version, "`make build` builds bin/runsc; or set cubelet.runsc"))
+			list = append(list, findingFromError("runtime", err, c.Cubelet.Runsc+", "+version, missingProgram+"cubelet.runsc"))
 			list = append(list, checkGVisorHost(c.Cubelet)...)
 		case host.DriverOCI:
 			version, err := probe.Runc(ctx, c.Cubelet.Runc)
@@ -170,7 +170,7 @@ func checkPrograms(ctx context.Context, c config.Config) (list []finding) {
 		}
 	}
 	guest := c.TemplateCenter.GuestBinary
-	return append(list, findingFromError("guest", probe.Guest(guest), guest, "`make build` builds bin/paddock-guest; or set templatecenter.guest_binary"))
+	return append(list, findingFromError("guest", probe.Guest(guest), guest, missingProgram+"templatecenter.guest_binary"))
 }
 
 // checkGVisorHost checks what gVisor needs of the kernel. The cubelet turns runsc's own checks off,
@@ -200,6 +200,10 @@ func checkAddresses(ctx context.Context, c config.Config) []finding {
 		checkPort(ctx, c.DataDir, "cloud", "control.grpc_addr", c.Control.GRPCAddr),
 		checkPort(ctx, c.DataDir, "cloud", "control.http_addr", c.Control.HTTPAddr),
 	}
+	return append(list, checkSubnet(ctx, c)...)
+}
+
+func checkSubnet(ctx context.Context, c config.Config) (list []finding) {
 	subnet, err := netip.ParsePrefix(c.Cubelet.Subnet)
 	if err == nil && subnet.Addr().Is4() {
 		pool := network.New(cubelet.Tag(c.DataDir), subnet)

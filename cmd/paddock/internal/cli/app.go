@@ -38,6 +38,9 @@ type App struct {
 // Load reads the configuration and applies the command line's overrides. It returns a Loaded even
 // on error, so that callers can show it.
 func (a *App) Load() (*config.Loaded, error) {
+	if a.usesInstalled() {
+		return loadInstalled()
+	}
 	return config.Read(config.LoadOptions{File: a.ConfigFile, Environ: os.Environ(), Override: func(c *config.Config) {
 		if a.DataDir != "" {
 			if abs, err := filepath.Abs(a.DataDir); err == nil {
@@ -99,6 +102,10 @@ func (a *App) APIKey() (string, error) {
 
 // ClientDir returns the directory in which a server saved the client settings.
 func (a *App) ClientDir() string {
+	if a.usesInstalled() {
+		l, _ := loadInstalled() // a client needs only the directory
+		return l.DataDir
+	}
 	return cmp.Or(a.DataDir, os.Getenv("PADDOCK_DATA_DIR"), config.Default().DataDir)
 }
 

@@ -68,7 +68,7 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 		},
 	}
 	f := c.PersistentFlags()
-	f.StringVar(&a.ConfigFile, "config", "", "configuration file (default: PADDOCK_CONFIG, if set)")
+	f.StringVar(&a.ConfigFile, "config", "", "configuration file (default: PADDOCK_CONFIG, else /etc/paddock/paddock.yaml unless a data directory is given)")
 	f.StringVar(&a.DataDir, "data-dir", "", "data directory (default: PADDOCK_DATA_DIR, else /var/lib/paddock)")
 	f.StringVar(&a.address, "address", "", "URL of the master (default: PADDOCK_ADDRESS, else the one that \"paddock up\" saved in the data directory)")
 	f.StringVar(&a.caFile, "ca-file", "", "PEM file of the cluster's CA (default: PADDOCK_CA_FILE, else the one that \"paddock up\" saved in the data directory)")

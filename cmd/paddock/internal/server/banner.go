@@ -19,6 +19,7 @@ const firstReportTimeout = 30 * time.Second
 // printBannerWhenReady delays the banner of `up` until the master has the host's first report.
 // Before that, the command that the banner suggests would fail.
 func printBannerWhenReady(a *cli.App, dir *datadir.Dir, p *process) serve.Func {
+	p.announced = make(chan struct{})
 	return func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
@@ -30,6 +31,7 @@ func printBannerWhenReady(a *cli.App, dir *datadir.Dir, p *process) serve.Func {
 		if err := printBanner(a, dir, p, "up"); err != nil {
 			return err
 		}
+		close(p.announced)
 		<-ctx.Done() // returning would stop the process
 		return nil
 	}

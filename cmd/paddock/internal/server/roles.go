@@ -87,6 +87,7 @@ type process struct {
 	progress  *progress.Memory // build progress cache; nil if Redis holds it or each role has its own
 	parts     []serve.Named
 	listening []string
+	announced chan struct{} // closed after the banner of `up`
 
 	e2b                http.Handler // see e2bHandler
 	e2bAddr, proxyAddr string       // empty if the process does not run that role
@@ -109,6 +110,7 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 	if err := fail.Check(); err != nil {
 		return err
 	}
+	notifySocket := takeNotifySocket()
 	loaded, err := a.Load()
 	if err != nil {
 		return err
@@ -160,6 +162,9 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 		p.parts = append(p.parts, serve.Named{Name: "banner", Service: printBannerWhenReady(a, dir, p)})
 	} else if err := printBanner(a, dir, p, name); err != nil {
 		return err
+	}
+	if notifySocket != "" {
+		p.parts = append(p.parts, serve.Named{Name: "systemd", Service: p.notifySystemd(notifySocket, name == "up")})
 	}
 	err = serve.Group(ctx, p.log, p.parts...)
 	if p.cubelet != nil {

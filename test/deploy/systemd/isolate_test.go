@@ -1,0 +1,5 @@
+package systemd
+
+import "github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
+
+func init() { networktest.IsolateProcess() }
