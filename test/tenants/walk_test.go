@@ -134,6 +134,12 @@ func (w *world) expect(t *testing.T, a api, route string, p probe) {
 		w.checkHidden(t, route, try("no key", "first", "", ok))
 		return
 	}
+	if p.access == bodyOnly {
+		for _, key := range []string{"", w.revoked, w.readOnly, w.other} {
+			try("any key", "first", key, http.StatusBadRequest)
+		}
+		return
+	}
 	try("no key", "first", "", unauthenticated)
 	try("a revoked key", "first", w.revoked, unauthenticated)
 
