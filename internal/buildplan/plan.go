@@ -3,10 +3,8 @@
 package buildplan
 
 import (
+	"slices"
 	"time"
-
-	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 // Plan is a parsed build.
@@ -14,6 +12,8 @@ type Plan struct {
 	// Stages holds only the stages that the target needs, each after those that it depends on.
 	// The last is the target.
 	Stages []Stage
+	// Warnings concern the build as a whole, such as a build argument that nothing uses.
+	Warnings []string
 }
 
 // Stage is a FROM and the steps that follow it.
@@ -59,6 +59,10 @@ type Config struct {
 	WorkingDir, User            string
 	ExposedPorts                []string // such as "80/tcp"
 	Healthcheck                 *Healthcheck
+
+	// args holds the ARG values as NAME=VALUE. They hide Env, and a stage that starts from
+	// this configuration inherits them.
+	args []string
 }
 
 // Healthcheck is a HEALTHCHECK other than NONE. Zero fields were not given.
@@ -71,10 +75,17 @@ type Healthcheck struct {
 // State is a stage between two steps.
 type State struct {
 	Config Config
+
+	cmdSet   bool // by this stage, so that ENTRYPOINT keeps it
+	expanded int  // bytes that expansion has produced
+	trial    *trial
 }
 
 // NewState starts a stage from the configuration of its base, which it does not modify.
-func (p *Plan) NewState(base Config) *State { return &State{Config: base} }
+func (p *Plan) NewState(base Config) *State {
+	base.Env, base.args, base.ExposedPorts = slices.Clone(base.Env), slices.Clone(base.args), slices.Clone(base.ExposedPorts)
+	return &State{Config: base}
+}
 
 // Op is the effect of a step on the files. At most one of Run, Copy and Mkdir is set.
 type Op struct {
@@ -127,9 +138,4 @@ type File struct{ Name, Data string }
 type Mkdir struct {
 	Path string // absolute
 	User string // owns the new directories; empty means root
-}
-
-// Parse checks spec and returns its plan. An error names its line or step.
-func Parse(_ client.BuildSpec) (*Plan, error) {
-	return nil, fault.New(fault.Unsupported, "this server cannot parse builds")
 }
