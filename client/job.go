@@ -82,6 +82,11 @@ func (c *Client) GetJob(ctx context.Context, id string) (*Job, error) {
 	return c.callForJob(ctx, http.MethodGet, query{"job_id": {id}}.on("/cube/template/from-image"), nil)
 }
 
+// GetJobOfRequest returns the job that the request with the given ID created.
+func (c *Client) GetJobOfRequest(ctx context.Context, requestID string) (*Job, error) {
+	return c.callForJob(ctx, http.MethodGet, query{"request_id": {requestID}}.on("/cube/template/from-image"), nil)
+}
+
 // WaitForJob waits until a job finishes and returns its final state. If the job
 // failed, WaitForJob returns both the job and an [*Error] with the job's error
 // code. Canceling ctx does not cancel the job.

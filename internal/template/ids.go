@@ -33,6 +33,7 @@ const (
 
 var (
 	aliasForm = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,63}$`)
+	tagForm   = regexp.MustCompile(`^[a-z0-9_.-]{1,63}$`)
 	idForm    = regexp.MustCompile(`^[a-z]{2,8}-[a-z0-9-]{1,64}$`)
 )
 
@@ -43,6 +44,16 @@ func CheckAlias(alias string) error {
 		return fault.New(fault.AliasInvalid, "alias %.128q", alias)
 	}
 	return nil
+}
+
+// CheckTags rejects a name or a tag that cannot be part of NAME:TAG.
+func CheckTags(name string, tags []string) error {
+	for _, tag := range tags {
+		if !tagForm.MatchString(tag) {
+			return fault.New(fault.InvalidInput, "tag %.128q: must be 1 to 63 characters of a-z, 0-9, -, _ and .", tag)
+		}
+	}
+	return CheckAlias(name)
 }
 
 // CheckID refuses what can be no id of ours; ids from requests become parts

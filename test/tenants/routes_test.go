@@ -98,6 +98,10 @@ var masterRoutes = map[string]probe{
 	"PUT /cube/template/{template_id}/alias":     {write, `{"alias":"taken"}`},
 	"DELETE /cube/template":                      {write, `{"template_id":"TEMPLATE","force":true}`},
 
+	"GET /cube/template/tags":    {list, "?name=ALIAS"},
+	"PUT /cube/template/tags":    {write, `{"name":"ALIAS","tags":["v1"],"template_id":"TEMPLATE"}`},
+	"DELETE /cube/template/tags": {writeOwn, `{"name":"ALIAS","tags":["v1"]}`},
+
 	"GET /cube/sandbox/list":         {list, "?all=true"},
 	"GET /cube/sandbox/metrics":      {list, ""},
 	"GET /cube/sandbox/info":         {read, sandboxQuery + "&tokens=true"},

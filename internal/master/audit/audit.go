@@ -33,6 +33,8 @@ const (
 	ActionTemplateForceDelete = "template.force_delete"
 	ActionAliasSet            = "alias.set"
 	ActionAliasMove           = "alias.move"
+	ActionTagSet              = "tag.set"
+	ActionTagRemove           = "tag.remove"
 	ActionAliasClear          = "alias.clear"
 	ActionArtifactGC          = "artifact.gc"
 	ActionHostRemove          = "host.remove"

@@ -130,6 +130,9 @@ func (d *deletion) apply(ctx context.Context, tx *store.Tx, req client.TemplateD
 	if err := audit.Record(audit.For(ctx, d.definition.Tenant), tx, action, string(d.id()), "alias", d.definition.Alias, "artifact", string(d.artifact.ID), "jobs", strings.Join(d.jobIDs(), " ")); err != nil {
 		return err
 	}
+	if err := templatedb.RemoveTagsOf(ctx, tx, d.id()); err != nil {
+		return err
+	}
 	if d.published && d.definition.Alias != "" {
 		if d.definition, err = templatedb.ClearAlias(ctx, tx, d.definition); err != nil {
 			return err

@@ -66,6 +66,9 @@ func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template
 		return template.Definition{}, err
 	}
 	d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: j.TemplateID, Tenant: j.Tenant, InstanceType: req.InstanceType, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, Request: j.Request})
+	if err == nil {
+		err = templatedb.SettleTags(ctx, tx, d.ID)
+	}
 	if err != nil || j.Alias == "" {
 		return d, err
 	}

@@ -145,15 +145,15 @@ func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit 
 }
 
 func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
-	id := r.URL.Query().Get("job_id")
-	if id == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
+	id, err := svc.requestedJob(r)
+	if err != nil {
+		serve.WriteError(w, r, err)
 		return
 	}
 	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	pull, cached := svc.cachedPull(r.Context(), template.JobID(id))
 	var ready []byte // the job's request, once it has succeeded
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
+	err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		j, err := visibleJob(r.Context(), tx, template.JobID(id))
 		if err != nil {
 			return err
@@ -187,6 +187,25 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 	}
 	resp.Warnings = svc.sizeWarnings(r.Context(), ready)
 	serve.WriteJSON(w, http.StatusOK, resp)
+}
+
+// requestedJob returns the job_id of the query, or the job that the caller's request_id created.
+func (svc *Service) requestedJob(r *http.Request) (id string, err error) {
+	id, request := r.URL.Query().Get("job_id"), r.URL.Query().Get("request_id")
+	switch {
+	case id != "":
+		return id, nil
+	case request == "":
+		return "", fault.New(fault.InvalidInput, "job_id is required")
+	}
+	err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
+		j, found, err := templatedb.JobByRequest(r.Context(), tx, callerTenant(r.Context()), request, template.OpCreate)
+		if id = string(j.ID); err == nil && !found {
+			err = fault.New(fault.JobNotFound, "the job of request %.128q", request)
+		}
+		return err
+	})
+	return id, err
 }
 
 // setQueuePosition fills in the position of a job that waits for a builder.

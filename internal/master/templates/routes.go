@@ -19,7 +19,7 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveFromImage,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathFromImage, Tag: "templates", Summary: "Returns a job's status.", Params: []openapi.Param{httpapi.Required("job_id")}, Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathFromImage, Tag: "templates", Summary: "Returns a job's status.", Params: []openapi.Param{httpapi.Query("job_id", "required without request_id"), httpapi.Query("request_id", "the ID of the request that created the job")}, Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveJob,
 		},

@@ -247,7 +247,10 @@ func ForgetFailed(ctx context.Context, tx *store.Tx, before time.Time, limit int
 			return i, err
 		}
 	}
-	return len(old), nil
+	if len(old) == 0 {
+		return 0, nil
+	}
+	return len(old), forgetWaitingTags(ctx, tx)
 }
 
 func scanJobID(r store.Scanner) (id template.JobID, err error) { return id, r.Scan(&id) }
