@@ -103,6 +103,11 @@ func (c *Client) Health(ctx context.Context) error {
 	return c.call(ctx, http.MethodGet, "/notify/health", nil, nil)
 }
 
+// Metrics writes the metrics of the master's process to w, in Prometheus's text format.
+func (c *Client) Metrics(ctx context.Context, w io.Writer) error {
+	return c.download(ctx, "/metrics", "metrics: the response was interrupted", w)
+}
+
 // call sends in as JSON and decodes the response into out. Either may be nil.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
 	return callError(ctx, c.caller.Call(ctx, method, path, in, out))

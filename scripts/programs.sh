@@ -46,6 +46,11 @@ provide_programs() {
 		unpack skopeo skopeo
 		launcher bin/skopeo skopeo usr/bin/skopeo
 	fi
+	if ! has promtool; then # since Debian 13 it has a package of its own
+		update_lists prometheus
+		extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"
+		launcher bin/promtool promtool usr/bin/promtool
+	fi
 	# Tests copy it into images, so it must be static. That package would replace
 	# the usual busybox.
 	if ! has busybox || ldd "$(command -v busybox)" &>/dev/null; then

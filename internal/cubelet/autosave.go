@@ -20,7 +20,7 @@ import (
 // A running sandbox's writable layer does not survive a power loss: gVisor keeps the directory tree
 // in memory. An autosave is a copy of the layer, from which recovery makes a paused sandbox.
 
-const autosaveFile = "autosave.tar"
+const autosaveFile = savedstate.AutosaveFile
 
 // autosavePath returns the file with the latest autosave of s.
 func (c *Cubelet) autosavePath(s *Instance) string { return filepath.Join(c.boxDir(s), autosaveFile) }

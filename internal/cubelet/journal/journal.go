@@ -13,7 +13,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/durable"
 )
 
-const entryFile = "journal.json"
+// EntryFile is the name of the entry in the directory of a box.
+const EntryFile = "journal.json"
 
 // Journal stores entries in Dir, in one subdirectory per box.
 type Journal struct{ Dir string }
@@ -37,7 +38,7 @@ func (j Journal) PutNoSync(e Entry) error {
 
 // Sync makes the last PutNoSync durable. It succeeds if the entry has been removed.
 func (j Journal) Sync(box string) error {
-	f, err := os.Open(filepath.Join(j.Path(box), entryFile))
+	f, err := os.Open(filepath.Join(j.Path(box), EntryFile))
 	if err == nil {
 		err = errors.Join(f.Sync(), f.Close(), durable.SyncDir(j.Path(box)))
 	}
@@ -56,7 +57,7 @@ func (j Journal) write(e Entry, replace func(path string, b []byte) error) error
 	if err != nil {
 		return err
 	}
-	return replace(filepath.Join(dir, entryFile), b)
+	return replace(filepath.Join(dir, EntryFile), b)
 }
 
 // List returns all valid entries, and the names of directories whose entry is missing or torn. No
@@ -67,7 +68,7 @@ func (j Journal) List() (entries []Entry, torn []string, err error) {
 		return nil, nil, err
 	}
 	for _, n := range names {
-		b, err := os.ReadFile(filepath.Join(j.Dir, n.Name(), entryFile))
+		b, err := os.ReadFile(filepath.Join(j.Dir, n.Name(), EntryFile))
 		var e Entry
 		if err == nil {
 			err = json.Unmarshal(b, &e)
@@ -90,7 +91,7 @@ func (j Journal) Remove(box string) error {
 		return err
 	}
 	for _, n := range names {
-		if n.Name() == entryFile {
+		if n.Name() == EntryFile {
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(j.Path(box), n.Name())); err != nil {

@@ -28,6 +28,9 @@ const (
 	DraftSuffix  = ".tmp"
 )
 
+// AutosaveFile, in the directory of a running sandbox's box, is the latest copy of its layer.
+const AutosaveFile = "autosave.tar"
+
 // State describes a saved state directory.
 type State struct {
 	Dir        string `json:"dir,omitempty"` // relative to the box's directory

@@ -208,7 +208,7 @@ type Proxy struct {
 type Cubelet struct {
 	Listen            string        `yaml:"listen" env:"PADDOCK_CUBELET_LISTEN" doc:"listen address of the cubelet's gRPC API"`
 	MetricsListen     string        `yaml:"metrics_listen" env:"PADDOCK_CUBELET_METRICS_LISTEN" doc:"listen address for /metrics and /notify/health of a standalone cubelet; the master serves them when both share a process"`
-	NodeID            string        `yaml:"node_id" env:"PADDOCK_NODE_ID" doc:"id of this host; empty: its hostname"`
+	NodeID            string        `yaml:"node_id" env:"PADDOCK_NODE_ID" doc:"id of this host; empty: its hostname, or the id that paddock restore saved"`
 	HostIP            string        `yaml:"host_ip" env:"PADDOCK_HOST_IP" doc:"address at which the master reaches this host"`
 	InstanceType      string        `yaml:"instance_type" env:"PADDOCK_INSTANCE_TYPE" doc:"instance type of the sandboxes that this host runs"`
 	Labels            []string      `yaml:"labels" env:"PADDOCK_HOST_LABELS" doc:"host labels as key=value, for sandbox selectors; labels that an operator sets on the master override them"`

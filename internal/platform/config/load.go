@@ -138,6 +138,7 @@ type Loaded struct {
 	Config
 	// Notices tell of old spellings and of variables without effect, once each.
 	Notices []string
+	File    string // that was read; empty: none
 	from    sources
 }
 
@@ -159,6 +160,7 @@ func Read(o LoadOptions) (*Loaded, error) {
 	if o.File == "" {
 		o.File = environ.vars[FileVariable]
 	}
+	l.File = o.File
 	faults := readFile(o.File, o.Text, fields, l.from)
 	faults = append(faults, environ.apply(withAliases(fields), l.from)...)
 	if o.Override != nil {
@@ -233,6 +235,9 @@ func derive(c *Config) {
 	set(&c.Master.DownloadBaseURL, c.Master.Addr)
 	if c.Database.DSN == "" {
 		c.Database.DSN = Secret("sqlite:" + filepath.Join(c.DataDir, "paddock.db"))
+	}
+	if id, err := os.ReadFile(filepath.Join(c.DataDir, NodeIDFile)); err == nil {
+		set(&c.Cubelet.NodeID, strings.TrimSpace(string(id)))
 	}
 	if name, err := os.Hostname(); err == nil {
 		set(&c.Cubelet.NodeID, name)

@@ -1,0 +1,199 @@
+package admincmd
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+const (
+	sourceTimeout = 20 * time.Second // for each source of a bundle but doctor, which has its own
+	maxLogBytes   = 16 << 20
+	journalLines  = 20_000
+	maxListed     = 500
+)
+
+// SupportBundleCommand returns `paddock support-bundle`.
+func SupportBundleCommand(a *cli.App) *cobra.Command {
+	var b bundle
+	c := &cobra.Command{
+		Use: "support-bundle FILE", Short: "Collect diagnostics, without secrets, for a bug report", Args: cli.Args(1, 1),
+		Long: `Write a new .tar.gz file, or with "-" standard output, with versions, settings, the checks of
+"paddock doctor", hosts, templates, sandboxes, volumes, the master's metrics and the journal of the
+paddock units. A source that fails is noted in errors.txt, so the command also works while Paddock
+is down.
+
+The database, and the files, variables, commands and labels of sandboxes, are never read into it.
+Configured and generated secrets, and text that looks like a credential, are replaced. Names and
+addresses remain: read the bundle before you share it.`,
+		Example: `  paddock support-bundle support.tar.gz
+  paddock support-bundle --log paddock.log support.tar.gz`,
+		RunE: func(c *cobra.Command, args []string) error {
+			for _, file := range b.logs {
+				if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+					return fault.New(fault.InvalidInput, "--log %s: must be a regular file", file)
+				}
+			}
+			err := writeArchive(a, args[0], func(w io.Writer) error { return b.write(c.Context(), a, w) })
+			if err != nil || args[0] == "-" {
+				return err
+			}
+			return a.Show(map[string]string{"file": args[0]}, func(w io.Writer) { cli.Printf(w, "Wrote %s. Read it before you share it.\n", args[0]) })
+		},
+	}
+	c.Flags().StringArrayVar(&b.logs, "log", nil, "also include the last 16 MiB of this log `FILE`; may be repeated")
+	c.Flags().BoolVar(&b.skipDoctor, "skip-doctor", false, "do not run the checks of doctor")
+	return c
+}
+
+type bundle struct {
+	logs       []string
+	skipDoctor bool
+}
+
+// source is one file of a bundle.
+type source struct {
+	name string
+	read func(ctx context.Context, w io.Writer) error
+}
+
+func (b bundle) write(ctx context.Context, a *cli.App, out io.Writer) error {
+	l, configErr := a.Load()
+	key, _ := a.APIKey() // without one, the sources that need it say so
+	clean := newRedactor(append(knownSecrets(l, os.Environ()), key))
+	compressed := gzip.NewWriter(out)
+	archive := tar.NewWriter(compressed)
+	var problems bytes.Buffer
+	if configErr != nil {
+		fmt.Fprintln(&problems, configErr)
+	}
+	sources := append(b.sources(ctx, a),
+		source{"config.json", func(_ context.Context, w io.Writer) error { return cli.WriteJSON(w, l.Settings(), "  ") }},
+		source{"errors.txt", func(_ context.Context, w io.Writer) error { _, err := problems.WriteTo(w); return err }},
+	)
+	for _, s := range sources {
+		var content bytes.Buffer
+		bounded, cancel := context.WithTimeout(ctx, sourceTimeout)
+		if err := s.read(bounded, &content); err != nil {
+			fmt.Fprintf(&problems, "%s: %v\n", s.name, err)
+		}
+		if cancel(); ctx.Err() != nil {
+			return ctx.Err()
+		}
+		text := clean(content.String())
+		err := archive.WriteHeader(&tar.Header{Name: "paddock-support/" + s.name, Mode: 0o600, Size: int64(len(text)), ModTime: time.Now()})
+		if err == nil {
+			_, err = io.WriteString(archive, text)
+		}
+		if err != nil {
+			return fault.Wrap(fault.BackupFailed, err, "write the bundle")
+		}
+	}
+	if err := errors.Join(archive.Close(), compressed.Close()); err != nil {
+		return fault.Wrap(fault.BackupFailed, err, "write the bundle")
+	}
+	return nil
+}
+
+func (b bundle) sources(whole context.Context, a *cli.App) []source {
+	list := []source{
+		{"system.txt", func(_ context.Context, w io.Writer) error { return describeSystem(w, a.Version) }},
+		listing(a, "hosts.json", (*client.Client).ListHosts),
+		listing(a, "volumes.json", (*client.Client).ListVolumes),
+		listing(a, "templates.json", func(api *client.Client, ctx context.Context) ([]client.Template, error) {
+			page, _, err := api.ListTemplatesPage(ctx, client.TemplateQuery{Limit: maxListed})
+			return page, err
+		}, "template_id", "alias", "tenant", "driver", "status", "last_error", "artifact_id", "created_at", "storage_backend", "pending_hosts"),
+		listing(a, "sandboxes.json", func(api *client.Client, ctx context.Context) ([]client.Sandbox, error) {
+			page, err := api.ListSandboxesPage(ctx, client.SandboxQuery{All: true, Limit: maxListed})
+			return page.Data, err
+		}, "sandbox_id", "status", "reason", "tenant", "host_id", "template_id", "driver", "milli_cpu", "mem_bytes", "disk_bytes", "generation", "created_at"),
+		{"metrics.txt", func(ctx context.Context, w io.Writer) error {
+			return a.WithClient(func(api *client.Client) error { return api.Metrics(ctx, w) })
+		}},
+		{"journal.txt", func(ctx context.Context, w io.Writer) error {
+			cmd := exec.CommandContext(ctx, "journalctl", "--no-pager", "--all", "--output=short-iso-precise", "--unit=paddock*", "--lines="+strconv.Itoa(journalLines))
+			cmd.Stdout, cmd.Stderr = w, w
+			return cmd.Run()
+		}},
+	}
+	if !b.skipDoctor {
+		list = append(list, source{"doctor.json", func(_ context.Context, w io.Writer) error { return cli.WriteJSON(w, runChecks(whole, a), "  ") }})
+	}
+	for i, file := range b.logs {
+		list = append(list, source{fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(file)), func(_ context.Context, w io.Writer) error { return copyTail(w, file) }})
+	}
+	return list
+}
+
+// listing is a list from the master. If fields are given, only those are kept, so that a field
+// that is added later and holds a user's data stays out.
+func listing[T any](a *cli.App, name string, list func(*client.Client, context.Context) ([]T, error), fields ...string) source {
+	return source{name, func(ctx context.Context, w io.Writer) error {
+		return a.WithClient(func(api *client.Client) error {
+			items, err := list(api, ctx)
+			if err != nil {
+				return err
+			}
+			var objects []map[string]json.RawMessage
+			text, err := json.Marshal(items)
+			if err = errors.Join(err, json.Unmarshal(text, &objects)); err != nil {
+				return err
+			}
+			for _, o := range objects {
+				maps.DeleteFunc(o, func(field string, _ json.RawMessage) bool { return fields != nil && !slices.Contains(fields, field) })
+			}
+			return cli.WriteJSON(w, objects, "  ")
+		})
+	}}
+}
+
+func describeSystem(w io.Writer, version string) (err error) {
+	fmt.Fprintf(w, "paddock %s, %s, %s, %d CPUs\ncollected at %s\n", version, runtime.Version(), runtime.GOARCH, runtime.NumCPU(), time.Now().UTC().Format(time.RFC3339))
+	for _, file := range []string{"/etc/os-release", "/proc/version", "/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/self/cgroup"} {
+		text, failed := os.ReadFile(file)
+		fmt.Fprintf(w, "\n%s:\n%s", file, text)
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
+// copyTail copies the last lines of a file. It drops a partial first line, because the end of a
+// secret would not be recognized.
+func copyTail(w io.Writer, file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	from := max(size-maxLogBytes, 0)
+	text, err := io.ReadAll(io.NewSectionReader(f, from, size-from))
+	if from > 0 {
+		_, text, _ = bytes.Cut(text, []byte("\n"))
+	}
+	_, failed := w.Write(text)
+	return errors.Join(err, failed)
+}

@@ -1,0 +1,83 @@
+package admincmd
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/clitest"
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// Every planted secret contains "planted", or "feedface" where it must be hexadecimal.
+func TestSupportBundleHasNoSecrets(t *testing.T) {
+	dir := t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
+	clitest.Must(t, os.MkdirAll(at("data/secrets/tls"), 0o700))
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "planted/aws+key")
+	t.Setenv("HTTPS_PROXY", "http://user:planted-proxy@127.0.0.1:1")
+	for name, text := range map[string]string{
+		"paddock.yaml": `
+database: {dsn: 'mysql://app:planted@"db<@tcp(127.0.0.1:1)/paddock'}
+redis: {url: "redis://app:planted%2Fredis@127.0.0.1:1"}
+master: {download_base_url: "http://user:planted-url@127.0.0.1:1"}
+telemetry: {otlp_endpoint: "http://127.0.0.1:1/v1/traces?api_key=planted-query"}
+`,
+		"paddock.env":             "PADDOCK_ENCRYPTION_KEY='planted-in-the-unit'\n",
+		"data/secrets/host-token": "planted-host-token\n",
+		"data/secrets/tls/ca.key": "-----BEGIN PRIVATE KEY-----\nplanted\n-----END PRIVATE KEY-----\n",
+		"server.log": `level=ERROR msg="a line worth keeping" sandbox_id=i123
+bare planted-host-token planted/redis planted-proxy planted-in-the-unit planted/aws+key planted%2Faws%2Bkey
+text="planted@\"db<" {"json":"planted@\"db\u003c"}
+tenant e2b_feedfacefeedface0123 Authorization: Bearer planted-bearer eyJplanted.planted.planted sk-ant-planted-0123456789
+GET /a?X-Amz-Signature=planted1&access_token=planted2 password="two planted words" {"envd_access_token":"planted3"}
+https://git:planted4@localhost/a https://planted5@localhost/b msg="{\"password\":\"planted6\"}"
+-----BEGIN EC PRIVATE KEY-----
+planted7
+-----END EC PRIVATE KEY-----
+last line
+`,
+	} {
+		clitest.Must(t, os.WriteFile(at(name), []byte(text), 0o600))
+	}
+	paddock := clitest.Program(SupportBundleCommand)
+	args := []string{
+		"support-bundle", at("bundle.tar.gz"), "--skip-doctor", "--log", at("server.log"),
+		"--config", at("paddock.yaml"), "--data-dir", at("data"), "--address", "http://127.0.0.1:1",
+	}
+	if r := paddock.Run(t, args...); r.Exit != 0 {
+		t.Fatalf("%+v", r)
+	}
+	paddock.Fails(t, fault.AlreadyExists, args...)
+
+	f, err := os.Open(at("bundle.tar.gz"))
+	clitest.Must(t, err)
+	defer f.Close()
+	if info, _ := f.Stat(); info.Mode() != 0o600 {
+		t.Errorf("mode %v", info.Mode())
+	}
+	plain, err := gzip.NewReader(f)
+	clitest.Must(t, err)
+	var all strings.Builder
+	for archive := tar.NewReader(plain); ; {
+		if _, err := archive.Next(); err != nil {
+			break
+		}
+		_, err = io.Copy(&all, archive)
+		clitest.Must(t, err)
+	}
+	for line := range strings.Lines(all.String()) {
+		if strings.Contains(line, "planted") || strings.Contains(line, "feedface") {
+			t.Errorf("a secret remains in: %s", line)
+		}
+	}
+	for _, want := range []string{`msg="a line worth keeping" sandbox_id=i123`, "last line", `"database.dsn"`, "MemTotal", "hosts.json: ", "master.download_base_url: "} {
+		if !strings.Contains(all.String(), want) {
+			t.Errorf("the bundle lacks %q", want)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// Options say what to back up.
+type Options struct {
+	Config  *config.Loaded
+	Version string
+	// Strict makes it an error to leave out a running sandbox or an attached volume.
+	Strict bool
+}
+
+type creator struct {
+	Options
+	*writer
+	manifest Manifest
+}
+
+// Create writes an archive to out. The roles may be running.
+//
+// The order makes the parts fit together without stopping them. Sandboxes come before the
+// database, because the master repairs a host that is behind it but not one that is ahead.
+// Artifacts and objects come after it, so that every row finds its file.
+func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
+	cfg := o.Config
+	secrets := filepath.Join(cfg.DataDir, "secrets")
+	if _, err := os.ReadDir(secrets); err != nil {
+		return Manifest{}, &fault.Error{
+			Code: fault.DataDirUnusable, Message: cfg.DataDir + " is not a Paddock data directory that this user can read", Cause: err,
+			Remedy: "run the command as the server's user, with the server's --config or --data-dir",
+		}
+	}
+	w, err := newWriter(ctx, out)
+	if err != nil {
+		return Manifest{}, err
+	}
+	c := &creator{o, w, Manifest{
+		Format: format, Version: o.Version, CreatedAt: time.Now().UTC().Truncate(time.Second), DataDir: cfg.DataDir, NodeID: cfg.Cubelet.NodeID, Omitted: []string{},
+	}}
+	if s3 := cfg.ArtifactStore.S3; cfg.ArtifactStore.Backend == "s3" {
+		c.omit("the artifacts, Revisions and uploads in the S3 bucket %s: use the bucket's versioning or replication", s3.Bucket)
+	}
+	for _, step := range []func() error{
+		c.sandboxes, c.snapshots, c.volumes, c.database, c.hostFiles, c.settings,
+		func() error { return c.tree("secrets", secrets, complete) },
+		func() error { return c.tree("artifacts", cfg.ArtifactStore.Dir, complete) },
+		func() error { return c.tree("objects", cfg.Objects.Dir, complete) },
+		func() error { return c.json(manifestName, c.manifest) },
+		c.finish,
+	} {
+		if err := step(); err != nil {
+			return Manifest{}, coded(err, fault.BackupFailed, "back up "+cfg.DataDir)
+		}
+	}
+	return c.manifest, nil
+}
+
+// complete excludes the temporary files of writes in progress.
+func complete(base string) bool {
+	return !slices.ContainsFunc([]string{".put-", ".new-", ".store-id-"}, func(prefix string) bool { return strings.HasPrefix(base, prefix) })
+}
+
+func (c *creator) omit(format string, args ...any) {
+	c.manifest.Omitted = append(c.manifest.Omitted, fmt.Sprintf(format, args...))
+}
+
+func (c *creator) database() error {
+	file, ok := strings.CutPrefix(c.Config.Database.DSN.Reveal(), "sqlite:")
+	if !ok {
+		c.omit("the MySQL database: dump it now, for example with mariadb-dump --single-transaction")
+		return nil
+	}
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		c.omit("a database, because there is none at %s: back up the master's machine after this one", file)
+		return nil
+	}
+	dir, err := os.MkdirTemp(c.Config.DataDir, ".backup-")
+	if err != nil {
+		return err
+	}
+	copied := filepath.Join(dir, databaseName)
+	if err = store.CopySQLite(c.ctx, file, copied); err == nil {
+		c.manifest.Database, err = true, c.path(databaseName, copied)
+	}
+	if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
+		return fmt.Errorf("copy the database: %w", err)
+	}
+	return nil
+}
+
+// settings adds the configuration, and the certificates, keys and rules that it names.
+func (c *creator) settings() error {
+	values := c.Config.Explicit()
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if file, ok := values[key].(string); ok && namesFile(key) && filepath.IsAbs(file) {
+			if err := c.path(filesDir+key, file); err != nil {
+				return fmt.Errorf("%s: %w", key, err)
+			}
+		}
+	}
+	if file := c.Config.File; file != "" {
+		// The units of `paddock install` read variables from the second file.
+		if err := errors.Join(c.path(originalDir+"paddock.yaml", file), c.path(originalDir+"paddock.env", filepath.Join(filepath.Dir(file), "paddock.env"))); err != nil {
+			return err
+		}
+	}
+	return c.json(settingsName, values)
+}
+
+// namesFile reports whether a setting names a file of the operator's, as opposed to a program or a directory.
+func namesFile(key string) bool {
+	return strings.HasSuffix(key, "_file") || slices.Contains([]string{"master.scheduler_config", "templatecenter.egress_ca", "proxy.tls_cert", "proxy.tls_key"}, key)
+}
+
+// coded gives err the code unless it has one or is an interruption.
+func coded(err error, code *fault.Code, what string) error {
+	if fault.Of(err) != fault.Internal {
+		return err
+	}
+	if isFull(err) {
+		code = fault.DiskFull
+	}
+	return fault.Wrap(code, err, "%s", what)
+}
