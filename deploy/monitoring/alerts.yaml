@@ -78,7 +78,7 @@ groups:
           description: They are deleted after master.pause_attempts failures. The master's log names each host.
 
       - alert: PaddockNetworkRulesLost
-        expr: paddock_network_rules_lost_total > paddock_network_rules_restored_total and increase(paddock_network_rules_restored_total[5m]) == 0 and increase(paddock_network_rules_lost_total[1h]) > 0
+        expr: paddock_network_rules_lost_total > paddock_network_rules_restored_total
         for: 5m
         labels: {severity: critical}
         annotations:
