@@ -71,9 +71,16 @@ func TestKeySetVerifiesTokens(t *testing.T) {
 		key           any
 		status        int
 	}{
-		{"ed", "EdDSA", ed, 200}, {"", "EdDSA", ed, 200}, {"rs", "RS256", rs, 200}, {"ec", "ES256", ec, 200},
-		{"ed", "EdDSA", other, 401}, {"rs", "PS256", rs, 401}, {"hs", "HS256", []byte("secret"), 401},
-		{"enc", "EdDSA", other, 401}, {"private", "EdDSA", other, 401}, {"ec", "EdDSA", ed, 401},
+		{"ed", "EdDSA", ed, 200},
+		{"", "EdDSA", ed, 200},
+		{"rs", "RS256", rs, 200},
+		{"ec", "ES256", ec, 200},
+		{"ed", "EdDSA", other, 401},
+		{"rs", "PS256", rs, 401},
+		{"hs", "HS256", []byte("secret"), 401},
+		{"enc", "EdDSA", other, 401},
+		{"private", "EdDSA", other, 401},
+		{"ec", "EdDSA", ed, 401},
 	} {
 		now := time.Now().Unix()
 		unsigned := jwt.NewWithClaims(jwt.GetSigningMethod(c.algorithm), jwt.MapClaims{"iss": "idp", "aud": "paddock", "sub": "admin", "tenant": "default", "iat": now, "exp": now + 300})
