@@ -38,11 +38,12 @@ type Caller struct {
 // follow redirects. config may be nil.
 func NewHTTPClient(config *tls.Config) *http.Client {
 	return WithoutRedirects(http.Client{Transport: &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
-		TLSClientConfig:     config,
-		TLSHandshakeTimeout: 30 * time.Second,
-		MaxIdleConnsPerHost: 16,
-		IdleConnTimeout:     time.Minute,
+		DialContext:           (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+		TLSClientConfig:       config,
+		TLSHandshakeTimeout:   30 * time.Second,
+		MaxIdleConnsPerHost:   16,
+		IdleConnTimeout:       time.Minute,
+		ExpectContinueTimeout: time.Minute,
 	}})
 }
 
@@ -121,6 +122,22 @@ func (c Caller) Call(ctx context.Context, method, path string, in, out any) erro
 		return err
 	}
 	return c.Send(ctx, method, path, bytes.NewReader(b), "application/json", out)
+}
+
+// Put sends size bytes from body and decodes the JSON response into out. It reads body only after
+// the server has asked for it, so a rejection arrives intact instead of breaking the transfer.
+func (c Caller) Put(ctx context.Context, path string, body io.Reader, size int64, out any) error {
+	prepare := c.Prepare
+	c.Prepare = func(r *http.Request) {
+		if size != 0 {
+			r.Body, r.ContentLength = io.NopCloser(io.LimitReader(body, size)), size
+			r.Header.Set("Expect", "100-continue")
+		}
+		if prepare != nil {
+			prepare(r)
+		}
+	}
+	return c.Send(ctx, http.MethodPut, path, nil, "application/octet-stream", out)
 }
 
 // Send sends body and decodes the JSON response into out, which may be nil.

@@ -34,6 +34,7 @@ func (c *Center) table(metrics http.Handler) []route {
 	h := func(f http.HandlerFunc) http.Handler { return f }
 	js := openapi.JSON
 	id := openapi.Param{Name: "artifact_id", Required: true}
+	upload := []openapi.Param{{Name: "ref", Required: true}, {Name: "tenant", What: "the owner's ID; empty: the operator's tenant"}}
 	const artifacts, health = "artifacts", "health"
 	return []route{
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCBuild, Tag: artifacts, Summary: "Queue a job for building.", In: js(cubeapi.TCBuildRequest{}), Out: js(cubeapi.TCAnswer{}), Security: byRole}, h(c.serveBuild)},
@@ -41,6 +42,8 @@ func (c *Center) table(metrics http.Handler) []route {
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCArtifactStat, Tag: artifacts, Summary: "Check whether an artifact's data exists.", Params: []openapi.Param{id, {Name: "verify", What: "true: read all of the data and verify it", Type: "boolean"}}, Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveStat)},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactMove, Tag: artifacts, Summary: "Copy an artifact's data to the configured store.", In: js(cubeapi.TCArtifactRequest{}), Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveMove)},
 		{openapi.Operation{Method: "POST", Path: cubeapi.PathTCArtifactUpload, Tag: artifacts, Summary: "Upload an artifact's data as a form with artifact_id, an optional receipt, and file.", In: openapi.Bytes("multipart/form-data"), Out: js(cubeapi.TCArtifactAnswer{}), Security: byRole}, h(c.serveUpload)},
+		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCUpload, Tag: artifacts, Summary: "Describe a tenant's upload and restart its time to live.", Params: upload, Out: js(client.Upload{}), Security: byRole}, h(c.serveGetUpload)},
+		{openapi.Operation{Method: "PUT", Path: cubeapi.PathTCUpload, Tag: artifacts, Summary: "Store an upload for a tenant.", Params: upload, In: openapi.Bytes("application/octet-stream"), Out: js(client.Upload{}), Security: byRole}, h(c.servePutUpload)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathTCReceipt, Tag: artifacts, Summary: "Get the receipt that lists an artifact's inputs.", Params: []openapi.Param{id}, Out: openapi.Bytes("application/json"), Security: byRole}, h(c.serveReceipt)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactDownload, Tag: artifacts, Summary: "Download an artifact or a byte range of it. Also supports HEAD.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, if not sent in a header"}, {Name: "Range", Header: true}}, Out: openapi.Bytes("application/octet-stream"), Status: []int{http.StatusOK, http.StatusPartialContent, http.StatusFound}, Security: byBytes}, h(c.serveDownload)},
 		{openapi.Operation{Method: "GET", Path: cubeapi.PathArtifactManifest, Tag: artifacts, Summary: "Get an artifact's chunk manifest.", Params: []openapi.Param{id, {Name: "token", What: "the short-lived token, if not sent in a header"}}, Out: openapi.Bytes("application/json"), Security: byBytes}, h(c.serveManifest)},

@@ -44,6 +44,7 @@ func (c *Center) sweep(ctx context.Context) {
 			c.sweepStalled(ctx, template.JobBuilding, func(p template.Phase) bool { return !pulling(p) }, t.RunningStaleAfter),
 			c.finishDeletes(ctx),
 			c.removeOrphans(ctx),
+			c.expireUploads(ctx),
 			c.noteStores(ctx),
 			c.forgetStores(ctx),
 			c.abortUploads(ctx))

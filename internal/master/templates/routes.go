@@ -29,6 +29,16 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveTemplateCreate,
 		},
 		{
+			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathUpload, Tag: "templates", Summary: "Stores a build context or an image blob for the caller's tenant. ref is sha256:HEX, which is verified, or a name. Requires Content-Length.", In: openapi.Bytes("application/octet-stream"), Out: openapi.JSON(client.UploadResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
+			Handler:   svc.servePutUpload,
+		},
+		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathUpload, Tag: "templates", Summary: "Describes an upload and restarts its time to live.", Out: openapi.JSON(client.UploadResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
+			Handler:   svc.serveGetUpload,
+		},
+		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathRedo, Tag: "templates", Summary: "Redistributes a template to hosts, and rebuilds its artifact if it is lost.", In: openapi.JSON(client.RedoRequest{}), Out: openapi.JSON(client.RedoResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Write,
 			Handler:   svc.serveRedo,

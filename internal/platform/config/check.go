@@ -129,6 +129,9 @@ func (c *Config) checkCenter(k *checker) {
 		k.require(registryForm.MatchString(r), "templatecenter.tenant_registries", r, "must be host, host:port or host:*, without a scheme")
 	}
 	k.between("templatecenter.max_envd_mib", t.MaxEnvdMiB, 1, 1024)
+	k.between("templatecenter.max_upload_mib", t.MaxUploadMiB, 1, 1<<30)
+	k.between("templatecenter.upload_quota_mib", t.UploadQuotaMiB, 1, 1<<30)
+	k.positive("templatecenter.upload_ttl", t.UploadTTL)
 	k.positive("templatecenter.build_timeout", t.BuildTimeout)
 	k.positive("templatecenter.pending_stale_after", t.PendingStaleAfter)
 	k.positive("templatecenter.pulling_stale_after", t.PullingStaleAfter)

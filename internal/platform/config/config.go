@@ -137,6 +137,10 @@ type TemplateCenter struct {
 	RunningStaleAfter   time.Duration `yaml:"running_stale_after" env:"CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER" doc:"time without a progress report after which a running job fails"`
 	ReconcileInterval   time.Duration `yaml:"reconcile_interval" env:"CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL" doc:"interval between sweeps for stalled jobs"`
 
+	MaxUploadMiB   int           `yaml:"max_upload_mib" env:"PADDOCK_TEMPLATE_MAX_UPLOAD_MIB" doc:"maximum size in MiB of one uploaded build context or image layer"`
+	UploadQuotaMiB int           `yaml:"upload_quota_mib" env:"PADDOCK_TEMPLATE_UPLOAD_QUOTA_MIB" doc:"space in MiB that each tenant's uploads and cached build steps may take in the artifact store"`
+	UploadTTL      time.Duration `yaml:"upload_ttl" env:"PADDOCK_TEMPLATE_UPLOAD_TTL" doc:"time after its last use at which an upload or a cached build step is removed"`
+
 	RegistryMirrors      []string `yaml:"registry_mirrors" env:"PADDOCK_REGISTRY_MIRRORS" doc:"mirrors to try, in order, before a registry itself, each as REGISTRY=MIRROR[/PREFIX], such as docker.io=mirror.example.com"`
 	RegistryCertsDir     string   `yaml:"registry_certs_dir" env:"PADDOCK_REGISTRY_CERTS_DIR" doc:"directory with a subdirectory HOST[:PORT] for each registry that needs CAs (*.crt) or a client certificate (*.cert and *.key)"`
 	PrivateRegistryHosts []string `yaml:"private_registry_hosts" env:"PADDOCK_PRIVATE_REGISTRY_HOSTS" doc:"host:port of token and blob servers at private addresses to which a registry may refer, over TLS only"`

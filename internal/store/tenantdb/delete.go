@@ -36,7 +36,7 @@ func LiveObjects(ctx context.Context, tx *store.Tx, id string) (owned []string, 
 }
 
 // Delete marks a tenant that tx has locked as deleted. It revokes the tenant's keys, and removes
-// its grants, members, agents and stored secrets.
+// its grants, members, agents and stored secrets. The template center removes its retired uploads.
 func Delete(ctx context.Context, tx *store.Tx, id string) error {
 	if err := SaveSettings(ctx, tx, Tenant{ID: id}); err != nil {
 		return err
@@ -48,6 +48,9 @@ func Delete(ctx context.Context, tx *store.Tx, id string) error {
 		if _, err := tx.Exec(ctx, statement, tx.Now.UnixMicro(), id); err != nil {
 			return err
 		}
+	}
+	if _, err := tx.Exec(ctx, `UPDATE template_upload SET ref = NULL, used_us = 0 WHERE tenant = ?`, []byte(id)); err != nil {
+		return err
 	}
 	for _, table := range []string{"tenant_member", "agent", "model", "git_credential"} {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+table+` WHERE tenant_id = ?`, id); err != nil {

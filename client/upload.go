@@ -1,0 +1,41 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+)
+
+// Upload describes data that the server keeps for the builds of one tenant.
+type Upload struct {
+	Ref       string `json:"ref"`    // what requests call it
+	SHA256    string `json:"sha256"` // of the data, in hex
+	SizeBytes int64  `json:"size_bytes"`
+	ExpiresAt string `json:"expires_at"` // unless it is used again; a full quota can evict it earlier
+}
+
+// UploadResponse is the response of the upload routes.
+type UploadResponse struct {
+	Envelope
+	Upload Upload `json:"upload"`
+}
+
+func uploadPath(ref string) string { return "/cube/uploads/" + url.PathEscape(ref) }
+
+// GetUpload describes an upload and restarts its time to live. If the tenant does not have it,
+// the error's code is "upload_not_found".
+func (c *Client) GetUpload(ctx context.Context, ref string) (Upload, error) {
+	resp, err := callFor[UploadResponse](ctx, c, http.MethodGet, uploadPath(ref), nil)
+	return resp.Upload, err
+}
+
+// PutUpload stores size bytes from r, replacing any upload with the same reference. ref is either
+// "sha256:" and the digest of the data, which the server verifies, or a name of up to 160
+// lower-case letters, digits, "-" and "_". The server checks the size limit and the quota before
+// r is read.
+func (c *Client) PutUpload(ctx context.Context, ref string, r io.Reader, size int64) (Upload, error) {
+	var resp UploadResponse
+	err := c.caller.Put(ctx, uploadPath(ref), r, size, &resp)
+	return resp.Upload, callError(ctx, err)
+}

@@ -1,0 +1,58 @@
+package templates
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+func (svc *Service) serveGetUpload(w http.ResponseWriter, r *http.Request) {
+	ref := r.PathValue("ref")
+	if err := template.CheckUploadRef(ref); err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
+	defer cancel()
+	u, err := svc.Center.GetUpload(ctx, callerTenant(ctx), ref)
+	httpapi.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
+}
+
+// servePutUpload streams the body to the template center, which asks for it only after it has
+// checked the size limit and the quota.
+func (svc *Service) servePutUpload(w http.ResponseWriter, r *http.Request) {
+	ref := r.PathValue("ref")
+	err := template.CheckUploadRef(ref)
+	if err == nil && r.ContentLength < 0 {
+		err = fault.New(fault.InvalidInput, "upload %s: the request needs a Content-Length", ref)
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	u, err := svc.Center.PutUpload(r.Context(), callerTenant(r.Context()), ref, r.Body, r.ContentLength)
+	httpapi.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
+}
+
+// checkUploads fails unless the tenant has every upload. Call it in the transaction that adds the
+// job that needs them: they are then kept until that job has been built.
+func checkUploads(ctx context.Context, tx *store.Tx, tenant string, refs []string) error {
+	for _, ref := range slices.Compact(slices.Sorted(slices.Values(refs))) { // rows are locked in one order
+		if err := template.CheckUploadRef(ref); err != nil {
+			return err
+		}
+		if _, err := templatedb.UseUpload(ctx, tx, tenant, ref); err != nil {
+			return err
+		}
+	}
+	return nil
+}
