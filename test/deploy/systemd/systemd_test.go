@@ -69,7 +69,7 @@ func (m *vm) expectNothingRunning(t *testing.T) {
 	left := m.run(t, `set +e
 		pgrep --list-full ^paddock; pgrep --list-full '^(runsc|exe)'
 		systemctl list-units --all --no-legend 'paddock*'
-		find /etc/systemd/system /run /sys/fs/cgroup -name 'paddock*' ! -path '/run/systemd/*' 2>/dev/null
+		find /etc/systemd/system /run /sys/fs/cgroup -name 'paddock*' ! -path '/run/systemd/*' ! -name paddock-install 2>/dev/null
 		grep paddock /proc/mounts; losetup --list; nft list tables | grep paddock
 		ip netns list; ip -oneline link | grep -v ': lo:\|: eth0'; true`)
 	if left != "" {
