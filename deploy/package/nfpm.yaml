@@ -23,6 +23,7 @@ contents:
   - {dst: /usr/share/doc/paddock, type: dir}
   - {src: staged/LICENSE, dst: /usr/share/doc/paddock/LICENSE}
   - {src: staged/THIRD_PARTY_NOTICES, dst: /usr/share/doc/paddock/THIRD_PARTY_NOTICES}
+  - {src: needrestart.conf, dst: /etc/needrestart/conf.d/paddock.conf, type: config, packager: deb, file_info: {mode: 0644}}
 scripts:
   postinstall: postinstall.sh
   preremove: preremove.sh

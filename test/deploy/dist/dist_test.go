@@ -106,7 +106,7 @@ func TestMakeInstallFromACloneMatchesThePackage(t *testing.T) {
 	shell(t, dir, `git clone --quiet --depth=1 "file://$REPOSITORY" ../clone
 		make -C ../clone install DESTDIR="$PWD/../installed"
 		dpkg-deb --extract "$PADDOCK_DIST"/*_amd64.deb ../deb
-		diff -r --no-dereference ../deb ../installed`, "REPOSITORY="+root)
+		diff -r --no-dereference ../deb/usr ../installed/usr`, "REPOSITORY="+root)
 }
 
 func TestArm64IsCrossCompiled(t *testing.T) {
