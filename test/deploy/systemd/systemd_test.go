@@ -48,12 +48,12 @@ type witness struct{ id, pid string }
 func (m *vm) newWitness(t *testing.T, paddock, flags string) witness {
 	t.Helper()
 	id := m.run(t, paddock+" sandbox create first "+flags+" 2>/dev/null")
-	return witness{id, m.run(t, paddock+" sandbox exec "+id+` -- sh -c 'echo kept >/root/file; setsid sleep 99999 </dev/null >/dev/null 2>&1 & echo $!'`)}
+	return witness{id, m.run(t, paddock+" sandbox exec --timeout 10m "+id+` -- sh -c 'echo kept >/root/file; setsid sleep 99999 </dev/null >/dev/null 2>&1 & echo $!'`)}
 }
 
 func (m *vm) expectIntact(t *testing.T, w witness) {
 	t.Helper()
-	m.expect(t, "paddock sandbox exec "+w.id+" -- cat /root/file /proc/"+w.pid+"/comm", "kept\nsleep")
+	m.expect(t, "paddock sandbox exec --timeout 10m "+w.id+" -- cat /root/file /proc/"+w.pid+"/comm", "kept\nsleep")
 }
 
 // resume waits until the master knows that the host has paused w, and continues it.
@@ -102,12 +102,16 @@ func (m *vm) oneMachine(t *testing.T) {
 		if err != nil || limit < 128<<20 || limit > 256<<20 {
 			t.Errorf("memory.max is %d (%v)", limit, err)
 		}
-		m.fails(t, "paddock sandbox exec "+w.id+" -- tail /dev/zero", "memory limit")
+		m.fails(t, "paddock sandbox exec --timeout 10m "+w.id+" -- tail /dev/zero", "memory limit")
 		m.expectIntact(t, w)
+	})
+	step("Reboot", func(t *testing.T) {
+		m.reboot(t)
+		m.resume(t, w)
 	})
 	step("FirewallReload", func(t *testing.T) {
 		// The test's shell listens on every address of the sandbox's host.
-		reach := "paddock sandbox exec " + w.id + " -- sh -c 'echo echo reached | nc -w 5 " + vmIP + " 2222; echo done'"
+		reach := "paddock sandbox exec --timeout 10m " + w.id + " -- sh -c 'echo echo reached | nc -w 5 " + vmIP + " 2222; echo done'"
 		m.expect(t, "echo echo reached | busybox nc -w 60 "+vmIP+" 2222 | grep reached", "reached")
 		if out := m.run(t, "systemctl restart nftables; "+reach); strings.Contains(out, "reached") || !strings.Contains(out, "done") {
 			t.Errorf("the sandbox reached its host, or did not try:\n%s", out)
@@ -125,10 +129,6 @@ func (m *vm) oneMachine(t *testing.T) {
 		}
 		m.expect(t, "cat /etc/paddock/paddock.yaml", "# mine", "max_sandboxes: 100")
 		m.expectIntact(t, w)
-	})
-	step("Reboot", func(t *testing.T) {
-		m.reboot(t)
-		m.resume(t, w)
 	})
 	step("RebootWhileStopped", func(t *testing.T) {
 		m.run(t, "systemctl stop paddock")
