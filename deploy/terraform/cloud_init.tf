@@ -3,10 +3,15 @@ locals {
   staging    = "/run/paddock-install"
   master_url = var.control_address == null ? var.master_url : "https://${var.control_address}:8089"
 
+  # The shared join token names no CA, so a compute machine needs the certificate to recognize its master.
+  ca_file     = "/etc/paddock/cluster-ca.crt"
+  ca_key_file = "/etc/paddock/cluster-ca.key"
+  has_ca      = nonsensitive(var.cluster_ca != null)
+
   control_config = {
     auth          = { api_key = var.secrets.api_key, host_token = var.secrets.host_token, callback_token = var.secrets.callback_token }
     workspace_api = { encryption_key = var.secrets.encryption_key }
-    tls           = { join_token = var.secrets.join_token }
+    tls           = merge({ join_token = var.secrets.join_token }, local.has_ca ? { ca_file = local.ca_file, ca_key_file = local.ca_key_file } : {})
     proxy         = { domain = var.domain }
     cubelet       = { subnet = var.sandbox_subnet }
     database = var.mysql == null ? {} : {
@@ -26,6 +31,7 @@ locals {
   # A compute machine gets the join token and no other secret.
   compute_settings = { for name, section in var.settings : name => section if contains(["cubelet", "log", "telemetry"], name) }
   compute_config = { for name, pool in var.compute_pools : name => {
+    tls     = { enabled = true, ca_file = local.ca_file }
     cubelet = { subnet = var.sandbox_subnet, zone = pool.zone, labels = [for key, value in pool.labels : "${key}=${value}"] }
     # A host follows download links to this endpoint even if its address is private.
     artifact_store = var.s3 == null ? {} : { s3 = { endpoint = var.s3.endpoint, bucket = var.s3.bucket } }
@@ -36,6 +42,7 @@ locals {
       config   = local.control_config
       settings = var.settings
       files    = {}
+      kept     = local.has_ca ? { (local.ca_file) = var.cluster_ca.certificate, (local.ca_key_file) = var.cluster_ca.key } : {}
       args     = concat(["--host-ip", address], var.control_runs_sandboxes ? [] : ["--roles", "master,templatecenter,proxy,e2b,cloud,controller"])
       disks    = []
     } },
@@ -43,6 +50,7 @@ locals {
       config   = local.compute_config[name]
       settings = local.compute_settings
       files    = { "join-token" = var.secrets.join_token }
+      kept     = local.has_ca ? { (local.ca_file) = var.cluster_ca.certificate } : {}
       args     = ["--join", local.master_url, "--token-file", "${local.staging}/join-token"]
       disks    = compact([pool.data_disk])
     } if local.master_url != null },
@@ -55,13 +63,13 @@ locals {
 
   cloud_init = { for name, m in local.machines : name => "#cloud-config\n${yamlencode(merge(
     {
-      write_files = [for file, content in merge(m.files, local.package_files, {
+      write_files = concat([for path, content in m.kept : { path = path, permissions = "0600", content = content }], [for file, content in merge(m.files, local.package_files, {
         "install.sh" = file("${path.module}/install.sh")
         "paddock.yaml" = yamlencode({
           for section, values in { for s in setunion(keys(m.settings), keys(m.config)) : s => merge(try(m.settings[s], {}), try(m.config[s], {})) } :
           section => values if length(values) > 0
         })
-      }) : { path = "${local.staging}/${file}", permissions = "0600", content = content }]
+      }) : { path = "${local.staging}/${file}", permissions = "0600", content = content }])
       runcmd = [concat(["sh", "${local.staging}/install.sh"], m.args)]
     },
     [for device in m.disks : {

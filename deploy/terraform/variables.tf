@@ -167,6 +167,25 @@ variable "master_url" {
   }
 }
 
+variable "cluster_ca" {
+  description = "The cluster's CA as PEM, from `paddock certs ca`. Compute machines get only the certificate. With master_url, give the chart's certificate and no key."
+  type        = object({ certificate = string, key = optional(string, "") })
+  default     = null
+  sensitive   = true
+
+  validation {
+    condition     = var.cluster_ca != null || length(var.compute_pools) == 0 || (var.control_address == null && var.master_url == null)
+    error_message = "cluster_ca is required for compute machines; without any, set compute_pools = {}."
+  }
+  validation {
+    condition = var.cluster_ca == null ? true : (
+      strcontains(var.cluster_ca.certificate, "BEGIN CERTIFICATE") && !strcontains(var.cluster_ca.certificate, "PRIVATE KEY") &&
+      (var.control_address == null || strcontains(var.cluster_ca.key, "PRIVATE KEY"))
+    )
+    error_message = "cluster_ca.certificate must be a PEM certificate without its key, and control_address needs cluster_ca.key."
+  }
+}
+
 variable "package" {
   description = "Where machines download the .deb or .rpm. null: their image has it installed."
   type        = object({ url = string, sha256 = string })

@@ -6,6 +6,7 @@ variables {
     encryption_key = "encryption-key-0123456789abcdef01"
     join_token     = "join-token-0123456789"
   }
+  cluster_ca = { certificate = "BEGIN CERTIFICATE", key = "the CA's PRIVATE KEY" }
 }
 
 run "only_helm_values_without_an_address" {
@@ -65,7 +66,7 @@ run "machines" {
   }
   assert {
     condition = !anytrue([
-      for secret in [var.secrets.api_key, var.secrets.host_token, var.secrets.callback_token, var.secrets.encryption_key, "reboot", "bucket-secret"] :
+      for secret in [var.secrets.api_key, var.secrets.host_token, var.secrets.callback_token, var.secrets.encryption_key, "reboot", "bucket-secret", "PRIVATE KEY"] :
       strcontains(output.compute_cloud_init.a, secret)
     ])
     error_message = "A compute machine receives a secret of the control plane."
@@ -74,6 +75,17 @@ run "machines" {
     condition     = yamldecode(output.compute_cloud_init.a).fs_setup[0].overwrite == false && !can(yamldecode(output.compute_cloud_init.b).fs_setup)
     error_message = "A disk is formatted that should not be."
   }
+}
+
+run "compute_machines_need_the_ca" {
+  command = plan
+
+  variables {
+    control_address = "10.0.0.10"
+    cluster_ca      = null
+  }
+
+  expect_failures = [var.cluster_ca]
 }
 
 run "load_balancers_are_private_by_default" {

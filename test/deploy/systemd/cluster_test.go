@@ -33,6 +33,14 @@ func (n neighbor) run(t *testing.T, args string) string {
 	return outside(t, `"$1" --data-dir "$2" `+args, n.program, n.data)
 }
 
+// newCA returns a directory with ca.crt and ca.key.
+func (n neighbor) newCA(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "ca")
+	n.run(t, "certs ca --dir "+dir)
+	return dir
+}
+
 func (n neighbor) start(t *testing.T, command string, env ...string) {
 	t.Helper()
 	c := exec.Command(n.program, command, "--data-dir", n.data)
@@ -81,7 +89,9 @@ func (m *vm) firstMachine(t *testing.T) {
 func (m *vm) secondMachine(t *testing.T) {
 	t.Run("Neighbor", func(t *testing.T) {
 		n, secrets := m.newNeighbor(t), render.Secrets()
-		n.start(t, "up", "PADDOCK_MASTER_LISTEN=0.0.0.0:8089", "CUBE_MASTER_ADDR=https://"+outerIP+":8089", "PADDOCK_JOIN_TOKEN="+secrets["join_token"],
+		ca := n.newCA(t)
+		n.start(t, "up", "PADDOCK_TLS_CA_FILE="+ca+"/ca.crt", "PADDOCK_TLS_CA_KEY_FILE="+ca+"/ca.key",
+			"PADDOCK_MASTER_LISTEN=0.0.0.0:8089", "CUBE_MASTER_ADDR=https://"+outerIP+":8089", "PADDOCK_JOIN_TOKEN="+secrets["join_token"],
 			"PADDOCK_INSECURE_REGISTRIES="+outerIP+":5000")
 		runtimetest.Eventually(t, "the neighbor is healthy", func() bool { return strings.Contains(n.run(t, "host list || true"), "healthy") })
 		works := func(host string) {
@@ -103,7 +113,7 @@ func (m *vm) secondMachine(t *testing.T) {
 
 		m.run(t, "hostname second")
 		defer m.run(t, "hostname first")
-		m.cloudInit(t, render.Terraform(t, m.variables(t, outerIP, secrets)).ComputeCloudInit["default"])
+		m.cloudInit(t, render.Terraform(t, m.variables(t, outerIP, ca, secrets)).ComputeCloudInit["default"])
 		works("second")
 	})
 	m.run(t, purge)
@@ -111,7 +121,7 @@ func (m *vm) secondMachine(t *testing.T) {
 
 func (m *vm) controlFromCloudInit(t *testing.T) {
 	secrets := render.Secrets()
-	log := m.cloudInit(t, render.Terraform(t, m.variables(t, vmIP, secrets)).ControlCloudInit)
+	log := m.cloudInit(t, render.Terraform(t, m.variables(t, vmIP, m.newNeighbor(t).newCA(t), secrets)).ControlCloudInit)
 	m.expect(t, "paddock host list --api-key "+secrets["api_key"], "healthy")
 	contains(t, "the first sandbox", m.follow(t, "First sandbox"), "Linux")
 	log += m.run(t, "journalctl --no-pager")
@@ -123,12 +133,13 @@ func (m *vm) controlFromCloudInit(t *testing.T) {
 	m.run(t, purge)
 }
 
-func (m *vm) variables(t *testing.T, control string, secrets map[string]string) map[string]any {
+func (m *vm) variables(t *testing.T, control, ca string, secrets map[string]string) map[string]any {
 	t.Helper()
 	sum, file, _ := strings.Cut(outside(t, `grep _amd64.deb "$1/SHA256SUMS"`, m.dist), "  ")
 	return map[string]any{
 		"control_address": control, "secrets": secrets,
-		"package": map[string]string{"url": "http://127.0.0.1:5000/" + file, "sha256": sum},
+		"cluster_ca": map[string]string{"certificate": outside(t, `cat "$1/ca.crt"`, ca), "key": outside(t, `cat "$1/ca.key"`, ca)},
+		"package":    map[string]string{"url": "http://127.0.0.1:5000/" + file, "sha256": sum},
 	}
 }
 
