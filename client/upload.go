@@ -39,3 +39,27 @@ func (c *Client) PutUpload(ctx context.Context, ref string, r io.Reader, size in
 	err := c.caller.Put(ctx, uploadPath(ref), r, size, &resp)
 	return resp.Upload, callError(ctx, err)
 }
+
+// UploadRefPrefix starts the source image reference of an image whose OCI manifest, config and
+// layers are uploads: upload://NAME@sha256:HEX. HEX addresses the manifest; NAME is only shown.
+const UploadRefPrefix = "upload://"
+
+// UploadLimits says what the server accepts from the caller's tenant.
+type UploadLimits struct {
+	Platform   string `json:"platform"`    // that images must be for, such as "linux/amd64"
+	MaxBytes   int64  `json:"max_bytes"`   // of one upload
+	QuotaBytes int64  `json:"quota_bytes"` // of all uploads and cached build steps
+	UsedBytes  int64  `json:"used_bytes"`  // including what would be evicted to make room
+}
+
+// UploadLimitsResponse is the response of [Client.UploadLimits].
+type UploadLimitsResponse struct {
+	Envelope
+	Limits UploadLimits `json:"limits"`
+}
+
+// UploadLimits returns the limits of the caller's uploads.
+func (c *Client) UploadLimits(ctx context.Context) (UploadLimits, error) {
+	resp, err := callFor[UploadLimitsResponse](ctx, c, http.MethodGet, "/cube/uploads", nil)
+	return resp.Limits, err
+}

@@ -21,7 +21,7 @@ var layers = map[string][][]string{
 	},
 	"cmd/paddock": {
 		{"internal/cli", "internal/gitrepo"},
-		{"internal/clitest", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
+		{"internal/clitest", "internal/localimage", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
 		{"internal/templatecmd", "internal/agentcmd", "internal/installcmd"},
 		{"internal/sandboxcmd"},
 		{"internal/runcmd", "internal/workspacecmd"},

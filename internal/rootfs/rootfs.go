@@ -45,6 +45,7 @@ type Request struct {
 	// Local allows the latter two. Who takes references from others leaves it
 	// false.
 	Local bool
+	Blobs source.Blobs // see source.Request
 	Auth  Auth
 	// InsecureRegistries are the registries that may be reached by plain HTTP,
 	// as host:port, or host:* for every port of a host.
@@ -115,7 +116,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 	}
 	im.told = &progress{tell: r.Progress}
 	im.src, err = source.Resolve(ctx, source.Request{
-		Reference: r.Reference, Local: r.Local, Auth: source.Auth(r.Auth), InsecureRegistries: r.InsecureRegistries,
+		Reference: r.Reference, Local: r.Local, Blobs: r.Blobs, Auth: source.Auth(r.Auth), InsecureRegistries: r.InsecureRegistries,
 		Untrusted: r.Tenant != "", PrivateRegistries: r.TenantRegistries,
 		Platform: r.Platform, Limits: r.Limits.Source, Cache: r.Cache, Registries: r.Registries, Progress: im.told.arrived,
 	})

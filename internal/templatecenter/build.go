@@ -231,7 +231,8 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		return err
 	}
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
-		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Auth: rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
+		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
+		Auth:               rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
 		InsecureRegistries: c.cfg.TemplateCenter.InsecureRegistries, GuestPath: guest, WorkDir: c.cfg.TemplateCenter.WorkDir,
 		EgressCA: ca, Cache: c.cache, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Policy: rootfs.PolicyOf(c.cfg.TemplateCenter.ImagePolicy),
 		Tenant: j.job.Tenant, TenantRegistries: c.cfg.TemplateCenter.TenantRegistries, Progress: t.event, Free: c.free, Registries: c.registries,

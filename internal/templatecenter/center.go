@@ -90,6 +90,7 @@ type Center struct {
 	health  health
 
 	registries *source.Registries
+	measuring  chan struct{} // limits the exports that hash their image
 
 	opened sync.Mutex
 	keep   keeper
@@ -105,6 +106,7 @@ func New(d Deps) (*Center, error) {
 		cfg: d.Config, db: d.Store, log: d.Log, board: d.Board, free: d.Free,
 		report:  cubeapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS()),
 		metrics: newMetrics(d.Metrics), registries: source.NewRegistries(d.Config.TemplateCenter),
+		measuring: make(chan struct{}, maxMeasuring),
 	}
 	if c.board == nil && d.Config.Redis.Enabled() {
 		r := progress.NewRedis(d.Config.Redis)

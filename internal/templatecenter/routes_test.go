@@ -34,6 +34,10 @@ var contract = map[string]string{
 	"POST /tc/api/v1/artifact/upload":      "roleToken",
 	"GET /tc/api/v1/artifact/receipt":      "roleToken",
 	"POST /tc/api/v1/artifact/delete":      "roleToken",
+	"GET /tc/api/v1/upload":                "roleToken",
+	"PUT /tc/api/v1/upload":                "roleToken",
+	"GET /tc/api/v1/upload/limits":         "roleToken",
+	"GET /tc/api/v1/export":                "roleToken",
 	"POST /tc/api/v1/build":                "roleToken",
 }
 

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 	"time"
 
@@ -25,8 +26,8 @@ import (
 
 const (
 	uploadKeyPrefix = "upload-"
-	// uploadGrace is how long after its last use an upload is safe from eviction, so that its
-	// client can send the others and submit the job.
+	// uploadGrace is the time that a client has between an upload and the job that needs it. The
+	// upload is safe from eviction for that long, and then until the job has been built.
 	uploadGrace = time.Hour
 	// An arriving upload is touched every uploadBeat. After abandonedAfter without that, its
 	// template center is taken for dead.
@@ -53,6 +54,24 @@ func (c *Center) servePutUpload(w http.ResponseWriter, r *http.Request) {
 		u, err = c.receiveUpload(r.Context(), u, r.Body)
 	}
 	c.replyUpload(w, r, u, err)
+}
+
+func (c *Center) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
+	var held []template.Upload
+	err := c.db.View(r.Context(), func(tx *store.Tx) (err error) {
+		held, err = templatedb.TenantUploads(r.Context(), tx, r.URL.Query().Get("tenant"))
+		return err
+	})
+	if err != nil {
+		serve.WriteError(w, r, err)
+		return
+	}
+	t := c.cfg.TemplateCenter
+	limits := client.UploadLimits{Platform: "linux/" + runtime.GOARCH, MaxBytes: int64(t.MaxUploadMiB) << 20, QuotaBytes: int64(t.UploadQuotaMiB) << 20}
+	for _, u := range held {
+		limits.UsedBytes += u.Charge()
+	}
+	serve.WriteJSON(w, http.StatusOK, limits)
 }
 
 func (c *Center) checkUploadCall(ref string) error {
@@ -175,14 +194,11 @@ func (c *Center) reserveUpload(ctx context.Context, u template.Upload) error {
 			if err != nil {
 				return err
 			}
-			neededSince, err := templatedb.OldestActiveJob(ctx, tx, u.Tenant)
+			oldest, err := templatedb.OldestActiveJob(ctx, tx, u.Tenant)
 			if err != nil {
 				return err
 			}
-			if recent := tx.Now.Add(-uploadGrace); recent.Before(neededSince) {
-				neededSince = recent
-			}
-			if evicted, err = template.MakeRoom(held, u, int64(c.cfg.TemplateCenter.UploadQuotaMiB)<<20, neededSince); err != nil {
+			if evicted, err = template.MakeRoom(held, u, int64(c.cfg.TemplateCenter.UploadQuotaMiB)<<20, oldest.Add(-uploadGrace)); err != nil {
 				return err
 			}
 			for _, e := range evicted {
@@ -267,7 +283,7 @@ func (c *Center) openUpload(ctx context.Context, tenant, ref string) (io.ReadClo
 	if err != nil {
 		return nil, err
 	}
-	return &verifiedReader{ReadCloser: data, hash: sha256.New(), want: u.SHA256, mismatch: func() error { return c.uploadLost(ctx, u) }}, nil
+	return &verifiedReader{ReadCloser: data, hash: sha256.New(), left: u.Size, want: u.SHA256, mismatch: func() error { return c.uploadLost(ctx, u) }}, nil
 }
 
 // uploadLost forgets an upload whose data is missing or damaged, so that its client sends it again.
@@ -277,10 +293,12 @@ func (c *Center) uploadLost(ctx context.Context, u template.Upload) error {
 	return templatedb.NoUpload(u.Ref)
 }
 
-// verifiedReader replaces io.EOF with the result of mismatch unless the data has the wanted digest.
+// verifiedReader withholds the last bytes, and fails with the result of mismatch, unless the data
+// has the wanted digest.
 type verifiedReader struct {
 	io.ReadCloser
 	hash     hash.Hash
+	left     int64
 	want     string
 	mismatch func() error
 }
@@ -288,8 +306,9 @@ type verifiedReader struct {
 func (r *verifiedReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	r.hash.Write(p[:n])
-	if errors.Is(err, io.EOF) && hex.EncodeToString(r.hash.Sum(nil)) != r.want {
-		err = r.mismatch()
+	r.left -= int64(n)
+	if (r.left <= 0 || errors.Is(err, io.EOF)) && hex.EncodeToString(r.hash.Sum(nil)) != r.want {
+		return 0, r.mismatch()
 	}
 	return n, err
 }

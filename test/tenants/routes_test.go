@@ -102,8 +102,10 @@ var masterRoutes = map[string]probe{
 	"PUT /cube/template/tags":    {write, `{"name":"ALIAS","tags":["v1"],"template_id":"TEMPLATE"}`},
 	"DELETE /cube/template/tags": {writeOwn, `{"name":"ALIAS","tags":["v1"]}`},
 
-	"GET /cube/uploads/{ref}": {write, ""},
-	"PUT /cube/uploads/{ref}": {writeOwn, "content"},
+	"GET /cube/template/{template_id}/export": {write, ""},
+	"GET /cube/uploads":                       {list, ""},
+	"GET /cube/uploads/{ref}":                 {write, ""},
+	"PUT /cube/uploads/{ref}":                 {writeOwn, "content"},
 
 	"GET /cube/sandbox/list":         {list, "?all=true"},
 	"GET /cube/sandbox/metrics":      {list, ""},
@@ -149,6 +151,8 @@ var centerRoutes = map[string]probe{
 	"POST /tc/api/v1/artifact/delete":      {tokenOnly, `{"artifact_id":"ARTIFACT"}`},
 	"POST /tc/api/v1/artifact/migrate":     {tokenOnly, `{"artifact_id":"ARTIFACT"}`},
 	"POST /tc/api/v1/artifact/upload":      {tokenOnly, ""},
+	"GET /tc/api/v1/export":                {tokenOnly, "?template_id=TEMPLATE"},
+	"GET /tc/api/v1/upload/limits":         {tokenOnly, ""},
 	"GET /tc/api/v1/upload":                {tokenOnly, "?ref=UPLOAD"},
 	"PUT /tc/api/v1/upload":                {tokenOnly, "?ref=UPLOAD"},
 	"GET /tc/api/v1/artifact/stat":         {tokenOnly, "?artifact_id=ARTIFACT"},

@@ -27,6 +27,7 @@ const (
 	ActionTemplateDelete      = "template.delete"
 	ActionTemplateRedo        = "template.redo"
 	ActionTemplateMigrate     = "template.migrate"
+	ActionTemplateExport      = "template.export"
 	ActionTemplateShare       = "template.share"
 	ActionTemplateUnshare     = "template.unshare"
 	ActionJobCancel           = "job.cancel"

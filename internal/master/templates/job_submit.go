@@ -116,6 +116,9 @@ func normalizeSpec(r *client.FromImageRequest) error {
 func checkImage(r *client.FromImageRequest) error {
 	r.SourceImageRef = strings.TrimSpace(r.SourceImageRef)
 	ref := r.SourceImageRef
+	if strings.HasPrefix(ref, client.UploadRefPrefix) {
+		return checkUploadedImage(r)
+	}
 	for _, scheme := range []string{"docker://", "https://", "http://"} {
 		ref = strings.TrimPrefix(ref, scheme)
 	}
@@ -193,6 +196,9 @@ func (svc *Service) submit(ctx context.Context, owner string, req client.FromIma
 			return err
 		}
 		if err := svc.checkHosts(ctx, tx, req); err != nil {
+			return err
+		}
+		if err := checkManifestUpload(ctx, tx, owner, req.SourceImageRef); err != nil {
 			return err
 		}
 		if private { // before the commit, so that the dispatcher finds them

@@ -247,6 +247,13 @@ func (svc *Service) decideRebuild(ctx context.Context, req client.RedoRequest, r
 		return fault.New(fault.EnvdNeeded, "template %s (%s)", r.id(), r.rebuildReason)
 	case r.request.Private && req.RegistryUsername == "":
 		return fault.New(fault.CredentialsNeeded, "template %s must be rebuilt (%s)", r.id(), r.rebuildReason)
+	case strings.HasPrefix(r.request.SourceImageRef, client.UploadRefPrefix):
+		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+			return checkManifestUpload(ctx, tx, r.latest.Tenant, r.request.SourceImageRef)
+		})
+		if err != nil {
+			return fmt.Errorf("template %s must be rebuilt (%s): %w", r.id(), r.rebuildReason, err)
+		}
 	}
 	return nil
 }

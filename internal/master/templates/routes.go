@@ -39,6 +39,16 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveGetUpload,
 		},
 		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathUploadLimits, Tag: "templates", Summary: "Returns the limits of the caller's uploads, and the platform that images must be for.", Out: openapi.JSON(client.UploadLimitsResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Read,
+			Handler:   svc.serveUploadLimits,
+		},
+		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathExport, Tag: "templates", Summary: "Streams a template as a tar archive that is both an OCI layout and the output of docker save.", Params: []openapi.Param{httpapi.Query("name", "the image's name in the archive, as REPOSITORY[:TAG] or :TAG; the defaults are the alias or ID, and latest")}, Out: openapi.Bytes("application/x-tar"), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
+			Handler:   svc.serveExport,
+		},
+		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathRedo, Tag: "templates", Summary: "Redistributes a template to hosts, and rebuilds its artifact if it is lost.", In: openapi.JSON(client.RedoRequest{}), Out: openapi.JSON(client.RedoResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Write,
 			Handler:   svc.serveRedo,

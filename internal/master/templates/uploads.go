@@ -3,6 +3,7 @@ package templates
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"slices"
 
 	"github.com/paddock-dev/paddock/client"
@@ -55,4 +56,34 @@ func checkUploads(ctx context.Context, tx *store.Tx, tenant string, refs []strin
 		}
 	}
 	return nil
+}
+
+func (svc *Service) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
+	defer cancel()
+	limits, err := svc.Center.UploadLimits(ctx, callerTenant(ctx))
+	httpapi.Reply(w, r, client.UploadLimitsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Limits: limits}, err)
+}
+
+var uploadedImageForm = regexp.MustCompile(`^` + client.UploadRefPrefix + `[\w./:-]{1,200}@(sha256:[0-9a-f]{64})$`)
+
+// checkUploadedImage validates a request whose image starts with client.UploadRefPrefix.
+func checkUploadedImage(r *client.FromImageRequest) error {
+	switch {
+	case !uploadedImageForm.MatchString(r.SourceImageRef):
+		return fault.New(fault.ImageRefInvalid, "source_image_ref %.100q: must be %sNAME@sha256:HEX, with the digest of an uploaded manifest", r.SourceImageRef, client.UploadRefPrefix)
+	case r.RegistryUsername != "":
+		return fault.New(fault.InvalidInput, "an uploaded image needs no registry credentials")
+	}
+	return nil
+}
+
+// checkManifestUpload is checkUploads for the manifest of an image, if that was uploaded. The
+// template center checks the blobs that the manifest names.
+func checkManifestUpload(ctx context.Context, tx *store.Tx, tenant, image string) error {
+	match := uploadedImageForm.FindStringSubmatch(image)
+	if match == nil {
+		return nil
+	}
+	return checkUploads(ctx, tx, tenant, match[1:])
 }

@@ -47,9 +47,12 @@ type member struct {
 }
 
 func openArchive(ctx context.Context, p place, r Request, want platform) (*Image, error) {
-	f, err := os.OpenFile(p.path, os.O_RDONLY|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, fault.Wrap(missing(err), err, "archive")
+	f := r.Archive
+	if f == nil {
+		var err error
+		if f, err = os.OpenFile(p.path, os.O_RDONLY|unix.O_NONBLOCK, 0); err != nil {
+			return nil, fault.Wrap(missing(err), err, "archive")
+		}
 	}
 	a := &archive{file: f, limits: r.Limits, members: map[string]member{}, blobs: map[string]member{}}
 	im, err := a.image(ctx, p, want)
@@ -318,7 +321,7 @@ func (a *archive) take(ctx context.Context, s saved, want platform) (*Image, err
 		}
 		list = append(list, d)
 	}
-	im := &Image{ConfigDigest: "sha256:" + digest, Platform: c.platform.String(), Config: c.Config, from: a}
+	im := &Image{ConfigDigest: "sha256:" + digest, Platform: c.platform.String(), Config: c.Config, RawConfig: raw, from: a}
 	im.Digest = archiveDigest(im.ConfigDigest, c.diffIDs)
 	return im, im.setLayers(list, c.diffIDs, a.limits)
 }

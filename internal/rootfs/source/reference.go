@@ -43,7 +43,7 @@ func kindOf(r Request) (kind, place, error) {
 	if !r.Local {
 		return k, place{}, &fault.Error{
 			Code: fault.ImageRefInvalid, Message: "local image files are not accepted here",
-			Remedy: "push the image to a registry, or build it with `paddock image build`; for an image named oci, use docker.io/library/oci",
+			Remedy: "upload it with `paddock tpl create-from-image`, or push it to a registry; for an image named oci, use docker.io/library/oci",
 		}
 	}
 	p, err := placeOf(text)

@@ -11,6 +11,7 @@ package source
 import (
 	"context"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -33,6 +34,12 @@ type Request struct {
 	// Local allows the latter two. Who takes references from others leaves it
 	// false, as they would read this machine's files.
 	Local bool
+	// Archive, if not nil, is read instead of the FILE of a docker-archive reference. Resolve takes
+	// over closing it.
+	Archive *os.File
+	// Blobs, if not nil, has the image, whose Reference is then any text that ends in @ and the
+	// digest of its OCI manifest.
+	Blobs Blobs
 	Auth  Auth
 	// InsecureRegistries are the registries that may be reached by plain HTTP,
 	// as host:port, or host:* for every port of a host. Redirects and token
@@ -128,6 +135,7 @@ type Image struct {
 	ConfigDigest    string
 	Platform        string // as the config says, linux/amd64
 	Config          Config
+	RawConfig       []byte // the JSON that ConfigDigest addresses
 	Layers          []Layer
 	CompressedBytes int64 // of all layers
 
@@ -168,6 +176,9 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 
 // open finds the image by the kind of its reference.
 func open(ctx context.Context, r Request, want platform) (*Image, error) {
+	if r.Blobs != nil {
+		return openStored(ctx, r, want)
+	}
 	kind, rest, err := kindOf(r)
 	if err != nil {
 		return nil, err
@@ -194,7 +205,7 @@ func take(ctx context.Context, from origin, l Limits, m manifest, want platform)
 	if err := c.fits(want); err != nil {
 		return nil, err
 	}
-	im := &Image{Digest: m.digest, ConfigDigest: m.config.digest, Platform: c.platform.String(), Config: c.Config, from: from}
+	im := &Image{Digest: m.digest, ConfigDigest: m.config.digest, Platform: c.platform.String(), Config: c.Config, RawConfig: raw, from: from}
 	return im, im.setLayers(m.layers, c.diffIDs, l)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/localimage"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
@@ -20,10 +21,16 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "create-from-image", Short: "Build a template from a container image", Args: cli.Args(0, 0),
 		Example: `  paddock tpl create-from-image --image registry.example/app:1 --alias app
-  paddock tpl create-from-image --image registry.example/app:1 --cpu 2 --memory 1Gi --detach`,
+  paddock tpl create-from-image --image registry.example/app:1 --cpu 2 --memory 1Gi --detach
+  paddock tpl create-from-image --image oci:app-image --alias app
+  docker save app:1 | paddock tpl create-from-image --image - --alias app`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.SourceImageRef == "" {
 				return fault.New(fault.InvalidInput, "--image is missing")
+			}
+			local := localimage.IsLocal(r.SourceImageRef)
+			if local && (r.RegistryUsername != "" || r.RegistryPassword != "" || common.passwordIn) {
+				return fault.New(fault.InvalidInput, "a local image needs no registry credentials")
 			}
 			if err := common.apply(a, c); err != nil {
 				return err
@@ -36,7 +43,12 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 				r.Envd = string(b)
 			}
 			r.RequestID = id.New("cli-")
-			return a.WithClient(func(api *client.Client) error {
+			return a.WithClient(func(api *client.Client) (err error) {
+				if local {
+					if r.SourceImageRef, err = localimage.Upload(c.Context(), a, api, r.SourceImageRef); err != nil {
+						return err
+					}
+				}
 				j, err := api.CreateTemplateFromImage(c.Context(), r)
 				if err != nil {
 					return err
@@ -50,7 +62,7 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 	}
 	common.addTo(c)
 	f := c.Flags()
-	f.StringVar(&r.SourceImageRef, "image", "", "image reference (required)")
+	f.StringVar(&r.SourceImageRef, "image", "", "image in a registry, or one to upload: oci:DIR[:TAG], docker-archive:FILE[:NAME:TAG], or - for docker save on standard input (required)")
 	f.StringVar(&r.DisplayName, "name", "", "same as --alias")
 	f.StringVar(&r.NetworkType, "network-type", "", "network type; only tap, the default, is supported")
 	f.StringVar(&r.Backend, "backend", "", "storage backend of writable layers; only xfs, the default, is supported")
