@@ -95,6 +95,7 @@ type Cubelet struct {
 	snapshots          map[string]*snapshot
 	volumeSizes        map[string]int64 // by ID, including those that a create has reserved
 	tombstones         tombstones
+	physical           host.Resources // before overcommit, as measured at startup
 	defaultAllocatable host.Resources // from the machine and the configuration
 	quota              host.Quota     // the operator's override
 	allocatable        host.Resources // in effect: defaultAllocatable with quota applied
@@ -181,7 +182,7 @@ func (c *Cubelet) openHostResources(ctx context.Context, tag string) error {
 	if err := c.nets.Open(ctx, plane...); err != nil {
 		return fault.Wrap(fault.ToolMissing, err, "nftables rules for sandbox networks")
 	}
-	if _, c.defaultAllocatable, err = c.capacity(); err != nil {
+	if c.physical, c.defaultAllocatable, err = c.capacity(); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "host capacity")
 	}
 	return c.openQuota()

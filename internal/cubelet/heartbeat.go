@@ -141,7 +141,7 @@ func (c *Cubelet) heartbeatRequest() (cubeapi.HostStatusRequest, error) {
 	if err := unix.Statfs(c.dir, &s); err != nil {
 		return cubeapi.HostStatusRequest{}, err
 	}
-	request := cubeapi.HostStatusRequest{Ready: true, Artifacts: artifacts, HostUsage: sysstat.Usage(c.cfg.DataDir, c.dir)}
+	request := cubeapi.HostStatusRequest{Ready: true, Artifacts: artifacts, HostUsage: sysstat.Usage(c.cfg.DataDir, c.dir, c.physical.MemBytes, c.cgroups.MemoryUsed)}
 	if free := int64(s.Bavail) * s.Bsize; free < minFreeDisk {
 		request.Ready, request.Reason = false, fmt.Sprintf("the disk of %s is full: %d MiB left", c.dir, free>>20)
 	}

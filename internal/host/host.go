@@ -75,7 +75,7 @@ type Status struct {
 type Usage struct {
 	CPUType      string
 	CPULoad      float64 // runnable tasks, as load averages have them
-	MemUsedBytes int64   // of the whole machine
+	MemUsedBytes int64   // of Capacity.MemBytes
 	DataDisk     float64 // 0..100, each disk
 	StorageDisk  float64
 	SysDisk      float64

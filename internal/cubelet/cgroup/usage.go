@@ -18,10 +18,9 @@ type Usage struct {
 
 // Usage reads what the group uses.
 func (g *Group) Usage() Usage {
-	u := Usage{OOMKills: int64(g.OOMKills()), Processes: g.number("pids", "pids.current")}
+	u := Usage{MemBytes: g.memoryUsed(), OOMKills: int64(g.OOMKills()), Processes: g.number("pids", "pids.current")}
 	if g.v2 {
 		u.CPUMicros = g.stat("cpu", "usage_usec ")
-		u.MemBytes = max(0, g.number("memory", "memory.current")-g.stat("memory", "inactive_file "))
 		return u
 	}
 	if n := g.number("cpu", "cpuacct.usage"); n > 0 { // in nanoseconds
@@ -33,8 +32,23 @@ func (g *Group) Usage() Usage {
 			u.CPUMicros += processMicros(pid)
 		}
 	}
-	u.MemBytes = max(0, g.number("memory", "memory.usage_in_bytes")-g.stat("memory", "total_inactive_file "))
 	return u
+}
+
+func (g *Group) memoryUsed() int64 {
+	if g.v2 {
+		return max(0, g.number("memory", "memory.current")-g.stat("memory", "inactive_file "))
+	}
+	return max(0, g.number("memory", "memory.usage_in_bytes")-g.stat("memory", "total_inactive_file "))
+}
+
+// MemoryUsed returns the sum of Usage.MemBytes over all groups of p.
+func (p *Parent) MemoryUsed() int64 {
+	used := (&Group{v2: p.v2, folders: p.folders}).memoryUsed()
+	for _, old := range p.earlier {
+		used += old.MemoryUsed()
+	}
+	return used
 }
 
 // stat reads a statistic that already includes the groups below.

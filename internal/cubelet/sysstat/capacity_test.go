@@ -35,3 +35,15 @@ func TestCapacityIsTheLowestBound(t *testing.T) {
 		}
 	}
 }
+
+// The scheduler subtracts the usage from the capacity, so both must describe the same memory.
+func TestUsageOfALimitedHostLeavesOutOtherPrograms(t *testing.T) {
+	sandboxes := func() int64 { return 3 << 20 }
+	if got := sysstat.Usage("/", "/", 8<<20, sandboxes).MemUsedMiB; got != 3 {
+		t.Errorf("a host of 8 MiB whose sandboxes use 3 reports %d", got)
+	}
+	total, err := sysstat.Meminfo("MemTotal")
+	if got := sysstat.Usage("/", "/", total, sandboxes).MemUsedMiB; err != nil || got <= 3 {
+		t.Errorf("a whole machine reports %d MiB, %v", got, err)
+	}
+}

@@ -11,9 +11,10 @@ import (
 )
 
 // Usage measures the machine's load, memory and disks. Values that cannot be read are 0.
-func Usage(dataDir, storageDir string) client.HostUsage {
+// memBytes is the host's physical capacity, and sandboxMemory measures what its sandboxes use.
+func Usage(dataDir, storageDir string, memBytes int64, sandboxMemory func() int64) client.HostUsage {
 	return client.HostUsage{
-		CPUType: cpuModel(), CPULoad: loadAverage(), MemUsedMiB: usedMemory() >> 20,
+		CPUType: cpuModel(), CPULoad: loadAverage(), MemUsedMiB: usedMemory(memBytes, sandboxMemory) >> 20,
 		DataDisk: diskUsed(dataDir), StorageDisk: diskUsed(storageDir), SysDisk: diskUsed("/"),
 	}
 }
@@ -40,12 +41,16 @@ func cpuModel() string {
 	return ""
 }
 
-// usedMemory returns the bytes that are not available to new programs.
-func usedMemory() int64 {
+// usedMemory returns the bytes of capacity that are not available to new sandboxes. If the capacity
+// is a part of the machine, other programs count only once they leave less than that part free.
+func usedMemory(capacity int64, sandboxMemory func() int64) int64 {
 	total, err1 := Meminfo("MemTotal")
 	free, err2 := Meminfo("MemAvailable")
 	if err1 != nil || err2 != nil {
 		return 0
+	}
+	if capacity < total {
+		return max(sandboxMemory(), capacity-free)
 	}
 	return max(0, total-free)
 }
