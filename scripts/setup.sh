@@ -14,7 +14,14 @@ run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 chart) provide_chart_tools; exit ;;
 package) programs=run; provide_chart_tools ;;
-deploy) "$0" test; "$0" package; quiet "systemd image" "$ROOT/scripts/systemd-image.sh"; provide_kubernetes; exit ;;
+deploy)
+	"$0" test
+	"$0" package
+	quiet "systemd image" "$ROOT/scripts/systemd-image.sh"
+	quiet "image of MariaDB and Redis" "$ROOT/scripts/image.sh" mariadb-server,redis-server
+	provide_kubernetes
+	exit
+	;;
 *) die "usage: setup.sh run|microvm|test|bench|check|chart|package|deploy" ;;
 esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/nfpm/go.mod") # the highest of our modules

@@ -1,6 +1,6 @@
 // Package machine runs a test inside an emulated machine: Debian's kernel under
-// QEMU, with a chosen number of CPUs, cgroup v2 and no network device. It is for
-// tests that depend on the kernel or the hardware, or that change global state.
+// QEMU, with a chosen number of CPUs, cgroup v2 and by default no network device. It is
+// for tests that depend on the kernel or the hardware, or that change global state.
 package machine
 
 import (
@@ -46,6 +46,8 @@ type Options struct {
 	Prepare func(root string)
 	// Env is added to the test's environment, as NAME=VALUE.
 	Env []string
+	// Tap names a tap device of the caller's network namespace, which becomes eth0.
+	Tap string
 }
 
 // Inside reports whether this process runs in an emulated machine.
@@ -85,6 +87,9 @@ func boot(t *testing.T, o Options) (console string, passed bool) {
 		"-smp", strconv.Itoa(cmp.Or(o.CPUs, 1)), "-m", strconv.Itoa(cmp.Or(o.MemoryMiB, 1024)),
 		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", kernelArgs,
 		"-drive", "if=virtio,format=raw,cache=unsafe,file="+strings.ReplaceAll(disk, ",", ",,"))
+	if o.Tap != "" {
+		qemu.Args = append(qemu.Args, "-netdev", "tap,id=net,script=no,downscript=no,ifname="+o.Tap, "-device", "virtio-net-pci,netdev=net,romfile=")
+	}
 	qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := combinedOutput(qemu)
 	console = strings.ReplaceAll(string(out), "\r\n", "\n")

@@ -25,7 +25,7 @@ spec:
           paddock tpl compat >/dev/null
           echo "the master reaches the template center"
           {{- if .Values.cloud.enabled }}
-          paddock project list >/dev/null
+          paddock workspace project list >/dev/null
           echo "the Workspace API accepts the key"
           {{- end }}
           [ -n "$IMAGE" ] || exit 0
