@@ -38,11 +38,11 @@ spec:
               hex=`printf %s "$PASSWORD" | od -An -v -tx1 | tr -d ' \n'`
               cat >/tmp/init.sql <<SQL
               CREATE DATABASE IF NOT EXISTS \`{{ .database }}\`;
-              EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER \`{{ .user }}\` IDENTIFIED BY ', QUOTE(CONVERT(X'$hex' USING utf8mb4)));
+              EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE USER \`{{ .user }}\` IDENTIFIED BY PASSWORD ', QUOTE(PASSWORD(X'$hex')));
               GRANT ALL ON \`{{ .database }}\`.* TO \`{{ .user }}\`;
               SQL
               exec mariadbd --no-defaults --datadir=/data/mysql --socket=/tmp/mysql.sock --port={{ int .port }} --init-file=/tmp/init.sql \
-                --skip-name-resolve --max-connections=1000 --log-warnings=1
+                --character-set-server=utf8mb4 --skip-name-resolve --max-connections=1000 --log-warnings=1
           env:
             {{- include "paddock.secretEnv" (list $ "PASSWORD" "mysql-password" .existingSecret .passwordKey) | nindent 12 }}
           ports: [{name: mysql, containerPort: {{ int .port }}}]
