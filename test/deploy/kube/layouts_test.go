@@ -35,7 +35,7 @@ helm install paddock dist/paddock-*.tgz -n paddock --create-namespace -f values.
 	c.sh(`kubectl -n paddock delete pod -l 'app.kubernetes.io/component in (mysql, redis, templatecenter)'` + "\n" + awaitWorkloads)
 	w.check()
 	contains(t, c.sh(guide(t, "Connect")+`paddock tpl compat
-paddock sandbox exec $(paddock sandbox create first --internet) -- cat /etc/resolv.conf`), "nameserver")
+paddock sandbox exec $(paddock sandbox create first --allow-out 192.0.2.53) -- cat /etc/resolv.conf`), "nameserver 192.0.2.53")
 	c.sh(`until kubectl -n paddock exec deployment/paddock-redis -- sh -c 'REDISCLI_AUTH=$PASSWORD redis-cli keys "*"' | grep -q bypass_host_proxy; do sleep 1; done`)
 	c.step("the servers were replaced")
 }

@@ -171,7 +171,7 @@ kubectl -n paddock wait --for=delete --timeout=10m ` + strings.Join(old, " "))
 	must(t, err)
 	paused.check()
 	p.checkWorkspace()
-	p.buildTemplate("later", registry+"/pause:latest")
+	p.buildTemplate("later", strings.Replace(service.BusyboxImage(t, c.registry, "sleep"), c.registry, registry, 1))
 	if zombies := c.sh(`grep -l '^State:.Z' /proc/[0-9]*/status 2>/dev/null || :`); len(strings.Fields(zombies)) > 3 { // a few are about to be reaped
 		t.Errorf("zombies: %s", zombies)
 	}
