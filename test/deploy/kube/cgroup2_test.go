@@ -5,7 +5,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -23,6 +22,8 @@ func TestRolloutOnCgroupV2(t *testing.T) {
 	}
 	c := newCluster(t)
 	c.addVolume("data", "ReadWriteOnce", "50Gi")
+	// Unpacking the images under emulation takes minutes, so the machine gets a copy of this node's.
+	c.sh(guide(t, "Push the image") + `for image in paddock:$version pause:latest; do ctr -n k8s.io images pull --plain-http $REGISTRY/$image >/dev/null; done`)
 	defer c.startWorker()() // a subtest must end before its parent returns
 	c.write("/root/values.yaml", `
 global: {imageRegistry: "`+registry+`"}
@@ -34,7 +35,7 @@ controller: {enabled: false}
 cubelet:
   probes: {startup: {periodSeconds: 10, timeoutSeconds: 60}, readiness: {periodSeconds: 10, timeoutSeconds: 60}, liveness: {periodSeconds: 600, timeoutSeconds: 60}}
 `)
-	c.sh(guide(t, "Push the image") + `until kubectl get node worker; do sleep 5; done
+	c.sh(`until kubectl get node worker; do sleep 5; done
 helm install paddock dist/paddock-*.tgz -n paddock --create-namespace -f values.yaml --wait --timeout 14m`)
 	c.step("installed")
 	p := c.connect("paddock", "paddock")
@@ -71,8 +72,8 @@ func (c *cluster) startWorker() (stop func()) {
 		Programs: []string{service.Tool("kubernetes", "bin", "kubelet"), containerd("containerd"), containerd("containerd-shim-runc-v2"), "runc", "ip", "mount", "umount"},
 		Env:      []string{"PADDOCK_TEST_ISOLATED_PID=0"}, // the machine's only link ends in this process's namespace
 		Prepare: func(root string) {
-			copied := exec.CommandContext(t.Context(), "cp", "-r", filepath.Join(c.root, "etc/kubernetes"), filepath.Join(c.root, "etc/containerd"), "testdata/worker.sh", filepath.Join(root, "etc"))
-			if out, err := copied.CombinedOutput(); err != nil {
+			const script = `cp -r "$1/etc/kubernetes" "$1/etc/containerd" testdata/worker.sh "$2/etc"; mkdir "$2/var/lib"; cp -a "$1/var/lib/containerd" "$2/var/lib"`
+			if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, "-", c.root, root).CombinedOutput(); err != nil {
 				t.Errorf("%v: %s", err, out)
 			}
 		},
