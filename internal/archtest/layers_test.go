@@ -20,7 +20,7 @@ var layers = map[string][][]string{
 		{"hostgrpc", "leftovers"},
 	},
 	"cmd/paddock": {
-		{"internal/cli", "internal/gitrepo"},
+		{"internal/buildcontext", "internal/cli", "internal/gitrepo"},
 		{"internal/clitest", "internal/localimage", "internal/imagecmd", "internal/hostcmd", "internal/schedulecmd", "internal/ctlcmd", "internal/admincmd", "internal/mcpcmd", "internal/tenantcmd", "internal/server"},
 		{"internal/templatecmd", "internal/agentcmd", "internal/installcmd"},
 		{"internal/sandboxcmd"},

@@ -1,0 +1,64 @@
+package buildcontext
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/moby/patternmatcher/ignorefile"
+
+	"github.com/paddock-dev/paddock/internal/buildplan"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/input"
+)
+
+// ReadDockerfile returns the text of a Dockerfile and the ignore patterns that apply to it: those
+// of FILE.dockerignore, or else of .dockerignore in dir. An empty file means the Dockerfile or
+// Containerfile in dir, and "-" means stdin.
+func ReadDockerfile(dir, file string, stdin io.Reader) (text string, ignore []string, err error) {
+	var data []byte
+	switch file {
+	case "-":
+		data, err = input.ReadAll(stdin, buildplan.MaxDockerfile)
+	case "":
+		data, file, err = readFirst(filepath.Join(dir, "Dockerfile"), filepath.Join(dir, "dockerfile"), filepath.Join(dir, "Containerfile"))
+		if errors.Is(err, fs.ErrNotExist) {
+			return "", nil, fault.New(fault.InvalidInput, "%s has no Dockerfile; name one with -f", dir)
+		}
+	default:
+		data, _, err = readFirst(file)
+	}
+	if err != nil {
+		return "", nil, fault.Wrap(fault.InvalidInput, err, "read the Dockerfile %s", file)
+	}
+	patterns, name, err := readFirst(file+".dockerignore", filepath.Join(dir, ".dockerignore"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return string(data), nil, nil
+	}
+	if err == nil {
+		// A lone carriage return ends a line too: a pattern that is not understood would send files.
+		ignore, err = ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(patterns, []byte("\r"), []byte("\n"))))
+	}
+	if err != nil {
+		return "", nil, fault.Wrap(fault.InvalidInput, err, "read %s", name)
+	}
+	return string(data), ignore, nil
+}
+
+// readFirst returns the first of the files that exists, as UTF-8.
+func readFirst(names ...string) (data []byte, name string, err error) {
+	for _, name = range names {
+		var f *os.File
+		if f, err = os.Open(name); err == nil { //nolint:gosec // the user names the file
+			data, err = input.ReadAll(f, buildplan.MaxDockerfile)
+			return data, name, errors.Join(err, f.Close())
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return nil, name, err
+}
