@@ -122,7 +122,7 @@ func (c *call) createFrom(given string, req client.SandboxCreateRequest) (client
 	}
 	var created client.SandboxResponse
 	found, err := c.lookUp(name, func() (err error) {
-		req.TemplateID = name.base
+		req.TemplateID = name.template()
 		created, err = c.api.CreateSandbox(c.ctx, req)
 		return err
 	})

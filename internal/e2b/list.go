@@ -23,7 +23,7 @@ func (c *call) list() error {
 		if err != nil || !name.canBeTemplate() { // such a name matches no template
 			return c.replyEmpty()
 		}
-		q.TemplateID = name.base
+		q.TemplateID = name.template()
 	}
 	page, next, err := c.pageWithoutHelpers(q)
 	if err != nil {

@@ -40,7 +40,15 @@ func (n name) prefix() string { return n.namespace + n.base + ":" }
 
 func (n name) isSnapshotID() bool { return snapshotIDForm.MatchString(n.base) }
 
-// canBeTemplate reports whether n may name a template. Templates have only the default tag.
-func (n name) canBeTemplate() bool {
-	return (n.tag == "" || n.tag == defaultTag) && !strings.HasPrefix(n.base, sandbox.SnapshotPrefix)
+func (n name) canBeTemplate() bool { return !strings.HasPrefix(n.base, sandbox.SnapshotPrefix) }
+
+// alias returns the base in the form of an alias, which has no underscores.
+func (n name) alias() string { return strings.ReplaceAll(n.base, "_", "-") }
+
+// template returns the master's name of the template.
+func (n name) template() string {
+	if n.tag == "" || n.tag == defaultTag {
+		return n.alias()
+	}
+	return n.alias() + ":" + n.tag
 }

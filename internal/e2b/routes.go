@@ -36,6 +36,15 @@ var routes = []route{
 	{"GET /templates", (*call).listTemplates},
 	{"GET /templates/aliases/{name}", (*call).templateByAlias},
 	{"DELETE /templates/{name}", (*call).deleteTemplate},
+	{"POST /v3/templates", (*call).requestBuild},
+	{"GET /templates/{name}/files/{hash}", (*call).uploadLink},
+	{"PUT /templates/{name}/files/{hash}", (*call).uploadFiles},
+	{"POST /v2/templates/{name}/builds/{build}", (*call).startBuild},
+	{"GET /templates/{name}/builds/{build}/status", (*call).buildStatus},
+	{"GET /templates/{name}/builds/{build}/logs", (*call).buildLogs},
+	{"POST /templates/tags", (*call).assignTags},
+	{"DELETE /templates/tags", (*call).removeTags},
+	{"GET /templates/{name}/{part}", (*call).listTags}, // the literal "tags" would conflict with the aliases
 
 	{"POST /volumes", (*call).createVolume},
 	{"GET /volumes", (*call).listVolumes},
@@ -49,16 +58,8 @@ var routes = []route{
 	{"GET /volumecontent/{id}/file", onVolume((*content).readFile)},
 	{"PUT /volumecontent/{id}/file", onVolume((*content).writeFile)},
 
-	{"POST /templates", notImplemented(builds)},
-	{"POST /v2/templates", notImplemented(builds)},
-	{"POST /v3/templates", notImplemented(builds)},
-	{"POST /v2/templates/{name}/builds/{build}", notImplemented(builds)},
-	{"GET /templates/{name}/files/{hash}", notImplemented(builds)},
-	{"GET /templates/{name}/builds/{build}/status", notImplemented(builds)},
-	{"GET /templates/{name}/builds/{build}/logs", notImplemented(builds)},
-	{"POST /templates/tags", notImplemented(tags)},
-	{"DELETE /templates/tags", notImplemented(tags)},
-	{"GET /templates/{name}/{part}", notImplemented(tags)}, // the literal "tags" would conflict with the aliases
+	{"POST /templates", notImplemented(oldBuilds)},
+	{"POST /v2/templates", notImplemented(oldBuilds)},
 	{"PATCH /v2/templates/{name}", notImplemented("publishing a template is not supported")},
 	{"GET /teams", notImplemented("teams are not supported: set E2B_API_KEY instead of logging in")},
 	{"GET /secrets", notImplemented(secrets)},
@@ -69,9 +70,8 @@ var routes = []route{
 }
 
 const (
-	builds  = "template builds are not supported: use `paddock tpl create-from-image`"
-	tags    = "template tags are not supported"
-	secrets = "secrets are not supported" //nolint:gosec // a message
+	oldBuilds = "this generation of template builds is not supported: update the SDK, or use `paddock tpl build`"
+	secrets   = "secrets are not supported" //nolint:gosec // a message
 )
 
 // Routes returns the pattern of every route that needs a credential, such as "GET /sandboxes/{id}".

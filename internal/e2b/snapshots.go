@@ -110,7 +110,7 @@ func (c *call) snapshotName(given string) (string, []client.Snapshot, error) {
 		return "", nil, fault.New(fault.InvalidInput, "name %q: must not have the form of a snapshot id", given)
 	}
 	if n.namespace == "" && n.canBeTemplate() { // a template would hide the snapshot
-		if _, err := c.api.GetTemplate(c.ctx, n.base); err == nil {
+		if _, err := c.api.GetTemplate(c.ctx, n.template()); err == nil {
 			return "", nil, fault.New(fault.AlreadyExists, "name %q belongs to a template", given)
 		} else if !errors.Is(err, fault.TemplateNotFound) {
 			return "", nil, err

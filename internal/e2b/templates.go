@@ -66,7 +66,7 @@ func (c *call) templateByAlias() error {
 	}
 	var t client.Template
 	snapshots, err := c.lookUp(n, func() (err error) {
-		t, err = c.api.GetTemplate(c.ctx, n.base)
+		t, err = c.anyBuild(n)
 		return err
 	})
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *call) deleteTemplate() error {
 		if n.namespace != "" || n.tag != "" {
 			return fault.TemplateNotFound
 		}
-		return c.api.DeleteTemplate(c.ctx, n.base)
+		return c.deleteBuilds(n)
 	})
 	if err != nil {
 		return orTemplateNotFound(given, err)

@@ -34,7 +34,12 @@ func newVolumeTokens(secret config.Secret) (volumeTokens, error) {
 // seal includes the volume's creation time, so that the token is void for a later volume of the
 // same name.
 func (t volumeTokens) seal(apiKey string, v *client.NamedVolume) string {
-	return base64.RawURLEncoding.EncodeToString(t.aead.Seal(nil, nil, []byte(v.CreatedAt+" "+apiKey), []byte(v.Name)))
+	return t.sealFor(apiKey, v.Name, v.CreatedAt)
+}
+
+// sealFor makes a token that opens only for subject. The note has no spaces.
+func (t volumeTokens) sealFor(apiKey, subject, note string) string {
+	return base64.RawURLEncoding.EncodeToString(t.aead.Seal(nil, nil, []byte(note+" "+apiKey), []byte(subject)))
 }
 
 func (t volumeTokens) open(token, volume string) (apiKey, createdAt string, err error) {

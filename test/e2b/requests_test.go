@@ -38,6 +38,7 @@ func send(t *testing.T, base, key, request, body string) (got response) {
 // badRequests must run before any sandbox exists.
 func badRequests(t *testing.T, c *cluster.Cluster, base string) {
 	const create, absent = "POST /v2/sandboxes", "/sandboxes/i000000000000000000000000"
+	const someUUID = "00000000-0000-4000-8000-000000000000"
 	with := func(fields string) string { return `{"templateID":"base",` + fields + `}` }
 	for _, tc := range []struct {
 		request, body string
@@ -74,7 +75,13 @@ func badRequests(t *testing.T, c *cluster.Cluster, base string) {
 		{"POST " + absent + "/fork", `{"count":101}`, 400, "count"},
 		{"POST /volumes", `{"name":"../x"}`, 400, "../x"},
 		{"GET /volumecontent/data/file?path=/x", "", 401, "token"},
-		{"POST /v3/templates", `{}`, 501, "builds"},
+		{"POST /v2/templates", `{}`, 501, "builds"},
+		{"POST /v3/templates", `{"name":"a","tags":["no good"]}`, 400, "no good"},
+		{"POST /v2/templates/a/builds/" + someUUID, `{}`, 400, "fromImage"},
+		{"POST /v2/templates/a/builds/" + someUUID, `{"fromTemplate":"base","steps":[{"type":"EXPOSE","args":["80"]}]}`, 400, "step 1"},
+		{"POST /v2/templates/a/builds/" + someUUID, `{"fromTemplate":"base","steps":[{"type":"COPY","args":["a","b"],"filesHash":"00"}]}`, 404, "upload"},
+		{"GET /templates/a/builds/" + someUUID + "/status", "", 404, someUUID},
+		{"PUT /templates/a/files/00?token=x", "tar", 401, "upload link"},
 		{"PUT /sandboxes", "", 405, "PUT"},
 		{"GET /nowhere", "", 404, "/nowhere"},
 	} {

@@ -189,6 +189,16 @@ var e2bRoutes = map[string]probe{
 	"GET /templates/aliases/{name}": {read, ""},
 	"DELETE /templates/{name}":      {write, ""},
 
+	"POST /v3/templates":                          {writeOwn, `{"name":"ALIAS"}`},
+	"GET /templates/{name}/files/{hash}":          {writeOwn, ""},
+	"PUT /templates/{name}/files/{hash}":          {tokenOnly, "content"},
+	"POST /v2/templates/{name}/builds/{build}":    {writeOwn, `{"fromTemplate":"TEMPLATE"}`},
+	"GET /templates/{name}/builds/{build}/status": {read, ""},
+	"GET /templates/{name}/builds/{build}/logs":   {read, ""},
+	"GET /templates/{name}/{part}":                {read, ""},
+	"POST /templates/tags":                        {writeOwn, `{"target":"ALIAS","tags":["v1"]}`},
+	"DELETE /templates/tags":                      {writeOwn, `{"name":"ALIAS","tags":["v1"]}`},
+
 	"GET /volumes":                    {list, ""},
 	"GET /volumes/{id}":               {read, ""},
 	"POST /volumes":                   {writeOwn, `{"name":"through-e2b"}`},
@@ -201,23 +211,15 @@ var e2bRoutes = map[string]probe{
 	"GET /volumecontent/{id}/file":    {tokenOnly, "?path=/a"},
 	"PUT /volumecontent/{id}/file":    {tokenOnly, "?path=/a"},
 
-	"POST /templates":                             {unsupported, ""},
-	"POST /v2/templates":                          {unsupported, ""},
-	"POST /v3/templates":                          {unsupported, ""},
-	"POST /v2/templates/{name}/builds/{build}":    {unsupported, ""},
-	"GET /templates/{name}/files/{hash}":          {unsupported, ""},
-	"GET /templates/{name}/builds/{build}/status": {unsupported, ""},
-	"GET /templates/{name}/builds/{build}/logs":   {unsupported, ""},
-	"POST /templates/tags":                        {unsupported, ""},
-	"DELETE /templates/tags":                      {unsupported, ""},
-	"GET /templates/{name}/{part}":                {unsupported, ""},
-	"PATCH /v2/templates/{name}":                  {unsupported, ""},
-	"GET /teams":                                  {unsupported, ""},
-	"GET /secrets":                                {unsupported, ""},
-	"POST /secrets":                               {unsupported, ""},
-	"GET /secrets/{name}":                         {unsupported, ""},
-	"POST /secrets/{name}":                        {unsupported, ""},
-	"DELETE /secrets/{name}":                      {unsupported, ""},
+	"POST /templates":            {unsupported, ""},
+	"POST /v2/templates":         {unsupported, ""},
+	"PATCH /v2/templates/{name}": {unsupported, ""},
+	"GET /teams":                 {unsupported, ""},
+	"GET /secrets":               {unsupported, ""},
+	"POST /secrets":              {unsupported, ""},
+	"GET /secrets/{name}":        {unsupported, ""},
+	"POST /secrets/{name}":       {unsupported, ""},
+	"DELETE /secrets/{name}":     {unsupported, ""},
 }
 
 // In workspaceRoutes, ~ stands for workspacePrefix.
@@ -294,7 +296,7 @@ var workspaceRoutes = map[string]probe{
 
 // pathObjects maps a segment of a path to what the parameter after it names.
 var pathObjects = map[string]string{
-	"template": "TEMPLATE", "templates": "TEMPLATE", "aliases": "ALIAS", "jobs": "JOB", "build": "JOB",
+	"template": "TEMPLATE", "templates": "TEMPLATE", "aliases": "ALIAS", "jobs": "JOB", "build": "JOB", "builds": "JOB", "TEMPLATE": "tags",
 	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME",
 	"tenants": "TENANT", "spaces": "TENANT", "projects": "PROJECT", "workspaces": "WORKSPACE", "operations": "OPERATION", "runs": "RUN",
 	"models": "MODEL", "credentials": "CREDENTIAL", "agents": "AGENT", "uploads": "UPLOAD",
