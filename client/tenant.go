@@ -36,6 +36,8 @@ type TenantGrants struct {
 	HostMounts   bool `json:"host_mounts"`   // mount host directories
 	Capabilities bool `json:"capabilities"`  // add capabilities
 	RunTemplates bool `json:"run_templates"` // start runs from any template of the operator's tenant
+
+	PrivateNetworks bool `json:"private_networks"` // allow private addresses in a network policy
 }
 
 // TenantQuota limits what a tenant uses at one time. Zero means no limit.

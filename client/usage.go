@@ -24,7 +24,7 @@ type TenantHoldings struct {
 	Sandboxes   int64 `json:"sandboxes"`    // including paused ones
 	CPUMillis   int64 `json:"cpu_millis"`   // of those that are not paused
 	MemoryBytes int64 `json:"memory_bytes"` // of those that are not paused
-	DiskBytes   int64 `json:"disk_bytes"`   // of all sandboxes and volumes
+	DiskBytes   int64 `json:"disk_bytes"`   // of all sandboxes, snapshots and volumes
 }
 
 // TenantUsageQuery selects a usage report. The zero value covers the last 30 days

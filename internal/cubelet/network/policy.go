@@ -14,6 +14,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/paddock-dev/paddock/internal/platform/address"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -104,7 +105,7 @@ var (
 	// and documentation's, which leads nowhere.
 	never = prefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "192.0.0.0/24", "192.88.99.0/24", "224.0.0.0/3", "168.63.129.16/32", "100.100.100.200/32")
 	// private are the networks that are not of the internet.
-	private = prefixes("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15")
+	private = address.Intranets()
 )
 
 func within(ip netip.Prefix, nets []netip.Prefix) bool {

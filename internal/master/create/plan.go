@@ -104,7 +104,7 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 
 // checkGrants rejects a merged plan that asks for more than the caller's tenant was granted.
 func (p *plan) checkGrants(ctx context.Context, tx *store.Tx) error {
-	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID)
+	return grants.CheckCreate(ctx, tx, p.req, p.template, p.from.HostID, p.egress)
 }
 
 func (p *plan) templateName() string {

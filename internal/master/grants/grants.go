@@ -1,5 +1,5 @@
-// Package grants checks that a tenant may start a sandbox with the host, driver, host mounts and
-// capabilities that its request and its template ask for.
+// Package grants checks that a tenant may start a sandbox with the host, driver, host mounts,
+// capabilities and private networks that its request and its template ask for.
 package grants
 
 import (
@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -26,8 +27,8 @@ import (
 )
 
 // CheckCreate returns fault.PermissionDenied unless the caller may create a sandbox. r includes what
-// it has inherited from a snapshot, and at is that snapshot's host, if any.
-func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateRequest, d template.Definition, at host.ID) error {
+// it has inherited from a snapshot, at is that snapshot's host, if any, and e is the merged policy.
+func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateRequest, d template.Definition, at host.ID, e *hostpb.Egress) error {
 	p := auth.PrincipalOf(ctx)
 	if p.IsOperator() {
 		return nil
@@ -46,7 +47,7 @@ func CheckCreate(ctx context.Context, tx *store.Tx, r client.SandboxCreateReques
 	if what := hostChoice(r, annotations); what != "" && !p.Grants.Hosts {
 		return denied(p, what, "hosts")
 	}
-	return checkRuntime(ctx, tx, p, r, t, at)
+	return cmp.Or(checkEgress(p, e, d), checkRuntime(ctx, tx, p, r, t, at))
 }
 
 // CheckBuild is CheckCreate for the settings of a template, with which its build already runs a
@@ -60,7 +61,7 @@ func CheckBuild(ctx context.Context, tx *store.Tx, r client.FromImageRequest) er
 	case len(r.DistributionScope) > 0 && !p.Grants.Hosts:
 		return denied(p, "distribution_scope", "hosts")
 	default:
-		return checkRuntime(ctx, tx, p, client.SandboxCreateRequest{}, spec.StoredTemplate{FromImageRequest: r}, "")
+		return cmp.Or(checkPrivate(p, spec.Egress(r.Network, nil), nil), checkRuntime(ctx, tx, p, client.SandboxCreateRequest{}, spec.StoredTemplate{FromImageRequest: r}, ""))
 	}
 }
 
@@ -90,7 +91,7 @@ func CheckRestart(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, traffic 
 	if err != nil {
 		return err
 	}
-	return checkRuntime(ctx, tx, p, r, t, s.HostID)
+	return cmp.Or(checkStoredEgress(p, s, d), checkRuntime(ctx, tx, p, r, t, s.HostID))
 }
 
 // chargedSpec returns the template's settings that need p's grants. Those of the operator's own

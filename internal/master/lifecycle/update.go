@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
@@ -112,6 +113,11 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 		}
 		if before = s.Life.Network; networkChanged {
 			if err := changeNetwork(&s, req); err != nil {
+				return err
+			}
+		}
+		if req.Network != nil {
+			if err := grants.CheckNetwork(ctx, tx, s); err != nil {
 				return err
 			}
 		}

@@ -97,8 +97,9 @@ func (svc *Service) actFor(r *http.Request, p auth.Principal) (auth.Principal, e
 	t, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(r.Context(), tx, owner) })
 	switch unknown := errors.Is(err, fault.TenantNotFound); {
 	case unknown && runTemplates != "" && workspace.IsUUID(name):
-		// The controller's Cloud has a database of its own, so nothing can be granted here.
-		t = tenantdb.Tenant{Slug: name, Grants: auth.Grants{RunTemplates: true}}
+		// The controller's Cloud has a database of its own, so nothing can be granted here. It lets
+		// only the operator allow private networks.
+		t = tenantdb.Tenant{Slug: name, Grants: auth.Grants{RunTemplates: true, PrivateNetworks: true}}
 	case unknown, t.Deleted:
 		return p, notFound(name)
 	case err != nil:

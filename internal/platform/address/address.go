@@ -53,3 +53,15 @@ var local = []netip.Prefix{
 func OverlapsPrivate(p netip.Prefix) bool {
 	return slices.ContainsFunc(reserved, p.Overlaps) || slices.ContainsFunc(local, p.Overlaps)
 }
+
+// Intranets returns the private networks that a sandbox reaches only if its policy has an entry
+// within one of them.
+func Intranets() []netip.Prefix {
+	return []netip.Prefix{
+		netip.MustParsePrefix("10.0.0.0/8"),
+		netip.MustParsePrefix("100.64.0.0/10"),
+		netip.MustParsePrefix("172.16.0.0/12"),
+		netip.MustParsePrefix("192.168.0.0/16"),
+		netip.MustParsePrefix("198.18.0.0/15"),
+	}
+}

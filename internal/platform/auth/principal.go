@@ -27,18 +27,20 @@ type Grants struct {
 	HostMounts   bool `json:"host_mounts"`   // mount host directories
 	Capabilities bool `json:"capabilities"`  // add capabilities
 	RunTemplates bool `json:"run_templates"` // start Workspaces from any template of the operator's tenant
+
+	PrivateNetworks bool `json:"private_networks"` // allow private addresses in a network policy
 }
 
 // AllGrants returns the grants of an operator.
 func AllGrants() Grants {
-	return Grants{Sandboxes: true, Hosts: true, Drivers: true, HostMounts: true, Capabilities: true, RunTemplates: true}
+	return Grants{Sandboxes: true, Hosts: true, Drivers: true, HostMounts: true, Capabilities: true, RunTemplates: true, PrivateNetworks: true}
 }
 
 // ByName returns the fields of g by their JSON names.
 func (g *Grants) ByName() map[string]*bool {
 	return map[string]*bool{
 		"sandboxes": &g.Sandboxes, "hosts": &g.Hosts, "drivers": &g.Drivers, "host_mounts": &g.HostMounts,
-		"capabilities": &g.Capabilities, "run_templates": &g.RunTemplates,
+		"capabilities": &g.Capabilities, "run_templates": &g.RunTemplates, "private_networks": &g.PrivateNetworks,
 	}
 }
 
