@@ -1,8 +1,12 @@
 package mtls
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"errors"
 	"io"
 	"log/slog"
@@ -139,6 +143,39 @@ func TestPeersAreIdentified(t *testing.T) {
 		if got, _, err := greet(t, c.address, c.config); err == nil {
 			t.Errorf("%s was accepted: %q", what, got)
 		}
+	}
+}
+
+// cert-manager generates RSA keys in PKCS #1 by default.
+func TestRSAAuthority(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	must(t, err)
+	c := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "RSA CA"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+		NotBefore: time.Now().Add(-day), NotAfter: time.Now().Add(day),
+	}
+	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
+	must(t, err)
+	ca, hostDir := t.TempDir(), t.TempDir()
+	files := config.TLS{CAFile: filepath.Join(ca, CAFile), CAKeyFile: filepath.Join(ca, CAKeyFile)}
+	must(t, WriteFile(files.CAFile, EncodeCertificates(der)))
+	must(t, WriteFile(files.CAKeyFile, pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
+	control := open(t, Options{Config: files, Dir: t.TempDir()})
+
+	hostKey, hostKeyPEM, err := NewKey()
+	must(t, err)
+	csr, err := NewHostRequest("h1", hostKey)
+	must(t, err)
+	request, err := ParseHostRequest(csr)
+	must(t, err)
+	issued, trusted, err := control.IssueHost(request)
+	must(t, err)
+	for name, content := range map[string][]byte{CAFile: trusted, HostCertFile: issued, HostKeyFile: hostKeyPEM} {
+		must(t, WriteFile(filepath.Join(hostDir, name), content))
+	}
+	host := open(t, Options{Dir: hostDir, HostID: "h1"})
+	if got, _, err := greet(t, listen(t, control), host.ClientTLS()); err != nil || got != "host h1" {
+		t.Errorf("the joined host was greeted as %q: %v", got, err)
 	}
 }
 
