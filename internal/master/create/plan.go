@@ -67,9 +67,11 @@ type plan struct {
 	volumeMounts []*hostpb.VolumeMount // set when a host is chosen
 }
 
-// newPlan starts the plan of a sandbox that belongs to the caller's tenant.
+// newPlan starts the plan of a sandbox that belongs to the caller's tenant. auth.open_guests is for
+// clients that are older than tenants, so it applies only to the operator's.
 func (svc *Service) newPlan(ctx context.Context, req client.SandboxCreateRequest, rules *placement.Rules) *plan {
-	return &plan{owner: auth.PrincipalOf(ctx).Tenant, req: req, rules: rules, openGuest: svc.GuestsOpen}
+	owner := auth.PrincipalOf(ctx).Tenant
+	return &plan{owner: owner, req: req, rules: rules, openGuest: svc.GuestsOpen && owner == auth.OperatorTenant}
 }
 
 // hostRequest returns the call that creates the sandbox on a host.
