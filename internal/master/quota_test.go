@@ -155,11 +155,11 @@ func TestQuotaCoversEveryPath(t *testing.T) {
 		return err
 	})
 
-	u := r.tenantUser("a", client.TenantQuota{Sandboxes: 4, CPUMillis: 3000, DiskBytes: 272 << 20})
+	u := r.tenantUser("a", client.TenantQuota{Sandboxes: 4, CPUMillis: 3000, DiskBytes: 273 << 20})
 	first := u.sandbox(app)
 	batch := client.SandboxBatchRequest{SandboxCreateRequest: app, Count: 3}
 	wantOverQuota(t, errOf(u.CreateSandboxes(ctx, batch)), `tenant a`, `"cpu"`, "limit is 3000m", "uses 1000m", "needs 3000m")
-	wantOverQuota(t, errOf(u.CloneSandbox(ctx, client.CloneRequest{SandboxID: first, Count: 3})), `"cpu"`)
+	wantOverQuota(t, errOf(u.CloneSandbox(ctx, client.CloneRequest{SandboxID: first, Count: 3, Memory: new(false)})), `"cpu"`)
 	batch.Mode, batch.RequestID = client.BatchBestEffort, "some"
 	for range 2 {
 		got, err := u.CreateSandboxes(ctx, batch)
@@ -175,7 +175,7 @@ func TestQuotaCoversEveryPath(t *testing.T) {
 	eventually(t, "no reservation is left", func() bool { return r.m.Open() == 0 })
 
 	// A rollback takes nothing more.
-	n, err := u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: first})
+	n, err := u.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: first, Memory: new(false)})
 	must(t, err)
 	must(t, errOf(u.RollbackSandbox(ctx, client.RollbackRequest{SandboxID: first, SnapshotID: n.SnapshotID})))
 
@@ -192,7 +192,7 @@ func TestQuotaCoversEveryPath(t *testing.T) {
 	must(t, errOf(u.CreateVolume(ctx, volume)))
 	volume.Name = "more"
 	wantOverQuota(t, errOf(u.CreateVolume(ctx, volume)), `"disk"`)
-	u.wantHoldings(client.TenantHoldings{Sandboxes: 4, CPUMillis: 3000, MemoryBytes: 1536 << 20, DiskBytes: 272 << 20})
+	u.wantHoldings(client.TenantHoldings{Sandboxes: 4, CPUMillis: 3000, MemoryBytes: 1536 << 20, DiskBytes: 273 << 20})
 
 	must(t, u.DeleteSandbox(ctx, last))
 	must(t, errOf(u.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: first})))

@@ -76,7 +76,7 @@ func (svc *Service) finishSnapshot(ctx context.Context, n sandbox.Snapshot, made
 			return err
 		}
 		if made == nil {
-			next.Error = cause.Error()
+			next.Error, next.Bytes = cause.Error(), 0
 			next, err = sandboxdb.MoveSnapshot(ctx, tx, next, sandbox.OnSnapFailed)
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
@@ -36,6 +37,9 @@ const (
 )
 
 func snapshotView(n sandbox.Snapshot, tenant string) client.Snapshot {
+	if n.State == sandbox.SnapCreating {
+		n.Bytes = 0 // only a reservation
+	}
 	return client.Snapshot{
 		SnapshotID: string(n.ID), Tenant: tenant, Name: n.Name, Status: cubeapi.SnapshotStatus.Word(n.State), SandboxID: string(n.SandboxID), TemplateID: string(n.TemplateID), HostID: string(n.HostID), Driver: n.Driver,
 		Memory: n.WithMemory, SizeBytes: n.Bytes, Error: n.Error, CreatedAt: httpapi.Timestamp(n.CreatedAt),
@@ -122,13 +126,21 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 		ID: sandbox.SnapshotID(id.New(sandbox.SnapshotPrefix)), Tenant: s.Tenant, Name: req.Name, SandboxID: s.ID, TemplateID: s.TemplateID, ArtifactID: template.ArtifactID(reported.GetSandbox().GetArtifactId()), HostID: s.HostID,
 		Driver: reported.GetSandbox().GetDriver(), WithMemory: req.Memory == nil || *req.Memory, Request: request,
 	}
+	reserved := quota.ForSnapshot(s.Resources, fresh.WithMemory)
+	fresh.Bytes = reserved.DiskBytes
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		add := func() ([]byte, error) {
+			account, err := quota.Open(ctx, tx, s.Tenant)
+			if err != nil {
+				return nil, err
+			}
+			if err := account.Take(reserved); err != nil {
+				return nil, err
+			}
 			one := fresh
 			if ttl > 0 {
 				one.ExpiresAt = tx.Now.Add(ttl)
 			}
-			var err error
 			if n, err = sandboxdb.AddSnapshot(ctx, tx, one); err != nil {
 				return nil, err
 			}

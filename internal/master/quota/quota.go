@@ -40,6 +40,15 @@ func ForCreate(sizes ...host.Resources) (d Demand) {
 // ForResume returns the demand of a paused sandbox, which has kept its place and its disk.
 func ForResume(r host.Resources) Demand { return Demand{MilliCPU: r.MilliCPU, MemBytes: r.MemBytes} }
 
+// ForSnapshot returns the most that a snapshot of a sandbox can store. Its row holds that much until
+// the host reports the size.
+func ForSnapshot(r host.Resources, withMemory bool) Demand {
+	if withMemory {
+		return Demand{DiskBytes: r.DiskBytes + r.MemBytes}
+	}
+	return Demand{DiskBytes: r.DiskBytes}
+}
+
 // Account is a tenant's quota and use within one transaction.
 type Account struct {
 	name    string
@@ -91,7 +100,7 @@ func (a *Account) Take(d Demand) error {
 		{"sandboxes", a.limit.Sandboxes, a.held.Sandboxes, d.Sandboxes, count, "delete sandboxes (paused ones count too)"},
 		{"cpu", a.limit.CPUMillis, a.held.MilliCPU, d.MilliCPU, func(n int64) string { return count(n) + "m" }, "pause or delete sandboxes"},
 		{"memory", a.limit.MemoryBytes, a.held.MemBytes, d.MemBytes, formatBytes, "pause or delete sandboxes"},
-		{"disk", a.limit.DiskBytes, a.held.DiskBytes, d.DiskBytes, formatBytes, "delete sandboxes or volumes"},
+		{"disk", a.limit.DiskBytes, a.held.DiskBytes, d.DiskBytes, formatBytes, "delete sandboxes, snapshots or volumes"},
 		{"creates_per_second", a.limit.CreatesPerSecond, a.creates, d.Sandboxes, count, "retry in a second, with no more sandboxes in one request than the limit"},
 	} {
 		if q.limit > 0 && q.more > 0 && q.more > q.limit-q.used {

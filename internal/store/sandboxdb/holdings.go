@@ -25,7 +25,7 @@ type Holdings struct {
 	Sandboxes int64 // that have not terminated
 	MilliCPU  int64 // of those that are not paused
 	MemBytes  int64 // likewise
-	DiskBytes int64 // of all of them, and of the volumes
+	DiskBytes int64 // of all of them, and of the snapshots and volumes
 }
 
 // stateList returns the SQL list of the states for which keep is true.
@@ -45,7 +45,8 @@ var (
 	runningStates = stateList(sandbox.State.Runs)
 )
 
-// HoldingsOf sums a tenant's rows. Its cost grows with the tenant's live sandboxes only.
+// HoldingsOf sums a tenant's rows. Its cost grows with the tenant's live sandboxes, its
+// snapshots and its volumes only.
 func HoldingsOf(ctx context.Context, tx *store.Tx, tenant string) (h Holdings, err error) {
 	const unlessPaused = `COALESCE(SUM(CASE WHEN state = '` + string(sandbox.Paused) + `' OR ended_paused = 1 THEN 0 ELSE `
 	_, err = tx.Row(ctx, `SELECT COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), COALESCE(SUM(disk_bytes), 0)
@@ -54,9 +55,14 @@ func HoldingsOf(ctx context.Context, tx *store.Tx, tenant string) (h Holdings, e
 	if err != nil {
 		return h, err
 	}
-	var volumes int64
+	var snapshots, volumes int64
+	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM snapshot WHERE tenant = ? AND state NOT IN (?, ?)`,
+		[]any{[]byte(tenant), string(sandbox.SnapFailed), string(sandbox.SnapGone)}, &snapshots)
+	if err != nil {
+		return h, err
+	}
 	_, err = tx.Row(ctx, `SELECT COALESCE(SUM(size_bytes), 0) FROM volume WHERE tenant = ? AND name > ?`, []any{[]byte(tenant), []byte(afterDiscarded)}, &volumes)
-	h.DiskBytes += volumes
+	h.DiskBytes += snapshots + volumes
 	return h, err
 }
 
