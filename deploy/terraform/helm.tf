@@ -37,6 +37,7 @@ locals {
     merge([for m in [var.mysql] : {
       mysql = { host = m.host, port = m.port, database = m.database, user = m.user, password = m.password, parameters = m.tls ? "tls=true" : "" }
     } if m != null]...),
+    merge([for ca in [var.cluster_ca] : { tls = { caCert = ca.certificate, caKey = ca.key } } if try(ca.key, "") != ""]...),
     merge([for r in [var.redis] : { redis = r } if r != null]...),
     merge([for s in [var.s3] : {
       s3 = { endpoint = s.endpoint, bucket = s.bucket, region = s.region, pathStyle = s.path_style, accessKey = s.access_key, secretKey = s.secret_key }

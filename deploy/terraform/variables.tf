@@ -168,7 +168,7 @@ variable "master_url" {
 }
 
 variable "cluster_ca" {
-  description = "The cluster's CA as PEM, from `paddock certs ca`. Compute machines get only the certificate. With master_url, give the chart's certificate and no key."
+  description = "The cluster's CA as PEM, from `paddock certs ca`. Compute machines get only the certificate. With the key, the chart uses this CA too; without, it must be the one that the chart has."
   type        = object({ certificate = string, key = optional(string, "") })
   default     = null
   sensitive   = true

@@ -105,6 +105,10 @@ run "load_balancers_are_private_by_default" {
     error_message = "The template center is exposed."
   }
   assert {
+    condition     = yamldecode(output.helm_values).tls.caCert == var.cluster_ca.certificate
+    error_message = "The chart and the machines have different CAs."
+  }
+  assert {
     condition     = yamldecode(output.helm_values).master.externalUrl == var.master_url && contains(yamldecode(output.compute_cloud_init.default).runcmd[0], var.master_url)
     error_message = "Machines do not join the cluster's master."
   }

@@ -42,7 +42,7 @@ func TestPaddockAcceptsWhatTheModuleRenders(t *testing.T) {
 	secrets := Secrets()
 	out := Terraform(t, map[string]any{
 		"secrets": secrets, "control_address": "192.0.2.10", "domain": "sandbox.example.com", "sandbox_subnet": "172.30.0.0/20",
-		"cluster_ca":    map[string]string{"certificate": "BEGIN CERTIFICATE", "key": "PRIVATE KEY"},
+		"cluster_ca":    map[string]string{"certificate": "-----BEGIN CERTIFICATE-----", "key": "-----BEGIN PRIVATE KEY-----"},
 		"mysql":         map[string]any{"host": "db.example.com", "password": password, "tls": true},
 		"redis":         map[string]any{"url": "redis://redis.example.com:6379/1", "password": password},
 		"s3":            map[string]any{"endpoint": "https://s3.example.com", "bucket": "paddock", "access_key": "007", "secret_key": password},
