@@ -8,7 +8,7 @@ echo "nameserver 10.77.0.2" >/etc/resolv.conf
 echo fedcba9876543210fedcba9876543210 >/etc/machine-id
 ip address add 10.78.0.2/24 dev eth0
 ip link set eth0 up
-ip route add 10.0.0.0/8 via 10.78.0.1
+for range in 10.77.0.0/24 10.96.0.0/24 10.244.0.0/24; do ip route add $range via 10.78.0.1; done
 modprobe overlay
 
 mkdir -p /var/log /etc/cni/net.d
