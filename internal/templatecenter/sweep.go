@@ -161,14 +161,17 @@ var objectForm = regexp.MustCompile(`^(rfs-[0-9a-f]{24})\.(ext4|receipt\.json)$`
 // removeOrphans removes bytes and receipts that no row names: their builder
 // ended between storing and telling.
 func (c *Center) removeOrphans(ctx context.Context) error {
-	var old []string
+	var old, uploads []string
 	err := c.keep.List(ctx, func(key string, i artifact.Info) error {
 		if objectForm.MatchString(key) && time.Since(i.Modified) > orphanAfter {
 			old = append(old, key)
 		}
+		if uploadKeyForm.MatchString(key) && time.Since(i.Modified) > orphanAfter {
+			uploads = append(uploads, key)
+		}
 		return nil
 	})
-	errs := []error{err}
+	errs := []error{err, c.removeOrphanUploads(ctx, uploads)}
 	for _, key := range old {
 		errs = append(errs, c.removeOrphan(ctx, key))
 	}

@@ -11,7 +11,9 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +37,8 @@ const (
 	abandonedAfter = 3 * time.Minute
 	quotaLockWait  = 30 * time.Second
 )
+
+var uploadKeyForm = regexp.MustCompile(`^` + uploadKeyPrefix + `[a-z2-7]{26,}$`)
 
 func (c *Center) serveGetUpload(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
@@ -355,4 +359,27 @@ func (c *Center) expireUploads(ctx context.Context) error {
 		errs = append(errs, c.removeUpload(ctx, u.Key, u.UsedAt))
 	}
 	return errors.Join(errs...)
+}
+
+// removeOrphanUploads removes those of the store's keys that have no row, as after a restore of the
+// database. A row is written before its data, so none of them is still arriving.
+func (c *Center) removeOrphanUploads(ctx context.Context, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	var known []string
+	err := c.db.View(ctx, func(tx *store.Tx) (err error) {
+		known, err = templatedb.UploadKeys(ctx, tx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	slices.Sort(known)
+	for _, key := range keys {
+		if _, found := slices.BinarySearch(known, key); !found {
+			err = errors.Join(err, c.keep.Remove(ctx, key))
+		}
+	}
+	return err
 }

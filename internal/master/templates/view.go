@@ -50,7 +50,7 @@ func artifactView(a template.Artifact) *client.Artifact {
 
 func templateView(d template.Definition) client.Template {
 	info := d.ImageRef
-	if d.Digest != "" {
+	if d.Digest != "" && !strings.HasSuffix(info, "@"+d.Digest) {
 		info += "@" + d.Digest
 	}
 	k, _ := spec.DecodeTemplate(d.Request) // an undecodable request must not hide its template

@@ -96,3 +96,8 @@ func RemoveUpload(ctx context.Context, tx *store.Tx, key string) error {
 	_, err := tx.Exec(ctx, `DELETE FROM template_upload WHERE object_key = ? AND used_us = 0`, key)
 	return err
 }
+
+// UploadKeys returns the store keys of all uploads.
+func UploadKeys(ctx context.Context, tx *store.Tx) ([]string, error) {
+	return store.Collect(ctx, tx, func(r store.Scanner) (key string, err error) { return key, r.Scan(&key) }, `SELECT object_key FROM template_upload`)
+}
