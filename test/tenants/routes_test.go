@@ -105,7 +105,7 @@ var masterRoutes = map[string]probe{
 	"GET /cube/template/{template_id}/export": {write, ""},
 	"GET /cube/uploads":                       {list, ""},
 	"GET /cube/uploads/{ref}":                 {write, ""},
-	"PUT /cube/uploads/{ref}":                 {writeOwn, "content"},
+	"PUT /cube/uploads/{ref}":                 {writeOwn, "other content"}, // must not give the other tenant that upload
 
 	"GET /cube/sandbox/list":         {list, "?all=true"},
 	"GET /cube/sandbox/metrics":      {list, ""},
@@ -294,10 +294,10 @@ var workspaceRoutes = map[string]probe{
 	"GET ~/runs/{run}/revision/bundle":  {write, ""},
 }
 
-// pathObjects maps a segment of a path to what the parameter after it names.
+// pathObjects maps a parameter of a path, or the segment before it, to what the parameter names.
 var pathObjects = map[string]string{
 	"template": "TEMPLATE", "templates": "TEMPLATE", "aliases": "ALIAS", "jobs": "JOB", "build": "JOB", "builds": "JOB", "TEMPLATE": "tags",
 	"sandboxes": "SANDBOX", "volumes": "VOLUME", "volumecontent": "VOLUME",
 	"tenants": "TENANT", "spaces": "TENANT", "projects": "PROJECT", "workspaces": "WORKSPACE", "operations": "OPERATION", "runs": "RUN",
-	"models": "MODEL", "credentials": "CREDENTIAL", "agents": "AGENT", "uploads": "UPLOAD",
+	"models": "MODEL", "credentials": "CREDENTIAL", "agents": "AGENT", "uploads": "UPLOAD", "{ref}": "sha256:UPLOAD",
 }

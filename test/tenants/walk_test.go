@@ -85,7 +85,7 @@ func (w *world) call(t *testing.T, a api, route string, p probe, tenant, key str
 	segments := strings.Split(path, "/")
 	for i, s := range segments {
 		if strings.HasPrefix(s, "{") {
-			segments[i] = cmp.Or(pathObjects[segments[i-1]], "any")
+			segments[i] = cmp.Or(pathObjects[s], pathObjects[segments[i-1]], "any")
 		}
 	}
 	pairs := []string{"TENANT", tenant}

@@ -119,7 +119,7 @@ func (w *world) addWorkspaceObjects(t *testing.T) {
 	check(t, err)
 	upload, err := api.Upload(ctx, strings.NewReader("content"), 7)
 	check(t, err)
-	_, err = client.New(w.master, w.owner).PutUpload(ctx, upload.SHA256, strings.NewReader("content"), 7) // the master's upload of that name
+	_, err = client.New(w.master, w.owner).PutUpload(ctx, "sha256:"+upload.SHA256, strings.NewReader("content"), 7)
 	check(t, err)
 	project, err := api.CreateProject(ctx, workspaces.ProjectRequest{Name: "app", RepositoryURL: w.Git.URL(cluster.Repo), DefaultBranch: "main"})
 	check(t, err)
