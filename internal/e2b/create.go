@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/template"
 )
 
 const maxForks = 100
@@ -134,7 +135,11 @@ func (c *call) createFrom(given string, req client.SandboxCreateRequest) (client
 }
 
 func templateNotFound(name string, err error) error {
-	return &apiError{err, http.StatusNotFound, fault.TemplateNotFound.Name, fmt.Sprintf("template '%s' not found", fault.Clip(name, 256))}
+	message := fmt.Sprintf("template '%s' not found", fault.Clip(name, 256))
+	if remedy := template.StarterRemedy(name); remedy != "" {
+		message += "; " + remedy
+	}
+	return &apiError{err, http.StatusNotFound, fault.TemplateNotFound.Name, message}
 }
 
 type forkResult struct {

@@ -70,6 +70,8 @@ var (
 	Ext4Damaged         = code("ext4_damaged", ClassInvalid, 0, "the file is corrupt or is not an ext4 image", "build the image again")
 	Ext4Unsupported     = code("ext4_unsupported", ClassInvalid, 0, "the ext4 image uses features that Paddock cannot read", "read it with e2fsprogs")
 	RegistryUnavailable = code("registry_unavailable", ClassUnavailable, 0, "the registry is unreachable or failed to respond", "check that the registry is running and reachable from this host; http:// registries must be listed in templatecenter.insecure_registries")
+	MirrorUnavailable   = code("mirror_unavailable", ClassUnavailable, 0, "the Debian mirror is unreachable or lacks a file", "check the network and HTTP_PROXY, or choose others with --mirror and --security-mirror")
+	MirrorUntrusted     = code("mirror_untrusted", ClassUnavailable, 0, "a file of the Debian mirror is expired or does not match Debian's signature", "check this machine's clock, and retry in case the mirror was being updated; or choose others with --mirror and --security-mirror")
 	RegistryRateLimited = code("registry_rate_limited", ClassUnavailable, 0, "the registry's pull limit has been reached", "retry later, log in to the registry for a higher limit, or add a mirror to templatecenter.registry_mirrors")
 	RegistryCertificate = code("registry_certificate", ClassUnavailable, 0, "the registry's TLS certificate is not trusted or not valid", "for a private CA, save its certificate as HOST[:PORT]/ca.crt in templatecenter.registry_certs_dir (/etc/docker/certs.d)")
 	DiskFull            = code("disk_full", ClassUnavailable, 130527, "there is not enough disk space", "free space on the file system of the directory that the message names")

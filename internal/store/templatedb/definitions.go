@@ -45,7 +45,7 @@ func GetDefinition(ctx context.Context, tx *store.Tx, id template.ID) (template.
 
 // NoTemplate is the error for a template that is missing or hidden from the caller.
 func NoTemplate(name string) error {
-	return fault.New(fault.TemplateNotFound, "template %.128q", name)
+	return &fault.Error{Code: fault.TemplateNotFound, Message: fmt.Sprintf("template %.128q", name), Remedy: template.StarterRemedy(name)}
 }
 
 // DefinitionByAlias returns the template that has an alias in a tenant.

@@ -50,8 +50,8 @@ func (a *App) Root(groups ...Group) *cobra.Command {
 		Use: "paddock", Short: "Self-hosted sandboxes for AI agents",
 		Version: a.Version, SilenceErrors: true, SilenceUsage: true,
 		Example: `  paddock up   # leave it running, and continue in another terminal
-  paddock tpl create-from-image --image registry.example/app:1 --alias app
-  id=$(paddock sandbox create app)
+  paddock tpl starter base
+  id=$(paddock sandbox create base)
   paddock sandbox exec $id -- uname -a
   paddock sandbox delete $id`,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {

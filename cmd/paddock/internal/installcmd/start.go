@@ -100,7 +100,7 @@ func (m *machine) report(ctx context.Context, p *plan) error {
 		cli.Printf(m.Stdout, "\nTo reach the ports of sandboxes, add a DNS record that points *.%s to %s.\n", c.Proxy.Domain, p.hostIP)
 	}
 	if p.old.commands == nil {
-		cli.Printf(m.Stdout, "\nNext, as root:\n  paddock tpl create-from-image --image IMAGE --alias first\n")
+		cli.Printf(m.Stdout, "\nNext, as root:\n  paddock tpl starter base\n")
 	}
 	if p.hostIP == "" || !c.TLS.Enabled {
 		return nil

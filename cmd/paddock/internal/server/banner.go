@@ -63,7 +63,7 @@ func printBanner(a *cli.App, dir *datadir.Dir, p *process, name string) error {
 	}
 	if name == "up" {
 		cli.Printf(a.Stderr, "  API key         %s\n  on stop         %s\n", describeAPIKey(a, dir, p), onStopText[p.cfg.Cubelet.OnStop])
-		cli.Printf(a.Stderr, "\nNext, in another terminal:\n  paddock tpl create-from-image --data-dir %s --image IMAGE --alias first\n", dir.Path)
+		cli.Printf(a.Stderr, "\nNext, in another terminal:\n  paddock tpl starter base --data-dir %s\n", dir.Path)
 	}
 	if p.cfg.Auth.InsecureOpen {
 		p.log.Warn("auth.insecure_open is on: every call is accepted without a token; never use it outside development")

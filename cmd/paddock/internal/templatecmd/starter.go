@@ -1,0 +1,157 @@
+package templatecmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/starter"
+	"github.com/paddock-dev/paddock/internal/starter/debian"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+// starterFlags are the flags of `tpl starter`.
+type starterFlags struct {
+	mirror, security, alias, disk string
+	resources                     client.ResourceSpec
+}
+
+func starterCommand(a *cli.App) *cobra.Command {
+	var s starterFlags
+	c := &cobra.Command{
+		Use: "starter NAME", Short: "Build a starter template from Debian's packages", Args: cli.Args(1, 1),
+		Long: `Build a starter template from Debian's packages, without a registry.
+
+  base                 bash, git, curl, Python, Node, and the user "user" with sudo
+  code-interpreter-v1  also Jupyter kernels, pandas and matplotlib, for E2B's code interpreter SDKs
+
+This command downloads the packages and checks Debian's signature. A sandbox without network access installs them.`,
+		Example: `  paddock tpl starter base
+  paddock tpl starter code-interpreter-v1 --memory 2Gi`,
+		ValidArgs: []string{template.StarterBase, template.StarterInterpreter},
+		RunE:      func(c *cobra.Command, args []string) error { return s.run(c.Context(), a, args[0]) },
+	}
+	f := c.Flags()
+	f.StringVar(&s.mirror, "mirror", starter.DefaultMirror, "URL of a Debian mirror")
+	f.StringVar(&s.security, "security-mirror", starter.DefaultSecurityMirror, "URL of a mirror of Debian's security updates, or none")
+	f.StringVar(&s.alias, "alias", "", "name of the template (default NAME)")
+	f.StringVar(&s.resources.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
+	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi, and 1Gi for the code interpreter)")
+	f.StringVar(&s.disk, "writable-layer-size", "2Gi", "writable disk space of each sandbox")
+	return c
+}
+
+func (s *starterFlags) mirrors() (mirror, security *url.URL, err error) {
+	if mirror, err = debian.ParseMirror(s.mirror); err != nil {
+		return nil, nil, fault.New(fault.InvalidInput, "--mirror: %v", err)
+	}
+	if s.security == "none" {
+		return mirror, nil, nil
+	}
+	if security, err = debian.ParseMirror(s.security); err != nil {
+		return nil, nil, fault.New(fault.InvalidInput, "--security-mirror: %v", err)
+	}
+	return mirror, security, nil
+}
+
+func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
+	chosen, err := starter.Find(name)
+	if err != nil {
+		return err
+	}
+	mirror, security, err := s.mirrors()
+	if err != nil {
+		return err
+	}
+	s.resources.Mem = cmp.Or(s.resources.Mem, chosen.Memory)
+	r := client.BuildRequest{
+		RequestID: id.New("cli-"), Alias: cmp.Or(s.alias, name), WritableLayerSize: s.disk, Overrides: &client.ContainerOverride{Resources: &s.resources},
+		Build: client.BuildSpec{Dockerfile: starter.Dockerfile, Target: name, Network: &client.NetworkConfig{AllowInternetAccess: new(false)}},
+	}
+	return a.WithClient(func(api *client.Client) error {
+		limits, err := api.UploadLimits(ctx)
+		if err != nil {
+			return err
+		}
+		cli.Printf(a.Stderr, "reading the package index of %s\n", mirror.Redacted())
+		sets, err := chosen.Resolve(ctx, strings.TrimPrefix(limits.Platform, "linux/"), mirror, security)
+		if err != nil {
+			return err
+		}
+		if r.Build.Context, err = sendStarter(ctx, a, api, sets); err != nil {
+			return err
+		}
+		j, err := api.BuildTemplate(ctx, r)
+		if err != nil {
+			return err
+		}
+		return followBuild(ctx, a, api, j.JobID)
+	})
+}
+
+// sendStarter downloads the packages, uploads the build context, and returns its references.
+func sendStarter(ctx context.Context, a *cli.App, api *client.Client, sets []starter.Set) ([]string, error) {
+	var (
+		mu          sync.Mutex
+		count       int
+		done, total int64
+	)
+	line := cli.NewProgressLine(a.Stderr)
+	defer line.End()
+	downloaded := func(p *debian.Package) {
+		mu.Lock()
+		defer mu.Unlock()
+		done += p.Size
+		line.Draw(int(100*done/max(total, 1)), "download", fmt.Sprintf("downloading %d packages, %d MiB", count, total>>20))
+	}
+	writers := []func(io.Writer) error{starter.WriteScripts}
+	for _, set := range sets {
+		for _, p := range set.Packages {
+			count, total = count+1, total+p.Size
+		}
+		writers = append(writers, func(w io.Writer) error { return set.Write(ctx, w, downloaded) })
+	}
+	var refs []string
+	for _, write := range writers {
+		ref, err := sendWritten(ctx, api, write)
+		if err != nil {
+			return nil, err
+		}
+		refs = append(refs, ref)
+	}
+	return refs, nil
+}
+
+// sendWritten calls write once, and uploads the result unless the server has it.
+func sendWritten(ctx context.Context, api *client.Client, write func(io.Writer) error) (string, error) {
+	f, err := starter.TempFile()
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	sum := sha256.New()
+	if err := write(io.MultiWriter(f, sum)); err != nil {
+		return "", err
+	}
+	size, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return "", err
+	}
+	ref := fmt.Sprintf("sha256:%x", sum.Sum(nil))
+	if _, err = api.GetUpload(ctx, ref); errors.Is(err, fault.UploadNotFound) {
+		_, err = api.PutUpload(ctx, ref, io.NewSectionReader(f, 0, size), size)
+	}
+	return ref, err
+}

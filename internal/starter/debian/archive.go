@@ -1,0 +1,160 @@
+// Package debian reads Debian's package archive without dpkg or apt: it verifies the signed index,
+// selects packages with their dependencies, and downloads them. It runs nothing from a package.
+package debian
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/ProtonMail/go-crypto/openpgp"
+	"github.com/ulikunitz/xz"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+)
+
+const (
+	maxRelease   = 8 << 20
+	attempts     = 3
+	stallTimeout = time.Minute
+)
+
+// Source is a suite on a mirror.
+type Source struct {
+	Mirror *url.URL
+	Suite  string // the code name, such as "trixie" or "trixie-security"
+}
+
+// ParseMirror checks the address of a mirror.
+func ParseMirror(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
+		return nil, errors.New("a mirror is an http:// or https:// URL, such as http://deb.debian.org/debian")
+	}
+	return u, nil
+}
+
+// file is a file on a mirror, with the size and digest that a signature vouches for.
+type file struct {
+	url    *url.URL
+	size   int64
+	sha256 string
+}
+
+// Load reads the main component of each source. Where several have a package, the newest wins.
+func Load(ctx context.Context, keys openpgp.KeyRing, arch string, sources ...Source) (*Index, error) {
+	x := newIndex()
+	for _, s := range sources {
+		var signed, packed bytes.Buffer
+		at := s.Mirror.JoinPath("dists", s.Suite, "InRelease")
+		if err := fetch(ctx, at, maxRelease, func(r io.Reader) error {
+			signed.Reset()
+			_, err := signed.ReadFrom(r)
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		list, err := readRelease(signed.Bytes(), keys, s, arch, time.Now())
+		if err != nil {
+			return nil, fault.Wrap(fault.MirrorUntrusted, err, "%s", at.Redacted())
+		}
+		if err := list.fetch(ctx, func() (io.Writer, error) { packed.Reset(); return &packed, nil }); err != nil {
+			return nil, err
+		}
+		text, err := xz.NewReader(&packed)
+		if err == nil {
+			err = x.read(text, s.Mirror)
+		}
+		if err != nil {
+			return nil, fault.Wrap(fault.MirrorUntrusted, err, "%s", list.url.Redacted())
+		}
+	}
+	return x, nil
+}
+
+// Download writes the package's .deb file to f, and verifies it.
+func (p *Package) Download(ctx context.Context, f *os.File) error {
+	return file{p.mirror.JoinPath(p.Filename), p.Size, p.sha256}.fetch(ctx, func() (io.Writer, error) {
+		return io.NewOffsetWriter(f, 0), f.Truncate(0)
+	})
+}
+
+// fetch downloads and verifies the file. Each attempt calls open for an empty destination.
+func (f file) fetch(ctx context.Context, open func() (io.Writer, error)) error {
+	return fetch(ctx, f.url, f.size+1, func(r io.Reader) error {
+		w, err := open()
+		if err != nil {
+			return err
+		}
+		sum := sha256.New()
+		if _, err := io.Copy(io.MultiWriter(w, sum), r); err != nil {
+			return err
+		}
+		if hex.EncodeToString(sum.Sum(nil)) != f.sha256 {
+			return fault.New(fault.MirrorUntrusted, "%s does not match the digest in the signed index", f.url.Redacted())
+		}
+		return nil
+	})
+}
+
+// fetch calls read with at most limit bytes of a response, again if the transfer fails.
+func fetch(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) error) error {
+	for attempt := 1; ; attempt++ {
+		retry, err := fetchOnce(ctx, u, limit, read)
+		var local *os.PathError
+		switch {
+		case err == nil, errors.Is(err, fault.MirrorUntrusted):
+			return err
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.As(err, &local):
+			return fault.Wrap(fault.DiskFull, err, "saving %s", u.Redacted())
+		case !retry || attempt == attempts:
+			return fault.Wrap(fault.MirrorUnavailable, err, "%s", u.Redacted())
+		}
+		_ = backoff.Sleep(ctx, time.Duration(attempt)*200*time.Millisecond) // the next attempt sees a cancellation
+	}
+}
+
+func fetchOnce(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) error) (retry bool, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(stallTimeout, func() { cancel(fmt.Errorf("no data for %v", stallTimeout)) })
+	defer stall.Stop()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	if err != nil {
+		return false, err
+	}
+	// Mirrors on S3 take a literal plus sign for a space.
+	req.URL.RawPath = strings.ReplaceAll(req.URL.EscapedPath(), "+", "%2B")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return true, errors.Unwrap(err) // without the URL, which the caller adds
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests, fmt.Errorf("HTTP status %d", resp.StatusCode)
+	}
+	return true, read(watchedReader{io.LimitReader(resp.Body, limit), stall})
+}
+
+// watchedReader restarts a timer at each read.
+type watchedReader struct {
+	r     io.Reader
+	stall *time.Timer
+}
+
+func (w watchedReader) Read(p []byte) (int, error) {
+	w.stall.Reset(stallTimeout)
+	return w.r.Read(p)
+}

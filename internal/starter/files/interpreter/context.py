@@ -1,0 +1,164 @@
+"""A context: one Jupyter kernel, which runs one piece of code at a time."""
+
+import asyncio
+import os
+import queue
+import shutil
+import tempfile
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from jupyter_client.kernelspec import KernelSpec, KernelSpecManager
+from jupyter_client.manager import AsyncKernelManager
+
+from events import Event, error_event, translate
+from languages import Language
+
+Send = Callable[[Event], Awaitable[None]]
+
+POLL_SECONDS = 0.25
+START_SECONDS = 120
+INTERRUPT_EVERY_SECONDS = 2
+INTERRUPTS_BEFORE_KILL = 5
+
+
+class KernelDied(Exception):
+    pass
+
+
+class FixedSpec(KernelSpecManager):
+    """Finds one command, whatever kernels the user installs."""
+
+    command: list[str]
+
+    def get_kernel_spec(self, kernel_name: str) -> KernelSpec:
+        return KernelSpec(argv=[*self.command, "-f", "{connection_file}"])
+
+
+class Kernel:
+    """A kernel's process and the connection to it, over Unix sockets."""
+
+    def __init__(self, language: Language) -> None:
+        specs = FixedSpec()
+        specs.command = language.command
+        self.directory = tempfile.mkdtemp(prefix="kernel-")
+        self.manager = AsyncKernelManager(
+            kernel_spec_manager=specs,
+            transport="ipc",
+            ip=os.path.join(self.directory, "socket"),
+            connection_file=os.path.join(self.directory, "connection.json"),
+        )
+        self.client: Any = None
+
+    async def start(self, cwd: str) -> None:
+        await self.manager.start_kernel(cwd=cwd, env={**os.environ, "PYDEVD_DISABLE_FILE_VALIDATION": "1"})
+        self.client = self.manager.client()
+        self.client.start_channels(stdin=False, hb=False, control=False)
+        await self.client.wait_for_ready(timeout=START_SECONDS)
+
+    async def kill(self) -> None:
+        """Ends the process. A run in progress notices that by itself."""
+        if self.manager.has_kernel and await self.manager.is_alive():
+            await self.manager.signal_kernel(9)
+
+    async def release(self) -> None:
+        if self.client is not None:
+            self.client.stop_channels()
+        if self.manager.has_kernel:
+            await self.manager.shutdown_kernel(now=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    async def run(self, code: str, send: Send | None, abandoned: asyncio.Event) -> None:
+        """Runs code to its end, silently if send is None. Abandoned code is interrupted, then killed."""
+        request = self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False)
+        interrupts, next_interrupt, replied = 0, 0.0, False
+        while True:
+            if abandoned.is_set() and time.monotonic() >= next_interrupt:
+                interrupts, next_interrupt = interrupts + 1, time.monotonic() + INTERRUPT_EVERY_SECONDS
+                await (self.kill() if interrupts > INTERRUPTS_BEFORE_KILL else self.manager.interrupt_kernel())
+            try:
+                message = await self.client.get_iopub_msg(timeout=POLL_SECONDS)
+            except queue.Empty:
+                if not await self.manager.is_alive():
+                    raise KernelDied from None
+                if replied:  # a kernel drops messages that are read too slowly, even its last
+                    return
+                replied = await self.take_replies(request)
+                continue
+            if message["parent_header"].get("msg_id") != request:
+                continue
+            if message["content"].get("execution_state") == "idle":
+                await self.take_replies(request)
+                return
+            if send is not None and (event := translate(message["msg_type"], message["content"])):
+                await send(event)
+
+    async def take_replies(self, request: str) -> bool:
+        """Empties the shell channel, and reports whether it had the reply to request."""
+        found = False
+        while await self.client.shell_channel.msg_ready():
+            found |= (await self.client.get_shell_msg())["parent_header"].get("msg_id") == request
+        return found
+
+
+class Context:
+    def __init__(self, context_id: str, language: Language, cwd: str) -> None:
+        self.id, self.language, self.cwd = context_id, language, cwd
+        self._kernel: Kernel | None = None
+        self._turn = asyncio.Lock()
+        self._closed = False
+
+    async def execute(self, code: str, variables: dict[str, str], send: Send, abandoned: asyncio.Event) -> None:
+        """Runs code with extra environment variables, after the code that came before it."""
+        async with self._turn:
+            try:
+                kernel = await self._running()
+                if abandoned.is_set():
+                    return
+                if variables:
+                    await kernel.run(self.language.set_variables(variables), None, asyncio.Event())
+                await kernel.run(code, send, abandoned)
+                if variables:
+                    await kernel.run(self.language.restore_variables, None, asyncio.Event())
+            except KernelDied:
+                await self._release()
+                await send(error_event("KernelDied", "The kernel exited or was killed, possibly for lack of memory; its state is lost"))
+            except (OSError, RuntimeError) as error:
+                await send(error_event("KernelUnavailable", str(error)))
+
+    async def restart(self) -> None:
+        """Replaces the kernel, without waiting for the code that it runs."""
+        await self._kill()
+        async with self._turn:
+            await self._release()
+            await self._running()
+
+    async def close(self) -> None:
+        self._closed = True
+        await self._kill()
+        async with self._turn:
+            await self._release()
+
+    async def _running(self) -> Kernel:
+        if self._closed:
+            raise RuntimeError("The context was removed")
+        if self._kernel is not None and await self._kernel.manager.is_alive():
+            return self._kernel
+        await self._release()
+        kernel = self._kernel = Kernel(self.language)
+        try:
+            await kernel.start(self.cwd)
+        except Exception:
+            await self._release()
+            raise
+        return kernel
+
+    async def _kill(self) -> None:
+        if self._kernel is not None:
+            await self._kernel.kill()
+
+    async def _release(self) -> None:
+        kernel, self._kernel = self._kernel, None
+        if kernel is not None:
+            await kernel.release()

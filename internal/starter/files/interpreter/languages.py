@@ -1,0 +1,41 @@
+"""The kernels, and the code that sets environment variables in each for one execution."""
+
+import json
+import os
+import shlex
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+
+@dataclass(frozen=True)
+class Language:
+    name: str
+    command: list[str]
+    set_variables: Callable[[dict[str, str]], str]
+    restore_variables: str
+
+
+PYTHON = Language(
+    "python",
+    [sys.executable, "-m", "ipykernel_launcher", "--HistoryManager.enabled=False", f"--IPKernelApp.exec_files={HERE}/formats.py"],
+    lambda variables: f"import os as _os; _saved_env = {{k: _os.getenv(k) for k in {list(variables)!r}}}; _os.environ.update({variables!r})",
+    "[_os.environ.pop(k, None) if v is None else _os.environ.update({k: v}) for k, v in _saved_env.items()]; del _os, _saved_env",
+)
+BASH = Language(
+    "bash",
+    [sys.executable, f"{HERE}/pipe_kernel.py", "bash"],
+    lambda variables: f'_saved_env="unset {" ".join(variables)}; $(declare -p {" ".join(variables)} 2>/dev/null)"\n'
+    + shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]),
+    'eval "${_saved_env-}"; unset _saved_env',
+)
+JAVASCRIPT = Language(
+    "javascript",
+    [sys.executable, f"{HERE}/pipe_kernel.py", "javascript"],
+    lambda variables: f"globalThis._savedEnv = {json.dumps(list(variables))}.map((k) => [k, process.env[k]]);"
+    f"void Object.assign(process.env, {json.dumps(variables)})",
+    "globalThis._savedEnv?.forEach(([k, v]) => v === undefined ? delete process.env[k] : process.env[k] = v); delete globalThis._savedEnv",
+)
+LANGUAGES = {"python": PYTHON, "bash": BASH, "javascript": JAVASCRIPT, "js": JAVASCRIPT}

@@ -1,0 +1,195 @@
+"""The HTTP API that E2B's code interpreter SDKs call on port 49999."""
+
+import asyncio
+import json
+import os
+import re
+import uuid
+from typing import Any
+
+from tornado import httpclient, iostream, web
+
+from context import Context
+from events import Event
+from languages import LANGUAGES, Language
+
+PORT = 49999
+GUEST_URL = "http://127.0.0.1:49983/envs"
+HOME = "/home/user"
+KEEPALIVE_SECONDS = 5
+VARIABLE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+
+contexts: dict[str, Context] = {}
+defaults: dict[str, Context] = {}
+
+
+class Refusal(web.HTTPError):
+    """An error whose message is the response's body."""
+
+    def __init__(self, status: int, message: str) -> None:
+        super().__init__(status)
+        self.message = message
+
+
+def find_language(name: str | None) -> Language:
+    language = LANGUAGES.get((name or "python").strip().lower())
+    if language is None:
+        raise Refusal(400, f"Language {name!r:.100} is not supported; use python, bash or javascript")
+    return language
+
+
+def find_context(context_id: str) -> Context:
+    if context_id not in contexts:
+        raise Refusal(404, f"Context {context_id:.100} not found")
+    return contexts[context_id]
+
+
+def add_context(language: Language, cwd: str) -> Context:
+    context = Context(str(uuid.uuid4()), language, cwd)
+    contexts[context.id] = context
+    return context
+
+
+def default_context(language: Language) -> Context:
+    if language.name not in defaults or defaults[language.name].id not in contexts:
+        defaults[language.name] = add_context(language, HOME)
+    return defaults[language.name]
+
+
+def describe(context: Context) -> dict[str, str]:
+    return {"id": context.id, "language": context.language.name, "cwd": context.cwd}
+
+
+def text_field(body: dict[str, Any], name: str) -> str | None:
+    value = body.get(name)
+    if value is not None and not isinstance(value, str):
+        raise Refusal(400, f"{name} must be a string")
+    return value
+
+
+def variables_field(body: dict[str, Any]) -> dict[str, str]:
+    given = body.get("env_vars") or {}
+    if not isinstance(given, dict) or not all(
+        VARIABLE_NAME.fullmatch(name) and isinstance(value, str) and "\0" not in value for name, value in given.items()
+    ):
+        raise Refusal(400, "env_vars must map variable names to strings")
+    return given
+
+
+class Handler(web.RequestHandler):
+    def body(self) -> dict[str, Any]:
+        try:
+            body = json.loads(self.request.body or b"{}")
+            json.dumps(body, ensure_ascii=False).encode()  # a lone surrogate cannot reach a kernel
+        except (ValueError, RecursionError) as error:
+            raise Refusal(400, f"The body is not valid JSON: {error}") from error
+        if not isinstance(body, dict):
+            raise Refusal(400, "The body must be a JSON object")
+        return body
+
+    def reply(self, value: object) -> None:
+        self.set_header("Content-Type", "application/json")
+        self.finish(json.dumps(value))
+
+    def write_error(self, status_code: int, **kwargs: Any) -> None:
+        error = kwargs["exc_info"][1] if "exc_info" in kwargs else None
+        self.set_header("Content-Type", "text/plain; charset=utf-8")
+        self.finish(error.message if isinstance(error, Refusal) else str(error or status_code))
+
+
+class Health(Handler):
+    def get(self) -> None:
+        self.reply("OK")
+
+
+class Contexts(Handler):
+    def get(self) -> None:
+        self.reply([describe(context) for context in contexts.values()])
+
+    async def post(self) -> None:
+        body = self.body()
+        language = find_language(text_field(body, "language"))
+        cwd = os.path.join(HOME, text_field(body, "cwd") or HOME)
+        if not (os.path.isdir(cwd) and os.access(cwd, os.X_OK)):
+            raise Refusal(400, f"cwd {cwd!r:.200} is not a directory that the user can enter")
+        context = add_context(language, cwd)
+        try:
+            await context.restart()
+        except Exception:
+            contexts.pop(context.id, None)
+            raise
+        self.reply(describe(context))
+
+
+class Removal(Handler):
+    async def delete(self, context_id: str) -> None:
+        await contexts.pop(find_context(context_id).id).close()
+        self.reply(None)
+
+
+class Restart(Handler):
+    async def post(self, context_id: str) -> None:
+        await find_context(context_id).restart()
+        self.reply(None)
+
+
+class Execute(Handler):
+    def initialize(self) -> None:
+        self.abandoned = asyncio.Event()
+
+    def on_connection_close(self) -> None:
+        self.abandoned.set()
+
+    async def post(self) -> None:
+        await self.authenticate()
+        body = self.body()
+        code, context_id, language = (text_field(body, name) for name in ("code", "context_id", "language"))
+        variables = variables_field(body)
+        if code is None:
+            raise Refusal(400, "code is missing")
+        if context_id and language:
+            raise Refusal(400, "Give context_id or language, not both")
+        context = find_context(context_id) if context_id else default_context(find_language(language))
+
+        self.set_header("Content-Type", "application/x-ndjson")
+        execution = asyncio.create_task(context.execute(code, variables, self.send, self.abandoned))
+        while not execution.done():
+            await self.send({"type": "keepalive"})
+            await asyncio.wait([execution], timeout=KEEPALIVE_SECONDS)
+        execution.result()
+        await self.send({"type": "end_of_execution"})
+
+    async def authenticate(self) -> None:
+        """Only the guest agent knows the sandbox's access token, so it judges the caller's."""
+        token = self.request.headers.get("X-Access-Token")
+        response = await httpclient.AsyncHTTPClient().fetch(
+            GUEST_URL, headers={"X-Access-Token": token} if token else {}, raise_error=False, request_timeout=60
+        )
+        if response.code != 200:
+            raise Refusal(401, "X-Access-Token is missing or is not this sandbox's access token")
+
+    async def send(self, event: Event) -> None:
+        if self.abandoned.is_set():
+            return
+        self.write(json.dumps(event) + "\n")
+        try:
+            await self.flush()
+        except iostream.StreamClosedError:
+            self.abandoned.set()
+
+
+async def main() -> None:
+    await default_context(find_language("python")).restart()
+    routes: Any = [
+        ("/health", Health),
+        ("/execute", Execute),
+        ("/contexts", Contexts),
+        ("/contexts/([^/]+)", Removal),
+        ("/contexts/([^/]+)/restart", Restart),
+    ]
+    web.Application(routes).listen(PORT, "0.0.0.0")
+    await asyncio.Event().wait()
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

@@ -1,0 +1,39 @@
+// Command listdebs prints the name, version and path of each package of the starter templates.
+// Its argument is a directory with a mirror's index.
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"runtime"
+
+	"github.com/paddock-dev/paddock/internal/starter"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+func main() {
+	if err := list(os.Args[len(os.Args)-1]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func list(dir string) error {
+	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+	defer server.Close()
+	largest, err := starter.Find(template.StarterInterpreter)
+	if err != nil {
+		return err
+	}
+	sets, err := largest.Resolve(context.Background(), runtime.GOARCH, &url.URL{Scheme: "http", Host: server.Listener.Addr().String()}, nil)
+	for _, set := range sets {
+		for _, p := range set.Packages {
+			fmt.Println(p.Name, p.Version, p.Filename)
+		}
+	}
+	return err
+}
