@@ -54,6 +54,7 @@ type BuildSpec struct {
 	Network *NetworkConfig `json:"network,omitempty"`
 	CPU     string         `json:"cpu,omitempty"`    // of those sandboxes, such as "2" or "500m"
 	Memory  string         `json:"memory,omitempty"` // such as "2Gi"
+	Disk    string         `json:"disk,omitempty"`   // how much a stage may write, such as "8Gi"
 	// DebugSeconds, if positive, keeps the sandbox of a failed RUN until it has been idle for
 	// that long. The job's error message names it.
 	DebugSeconds int64 `json:"debug_seconds,omitempty"`

@@ -36,6 +36,7 @@ type FromImageRequest struct {
 	TemplateID        string             `json:"template_id,omitempty"`    // rejected: the server assigns the ID
 	Wait              bool               `json:"wait,omitempty"`           // ignored: use Client.WaitForJob
 	Build             *BuildSpec         `json:"build,omitempty"`          // set by the server for a BuildRequest; rejected in a request
+	BuildSecrets      map[string][]byte  `json:"-"`                        // set by the server from BuildRequest.Secrets
 }
 
 // SnapshotRefPrefix, followed by a snapshot's ID, is the source image reference

@@ -5,6 +5,8 @@ package buildplan
 import (
 	"slices"
 	"time"
+
+	"github.com/paddock-dev/paddock/client"
 )
 
 // Plan is a parsed build.
@@ -67,7 +69,8 @@ type Config struct {
 
 // Healthcheck is a HEALTHCHECK other than NONE. Zero fields were not given.
 type Healthcheck struct {
-	Command                                       []string // with the shell, if it needs one
+	Probe                                         *client.Probe // inherited from a template, in place of the other fields
+	Command                                       []string      // with the shell, if it needs one
 	Interval, Timeout, StartPeriod, StartInterval time.Duration
 	Retries                                       int
 }

@@ -8,7 +8,6 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/apicall"
@@ -22,6 +21,7 @@ type TCBuildRequest struct {
 	TemplateID string                  `json:"template_id" api:"required"`
 	Request    client.FromImageRequest `json:"request" api:"required"`
 	EnvdData   []byte                  `json:"envd_data,omitempty"` // what envd_sha256 of the request is of
+	Secrets    map[string][]byte       `json:"secrets,omitempty"`   // of RUN --mount=type=secret
 	// Trace carries the W3C trace context, so that the build joins the trace.
 	Trace map[string]string `json:"trace,omitempty"`
 }
@@ -79,6 +79,9 @@ type JobReport struct {
 	ImageConfig    *ImageConfig `json:"image_config,omitempty"`
 	Reused         bool         `json:"reused,omitempty"`
 	Warnings       []string     `json:"warnings,omitempty"` // see Job.Warnings
+	// From a build's EXPOSE and HEALTHCHECK, for a request that has no such setting.
+	ExposedPorts []int         `json:"exposed_ports,omitempty"`
+	Probe        *client.Probe `json:"probe,omitempty"`
 }
 
 // LogEntry is a line that a builder says of its job.
@@ -246,5 +249,5 @@ func (c *ReportClient) Root(ctx context.Context, snapshotID string) (io.ReadClos
 
 // Job tells of one job.
 func (c *ReportClient) Job(ctx context.Context, jobID string, r JobReport) error {
-	return c.Call(ctx, http.MethodPost, strings.Replace(PathJobStatus, "{job_id}", url.PathEscape(jobID), 1), r, nil)
+	return c.Call(ctx, http.MethodPost, jobPath(PathJobStatus, jobID), r, nil)
 }

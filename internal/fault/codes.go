@@ -75,6 +75,7 @@ var (
 	RegistryRateLimited = code("registry_rate_limited", ClassUnavailable, 0, "the registry's pull limit has been reached", "retry later, log in to the registry for a higher limit, or add a mirror to templatecenter.registry_mirrors")
 	RegistryCertificate = code("registry_certificate", ClassUnavailable, 0, "the registry's TLS certificate is not trusted or not valid", "for a private CA, save its certificate as HOST[:PORT]/ca.crt in templatecenter.registry_certs_dir (/etc/docker/certs.d)")
 	DiskFull            = code("disk_full", ClassUnavailable, 130527, "there is not enough disk space", "free space on the file system of the directory that the message names")
+	BuildStepFailed     = code("build_step_failed", ClassInvalid, 0, "a step of the build failed", "correct the step that the message names; `paddock tpl logs` has its output")
 	BuildFailed         = code("build_failed", ClassInternal, 0, "the root filesystem could not be built", "read the job's error with `paddock tpl status --job-id`")
 	BuildCancelled      = code("build_cancelled", ClassUnavailable, 0, "the build was canceled before it finished", "submit the image again")
 	BuildStalled        = code("build_stalled", ClassUnavailable, 0, "the job stopped reporting progress; its builder has probably exited", "submit the image again")

@@ -25,6 +25,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/paddock-dev/paddock/internal/buildlink"
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/nodelink"
@@ -85,6 +86,7 @@ type Guest struct {
 	name         atomic.Pointer[string] // see hostname
 	startCommand startCommand
 	node         nodeProcess
+	builder      builder
 }
 
 // New returns a guest that has not begun anything.
@@ -225,6 +227,9 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("GET /metrics", g.metrics)
 	mux.HandleFunc("GET /loopback", g.loopback)
 	mux.HandleFunc("GET "+nodelink.PathUpgrade, g.bridgeNode)
+	mux.HandleFunc("PUT "+buildlink.PathFiles, g.buildRoute(extractBuildFiles))
+	mux.HandleFunc("POST "+buildlink.PathRun, g.buildRoute(g.runBuildCommand))
+	mux.HandleFunc("GET "+buildlink.PathChanges, g.buildRoute(sendBuildChanges))
 	return crossOrigin(g.life.within(g.admit(mux)))
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/builds"
 	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -80,6 +81,7 @@ type Master struct {
 	distributor *templates.Distributor
 	cleaner     *templates.Cleaner
 	templates   *templates.Service
+	builds      *builds.Service
 	gc          *templates.Collector
 	repairer    *templates.Repairer
 	reconciler  *reconcile.Reconciler

@@ -5,6 +5,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/master/builds"
 	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
@@ -104,6 +105,7 @@ func (m *Master) wire(d Deps) (err error) {
 		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
 		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, InsecureOpen: c.Auth.InsecureOpen,
 	})
+	m.builds = &builds.Service{DB: m.db, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
 	m.gc = templates.NewCollector(templates.CollectorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,
 		ArtifactGCAfter: c.Master.ArtifactGCAfter,

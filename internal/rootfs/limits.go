@@ -89,3 +89,9 @@ func (t *tree) count() error {
 	}
 	return nil
 }
+
+// Filled returns l with its defaults, for those who read layers themselves.
+func (l Limits) Filled() Limits { return l.filled() }
+
+// Archive returns the limits of one layer's archive, for those who read layers themselves.
+func (l Limits) Archive() tarfile.Limits { return l.filled().archive() }

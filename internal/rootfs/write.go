@@ -176,6 +176,16 @@ func syncDir(path string) error {
 // if the process ends before the file was taken from there.
 func Target(workDir, name string) string { return filepath.Join(workDir, scratch+name+".ext4") }
 
+// ScratchDir creates a directory in the work directory, which Sweep removes if the process ends
+// before the caller does.
+func ScratchDir(workDir string) (string, error) {
+	dir, err := os.MkdirTemp(workDir, scratch+"*")
+	if err != nil {
+		return "", fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir %s", workDir)
+	}
+	return dir, nil
+}
+
 // Sweep removes what builds of an earlier process left in the work directory.
 func Sweep(workDir string) error {
 	left, err := filepath.Glob(filepath.Join(workDir, scratch+"*"))

@@ -48,7 +48,7 @@ func HoldOf(l lease.Lease, found bool, returned int, now time.Time) Hold {
 }
 
 // builderPhases are those of a job whose bytes are being made.
-var builderPhases = []Phase{PhasePulling, PhaseUnpacking, PhaseBuildingExt4, PhaseStoring}
+var builderPhases = []Phase{PhasePulling, PhaseRunningSteps, PhaseUnpacking, PhaseBuildingExt4, PhaseStoring}
 
 // NeedsBuilder reports whether a queued job waits for a builder, and not for the
 // master: a create does, and a redo whose bytes are gone.

@@ -115,6 +115,7 @@ type Phase string
 // The phases of jobs.
 const (
 	PhasePulling      Phase = "pulling"
+	PhaseRunningSteps Phase = "running_steps" // of a Dockerfile
 	PhaseUnpacking    Phase = "unpacking"
 	PhaseBuildingExt4 Phase = "building_ext4"
 	PhaseStoring      Phase = "storing"

@@ -33,7 +33,7 @@ import (
 )
 
 const (
-	maxBody  = 1 << 20
+	maxBody  = 8 << 20     // a request of 1 MiB can grow when it is encoded again
 	lockPoll = time.Second // between two looks whether an equal build has ended
 	// makeTries bounds how often a build begins anew because its artifact was
 	// being deleted under it.
@@ -97,6 +97,7 @@ func (c *Center) accept(ctx context.Context, req cubeapi.TCBuildRequest) error {
 	given := handOver{trace: req.Trace}
 	if isPrivate(j) { // of others, nothing is kept that could be
 		given.private, given.username, given.password, given.envd = true, req.Request.RegistryUsername, req.Request.RegistryPassword, req.EnvdData
+		given.secrets = req.Secrets
 	}
 	return c.queue.hand(j.ID, given)
 }
@@ -189,7 +190,7 @@ func (c *Center) build(ctx context.Context, j claim) {
 func (c *Center) failure(ctx context.Context, j template.Job, err error) cubeapi.JobReport {
 	switch {
 	case errors.Is(err, context.Canceled) && isPrivate(j):
-		err = fault.New(fault.BuildCancelled, "the template center stopped and lost the registry credentials, which it holds only in memory: submit the template again")
+		err = fault.New(fault.BuildCancelled, "the template center stopped and lost the registry credentials or secrets, which it holds only in memory: submit the template again")
 	case errors.Is(err, context.Canceled):
 		err = fault.New(fault.BuildCancelled, "the template center stopped")
 	case errors.Is(err, context.DeadlineExceeded): // of a part, which has a limit of its own
@@ -230,12 +231,28 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 	if err != nil {
 		return err
 	}
+	var built stepsResult
+	progress := t.event
+	if req.Build != nil {
+		var dir string
+		if dir, err = rootfs.ScratchDir(c.cfg.TemplateCenter.WorkDir); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+		if built, err = c.runSteps(ctx, j, req, t, dir); err != nil {
+			return err
+		}
+		local, progress = "oci:"+dir, t.eventAfterSteps
+		if len(req.ExposedPorts) == 0 {
+			req.ExposedPorts = built.ports
+		}
+	}
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
 		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
 		Auth:               rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
 		InsecureRegistries: c.cfg.TemplateCenter.InsecureRegistries, GuestPath: guest, WorkDir: c.cfg.TemplateCenter.WorkDir,
 		EgressCA: ca, Cache: c.cache, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Policy: rootfs.PolicyOf(c.cfg.TemplateCenter.ImagePolicy),
-		Tenant: j.job.Tenant, TenantRegistries: c.cfg.TemplateCenter.TenantRegistries, Progress: t.event, Free: c.free, Registries: c.registries,
+		Tenant: j.job.Tenant, TenantRegistries: c.cfg.TemplateCenter.TenantRegistries, Progress: progress, Free: c.free, Registries: c.registries,
 	})
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = fault.Wrap(fault.RegistryUnavailable, err, "image %.200q: the registry did not respond in time", req.SourceImageRef)
@@ -254,13 +271,13 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		return err
 	}
 	t.identify(im.Digest, spec)
-	warnings := im.Warnings(req.ExposedPorts)
-	for _, w := range warnings {
+	settings := cubeapi.JobReport{SpecFingerprint: spec, Warnings: append(built.warnings, im.Warnings(req.ExposedPorts)...), ExposedPorts: built.ports, Probe: built.probe}
+	for _, w := range settings.Warnings {
 		t.say("warning: %s", w)
 	}
 	id := template.ArtifactIDOf(im.ContentKey())
 	for {
-		locked, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error { return c.settle(ctx, j, im, spec, warnings, t) })
+		locked, err := c.db.WithLock(ctx, lockOf(id), 0, func(ctx context.Context) error { return c.settle(ctx, j, im, settings, t) })
 		if err != nil || locked {
 			return err
 		}
@@ -277,13 +294,14 @@ func lockOf(id template.ArtifactID) string { return id.BuildLock() }
 
 // settle makes the artifact and tells of it. It runs under the lock until the
 // master has the row: the next in line must find it.
-func (c *Center) settle(ctx context.Context, j claim, im *rootfs.Image, spec string, warnings []string, t *teller) error {
+func (c *Center) settle(ctx context.Context, j claim, im *rootfs.Image, settings cubeapi.JobReport, t *teller) error {
 	for try := 1; ; try++ {
 		done, err := c.make(ctx, j, im, t)
 		if err != nil {
 			return err
 		}
-		done.TemplateID, done.SpecFingerprint, done.Warnings = string(j.job.TemplateID), spec, warnings
+		done.TemplateID, done.SpecFingerprint, done.Warnings = string(j.job.TemplateID), settings.SpecFingerprint, settings.Warnings
+		done.ExposedPorts, done.Probe = settings.ExposedPorts, settings.Probe
 		t.close()
 		if err := fail.Point("templatecenter.before_built"); err != nil {
 			return err

@@ -65,7 +65,8 @@ type queue struct {
 // when the job begins or ends.
 type handOver struct {
 	username, password string
-	envd               []byte // the agent of the job's own
+	envd               []byte            // the agent of the job's own
+	secrets            map[string][]byte // of a build's RUN steps
 	private            bool
 	trace              map[string]string
 }
@@ -196,7 +197,19 @@ func (q *queue) fill(ctx context.Context) error {
 func (q *queue) free() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.limit - len(q.inHand)
+	return max(0, q.limit-len(q.inHand))
+}
+
+// lend allows one more concurrent build until the result is called.
+func (q *queue) lend() (reclaim func()) {
+	change := func(by int) {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.limit += by
+	}
+	change(1)
+	q.rouse()
+	return func() { change(-1) }
 }
 
 // knows reports whether this process could build j, as far as credentials go.

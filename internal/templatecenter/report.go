@@ -38,7 +38,7 @@ const (
 
 // percent is what each phase counts as when it begins; it only grows.
 var percent = map[template.Phase]int{
-	template.PhasePulling: 5, template.PhaseUnpacking: 20, template.PhaseBuildingExt4: 40, template.PhaseStoring: 60,
+	template.PhasePulling: 5, template.PhaseRunningSteps: 5, template.PhaseUnpacking: 20, template.PhaseBuildingExt4: 40, template.PhaseStoring: 60,
 }
 
 // teller tells the master how one job goes: each phase when it begins, the
@@ -108,6 +108,25 @@ func (t *teller) event(e rootfs.Event) {
 	}
 }
 
+// steps notes that a build has finished some of its steps. They take most of its time, so they
+// count for the progress up to the storing.
+func (t *teller) steps(done, total int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.enter(template.PhaseRunningSteps)
+	from, to := percent[template.PhaseRunningSteps], percent[template.PhaseStoring]
+	t.now.Progress = max(t.now.Progress, from+(to-from)*done/total)
+	t.news++
+	t.rouse()
+}
+
+// eventAfterSteps is event for a built image, which is local and so is not pulled.
+func (t *teller) eventAfterSteps(e rootfs.Event) {
+	if e.Phase != template.PhasePulling {
+		t.event(e)
+	}
+}
+
 func (t *teller) enter(p template.Phase) {
 	if p == t.current {
 		return
@@ -115,7 +134,7 @@ func (t *teller) enter(p template.Phase) {
 	t.leave()
 	t.current, t.began = p, time.Now()
 	_, t.span = tracer().Start(t.ctx, "template.image."+string(p))
-	t.now.Status, t.now.Phase, t.now.Progress = client.StatusRunning, cubeapi.Word(p), percent[p]
+	t.now.Status, t.now.Phase, t.now.Progress = client.StatusRunning, cubeapi.Word(p), max(t.now.Progress, percent[p])
 	t.news++
 	t.phases, t.entered = append(t.phases, t.now), t.news
 	t.rouse()
@@ -141,7 +160,7 @@ func (t *teller) identify(digest, spec string) {
 
 const (
 	logSource = "templatecenter"
-	maxSaid   = 2000 // lines of one build
+	maxSaid   = 4800 // lines of one build
 	maxLines  = 200  // of one report
 )
 
@@ -192,6 +211,7 @@ func (t *teller) loop() {
 		select {
 		case <-t.quit:
 			t.tell(false)
+			t.drain()
 			return
 		case <-tick.C:
 			beat = true
@@ -199,6 +219,18 @@ func (t *teller) loop() {
 		case <-t.due():
 		}
 		t.tell(beat)
+	}
+}
+
+// drain sends the lines that would not fit in the job's last report.
+func (t *teller) drain() {
+	for {
+		t.mu.Lock()
+		r, waiting := t.now, len(t.lines)
+		t.mu.Unlock()
+		if waiting <= maxLines/2 || t.send(t.ctx, r, progressTries) != nil {
+			return
+		}
 	}
 }
 

@@ -61,27 +61,41 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 	if err != nil {
 		return err
 	}
-	l := blobs(filepath.Join(dir, "blobs", "sha256"))
-	if err := os.MkdirAll(string(l), 0o700); err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
+	l, err := newBlobs(dir)
+	if err != nil {
+		return err
 	}
 	root, err := c.report.Root(ctx, string(id))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	layer, err := l.add(&checkedReader{in: root, check: func() error { return c.workRoom(ctx, id) }}, types.OCIUncompressedLayer)
+	layer, err := l.add(&checkedReader{in: root, check: func() error { return c.workRoom(ctx, client.SnapshotRefPrefix+string(id)) }}, types.OCIUncompressedLayer)
 	if err != nil {
 		return err
 	}
-	config, err := l.addJSON(v1.ConfigFile{
+	return l.writeLayout(dir, v1.ConfigFile{
 		Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers", DiffIDs: []v1.Hash{layer.Digest}},
 		Config: v1.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: a.Env, WorkingDir: a.WorkingDir, User: a.User},
-	}, types.OCIConfigJSON)
+	}, []v1.Descriptor{layer})
+}
+
+// newBlobs creates the directory for the blobs of an OCI layout in dir.
+func newBlobs(dir string) (blobs, error) {
+	b := filepath.Join(dir, "blobs", "sha256")
+	if err := os.MkdirAll(b, 0o700); err != nil {
+		return "", fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
+	}
+	return blobs(b), nil
+}
+
+// writeLayout completes the OCI layout in dir, whose layers are in b.
+func (b blobs) writeLayout(dir string, file v1.ConfigFile, layers []v1.Descriptor) error {
+	config, err := b.addJSON(file, types.OCIConfigJSON)
 	if err != nil {
 		return err
 	}
-	manifest, err := l.addJSON(v1.Manifest{SchemaVersion: 2, MediaType: types.OCIManifestSchema1, Config: config, Layers: []v1.Descriptor{layer}}, types.OCIManifestSchema1)
+	manifest, err := b.addJSON(v1.Manifest{SchemaVersion: 2, MediaType: types.OCIManifestSchema1, Config: config, Layers: layers}, types.OCIManifestSchema1)
 	if err != nil {
 		return err
 	}
@@ -103,12 +117,12 @@ const (
 )
 
 // workRoom returns fault.DiskFull unless the work directory can take the next part of a root.
-func (c *Center) workRoom(ctx context.Context, id sandbox.SnapshotID) error {
+func (c *Center) workRoom(ctx context.Context, ref string) error {
 	dir, free := c.cfg.TemplateCenter.WorkDir, c.free
 	if free == nil {
 		free = rootfs.FreeBytes
 	}
-	return rootfs.Room(ctx, c.cache, client.SnapshotRefPrefix+string(id), dir, workReserve+checkEvery, func() (int64, error) {
+	return rootfs.Room(ctx, c.cache, ref, dir, workReserve+checkEvery, func() (int64, error) {
 		n, err := free(dir)
 		if err != nil {
 			return 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")

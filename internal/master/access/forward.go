@@ -26,15 +26,15 @@ func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) {
 	case err != nil || port < 1 || port > 65535:
 		err = fault.New(fault.InvalidInput, "port %.20q: must be 1 to 65535", q.Get("port"))
 	default:
-		err = svc.forward(w, r, q.Get("sandbox_id"), int32(port)) //nolint:gosec // it was checked
+		err = svc.Forward(w, r, q.Get("sandbox_id"), int32(port)) //nolint:gosec // it was checked
 	}
 	if err != nil {
 		serve.WriteError(w, r, err)
 	}
 }
 
-// forward returns an error only if nothing was sent to w yet.
-func (svc *Service) forward(w http.ResponseWriter, r *http.Request, sandboxID string, port int32) error {
+// Forward connects a request to a sandbox's port. It returns an error only if nothing was sent to w yet.
+func (svc *Service) Forward(w http.ResponseWriter, r *http.Request, sandboxID string, port int32) error {
 	client, s, done, err := svc.use(r.Context(), sandboxID)
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		queue, err = queueOf(r, &req)
 	}
 	if err == nil {
-		s, f, created, err = svc.create(r.Context(), queue, req)
+		s, f, created, err = svc.create(r.Context(), queue, req, 0)
 		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
@@ -76,8 +76,8 @@ func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
 
 // create admits a request, stores its row, chooses a host, calls it and marks the row as running.
 // An outbox message undoes any failure after the host was called, even if the caller has
-// disconnected.
-func (svc *Service) create(parent context.Context, queue string, req client.SandboxCreateRequest) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
+// disconnected. writable, unless it is 0, replaces the size of the template's writable layer.
+func (svc *Service) create(parent context.Context, queue string, req client.SandboxCreateRequest, writable int64) (sandbox.Sandbox, host.Facts, *hostpb.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(parent, svc.CreateTimeout)
 	defer cancel()
 	if err := checkCreate(&req); err != nil {
@@ -88,7 +88,7 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 		return sandbox.Sandbox{}, host.Facts{}, nil, wrapTimeout(ctx, svc.CreateTimeout, err)
 	}
 	defer leave()
-	p, err := svc.begin(ctx, req)
+	p, err := svc.begin(ctx, req, writable)
 	if err == nil && p.repeated {
 		leave() // waiting for an earlier attempt needs no admission
 		// The earlier attempt may include a readiness probe. The sweep ends an abandoned attempt, so
@@ -106,7 +106,7 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 				break
 			}
 			defer leave()
-			if p, err = svc.begin(longer, req); p.repeated {
+			if p, err = svc.begin(longer, req, writable); p.repeated {
 				leave()
 			}
 		}

@@ -46,6 +46,8 @@ type plan struct {
 	rejected    *placement.Choice // the decision that found no host
 	queue       string            // for fair admission; see queueOf
 
+	ownWritable int64 // of a build's sandbox; 0 means the template's
+
 	from sandbox.Snapshot // zero unless created from a snapshot
 	// The snapshot's network, if the request gives none. Like an update, it replaces the template's.
 	policyFrom, portsFrom *spec.StoredNetwork
@@ -184,9 +186,11 @@ func (p *plan) merge() error {
 	if err != nil {
 		return err
 	}
-	if p.writable, err = sandbox.Bytes(t.WritableLayerSize, "Gi"); err != nil {
+	size, err := sandbox.Bytes(t.WritableLayerSize, "Gi")
+	if err != nil {
 		return err
 	}
+	p.writable = cmp.Or(p.ownWritable, size)
 	// Start from scratch, because the transaction may be retried.
 	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, p.artifact.WorkingDir, p.artifact.User
 	p.driver = cmp.Or(p.req.Driver, t.Driver)

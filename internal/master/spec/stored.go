@@ -80,6 +80,10 @@ type StoredTemplate struct {
 	client.FromImageRequest
 	Private bool `json:"private,omitempty"`
 
+	// Set for a build from a Dockerfile.
+	HadSecrets bool   `json:"had_secrets,omitempty"`
+	Submitted  string `json:"submitted,omitempty"` // digest of the stored request before the build added settings to it
+
 	// Set for a template created from an artifact.
 	ArtifactID string            `json:"artifact_id,omitempty"`
 	Labels     map[string]string `json:"labels,omitempty"`

@@ -104,6 +104,7 @@ func (svc *Service) commit(ctx context.Context, req client.CommitRequest) (templ
 		// stored, so the default one replaces it.
 		build, owner = k.FromImageRequest, n.Tenant
 		build.RequestID, build.Alias, build.SourceImageRef, build.EnvdSHA256, build.Priority, build.DistributionScope = req.RequestID, req.Alias, client.SnapshotRefPrefix+string(n.ID), "", 0, nil
+		build.Build = nil
 		return audit.Record(audit.For(ctx, owner), tx, audit.ActionSandboxCommit, string(n.SandboxID), "snapshot", string(n.ID), "alias", req.Alias)
 	})
 	if err == nil {

@@ -74,7 +74,7 @@ func (svc *Service) sendToCenter(ctx context.Context, id template.JobID) error {
 	if k.Private && !ok {
 		return fault.New(fault.CredentialsLost, "job %s", id)
 	}
-	b := cubeapi.TCBuildRequest{JobID: string(j.ID), TemplateID: string(j.TemplateID), Request: k.FromImageRequest, Trace: telemetry.Carrier(ctx)}
+	b := cubeapi.TCBuildRequest{JobID: string(j.ID), TemplateID: string(j.TemplateID), Request: k.FromImageRequest, Secrets: creds.secrets, Trace: telemetry.Carrier(ctx)}
 	b.Request.RegistryUsername, b.Request.RegistryPassword, b.EnvdData = creds.username, creds.password, []byte(creds.envd)
 	callCtx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
@@ -124,9 +124,16 @@ func (svc *Service) failQueued(ctx context.Context, id template.JobID, cause err
 	return err
 }
 
-// credentials are a job's registry credentials and custom guest agent. They exist only in memory,
+// credentials are a job's registry credentials, custom guest agent and build secrets. They exist only in memory,
 // and only while the job waits for a builder.
-type credentials struct{ username, password, envd string }
+type credentials struct {
+	username, password, envd string
+	secrets                  map[string][]byte
+}
+
+func (c credentials) empty() bool {
+	return c.username == "" && c.password == "" && c.envd == "" && len(c.secrets) == 0
+}
 
 // holdCredentials stores a job's credentials, unless its guest agent would exceed the memory limit
 // for waiting agents.

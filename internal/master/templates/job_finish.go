@@ -174,6 +174,9 @@ func (svc *Service) cancel(ctx context.Context, id template.JobID, request strin
 		if err := rollBack(ctx, tx, j); err != nil {
 			return err
 		}
+		if _, err := svc.EndBuildSandboxes(ctx, tx, j); err != nil {
+			return err
+		}
 		return audit.Record(audit.For(ctx, j.Tenant), tx, audit.ActionJobCancel, string(j.TemplateID), "job", string(j.ID), "phase", string(j.Phase))
 	})
 	if err != nil {

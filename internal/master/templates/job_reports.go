@@ -29,7 +29,7 @@ const (
 )
 
 // centerPhases are the phases that the template center may report.
-var centerPhases = []template.Phase{template.PhasePulling, template.PhaseUnpacking, template.PhaseBuildingExt4, template.PhaseStoring}
+var centerPhases = []template.Phase{template.PhasePulling, template.PhaseRunningSteps, template.PhaseUnpacking, template.PhaseBuildingExt4, template.PhaseStoring}
 
 // serveReport handles a job report from the template center. It ignores unknown fields.
 func (svc *Service) serveReport(w http.ResponseWriter, r *http.Request) {
@@ -236,6 +236,9 @@ func (svc *Service) reportBuilt(ctx context.Context, jobID template.JobID, rep c
 			return nil
 		}
 		if err := registerArtifact(ctx, tx, j, rep); err != nil {
+			return err
+		}
+		if err := applyBuildResult(ctx, tx, &j, rep); err != nil {
 			return err
 		}
 		enterPhase(&j, template.PhaseStoring, progressBuilt, tx)

@@ -114,6 +114,9 @@ func normalizeSpec(r *client.FromImageRequest) error {
 }
 
 func checkImage(r *client.FromImageRequest) error {
+	if r.Build != nil {
+		return fault.New(fault.InvalidInput, "build: to build a Dockerfile, use %s", cubeapi.PathBuild)
+	}
 	r.SourceImageRef = strings.TrimSpace(r.SourceImageRef)
 	ref := r.SourceImageRef
 	if strings.HasPrefix(ref, client.UploadRefPrefix) {
@@ -162,10 +165,10 @@ func checkPorts(r *client.FromImageRequest) error {
 // submit stores a job and its dispatch message in one transaction. The template will belong to
 // owner. A repeated request returns the original job; credentials are not compared.
 func (svc *Service) submit(ctx context.Context, owner string, req client.FromImageRequest) (template.Job, error) {
-	creds := credentials{req.RegistryUsername, req.RegistryPassword, req.Envd}
-	private := creds != credentials{}
-	req.RegistryUsername, req.RegistryPassword, req.Envd = "", "", "" // never stored
-	stored, err := json.Marshal(spec.StoredTemplate{FromImageRequest: req, Private: private})
+	creds := credentials{username: req.RegistryUsername, password: req.RegistryPassword, envd: req.Envd, secrets: req.BuildSecrets}
+	private := !creds.empty()
+	req.RegistryUsername, req.RegistryPassword, req.Envd, req.BuildSecrets = "", "", "", nil // never stored
+	stored, err := json.Marshal(spec.StoredTemplate{FromImageRequest: req, Private: private, HadSecrets: len(creds.secrets) > 0})
 	if err != nil {
 		return template.Job{}, err
 	}
@@ -201,6 +204,9 @@ func (svc *Service) submit(ctx context.Context, owner string, req client.FromIma
 		if err := checkManifestUpload(ctx, tx, owner, req.SourceImageRef); err != nil {
 			return err
 		}
+		if err := checkUploads(ctx, tx, owner, uploadsOf(req.Build)); err != nil {
+			return err
+		}
 		if private { // before the commit, so that the dispatcher finds them
 			if err := svc.holdCredentials(fresh.ID, creds); err != nil {
 				return err
@@ -231,8 +237,11 @@ func (svc *Service) submit(ctx context.Context, owner string, req client.FromIma
 }
 
 // specKey hashes the fields that determine a template's content, and its owner, so that no request
-// joins another tenant's job.
+// joins another tenant's job. Users' builds never join each other: their secrets may differ.
 func specKey(owner string, req client.FromImageRequest) ([]byte, error) {
+	if req.Build != nil && req.SourceImageRef != sandboxImageRef {
+		owner += " " + id.New("build-")
+	}
 	req.RequestID, req.Alias, req.Priority, req.DistributionScope = "", "", 0, nil
 	b, err := json.Marshal(req)
 	sum := sha256.Sum256(append(b, owner...))
@@ -287,7 +296,7 @@ func equalExceptID(a, b []byte) (bool, error) {
 }
 
 func checkSameRequest(old template.Job, stored []byte) error {
-	if string(old.Request) != string(stored) {
+	if k, err := spec.DecodeTemplate(old.Request); string(old.Request) != string(stored) && (err != nil || k.Submitted != submittedDigest(stored)) {
 		return fault.New(fault.SubmissionConflict, "request ID %s was already used for job %s", old.RequestID, old.ID)
 	}
 	return nil

@@ -29,6 +29,7 @@ func parseFilter(r *http.Request) (f templatedb.Filter, err error) {
 	if len(f.InstanceType) > spec.MaxTypeLength || len(f.AliasPrefix) > spec.MaxTypeLength || len(f.Image) > maxImageRefLength {
 		return f, fault.New(fault.InvalidInput, "instance_type, alias or image is too long")
 	}
+	f.NotImage = hiddenImage(f)
 	if statuses := q.Get("status"); statuses != "" {
 		for status := range strings.SplitSeq(statuses, ",") {
 			s, err := cubeapi.TemplateStatus.Of(strings.ToUpper(strings.TrimSpace(status)))

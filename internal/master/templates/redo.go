@@ -241,10 +241,12 @@ func (svc *Service) decideRebuild(ctx context.Context, req client.RedoRequest, r
 	}
 	switch {
 	case r.rebuildReason == "":
-	case r.request.SourceImageRef == "":
+	case r.request.SourceImageRef == "", r.request.Build == nil && strings.HasPrefix(r.request.SourceImageRef, client.BuildRefPrefix):
 		return fault.New(fault.ArtifactLost, "template %s has no source image and cannot be rebuilt (%s)", r.id(), r.rebuildReason)
 	case r.request.EnvdSHA256 != "":
 		return fault.New(fault.EnvdNeeded, "template %s (%s)", r.id(), r.rebuildReason)
+	case r.request.HadSecrets:
+		return &fault.Error{Code: fault.CredentialsNeeded, Message: "template " + string(r.id()) + " must be rebuilt, but the secrets of its build were not stored", Remedy: "submit the build again; its finished steps are cached"}
 	case r.request.Private && req.RegistryUsername == "":
 		return fault.New(fault.CredentialsNeeded, "template %s must be rebuilt (%s)", r.id(), r.rebuildReason)
 	case strings.HasPrefix(r.request.SourceImageRef, client.UploadRefPrefix):
@@ -308,7 +310,7 @@ func findRedoJob(ctx context.Context, tx *store.Tx, req client.RedoRequest) (tem
 // everything again.
 func (svc *Service) storeRedo(ctx context.Context, req client.RedoRequest, seen redoState) (template.Job, error) {
 	creds := credentials{username: req.RegistryUsername, password: req.RegistryPassword}
-	private := seen.rebuildReason != "" && creds != credentials{}
+	private := seen.rebuildReason != "" && !creds.empty()
 	fresh := template.JobID(id.New(template.JobPrefix))
 	if private {
 		// Before the commit, so that the dispatcher finds them.
@@ -334,6 +336,11 @@ func (svc *Service) storeRedo(ctx context.Context, req client.RedoRequest, seen 
 			return err
 		}
 		j.Tenant, j.Requester = r.latest.Tenant, callerTenant(ctx)
+		if r.rebuildReason != "" {
+			if err := checkUploads(ctx, tx, j.Tenant, uploadsOf(r.request.Build)); err != nil {
+				return err
+			}
+		}
 		if err := beginRedo(ctx, tx, r, &j, private); err != nil {
 			return err
 		}
@@ -424,7 +431,7 @@ func beginRedo(ctx context.Context, tx *store.Tx, r redoState, j *template.Job, 
 // pinDigest pins an image reference, because its tag may have moved and a redo must not change the
 // template's content.
 func pinDigest(ref, digest string) string {
-	if digest == "" || strings.Contains(ref, "@") {
+	if digest == "" || strings.Contains(ref, "@") || strings.HasPrefix(ref, client.BuildRefPrefix) {
 		return ref
 	}
 	return ref + "@" + digest

@@ -19,6 +19,11 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveFromImage,
 		},
 		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathBuild, Tag: "templates", Summary: "Builds a template from a Dockerfile or a list of steps and returns the job immediately.", In: openapi.JSON(client.BuildRequest{}), Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
+			Handler:   svc.serveBuild,
+		},
+		{
 			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathFromImage, Tag: "templates", Summary: "Returns a job's status.", Params: []openapi.Param{httpapi.Query("job_id", "required without request_id"), httpapi.Query("request_id", "the ID of the request that created the job")}, Out: openapi.JSON(client.JobResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveJob,

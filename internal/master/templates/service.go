@@ -126,10 +126,11 @@ func (svc *Service) SweepSteps() []sweep.Step {
 }
 
 // Sandboxes is what templates need from the sandbox lifecycle: snapshots for
-// commits, and the removal of trial sandboxes.
+// commits, and the removal of trial and build sandboxes.
 type Sandboxes interface {
 	CreateSnapshot(ctx context.Context, req client.SnapshotRequest, ttl time.Duration) (sandbox.Snapshot, error)
 	DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbox.Snapshot, after time.Duration) (sandbox.Snapshot, error)
+	DeleteTx(ctx context.Context, tx *store.Tx, id sandbox.ID) error
 	RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error
 }
 

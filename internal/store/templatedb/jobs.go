@@ -196,6 +196,13 @@ func MoveJob(ctx context.Context, tx *store.Tx, j template.Job, on template.JobE
 	return j, err
 }
 
+// SetJobRequest replaces the stored request of a job. The caller also moves the job, which detects
+// a concurrent change.
+func SetJobRequest(ctx context.Context, tx *store.Tx, j template.Job) error {
+	_, err := tx.Exec(ctx, `UPDATE job`+tx.ByKey()+` SET request = ? WHERE id = ?`, []byte(j.Request), string(j.ID))
+	return err
+}
+
 // TouchJob writes what the caller changed in j without a change of state, and
 // shows that somebody works on it.
 func TouchJob(ctx context.Context, tx *store.Tx, j template.Job) (template.Job, error) {

@@ -15,6 +15,7 @@ type Filter struct {
 	InstanceType string
 	AliasPrefix  string
 	Image        string // part of the image's name or digest
+	NotImage     string // omit the templates with exactly this image
 	After        Place
 	Limit        int // 0: 100
 }
@@ -27,6 +28,9 @@ func (f Filter) where(created, id, alias, image, digest string) (string, []any) 
 	}
 	if f.Image != "" {
 		where, args = append(where, "(INSTR("+image+", ?) > 0 OR INSTR("+digest+", ?) > 0)"), append(args, []byte(f.Image), []byte(f.Image))
+	}
+	if f.NotImage != "" {
+		where, args = append(where, image+" <> ?"), append(args, []byte(f.NotImage))
 	}
 	return strings.Join(where, " AND "), args
 }

@@ -1,0 +1,36 @@
+// Package buildlink is the protocol between a template center and the guest of a build sandbox.
+package buildlink
+
+// Routes of the guest.
+const (
+	PathFiles   = "/build/files"   // PUT: extracts a tar archive at the root
+	PathRun     = "/build/run"     // POST: runs a Command; the response is its output
+	PathChanges = "/build/changes" // GET: what the last command changed, as an OCI layer
+)
+
+// Trailers of the streamed responses.
+const (
+	TrailerStatus = "X-Paddock-Status" // the command's exit status; 128 plus the number of a signal
+	TrailerError  = "X-Paddock-Error"  // why the response is incomplete
+)
+
+// Command is one RUN instruction.
+type Command struct {
+	Args   []string `json:"args"`
+	Env    []string `json:"env,omitempty"`
+	Dir    string   `json:"dir,omitempty"` // default: the user's home
+	User   string   `json:"user,omitempty"`
+	Script string   `json:"script,omitempty"` // if set, the path of a file with this text is appended to Args
+	// Secrets and Caches exist only while the command runs.
+	Secrets []Secret `json:"secrets,omitempty"`
+	Caches  []string `json:"caches,omitempty"`
+}
+
+// Secret is a file that a command can read.
+type Secret struct {
+	Path string `json:"path"`
+	Data []byte `json:"data"`
+	Mode uint32 `json:"mode"`
+	UID  uint32 `json:"uid"`
+	GID  uint32 `json:"gid"`
+}

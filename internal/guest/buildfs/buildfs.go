@@ -1,0 +1,73 @@
+// Package buildfs manages the root file system of a build sandbox. It extracts the image there,
+// provides a command's secrets and caches, and finds what the command changed.
+package buildfs
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// privateDir holds what a command needs but must not leave in the image.
+const privateDir = ".paddock/build"
+
+// resolverFiles are written by the host. As in a container, they hide those of the image.
+var resolverFiles = []string{"etc/hostname", "etc/hosts", "etc/resolv.conf"}
+
+// ofSandbox reports whether a path belongs to the sandbox and not to the image.
+func ofSandbox(name string) bool {
+	top, _, _ := strings.Cut(name, "/")
+	return top == "proc" || top == "sys" || top == "dev" || top == ".paddock" || slices.Contains(resolverFiles, name)
+}
+
+// Root is a root file system. It is not safe for concurrent use.
+type Root struct {
+	dir      string
+	resolver map[string][]byte
+	baseline *listing // the files before the next command; nil if they must be listed again
+	writes   *writeWatch
+}
+
+// Open takes over the root file system at dir.
+func Open(dir string) (*Root, error) {
+	r := &Root{dir: dir, resolver: map[string][]byte{}}
+	for _, name := range resolverFiles {
+		if data, err := os.ReadFile(r.path(name)); err == nil {
+			r.resolver[name] = data
+		}
+	}
+	// The runtime needs this directory only while the sandbox starts.
+	if err := os.Remove(r.path("tmp/.paddock")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var err error
+	r.writes, err = newWriteWatch()
+	return r, err
+}
+
+func (r *Root) path(name string) string { return filepath.Join(r.dir, name) }
+
+// Prepare records the files, so that WriteChanges can compare them after a command.
+func (r *Root) Prepare() (err error) {
+	for name, want := range r.resolver {
+		if have, err := os.ReadFile(r.path(name)); err == nil && bytes.Equal(have, want) {
+			continue
+		}
+		r.baseline = nil
+		err := errors.Join(os.MkdirAll(r.path("etc"), 0o755), os.RemoveAll(r.path(name)), os.WriteFile(r.path(name), want, 0o644)) //nolint:gosec // every user reads them
+		if err != nil {
+			return err
+		}
+	}
+	if r.baseline == nil {
+		if r.baseline, err = r.list(); err != nil {
+			return err
+		}
+	}
+	_, err = r.writes.drain()
+	return err
+}

@@ -1,0 +1,205 @@
+// Package builds gives template centers the sandboxes in which builds execute RUN. A sandbox
+// belongs to the tenant of its job, and counts toward that tenant's quota.
+package builds
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/master/access"
+	"github.com/paddock-dev/paddock/internal/master/create"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/templates"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
+	"github.com/paddock-dev/paddock/internal/template"
+)
+
+const (
+	// idleSeconds ends the sandbox of a builder that has died. A living one keeps it active.
+	idleSeconds   = 120
+	maxImageBytes = 1 << 50
+)
+
+// Service serves the routes for build sandboxes.
+type Service struct {
+	DB        *masterdb.DB
+	Templates *templates.Service
+	Create    *create.Service
+	Lifecycle *lifecycle.Service
+	Access    *access.Service
+}
+
+func (svc *Service) Routes() []httpapi.Route {
+	return []httpapi.Route{
+		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathBuildSandbox, Tag: "templates", Summary: "Creates the sandbox of a build stage for the template center.", In: openapi.JSON(cubeapi.BuildSandboxRequest{}), Out: openapi.JSON(cubeapi.BuildSandboxResponse{}), Security: httpapi.AuthRoleToken},
+			Handler:   svc.serveCreate,
+		},
+		{
+			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathBuildSandbox, Tag: "templates", Summary: "Deletes a build's sandbox, or keeps it for debugging.", In: openapi.JSON(cubeapi.BuildSandboxRelease{}), Out: openapi.JSON(cubeapi.TCAnswer{}), Security: httpapi.AuthRoleToken},
+			Handler:   svc.serveRelease,
+		},
+		{
+			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathBuildGuest, Tag: "templates", Summary: "Connects the template center to the guest of a build's sandbox.", Params: []openapi.Param{httpapi.Required("sandbox_id")}, In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Security: httpapi.AuthRoleToken},
+			Handler:   svc.serveGuest,
+			Mode:      httpapi.FullDuplex,
+		},
+	}
+}
+
+func jobOf(r *http.Request) template.JobID { return template.JobID(r.PathValue("job_id")) }
+
+func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.BuildSandboxRequest
+	var resp cubeapi.BuildSandboxResponse
+	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
+	if err == nil {
+		resp, err = svc.create(r.Context(), jobOf(r), req)
+	}
+	httpapi.Reply(w, r, resp, err)
+}
+
+func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRequest) (resp cubeapi.BuildSandboxResponse, err error) {
+	if req.ImageBytes < 0 || req.ImageBytes > maxImageBytes {
+		return resp, fault.New(fault.InvalidInput, "image_bytes %d is out of range", req.ImageBytes)
+	}
+	var k spec.StoredTemplate
+	var owner auth.Principal
+	var earlier []sandbox.ID
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if err := tx.Guard(ctx, lease.Fence{Subject: template.BuildSubject(job), Holder: req.Holder, Epoch: lease.Epoch(req.Epoch)}); err != nil {
+			return err
+		}
+		var j template.Job
+		if j, k, err = activeBuild(ctx, tx, job); err != nil {
+			return err
+		}
+		if owner, err = principalOf(ctx, tx, j.Tenant); err != nil {
+			return err
+		}
+		earlier, err = svc.Templates.EndBuildSandboxes(ctx, tx, j)
+		return err
+	})
+	if err != nil {
+		return resp, err
+	}
+	for _, id := range earlier {
+		_ = svc.Lifecycle.ConfirmRemoval(ctx, id) // frees the quota sooner; the outbox retries
+	}
+	empty, await, err := svc.Templates.SandboxTemplate(ctx, k.InstanceType, req.GuestSHA256)
+	if err != nil || await != "" {
+		return cubeapi.BuildSandboxResponse{AwaitJobID: string(await)}, err
+	}
+	disk, err := spec.BuildDisk(k.Build)
+	if err != nil {
+		return resp, err
+	}
+	network := *cmp.Or(k.Build.Network, &client.NetworkConfig{})
+	network.AllowInternetAccess, network.AllowPublicTraffic = cmp.Or(network.AllowInternetAccess, new(true)), new(false)
+	s, err := svc.Create.CreateForBuild(auth.WithPrincipal(ctx, owner), client.SandboxCreateRequest{
+		TemplateID: string(empty), Timeout: new(int64(idleSeconds)), Secure: new(true), Network: &network, Scope: k.DistributionScope,
+		Labels: map[string]string{spec.LabelBuildJob: string(job)}, Containers: []client.Container{{Resources: spec.BuildResources(k.Build)}},
+	}, (req.ImageBytes+disk+1<<20-1)&^(1<<20-1))
+	return cubeapi.BuildSandboxResponse{SandboxID: string(s.ID), AccessToken: s.Life.AccessToken}, err
+}
+
+// activeBuild returns a job that is executing its steps, and its request.
+func activeBuild(ctx context.Context, tx *store.Tx, id template.JobID) (j template.Job, k spec.StoredTemplate, err error) {
+	if j, err = templatedb.GetJob(ctx, tx, id); err != nil {
+		return j, k, err
+	}
+	if k, err = spec.DecodeTemplate(j.Request); err == nil && (k.Build == nil || j.State != template.JobQueued && j.State != template.JobBuilding) {
+		err = fault.New(fault.StateConflict, "job %s is not executing a build's steps", id)
+	}
+	return j, k, err
+}
+
+// principalOf returns a member of a tenant who may use the operator's empty template.
+func principalOf(ctx context.Context, tx *store.Tx, tenant string) (auth.Principal, error) {
+	// The grant for hosts was checked when the job with that scope was submitted.
+	p := auth.Principal{Tenant: tenant, Role: auth.RoleMember, OperatorTemplates: true, Grants: auth.Grants{Sandboxes: true, Hosts: true}}
+	if tenant == auth.OperatorTenant {
+		return p, nil
+	}
+	t, err := tenantdb.Get(ctx, tx, tenant)
+	if err == nil && t.Deleted {
+		err = fault.New(fault.TenantNotFound, "tenant %s was deleted", t.Slug)
+	}
+	p.TenantName, p.Quota = t.Slug, t.Quota
+	return p, err
+}
+
+// sandboxOf returns a sandbox that was created for a job.
+func sandboxOf(ctx context.Context, tx *store.Tx, job template.JobID, id string) (sandbox.Sandbox, error) {
+	s, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id))
+	if err == nil && s.Metadata[spec.LabelBuildJob] != string(job) {
+		err = fault.New(fault.SandboxNotFound, "job %.100s has no sandbox %s", job, s.ID)
+	}
+	return s, err
+}
+
+func (svc *Service) serveRelease(w http.ResponseWriter, r *http.Request) {
+	var req cubeapi.BuildSandboxRelease
+	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
+	if err == nil {
+		err = svc.release(r.Context(), jobOf(r), req)
+	}
+	httpapi.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
+}
+
+func (svc *Service) release(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRelease) error {
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		s, err := sandboxOf(ctx, tx, job, req.SandboxID)
+		if err != nil {
+			return err
+		}
+		if !req.Keep {
+			return svc.Lifecycle.DeleteTx(ctx, tx, s.ID)
+		}
+		_, k, err := activeBuild(ctx, tx, job)
+		if err != nil {
+			return err
+		}
+		s.Life.Timeout = time.Duration(max(k.Build.DebugSeconds, 1)) * time.Second
+		s.ExpiresAt = spec.ExpiresAt(tx.Now, s.Life.Timeout)
+		_, err = sandboxdb.SetTimeout(ctx, tx, s)
+		return err
+	})
+	if err != nil || req.Keep {
+		return err
+	}
+	return svc.Lifecycle.ConfirmRemoval(ctx, sandbox.ID(req.SandboxID))
+}
+
+func (svc *Service) serveGuest(w http.ResponseWriter, r *http.Request) {
+	id := r.URL.Query().Get("sandbox_id")
+	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
+		_, _, err := activeBuild(r.Context(), tx, jobOf(r))
+		if err == nil {
+			_, err = sandboxOf(r.Context(), tx, jobOf(r), id)
+		}
+		return err
+	})
+	if err == nil {
+		err = svc.Access.Forward(w, r, id, spec.GuestPort)
+	}
+	if err != nil {
+		serve.WriteError(w, r, err)
+	}
+}

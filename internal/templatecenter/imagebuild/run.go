@@ -1,0 +1,135 @@
+package imagebuild
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/buildlink"
+	"github.com/paddock-dev/paddock/internal/buildplan"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/rootfs/tarfile"
+)
+
+const statusKilled = 137
+
+// Sandbox executes the RUN steps of one stage. All that it returns is untrusted.
+type Sandbox interface {
+	// Extract adds the files of the tar archive that write produces.
+	Extract(ctx context.Context, write func(io.Writer) error) error
+	// Run returns the command's exit status, after killing the processes that it left.
+	Run(ctx context.Context, c buildlink.Command, output io.Writer) (status int, err error)
+	// Changes calls read with the layer of the last command.
+	Changes(ctx context.Context, read func(io.Reader) error) error
+	// Keep leaves the sandbox to the user, with the environment of c, and returns its ID.
+	Keep(ctx context.Context, c buildlink.Command) (id string, err error)
+	// Close deletes the sandbox unless it was kept. It works even if ctx has ended.
+	Close(ctx context.Context)
+}
+
+func (b *builder) run(ctx context.Context, s *stage, st step) error {
+	key := keyOf(s.key, "run", st.Run)
+	if cached, err := b.reuse(ctx, s, st, key); err != nil || cached {
+		return err
+	}
+	c, err := b.command(st.Run)
+	if err != nil {
+		return err
+	}
+	if err := b.load(ctx, s); err != nil {
+		return err
+	}
+	if err := b.sendFiles(ctx, s); err != nil {
+		return err
+	}
+	status, err := s.sandbox.Run(ctx, c, b.output)
+	last := b.output.endStep()
+	if err != nil {
+		return err
+	}
+	if status != 0 {
+		return b.failure(ctx, s, st, status, last)
+	}
+	var l Layer
+	err = s.sandbox.Changes(ctx, func(r io.Reader) (err error) {
+		l, err = b.addLayer(ctx, s, r)
+		return err
+	})
+	if err == nil {
+		b.keep(ctx, s, key, l)
+	}
+	return err
+}
+
+// command adds the values of its secrets to a RUN.
+func (b *builder) command(r *buildplan.Run) (buildlink.Command, error) {
+	c := buildlink.Command{Args: r.Command, Env: slices.Clone(r.Env), Dir: r.Dir, User: r.User, Script: r.Script, Caches: r.Caches}
+	for _, s := range r.Secrets {
+		data, given := b.Secrets[s.ID]
+		if !given && s.Required {
+			return c, &fault.Error{Code: fault.BuildStepFailed, Message: fmt.Sprintf("the required secret %.100q was not given", s.ID), Remedy: "pass it with --secret"}
+		}
+		if given && s.Env != "" {
+			c.Env = append(c.Env, s.Env+"="+string(data))
+		}
+		if given && s.Path != "" {
+			c.Secrets = append(c.Secrets, buildlink.Secret{Path: s.Path, Data: data, Mode: s.Mode, UID: s.UID, GID: s.GID})
+		}
+	}
+	return c, nil
+}
+
+// sendFiles gives the stage a sandbox that has all its files.
+func (b *builder) sendFiles(ctx context.Context, s *stage) (err error) {
+	each := listed(s.unsent)
+	if s.sandbox == nil {
+		each = func(visit func(file) error) error { return s.tree.root.walk("", visit) }
+		const block = 4096
+		var size int64
+		seen := map[*inode]bool{}
+		_ = each(func(f file) error {
+			if !seen[f.inode] {
+				seen[f.inode], size = true, size+f.Size+block
+			}
+			return nil
+		})
+		if s.sandbox, err = b.NewSandbox(ctx, size); err != nil {
+			return err
+		}
+	} else if len(s.unsent) == 0 {
+		return nil
+	}
+	s.unsent = nil
+	return s.sandbox.Extract(ctx, func(w io.Writer) error {
+		return writeArchive(w, func(visit func(file) error) error {
+			return each(func(f file) error {
+				if f.Type == tarfile.CharDevice || f.Type == tarfile.BlockDevice {
+					return nil // a sandbox cannot create them
+				}
+				return visit(f)
+			})
+		})
+	})
+}
+
+// failure describes a command that failed, and keeps its sandbox if the user asked for that.
+func (b *builder) failure(ctx context.Context, s *stage, st step, status int, last []string) error {
+	message := fmt.Sprintf("%s exited with status %d", fault.Clip(Printable(st.Text), 200), status)
+	if status == statusKilled {
+		message += " (killed, possibly for lack of memory)"
+	}
+	if b.Spec.DebugSeconds > 0 {
+		// Without the step's secrets.
+		if id, err := s.sandbox.Keep(ctx, buildlink.Command{Env: st.Run.Env, Dir: st.Run.Dir, User: st.Run.User}); err != nil {
+			b.Log("  the sandbox could not be kept: " + fault.Describe(err).Message)
+		} else {
+			message += fmt.Sprintf("; sandbox %s is kept for debugging until it has been idle for %d s", id, b.Spec.DebugSeconds)
+		}
+	}
+	if len(last) > 0 {
+		message += "; its last output:\n" + fault.ClipEnd(strings.Join(last, "\n"), maxFailureOutput)
+	}
+	return &fault.Error{Code: fault.BuildStepFailed, Message: message}
+}

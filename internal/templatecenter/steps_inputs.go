@@ -1,0 +1,209 @@
+package templatecenter
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/buildplan"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/rootfs"
+	"github.com/paddock-dev/paddock/internal/rootfs/source"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/internal/templatecenter/imagebuild"
+)
+
+// stepInputs gives a build the images, templates and uploads that its tenant may read.
+type stepInputs struct {
+	c      *Center
+	tenant string
+	req    client.FromImageRequest
+	t      *teller
+
+	registry string // the one that gets the request's credentials
+	images   []*source.Image
+}
+
+func (in *stepInputs) close() error {
+	var errs []error
+	for _, im := range in.images {
+		errs = append(errs, im.Close())
+	}
+	return errors.Join(errs...)
+}
+
+func (in *stepInputs) OpenUpload(ctx context.Context, ref string) (io.ReadCloser, error) {
+	return in.c.openUpload(ctx, in.tenant, ref)
+}
+
+func (in *stepInputs) Base(ctx context.Context, s buildplan.Source) (*imagebuild.Base, error) {
+	if s.Kind != buildplan.FromImage {
+		base, err := in.template(ctx, s.Ref)
+		if s.Kind == buildplan.FromTemplate || !errors.Is(err, fault.TemplateNotFound) {
+			return base, err
+		}
+	}
+	return in.image(ctx, s.Ref)
+}
+
+func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Base, error) {
+	var d template.Definition
+	var a template.Artifact
+	err := in.c.db.View(ctx, func(tx *store.Tx) (err error) {
+		if d, err = templatedb.Resolve(ctx, tx, in.tenant, ref); err != nil {
+			return err
+		}
+		if !d.Shared && d.Tenant != in.tenant || d.State == template.Deleting {
+			return templatedb.NoTemplate(ref)
+		}
+		a, err = templatedb.GetArtifact(ctx, tx, d.ArtifactID)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var settings client.FromImageRequest
+	if err := json.Unmarshal(d.Request, &settings); err != nil {
+		return nil, fault.Wrap(fault.Internal, err, "stored request of template %s", d.ID)
+	}
+	in.t.say("%s is template %s", ref, d.ID)
+	layer := func(ctx context.Context, read func(io.Reader) (string, error)) error {
+		return pipe(func(w io.Writer) error { return in.c.artifactLayer(ctx, a, w) }, func(r io.Reader) error {
+			_, err := read(r)
+			return err
+		})
+	}
+	return &imagebuild.Base{Key: a.SHA256, Config: templateConfig(a.ImageConfig, settings), Layers: []imagebuild.BaseLayer{layer}}, nil
+}
+
+// templateConfig returns what a stage inherits from a template: its image's configuration, with the
+// template's own settings where a Dockerfile has an instruction for them.
+func templateConfig(image template.ImageConfig, r client.FromImageRequest) buildplan.Config {
+	c := buildplan.Config{Entrypoint: image.Entrypoint, Cmd: image.Cmd, Env: slices.Clone(image.Env), WorkingDir: image.WorkingDir, User: image.User}
+	for _, p := range r.ExposedPorts {
+		c.ExposedPorts = append(c.ExposedPorts, fmt.Sprintf("%d/tcp", p))
+	}
+	o := cmp.Or(r.Overrides, &client.ContainerOverride{})
+	if len(o.Command) > 0 {
+		c.Entrypoint, c.Cmd = o.Command, nil
+	}
+	if len(o.Args) > 0 {
+		c.Cmd = o.Args
+	}
+	c.WorkingDir = cmp.Or(o.WorkingDir, c.WorkingDir)
+	for _, e := range o.Envs {
+		c.Env = append(slices.DeleteFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, e.Key+"=") }), e.Key+"="+e.Value)
+	}
+	if p := o.Probe; p != nil {
+		c.Healthcheck = &buildplan.Healthcheck{Probe: p}
+	}
+	return c
+}
+
+func (in *stepInputs) image(ctx context.Context, ref string) (*imagebuild.Base, error) {
+	settings := in.c.cfg.TemplateCenter
+	limits := rootfs.LimitsOf(settings.ImageLimits).Source
+	r := source.Request{
+		Reference: ref, Auth: in.credentialsFor(ref), InsecureRegistries: settings.InsecureRegistries, Limits: limits, Registries: in.c.registries,
+		Untrusted: in.tenant != auth.OperatorTenant, PrivateRegistries: settings.TenantRegistries,
+	}
+	if !r.Untrusted { // see rootfs.Request.Tenant
+		r.Cache = in.c.cache
+	}
+	im, err := source.Resolve(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	in.images = append(in.images, im)
+	in.t.say("image %s is %s", ref, im.Digest)
+	base := &imagebuild.Base{Key: strings.Join(im.DiffIDs(), " ")}
+	for i, l := range im.Layers {
+		base.Layers = append(base.Layers, func(ctx context.Context, read func(io.Reader) (string, error)) error {
+			began := time.Now()
+			raw, err := im.Open(ctx, i)
+			if err != nil {
+				return err
+			}
+			defer raw.Close()
+			plain, err := source.Decompress(raw, l.Compression, limits)
+			if err != nil {
+				return source.Cause(raw, err)
+			}
+			digest, err := read(plain)
+			_ = plain.Close() // stops the decoder, which Cause must not race with
+			if err != nil {
+				return source.Cause(raw, err)
+			}
+			if digest != l.DiffID {
+				return fault.New(fault.LayerDigest, "image %.200q: layer %d has the diff id %s, but its config names %s", ref, i+1, digest, l.DiffID)
+			}
+			in.t.say("  read layer %d of %d of %s: %d bytes in %s", i+1, len(im.Layers), ref, l.Size, time.Since(began).Round(time.Millisecond))
+			return nil
+		})
+	}
+	base.Config, err = imagebuild.ConfigOf(im)
+	return base, err
+}
+
+// credentialsFor returns the request's credentials if they are meant for the registry of ref.
+func (in *stepInputs) credentialsFor(ref string) source.Auth {
+	parsed, err := name.ParseReference(ref)
+	if err != nil {
+		return source.Auth{}
+	}
+	if in.registry == "" {
+		in.registry = cmp.Or(in.req.Build.Registry, parsed.Context().RegistryStr())
+	}
+	if meant, err := name.NewRegistry(in.registry); err != nil || meant.RegistryStr() != parsed.Context().RegistryStr() {
+		return source.Auth{}
+	}
+	return source.Auth{Username: in.req.RegistryUsername, Password: in.req.RegistryPassword}
+}
+
+// stepCache keeps the layers of a tenant's steps among its uploads, under the same quota.
+type stepCache struct {
+	c      *Center
+	tenant string
+}
+
+func (s stepCache) Find(ctx context.Context, key string) (string, error) {
+	u, err := s.c.statUpload(ctx, s.tenant, "step-"+key)
+	if errors.Is(err, fault.UploadNotFound) {
+		return "", nil
+	}
+	return "sha256:" + u.SHA256, err
+}
+
+func (s stepCache) Open(ctx context.Context, key string) (io.ReadCloser, error) {
+	return s.c.openUpload(ctx, s.tenant, "step-"+key)
+}
+
+func (s stepCache) Keep(ctx context.Context, key string, l imagebuild.Layer) error {
+	return s.c.keepUpload(ctx, s.tenant, "step-"+key, l.Path)
+}
+
+// pipe streams what write produces to read, and returns when both have.
+func pipe(write func(io.Writer) error, read func(io.Reader) error) error {
+	r, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = w.CloseWithError(write(w)) // never fails
+	}()
+	err := read(r)
+	_ = r.Close() // never fails
+	<-done
+	return err
+}

@@ -1,0 +1,267 @@
+package templatecenter
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/buildlink"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
+	"github.com/paddock-dev/paddock/internal/templatecenter/imagebuild"
+)
+
+const (
+	sandboxWait    = time.Minute      // for a master that is down, or for capacity
+	keepAliveEvery = 20 * time.Second // well within the sandbox's idle timeout
+	releaseTime    = 30 * time.Second
+	guestBuffer    = 256 << 10
+	maxGuestHeader = 1 << 20
+	maxGuestError  = 1000
+)
+
+// lostSandbox is an error after which the build may succeed in a new sandbox.
+type lostSandbox struct{ error }
+
+func (e lostSandbox) Unwrap() error { return e.error }
+
+// buildSandbox is an imagebuild.Sandbox that is reached through the master.
+type buildSandbox struct {
+	c          *Center
+	job        string
+	id, token  string
+	kept       bool
+	stopPings  context.CancelFunc
+	pingsEnded sync.WaitGroup
+}
+
+func (c *Center) newBuildSandbox(ctx context.Context, j claim, t *teller, imageBytes int64) (imagebuild.Sandbox, error) {
+	guest, err := os.Open(c.cfg.TemplateCenter.GuestBinary)
+	if err != nil {
+		return nil, fault.Wrap(fault.ToolMissing, err, "templatecenter.guest_binary")
+	}
+	defer guest.Close()
+	req := cubeapi.BuildSandboxRequest{Holder: j.Holder, Epoch: int64(j.Epoch), ImageBytes: imageBytes}
+	if req.GuestSHA256, _, err = sumOf(ctx, guest); err != nil {
+		return nil, fault.Wrap(fault.ToolMissing, err, "templatecenter.guest_binary")
+	}
+	retry := backoff.New(firstBackoff, maxBackoff)
+	for began, told := time.Now(), false; ; {
+		resp, err := c.report.CreateBuildSandbox(ctx, string(j.job.ID), req)
+		switch {
+		case err == nil && resp.AwaitJobID != "":
+			t.say("  preparing the hosts for builds, in job %s", resp.AwaitJobID)
+			err = c.awaitJob(ctx, template.JobID(resp.AwaitJobID))
+		case err == nil:
+			t.say("  running in sandbox %s", resp.SandboxID)
+			s := &buildSandbox{c: c, job: string(j.job.ID), id: resp.SandboxID, token: resp.AccessToken}
+			s.keepAlive(ctx)
+			return s, nil
+		case worthWaiting(err) && time.Since(began) < sandboxWait:
+			if !told {
+				t.say("  waiting for a sandbox: %s", fault.Describe(err).Message)
+			}
+			told, err = true, retry.Wait(ctx)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("create the build's sandbox: %w", err)
+		}
+	}
+}
+
+// worthWaiting reports whether a create may succeed shortly. Its template may just have been replaced.
+func worthWaiting(err error) bool {
+	return fault.Of(err).Class.Retry && !errors.Is(err, fault.QuotaExceeded) || errors.Is(err, fault.TemplateNotReady) || errors.Is(err, fault.TemplateNotFound)
+}
+
+// awaitJob waits for another job. It lends that job the caller's place among the concurrent builds,
+// because all places may be taken by builds that wait for it.
+func (c *Center) awaitJob(ctx context.Context, id template.JobID) error {
+	defer c.queue.lend()()
+	for poll := backoff.New(10*time.Millisecond, 200*time.Millisecond); ; {
+		var j template.Job
+		err := c.db.View(ctx, func(tx *store.Tx) (err error) {
+			j, err = templatedb.GetJob(ctx, tx, id)
+			return err
+		})
+		switch {
+		case err != nil || j.State == template.JobReady:
+			return err
+		case !j.State.Active():
+			return fault.FromName(j.ErrorCode, 0, fmt.Sprintf("job %s: %s", id, j.Error))
+		}
+		if err := poll.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// keepAlive keeps the sandbox from its idle timeout while the builder does other work.
+func (s *buildSandbox) keepAlive(ctx context.Context) {
+	ctx, s.stopPings = context.WithCancel(ctx)
+	s.pingsEnded.Go(func() {
+		for backoff.Sleep(ctx, keepAliveEvery) == nil {
+			_, _ = s.call(ctx, http.MethodGet, "/health", nil, nil) // the next real call reports a failure
+		}
+	})
+}
+
+// call sends one request to the guest on a connection of its own, and returns the trailers of the
+// response. write and read may be nil.
+func (s *buildSandbox) call(ctx context.Context, method, path string, write func(io.Writer) error, read func(io.Reader) error) (http.Header, error) {
+	conn, err := s.c.report.DialBuildGuest(ctx, s.job, s.id)
+	if err != nil {
+		return nil, s.lost(ctx, err)
+	}
+	defer conn.Close()
+	link := &guestLink{conn: conn}
+	err = pipe(func(w io.Writer) error {
+		if write == nil {
+			return nil
+		}
+		out := bufio.NewWriterSize(w, guestBuffer)
+		return cmp.Or(write(out), out.Flush())
+	}, func(body io.Reader) error {
+		req, err := http.NewRequestWithContext(ctx, method, "http://guest"+path, body)
+		if err != nil {
+			return err
+		}
+		req.Header.Set("X-Access-Token", s.token)
+		out := bufio.NewWriterSize(link, guestBuffer)
+		return cmp.Or(req.Write(out), out.Flush())
+	})
+	var trailer http.Header
+	if err == nil {
+		trailer, err = readGuestResponse(link, read)
+	}
+	if err != nil && link.err != nil {
+		return nil, s.lost(ctx, link.err)
+	}
+	if err == nil { // the host logs a connection that does not end in order
+		defer time.AfterFunc(time.Second, func() { _ = conn.Close() }).Stop()
+		_ = conn.CloseWrite()
+		_, _ = io.Copy(io.Discard, conn)
+	}
+	return trailer, err
+}
+
+func readGuestResponse(link io.Reader, read func(io.Reader) error) (http.Header, error) {
+	limited := &io.LimitedReader{R: link, N: maxGuestHeader}
+	resp, err := http.ReadResponse(bufio.NewReader(limited), nil) //nolint:bodyclose // closing it would read it to its end
+	if err != nil {
+		return nil, fault.Wrap(fault.GuestUnreachable, err, "the build's sandbox")
+	}
+	if resp.StatusCode >= http.StatusMultipleChoices {
+		var failure struct{ Message string }
+		_ = json.NewDecoder(resp.Body).Decode(&failure) // the status remains
+		e := &fault.Error{Code: fault.BuildStepFailed, Message: imagebuild.Printable(fault.Clip(cmp.Or(failure.Message, resp.Status), maxGuestError))}
+		if resp.StatusCode == http.StatusInsufficientStorage {
+			e.Remedy = "give the build more disk space"
+		}
+		return nil, e
+	}
+	limited.N = 1<<63 - 1
+	if read != nil {
+		err = read(resp.Body)
+	}
+	if why := resp.Trailer.Get(buildlink.TrailerError); why != "" { // it explains a body that ended early
+		return nil, &fault.Error{Code: fault.BuildStepFailed, Message: imagebuild.Printable(fault.Clip(why, maxGuestError))}
+	}
+	return resp.Trailer, err
+}
+
+// guestLink remembers whether a connection broke.
+type guestLink struct {
+	conn io.ReadWriter
+	err  error
+}
+
+func (l *guestLink) Read(p []byte) (int, error) {
+	n, err := l.conn.Read(p)
+	l.err = cmp.Or(l.err, err) // the guest never closes first
+	return n, err
+}
+
+func (l *guestLink) Write(p []byte) (int, error) {
+	n, err := l.conn.Write(p)
+	l.err = cmp.Or(l.err, err)
+	return n, err
+}
+
+func (s *buildSandbox) lost(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return lostSandbox{fault.Wrap(fault.GuestUnreachable, err, "the connection to sandbox %s broke", s.id)}
+}
+
+func asJSON(v any) func(io.Writer) error {
+	return func(w io.Writer) error { return json.NewEncoder(w).Encode(v) }
+}
+
+func (s *buildSandbox) Extract(ctx context.Context, write func(io.Writer) error) error {
+	_, err := s.call(ctx, http.MethodPut, buildlink.PathFiles, write, nil)
+	return err
+}
+
+func (s *buildSandbox) Run(ctx context.Context, c buildlink.Command, output io.Writer) (int, error) {
+	trailer, err := s.call(ctx, http.MethodPost, buildlink.PathRun, asJSON(c), func(r io.Reader) error {
+		_, err := io.Copy(output, r)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	status, err := strconv.Atoi(trailer.Get(buildlink.TrailerStatus))
+	if err != nil {
+		return 0, fault.New(fault.GuestUnreachable, "sandbox %s did not report the command's status", s.id)
+	}
+	return status, nil
+}
+
+func (s *buildSandbox) Changes(ctx context.Context, read func(io.Reader) error) error {
+	_, err := s.call(ctx, http.MethodGet, buildlink.PathChanges, nil, read)
+	return err
+}
+
+func (s *buildSandbox) Keep(ctx context.Context, c buildlink.Command) (string, error) {
+	env := map[string]string{}
+	for _, kv := range c.Env {
+		key, value, _ := strings.Cut(kv, "=")
+		env[key] = value
+	}
+	_, err := s.call(ctx, http.MethodPost, "/init", asJSON(map[string]any{"accessToken": s.token, "envVars": env, "defaultUser": c.User, "defaultWorkdir": c.Dir}), nil)
+	if err == nil {
+		err = s.c.report.ReleaseBuildSandbox(ctx, s.job, cubeapi.BuildSandboxRelease{SandboxID: s.id, Keep: true})
+	}
+	s.kept = err == nil
+	return s.id, err
+}
+
+func (s *buildSandbox) Close(ctx context.Context) {
+	s.stopPings()
+	s.pingsEnded.Wait()
+	if s.kept {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
+	defer cancel()
+	if err := s.c.report.ReleaseBuildSandbox(ctx, s.job, cubeapi.BuildSandboxRelease{SandboxID: s.id}); err != nil {
+		s.c.log.WarnContext(ctx, "failed to delete a build's sandbox; its idle timeout will", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	}
+}
