@@ -132,8 +132,8 @@ func activeBuild(ctx context.Context, tx *store.Tx, id template.JobID) (j templa
 
 // principalOf returns a member of a tenant who may use the operator's empty template.
 func principalOf(ctx context.Context, tx *store.Tx, tenant string) (auth.Principal, error) {
-	// The grant for hosts was checked when the job with that scope was submitted.
-	p := auth.Principal{Tenant: tenant, Role: auth.RoleMember, OperatorTemplates: true, Grants: auth.Grants{Sandboxes: true, Hosts: true}}
+	// The job's scope and network policy were checked against its submitter's grants.
+	p := auth.Principal{Tenant: tenant, Role: auth.RoleMember, OperatorTemplates: true, Grants: auth.Grants{Sandboxes: true, Hosts: true, PrivateNetworks: true}}
 	if tenant == auth.OperatorTenant {
 		return p, nil
 	}

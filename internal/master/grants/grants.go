@@ -61,6 +61,11 @@ func CheckBuild(ctx context.Context, tx *store.Tx, r client.FromImageRequest) er
 	case len(r.DistributionScope) > 0 && !p.Grants.Hosts:
 		return denied(p, "distribution_scope", "hosts")
 	default:
+		if r.Build != nil {
+			if err := checkPrivate(p, spec.Egress(r.Build.Network, nil), nil); err != nil {
+				return err
+			}
+		}
 		return cmp.Or(checkPrivate(p, spec.Egress(r.Network, nil), nil), checkRuntime(ctx, tx, p, client.SandboxCreateRequest{}, spec.StoredTemplate{FromImageRequest: r}, ""))
 	}
 }
