@@ -74,7 +74,7 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 }
 
 func TestBase(t *testing.T) {
-	tier.Slice(t)
+	tier.Long(t)
 	c := cluster.Start(t, cluster.Options{})
 	build(t, c, "base")
 	id := strings.TrimSpace(c.Must("sandbox", "create", "base"))

@@ -22,5 +22,5 @@ WORKDIR /home/user
 # Saves each sandbox from building the font cache, and from creating pip's directory after its kernel has started.
 RUN python3 -c 'import matplotlib.pyplot' && mkdir -p "$(python3 -m site --user-site)"
 COPY files/interpreter/ /opt/interpreter/
-HEALTHCHECK --start-period=2m CMD ["curl", "--fail", "--silent", "--noproxy", "*", "http://127.0.0.1:49999/health"]
+HEALTHCHECK --start-period=5m CMD ["curl", "--fail", "--silent", "--noproxy", "*", "http://127.0.0.1:49999/health"]
 CMD ["python3", "/opt/interpreter/server.py"]

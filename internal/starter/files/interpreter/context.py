@@ -18,7 +18,7 @@ from languages import Language
 Send = Callable[[Event], Awaitable[None]]
 
 POLL_SECONDS = 0.25
-START_SECONDS = 120
+START_SECONDS = 300
 INTERRUPT_EVERY_SECONDS = 2
 INTERRUPTS_BEFORE_KILL = 5
 
