@@ -52,6 +52,7 @@ The --build-* flags apply to the build, and the other resource and network flags
 	f.Lookup("debug").NoOptDefVal = "10m"
 	f.StringVar(&b.spec.CPU, "build-cpu", "", "CPU of the sandboxes that execute RUN, such as 2")
 	f.StringVar(&b.spec.Memory, "build-memory", "", "memory of the sandboxes that execute RUN, such as 4Gi")
+	f.StringVar(&b.spec.Disk, "build-disk", "", "disk space that the RUN steps of a stage may use, such as 20Gi")
 	f.BoolVar(&b.internet, "build-internet-access", true, "allow RUN to connect to all public addresses")
 	f.StringSliceVar(&b.allow, "build-allow-out", nil, "allow RUN to connect to a domain, address or CIDR network, such as a private mirror")
 	f.StringSliceVar(&b.deny, "build-deny-out", nil, "deny RUN connections to a domain, address or CIDR network")
