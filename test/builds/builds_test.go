@@ -214,7 +214,7 @@ func testFailure(t *testing.T, r rig) {
 
 func testCancel(t *testing.T, r rig) {
 	req := r.request("FROM IMAGE\nRUN echo waiting; sleep 600\n")
-	req.Build.Network = &client.NetworkConfig{AllowInternetAccess: new(false)}
+	req.Build.Network = &client.NetworkConfig{AllowInternetAccess: new(false), AllowOut: []string{"10.9.9.9"}}
 	j := r.submit(req)
 	r.awaitLine(j, "waiting", 1)
 	if s := r.sandboxesOf(j); len(s) != 1 || *s[0].Network.AllowInternetAccess {
@@ -231,12 +231,17 @@ func testCancel(t *testing.T, r rig) {
 	}
 }
 
-func testQuota(_ *testing.T, r rig) {
+func testQuota(t *testing.T, r rig) {
 	r = r.tenant("small", client.TenantQuota{Sandboxes: 1, MemoryBytes: 256 << 20})
 	req := r.request("FROM IMAGE AS a\nRUN touch /a\nFROM IMAGE\nCOPY --from=a /a /\nRUN touch /b\n")
 	req.Build.Memory = "512Mi"
 	r.fail(req, "quota_exceeded", "line 2: ")
 	req.Build.Memory = "256Mi"
+	private := req
+	private.Build.Network = &client.NetworkConfig{AllowOut: []string{"10.9.9.9"}}
+	if _, err := r.api.BuildTemplate(t.Context(), private); err == nil || !strings.Contains(err.Error(), "private_networks") {
+		t.Errorf("a tenant without the grant opened a private network: %v", err)
+	}
 	r.build(req) // the stages need one sandbox at a time
 }
 
