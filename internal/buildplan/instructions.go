@@ -69,8 +69,10 @@ func configure(s *State, parsed any, keyword string) (Op, error) {
 	case *instructions.HealthCheckCommand:
 		config.Healthcheck = nil
 		if h := c.Health; h.Test[0] != "NONE" {
-			config.Healthcheck = &Healthcheck{Command: s.command(h.Test[1:], h.Test[0] == "CMD-SHELL"),
-				Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, StartInterval: h.StartInterval, Retries: h.Retries}
+			config.Healthcheck = &Healthcheck{
+				Command:  s.command(h.Test[1:], h.Test[0] == "CMD-SHELL"),
+				Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, StartInterval: h.StartInterval, Retries: h.Retries,
+			}
 		}
 	case *instructions.LabelCommand, *instructions.MaintainerCommand: // descriptions, which a template does not keep
 	case *instructions.VolumeCommand, *instructions.StopSignalCommand:

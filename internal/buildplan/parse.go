@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -127,11 +128,7 @@ func (p *Plan) try() ([]Need, error) {
 }
 
 func (t *trial) clone() *trial {
-	c := &trial{open: t.open, guessed: map[string]bool{}}
-	for name, guessed := range t.guessed {
-		c.guessed[name] = guessed
-	}
-	return c
+	return &trial{open: t.open, guessed: maps.Clone(t.guessed)}
 }
 
 func invalid(format string, args ...any) error { return fault.New(fault.InvalidInput, format, args...) }
@@ -146,14 +143,24 @@ func at(where string, err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		code = fault.Unsupported
 	}
-	return fault.New(code, "%s: %s", where, oneLine(err.Error(), 500))
+	return fault.New(code, "%s: %s", where, oneLine(strings.TrimSuffix(err.Error(), ": "+code.Name), 500))
 }
 
 func line(n int) string { return fmt.Sprintf("line %d", cmp.Or(n, 1)) }
 
-// oneLine makes text fit for a log line.
+// oneLine makes text fit for a log line. It spells out invisible characters, such as a no-break
+// space, because they may be the cause of an error.
 func oneLine(text string, limit int) string {
-	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }), " ")
+	var b strings.Builder
+	words := strings.FieldsFunc(fault.Clip(text, 16*limit), func(r rune) bool { return strings.ContainsRune(" \t\r\n", r) })
+	for _, r := range strings.Join(words, " ") {
+		if unicode.IsPrint(r) {
+			b.WriteRune(r)
+		} else {
+			fmt.Fprintf(&b, "<%U>", r)
+		}
+	}
+	text = b.String()
 	if len(text) > limit {
 		return fault.Clip(text, limit) + "..."
 	}

@@ -114,8 +114,10 @@ func TestDockerfile(t *testing.T) {
 			same(t, ops, []any{
 				Mkdir{Path: "/src"},
 				Copy{Sources: []string{"go.*", "cmd"}, Dest: "/src/", Chown: "me", Chmod: new(uint32(0o750))},
-				Run{Command: []string{"/bin/sh", "-c", "make"}, Env: []string{"PATH=/bin", "TAG=1", "WHO=me"}, Dir: "/src", Caches: []string{"/src/.cache"},
-					Secrets: []Secret{{ID: "netrc", Path: "/run/secrets/netrc", Required: true, Mode: 0o400}, {ID: "t", Env: "TOKEN", Mode: 0o400}}},
+				Run{
+					Command: []string{"/bin/sh", "-c", "make"}, Env: []string{"PATH=/bin", "TAG=1", "WHO=me"}, Dir: "/src", Caches: []string{"/src/.cache"},
+					Secrets: []Secret{{ID: "netrc", Path: "/run/secrets/netrc", Required: true, Mode: 0o400}, {ID: "t", Env: "TOKEN", Mode: 0o400}},
+				},
 				Copy{From: &Source{Kind: FromStage, Stage: 1}, Sources: []string{"/out"}, Dest: "/app/"},
 				Copy{Sources: []string{"v.tgz"}, Dest: "/opt", Unpack: true},
 				Copy{Inline: []File{{"EOF", "a=\"x y\"\n"}, {"RAW", "$A\n"}}, Dest: "/etc/"},
@@ -124,9 +126,11 @@ func TestDockerfile(t *testing.T) {
 				run("", "/bin/bash", "-ec", "cat <<EOF >f\n$A\nEOF"),
 				run("", "echo", "$A"),
 			})
-			same(t, config, Config{Entrypoint: []string{"app"}, Env: env, Shell: []string{"/bin/bash", "-ec"}, User: "app",
+			same(t, config, Config{
+				Entrypoint: []string{"app"}, Env: env, Shell: []string{"/bin/bash", "-ec"}, User: "app",
 				ExposedPorts: []string{"53/udp", "80/tcp", "8000/tcp", "8001/tcp"},
-				Healthcheck:  &Healthcheck{Command: []string{"/bin/bash", "-ec", "test -e f"}, Retries: 2}})
+				Healthcheck:  &Healthcheck{Command: []string{"/bin/bash", "-ec", "test -e f"}, Retries: 2},
+			})
 			p, _ := Parse(spec)
 			var stages []string
 			for _, s := range p.Stages {
@@ -164,10 +168,13 @@ func TestRejectedWithItsLine(t *testing.T) {
 	} {
 		for _, instruction := range cases {
 			_, err := Parse(client.BuildSpec{Dockerfile: "FROM a AS a\n\n" + instruction + "\n"})
-			if !errors.Is(err, code) || !strings.HasPrefix(err.Error(), "line 3: ") {
+			if !errors.Is(err, code) || !strings.HasPrefix(err.Error(), "line 3: ") || strings.Count(err.Error(), code.Name) != 1 {
 				t.Errorf("%q: got %v, want %s on line 3", instruction, err, code.Name)
 			}
 		}
+	}
+	if _, err := Parse(client.BuildSpec{Dockerfile: "FROM\u00a0a"}); err == nil || !strings.Contains(err.Error(), "FROM<U+00A0>a") {
+		t.Errorf("a no-break space: %v", err)
 	}
 	for _, text := range []string{"", "# nothing\n", "ARG A\n", "RUN x\n", "# syntax=example.com/other\nFROM a\n"} {
 		if _, err := Parse(client.BuildSpec{Dockerfile: text}); err == nil {
@@ -205,7 +212,9 @@ COPY v$V /
 
 func TestSteps(t *testing.T) {
 	t.Parallel()
-	step := func(kind string, args ...string) client.BuildStep { return client.BuildStep{Type: kind, Args: args, Upload: "u"} }
+	step := func(kind string, args ...string) client.BuildStep {
+		return client.BuildStep{Type: kind, Args: args, Upload: "u"}
+	}
 	spec := client.BuildSpec{From: "docker://debian", Steps: []client.BuildStep{
 		step("COPY", "src/**/*.js", "lib", "", ""),
 		step("ENV", "A", `it's "\d" $B`),

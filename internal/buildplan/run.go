@@ -69,8 +69,10 @@ func runCommand(s *State, c *instructions.RunCommand) (command []string, script 
 func (r *Run) mount(s *State, m *instructions.Mount) error {
 	switch {
 	case m.Type == instructions.MountTypeSecret:
-		secret := Secret{ID: cmp.Or(m.CacheID, m.Source, path.Base(m.Target)), Required: m.Required,
-			Mode: number(m.Mode, 0o400), UID: number(m.UID, 0), GID: number(m.GID, 0)}
+		secret := Secret{
+			ID: cmp.Or(m.CacheID, m.Source, path.Base(m.Target)), Required: m.Required,
+			Mode: number(m.Mode, 0o400), UID: number(m.UID, 0), GID: number(m.GID, 0),
+		}
 		if m.Env != nil {
 			secret.Env = cmp.Or(*m.Env, secret.ID)
 		}

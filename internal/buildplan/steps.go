@@ -49,8 +49,10 @@ func parseSteps(spec client.BuildSpec) (*Plan, error) {
 		return nil, invalid("a target and build arguments need a Dockerfile")
 	}
 	stage := Stage{Where: base, Text: "FROM " + cmp.Or(from.Ref, "scratch"), From: from}
-	stage.Steps = []Step{{Where: base, Text: "add the user " + defaultUser + " with sudo",
-		Eval: func(s *State) (Op, error) { return provision(s, from.Kind), nil }}}
+	stage.Steps = []Step{{
+		Where: base, Text: "add the user " + defaultUser + " with sudo",
+		Eval: func(s *State) (Op, error) { return provision(s, from.Kind), nil },
+	}}
 	for i, step := range spec.Steps {
 		where, keyword, all := fmt.Sprintf("step %d", i+1), strings.ToUpper(step.Type), strings.Join(step.Args, " ")
 		t, ok := stepTypes[keyword]
@@ -65,8 +67,10 @@ func parseSteps(spec client.BuildSpec) (*Plan, error) {
 		if keyword == "RUN" {
 			all = step.Args[0]
 		}
-		stage.Steps = append(stage.Steps, Step{Where: where, Text: oneLine(keyword+" "+all, maxText), Force: step.Force,
-			Eval: func(s *State) (Op, error) { return t.eval(s, step) }})
+		stage.Steps = append(stage.Steps, Step{
+			Where: where, Text: oneLine(keyword+" "+all, maxText), Force: step.Force,
+			Eval: func(s *State) (Op, error) { return t.eval(s, step) },
+		})
 	}
 	return &Plan{Stages: []Stage{stage}}, nil
 }
@@ -101,8 +105,10 @@ func runStep(s *State, step client.BuildStep) (Op, error) {
 		// Most distributions' /etc/profile would discard what ENV has added.
 		command = "PATH='" + strings.ReplaceAll(value, "'", `'\''`) + `':"$PATH"; ` + command
 	}
-	return Op{Run: &Run{Command: []string{"/bin/bash", "-l", "-c", command}, Env: s.environment(),
-		Dir: s.Config.WorkingDir, User: cmp.Or(argument(step, 1), s.Config.User)}}, nil
+	return Op{Run: &Run{
+		Command: []string{"/bin/bash", "-l", "-c", command}, Env: s.environment(),
+		Dir: s.Config.WorkingDir, User: cmp.Or(argument(step, 1), s.Config.User),
+	}}, nil
 }
 
 func copyStep(s *State, step client.BuildStep) (Op, error) {

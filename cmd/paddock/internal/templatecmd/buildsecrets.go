@@ -10,7 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-const maxSecret = 500 << 10 // as in Docker
+const maxSecret = 64 << 10 // the server's limit
 
 // readSecrets returns the values of --secret by ID. Its errors never quote the flag, in which
 // someone may have put a value by mistake.

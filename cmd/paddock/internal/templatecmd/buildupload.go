@@ -25,6 +25,13 @@ func sendContext(ctx context.Context, a *cli.App, api *client.Client, files *bui
 	if len(archives) == 0 {
 		return nil, nil
 	}
+	limits, err := api.UploadLimits(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if limit := min(limits.MaxBytes, limits.QuotaBytes); files.Bytes > limit {
+		return nil, fault.New(fault.UploadTooLarge, "the build context has %d MiB; the limit is %d MiB", (files.Bytes-1)>>20+1, limit>>20)
+	}
 	var (
 		mu          sync.Mutex
 		done        int
@@ -51,7 +58,7 @@ func sendContext(ctx context.Context, a *cli.App, api *client.Client, files *bui
 			return nil
 		})
 	}
-	err := group.Wait()
+	err = group.Wait()
 	line.End()
 	if err == nil {
 		cli.Printf(a.Stderr, "context: %d KiB, of which %d KiB were sent\n", total>>10, sent>>10)
