@@ -46,6 +46,10 @@ provide_programs() {
 		unpack skopeo skopeo
 		launcher bin/skopeo skopeo usr/bin/skopeo
 	fi
+	if ! has buildah; then # as for skopeo
+		unpack buildah buildah
+		launcher bin/buildah buildah usr/bin/buildah
+	fi
 	if ! has promtool; then # since Debian 13 it has a package of its own
 		update_lists prometheus
 		extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"

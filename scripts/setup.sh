@@ -85,6 +85,7 @@ modules() {
 [ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
 [ "$level" = run ] || [ "$level" = check ] || quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
 [ "$level" != test ] || quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
+[ "$level" = run ] || [ "$level" = check ] || quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 # A shallow clone cannot build the last release. The other tests can still run.
 [ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the last release, so test/compat/upgrade will fail"

@@ -8,9 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
-	"strconv"
 	"syscall"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -37,7 +35,7 @@ func run() error {
 	if o.rounds < 1 || o.burst < 1 || o.stored < 10*pageSize {
 		return fmt.Errorf("-n and -burst must be positive, and -stored at least %d", 10*pageSize)
 	}
-	if err := isolate(); err != nil {
+	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -50,21 +48,4 @@ func run() error {
 		figures = append(figures, s.listGrowth())
 	})
 	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
-}
-
-// isolate restarts the program in a network namespace that has only loopback.
-func isolate() error {
-	const variable = "BENCH_E2B_ISOLATED_PID"
-	pid := strconv.Itoa(os.Getpid())
-	if os.Getenv(variable) == pid {
-		return exec.Command("ip", "link", "set", "lo", "up").Run()
-	}
-	unshare, err := exec.LookPath("unshare")
-	if err != nil {
-		return err
-	}
-	if err := os.Setenv(variable, pid); err != nil {
-		return err
-	}
-	return syscall.Exec(unshare, append([]string{"unshare", "--net"}, os.Args...), os.Environ()) //nolint:gosec // this program again
 }

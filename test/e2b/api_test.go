@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/test/e2b/rig"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const domain = "paddock.test" // resolve.mjs leads its names to loopback
@@ -74,6 +75,7 @@ func TestAPI(t *testing.T) {
 		check(t, c.Master.DeleteSandbox(t.Context(), created.SandboxID))
 	})
 	t.Run("clients", func(t *testing.T) {
+		withoutUser := rig.ImageWithoutUser(t, c)
 		for _, run := range []struct {
 			name, sdk, file string
 			vars            map[string]string
@@ -82,13 +84,18 @@ func TestAPI(t *testing.T) {
 			{"2.51.0 by domain", "e2b", "core.mjs", byDomain},
 			{"2.51.0 by URLs", "e2b", "core.mjs", byURL},
 			{"2.62.1 by URLs", "e2b-next", "core.mjs", byURL},
+			{"builds with 2.62.1 by domain", "e2b-next", "builds.mjs", byDomain},
+			{"builds with 2.51.0 and the CLI by URLs", "e2b", "builds.mjs", byURL},
 			{"volumes", "e2b-next", "volumes.mjs", byDomain},
 			{"CLI and frameworks", "e2b", "tools.mjs", byDomain},
 		} {
 			t.Run(run.name, func(t *testing.T) {
+				if run.file == "builds.mjs" {
+					tier.Long(t)
+				}
 				t.Parallel()
 				cmd := rig.Node(t, run.vars, "--test-reporter=spec", filepath.Join("clients", run.file))
-				cmd.Env = append(cmd.Env, "E2B_SDK="+run.sdk)
+				cmd.Env = append(cmd.Env, "E2B_SDK="+run.sdk, "E2B_TEST_IMAGE="+withoutUser)
 				out, err := cmd.CombinedOutput()
 				t.Logf("%s", out)
 				check(t, err)

@@ -41,6 +41,50 @@ func AddBase(tb testing.TB, c *cluster.Cluster, flags ...string) {
 	c.AddTemplate("base", reference, flags...)
 }
 
+// ImageWithoutUser returns a variant of the image of [AddBase] that lacks the user "user" and apt.
+func ImageWithoutUser(tb testing.TB, c *cluster.Cluster) string {
+	tb.Helper()
+	changes := service.Image(tb, c.Registry, "changes",
+		service.File{Name: "etc/passwd", Body: "root:x:0:0::/root:/bin/bash\n"}, service.File{Name: "etc/group", Body: "root:x:0:\n"},
+		service.File{Name: "etc/shadow", Body: "root:*:::::::\n", Mode: 0o600}, service.File{Name: "etc/sudoers.d/.wh.user"},
+		service.File{Name: "home/.wh.user"}, service.File{Name: "usr/bin/.wh.apt-get"},
+		// Most of the files, which every build would load into a sandbox.
+		service.File{Name: "usr/.wh.share"}, service.File{Name: "var/.wh.lib"}, service.File{Name: "var/.wh.cache"},
+		service.File{Name: "usr/lib/x86_64-linux-gnu/.wh.perl-base"}, service.File{Name: "usr/lib/x86_64-linux-gnu/.wh.gconv"})
+	reference := c.Registry + "/e2b:without-user"
+	if err := stack(reference, c.Registry+"/e2b:latest", changes); err != nil {
+		tb.Fatal(err)
+	}
+	return reference
+}
+
+// stack pushes the image base with the layers of the image top.
+func stack(reference, base, top string) error {
+	images := map[string]v1.Image{}
+	for _, source := range []string{base, top} {
+		ref, err := name.ParseReference(source, name.Insecure)
+		if err == nil {
+			images[source], err = remote.Image(ref)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	layers, err := images[top].Layers()
+	if err != nil {
+		return err
+	}
+	image, err := mutate.AppendLayers(images[base], layers...)
+	if err != nil {
+		return err
+	}
+	ref, err := name.ParseReference(reference, name.Insecure)
+	if err != nil {
+		return err
+	}
+	return remote.Write(ref, image)
+}
+
 func push(tar, reference string) error {
 	ref, err := name.ParseReference(reference, name.Insecure)
 	if err != nil {

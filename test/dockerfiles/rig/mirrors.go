@@ -1,0 +1,96 @@
+package rig
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+)
+
+// mirrorAddress is in a second network namespace, because sandboxes cannot reach their host.
+const mirrorAddress = "203.0.113.2"
+
+// serveMirrors serves the Debian package greeter at /apt, and the npm package shout at /npm.
+func serveMirrors(tb cluster.TB) {
+	dir := tb.TempDir()
+	write := func(name, text string, mode os.FileMode) {
+		check(tb, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
+		check(tb, os.WriteFile(filepath.Join(dir, name), []byte(text), mode))
+	}
+	pack := func(command ...string) {
+		cmd := exec.CommandContext(tb.Context(), command[0], command[1:]...)
+		cmd.Dir = dir
+		run(tb, cmd)
+	}
+	const control = "Package: greeter\nVersion: 1.0\nArchitecture: all\nMaintainer: Nobody <nobody@example.invalid>\nDescription: greets\n"
+	write("deb/DEBIAN/control", control, 0o644)
+	write("deb/DEBIAN/postinst", "#!/bin/sh -e\nupdate-alternatives --install /usr/bin/greet greet /usr/bin/greeter 1\nchmod 2755 /usr/bin/greeter\n", 0o755)
+	write("deb/usr/bin/greeter", "#!/bin/sh\necho \"hello, $(id -un) in $PWD\"\n", 0o755)
+	pack("dpkg-deb", "-Zgzip", "--build", "deb", "greeter.deb")
+	deb, err := os.ReadFile(filepath.Join(dir, "greeter.deb"))
+	check(tb, err)
+	write("apt/greeter.deb", string(deb), 0o644)
+	write("apt/Packages", fmt.Sprintf("%sFilename: greeter.deb\nSize: %d\nSHA256: %x\n", control, len(deb), sha256.Sum256(deb)), 0o644)
+
+	const manifest = `"name": "shout", "version": "1.0.0", "bin": {"shout": "shout.js"}`
+	write("package/package.json", "{"+manifest+"}", 0o644)
+	write("package/shout.js", "#!/usr/bin/env node\nconsole.log(require('fs').readFileSync(process.argv[2], 'utf8').toUpperCase())\n", 0o755)
+	write("npm/shout", `{"name": "shout", "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": {`+manifest+
+		`, "dist": {"tarball": "http://`+mirrorAddress+`/npm/shout.tgz"}}}}`, 0o644)
+	pack("tar", "-czf", "npm/shout.tgz", "package")
+
+	server := &http.Server{Handler: http.FileServer(http.Dir(dir)), ReadHeaderTimeout: time.Minute}
+	listener := listenOutside(tb)
+	go func() { _ = server.Serve(listener) }() // until Close
+	tb.Cleanup(func() { check(tb, server.Close()) })
+}
+
+// listenOutside listens on port 80 of mirrorAddress, behind a veth pair.
+func listenOutside(tb cluster.TB) net.Listener {
+	var (
+		there    netns.NsHandle
+		listener net.Listener
+	)
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // never unlocked, so the thread ends here
+		here, err := netns.Get()
+		if err != nil {
+			done <- err
+			return
+		}
+		defer here.Close()
+		if there, err = netns.New(); err == nil {
+			listener, err = net.Listen("tcp4", ":80") //nolint:gosec // the namespace has one link
+		}
+		if err == nil {
+			err = netns.Set(here) // this may be the main thread, which does not end
+		}
+		done <- err
+	}()
+	check(tb, <-done)
+	defer there.Close()
+	check(tb, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "mirror"}, PeerName: "mirror", PeerNamespace: netlink.NsFd(there)}))
+	outside, err := netlink.NewHandleAt(there)
+	check(tb, err)
+	defer outside.Close()
+	for address, h := range map[string]*netlink.Handle{"203.0.113.1/24": {}, mirrorAddress + "/24": outside} {
+		link, err := h.LinkByName("mirror")
+		check(tb, err)
+		parsed, err := netlink.ParseAddr(address)
+		check(tb, err)
+		check(tb, h.AddrAdd(link, parsed))
+		check(tb, h.LinkSetUp(link))
+	}
+	return listener
+}
