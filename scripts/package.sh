@@ -40,7 +40,12 @@ with_nfpm() {
 make_deb() { with_nfpm deb; }
 make_rpm() { with_nfpm rpm; }
 make_tar() { archive -C "$work" "${staged##*/}" | gzip -n >"$out/paddock-$VERSION-linux-$ARCH.tar.gz"; }
-make_chart() { helm package "$ROOT/deploy/helm/paddock" --version "$VERSION" --app-version "$VERSION" --destination "$out"; }
+
+make_chart() {
+	cp -r "$ROOT/deploy/helm" "$work/"
+	sed -i -e '/^#/d' -e "s/^version: .*/version: $VERSION/" -e "s/^appVersion: .*/appVersion: $VERSION/" "$work/helm/paddock/Chart.yaml"
+	(cd "$work/helm" && find paddock -type f | LC_ALL=C sort | archive --mode=644 --files-from=-) | gzip -n >"$out/paddock-$VERSION.tgz"
+}
 
 # base_layer FILE: Debian without apt, with the programs that the roles run.
 base_layer() {

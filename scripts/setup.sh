@@ -5,7 +5,7 @@
 # It can be run again at any time; when all is there it takes a moment.
 # usage: setup.sh run|microvm|test|bench|check|chart|package|deploy
 #   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu
-#   package: run and chart, with nfpm; deploy: test and package, with Kubernetes
+#   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 level=${1:-run}
@@ -13,10 +13,11 @@ case $level in
 run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 chart) provide_chart_tools; exit ;;
-package) programs=run; provide_chart_tools ;;
+package) programs=run ;;
 deploy)
 	"$0" test
 	"$0" package
+	provide_chart_tools
 	quiet "systemd image" "$ROOT/scripts/systemd-image.sh"
 	quiet "image of MariaDB and Redis" "$ROOT/scripts/image.sh" mariadb-server,redis-server
 	provide_kubernetes
@@ -78,7 +79,8 @@ modules() {
 
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_node22 || say "Node 22.19 or newer is missing, so test/e2b and bench/e2b will fail: install it, or micromamba, and run this again"
-[ "$level" != test ] || "$0" chart || say "Helm and OpenTofu are missing, so test/deploy/render will fail"
+[ "$level" != test ] || { has micromamba && "$0" chart; } || { has helm && has tofu; } ||
+	say "Helm or OpenTofu is missing, so test/deploy/render will fail: install both, or micromamba, and run this again"
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
