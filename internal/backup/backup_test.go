@@ -262,3 +262,22 @@ func TestRefusedRestoresLeaveNothing(t *testing.T) {
 		t.Errorf("a backup of another directory: %v", err)
 	}
 }
+
+func TestAClientsKeyIsNotSavedAsTheServers(t *testing.T) {
+	const tenant, server = "e2b_1111111111111111", "e2b_2222222222222222"
+	for _, c := range []struct{ file, text, want string }{
+		{"paddock.yaml", "", ""},
+		{"paddock.yaml", "auth:\n  api_key: " + server, server},
+		{"cli.json", `{"api_key":"` + server + `"}`, server}, // the server has it from its own environment
+		{"cli.json", `{"api_key":"secrets/api-key"}`, ""},    // the generated key
+	} {
+		from, to := newDir(t, "secrets/api-key"), t.TempDir()
+		check(t, errors.Join(os.WriteFile(from+"/paddock.yaml", nil, 0o600), os.WriteFile(filepath.Join(from, c.file), []byte(c.text), 0o600)))
+		_, err := restore(t, archiveOf(t, options(t, from, "PADDOCK_API_KEY="+tenant, "PADDOCK_CONFIG="+from+"/paddock.yaml")), to)
+		check(t, err)
+		restored, _, err := config.Load(config.LoadOptions{File: ConfigFile(to)})
+		if got := restored.Auth.APIKey.Reveal(); err != nil || got != c.want {
+			t.Errorf("%+v: restored the key %q, %v", c, got, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -107,6 +109,7 @@ func (c *creator) database() error {
 // settings adds the configuration, and the certificates, keys and rules that it names.
 func (c *creator) settings() error {
 	values := c.Config.Explicit()
+	c.correctAPIKey(values)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if file, ok := values[key].(string); ok && namesFile(key) && filepath.IsAbs(file) {
 			if err := c.path(filesDir+key, file); err != nil {
@@ -121,6 +124,28 @@ func (c *creator) settings() error {
 		}
 	}
 	return c.json(settingsName, values)
+}
+
+// correctAPIKey replaces an API key from the environment with the server's. Clients use the same
+// variable, so it may hold a tenant's key, which a restore would make the operator's.
+func (c *creator) correctAPIKey(values map[string]any) {
+	const setting = "auth.api_key"
+	if !slices.ContainsFunc(c.Config.Settings(), func(s config.Setting) bool { return s.Key == setting && strings.HasPrefix(s.Source, "environment") }) {
+		return
+	}
+	// A machine may have none of these.
+	master, _ := datadir.ReadClient(c.Config.DataDir)
+	cloud, _ := datadir.ReadCloudClient(c.Config.DataDir)
+	file, _, _ := config.Load(config.LoadOptions{File: c.Config.File})
+	generated, _ := os.ReadFile(c.local("secrets/api-key"))
+	delete(values, setting)
+	switch key := cmp.Or(master.APIKey, cloud.APIKey, file.Auth.APIKey.Reveal()); key {
+	case "":
+		c.omit("the key in PADDOCK_API_KEY, which may be a client's: if this machine's roles use it, set it again after a restore")
+	case strings.TrimSpace(string(generated)): // saved with the secrets
+	default:
+		values[setting] = key
+	}
 }
 
 // namesFile reports whether a setting names a file of the operator's, as opposed to a program or a directory.
