@@ -41,6 +41,9 @@ func (m *machine) check(ctx context.Context, p *plan) error {
 	if !p.old.mounts(cfg.DataDir) {
 		return &fault.Error{Code: fault.BadConfig, Message: "data_dir: cannot change while Paddock is installed", Remedy: "run `paddock uninstall`, and then install with the other directory"}
 	}
+	if err := m.checkNodeID(p); err != nil {
+		return err
+	}
 	for _, role := range server.Roles() {
 		if pid := datadir.Holder(cfg.DataDir, role); pid != 0 && !p.old.runs(role) && p.next.runs(role) {
 			return fault.New(fault.DataDirLocked, "process %d runs the %s role in %s outside these units", pid, role, cfg.DataDir)
@@ -96,7 +99,7 @@ func checkDistinct(listeners []admincmd.Listener) error {
 	return nil
 }
 
-// checkDedicated refuses a directory with other content, which `uninstall --purge` would delete.
+// checkDedicated refuses a directory that has content and that Paddock has never used.
 func checkDedicated(dataDir string) error {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -68,7 +68,7 @@ func (o options) check() error {
 }
 
 // commands returns what the units are to run.
-func (o options) commands(old installation) ([]string, error) {
+func (o options) commands(old installation, joined bool) ([]string, error) {
 	switch {
 	case o.join != "" && old.runs("master"):
 		return nil, &fault.Error{Code: fault.StateConflict, Message: "--join: this machine runs a master", Remedy: "run the command on the other machine, or run `paddock uninstall --purge` first"}
@@ -78,7 +78,7 @@ func (o options) commands(old installation) ([]string, error) {
 		return parseRoles(o.roles)
 	case old.commands != nil:
 		return old.commands, nil
-	case bytes.Contains(old.config, []byte(joinedMark)):
+	case joined, bytes.Contains(old.config, []byte(joinedMark)):
 		return []string{"cubelet"}, nil
 	}
 	return []string{allInOne}, nil
@@ -146,10 +146,10 @@ func (m *machine) plan(o options) (_ *plan, err error) {
 	if len(foreign) > 0 {
 		return nil, &fault.Error{Code: fault.AlreadyExists, Message: foreign[0] + " was not written by `paddock install`", Remedy: "stop, disable and remove that unit; with cubelet.on_stop=keep its sandboxes are adopted"}
 	}
-	if p.next.commands, err = o.commands(p.old); err != nil {
+	if p.draft, err = m.draft(o, p.old.config); err != nil {
 		return nil, err
 	}
-	if p.draft, err = m.draft(o, p.old.config); err != nil {
+	if p.next.commands, err = o.commands(p.old, hasJoined(p.draft.current().Config)); err != nil {
 		return nil, err
 	}
 	switch {

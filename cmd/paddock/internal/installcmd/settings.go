@@ -41,8 +41,6 @@ func (m *machine) draft(o options, installed []byte) (*draft, error) {
 		d.name, d.text = file, append([]byte{}, text...)
 	} else if installed == nil {
 		d.text = []byte(newConfig)
-		// Sandboxes belong to this id, so it must survive a change of the hostname.
-		d.set("cubelet.node_id", d.current().Cubelet.NodeID)
 	}
 	if dir := cmp.Or(m.DataDir, os.Getenv("PADDOCK_DATA_DIR")); dir != "" {
 		abs, err := filepath.Abs(dir)
@@ -58,6 +56,7 @@ func (m *machine) draft(o options, installed []byte) (*draft, error) {
 		}
 		d.set(key, value)
 	}
+	d.pinNodeID(installed)
 	return d, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -28,13 +29,16 @@ func (m *machine) uninstallCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "uninstall", Short: "Stop Paddock and remove its systemd units", Args: cli.Args(0, 0),
 		Long: `Stop the roles, pause every sandbox, and remove the units, mounts, networks and firewall rules.
-Settings and data stay, so ` + "`paddock install`" + ` brings everything back. The programs belong to the
-package, whose removal runs this command.`,
+Settings, templates, snapshots, volumes and paused sandboxes stay for the next ` + "`paddock install`" + `.
+The programs belong to the package, whose removal runs this command.
+
+A sandbox that this command pauses keeps its timeout, and with on_timeout: kill it is deleted if that
+expires before the next install. To keep it, pause it yourself first. A microVM cannot be paused.`,
 		Example: `  paddock uninstall
   paddock uninstall --purge`,
 		RunE: func(c *cobra.Command, _ []string) error { return m.uninstall(c.Context(), purge, force) },
 	}
-	c.Flags().BoolVar(&purge, "purge", false, "also delete all sandboxes, the data directory and /etc/paddock")
+	c.Flags().BoolVar(&purge, "purge", false, "also delete all sandboxes, Paddock's files in the data directory, and /etc/paddock")
 	c.Flags().BoolVar(&force, "force", false, "kill sandboxes that cannot be paused, which loses their files")
 	return c
 }
@@ -68,13 +72,17 @@ func (m *machine) uninstall(ctx context.Context, purge, force bool) error {
 		cli.Printf(m.Stdout, "Paddock is stopped and its units are removed. Kept %s and %s; `paddock uninstall --purge` deletes them.\n", cli.InstalledConfig, settings.DataDir)
 		return nil
 	}
-	if err := deleteData(settings.DataDir); err != nil {
+	left, err := deleteData(settings.DataDir)
+	if err != nil {
 		return err
 	}
 	if err := os.RemoveAll(m.root + filepath.Dir(cli.InstalledConfig)); err != nil {
 		return fault.Wrap(fault.InstallFailed, err, "delete the configuration")
 	}
-	cli.Printf(m.Stdout, "Paddock is stopped. Deleted its units, %s and %s.\n", filepath.Dir(cli.InstalledConfig), settings.DataDir)
+	cli.Printf(m.Stdout, "Paddock is stopped. Deleted its units, %s and its data in %s.\n", filepath.Dir(cli.InstalledConfig), settings.DataDir)
+	if len(left) > 0 {
+		cli.Printf(m.Stdout, "Kept the other entries of that directory: %s\n", strings.Join(left, ", "))
+	}
 	return nil
 }
 
@@ -104,6 +112,7 @@ func (m *machine) release(ctx context.Context, cfg config.Config, onStop string)
 	report, err := server.ReleaseHost(ctx, cfg, logs.New(m.Stderr, "warn", cfg.Log.Format))
 	if report.Paused > 0 && onStop == "pause" {
 		cli.Printf(m.Stdout, "Paused sandboxes kept on disk: %d\n", report.Paused)
+		fmt.Fprintln(m.Stdout, "The timeouts of those that were running keep counting: one with on_timeout: kill is deleted if it expires before this host is back.")
 	}
 	return err
 }
@@ -128,38 +137,58 @@ func PauseAllCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// deleteData deletes a data directory, or empties it if it is a mount point. It refuses while
-// something is mounted inside, which may be a directory of the host that a sandbox used.
-func deleteData(dir string) error {
-	dir, err := filepath.EvalSymlinks(dir)
+// ownNames are the patterns of what Paddock puts into a data directory, besides secrets and the roles' locks.
+var ownNames = []string{
+	"artifacts", "cubelet", "layers", "objects", "restored", "work", config.NodeIDFile,
+	"paddock.db", "paddock.db-wal", "paddock.db-shm", "paddock.db-journal", "paddock.db.locks",
+	"cli.json", "cli-cloud.json", "cli-e2b.json", "cli-proxy.json",
+	".backup-[0-9]*", ".new-[0-9]*", ".probe-[0-9]*", ".restoring",
+}
+
+func isOwn(name string) bool {
+	if role, ok := strings.CutSuffix(name, ".lock"); ok {
+		return slices.Contains(server.Roles(), role)
+	}
+	return slices.ContainsFunc(ownNames, func(pattern string) bool {
+		ok, _ := filepath.Match(pattern, name) // only a bad pattern fails
+		return ok
+	})
+}
+
+// deleteData deletes Paddock's entries of a data directory, and returns the names of the others. It
+// refuses while something is mounted inside, which may be a directory of the host that a sandbox used.
+func deleteData(dir string) (left []string, err error) {
+	dir, err = filepath.EvalSymlinks(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return nil, nil
 	}
 	if err := errors.Join(err, checkDedicated(dir)); err != nil {
-		return err
+		return nil, err
 	}
 	if role, pid := server.Holder(dir); pid != 0 {
-		return fault.New(fault.DataDirLocked, "process %d runs the %s role in %s", pid, role, dir)
+		return nil, fault.New(fault.DataDirLocked, "process %d runs the %s role in %s", pid, role, dir)
 	}
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
-		return fault.Wrap(fault.InstallFailed, err, "list the mounts")
+		return nil, fault.Wrap(fault.InstallFailed, err, "list the mounts")
 	}
 	if strings.Contains(string(mounts), " "+strings.ReplaceAll(dir, " ", `\040`)+"/") {
-		return &fault.Error{Code: fault.DataDirUnusable, Message: "something is mounted below " + dir + ", so it was not deleted", Remedy: "unmount it, and run the command again"}
+		return nil, &fault.Error{Code: fault.DataDirUnusable, Message: "something is mounted below " + dir + ", so it was not deleted", Remedy: "unmount it, and run the command again"}
 	}
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if e.Name() != "secrets" && e.Name() != "lost+found" {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		if name := e.Name(); isOwn(name) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+		} else if name != "secrets" && name != "lost+found" {
+			left = append(left, name)
 		}
 	}
 	if err == nil { // last, because it marks the directory as Paddock's
 		err = os.RemoveAll(filepath.Join(dir, "secrets"))
 	}
 	if err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "delete %s", dir)
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "delete %s", dir)
 	}
-	_ = os.Remove(dir) // a mount point stays
-	return nil
+	_ = os.Remove(dir) // it stays if it is a mount point or has other entries
+	return left, nil
 }
