@@ -8,7 +8,7 @@ var (
 	DeadlineExceeded   = code("deadline_exceeded", ClassUnavailable, 130595, "the request timed out", "retry; if it persists, check the load on the component that the message names")
 	InvalidInput       = code("invalid_input", ClassInvalid, 0, "the request is malformed or has an invalid value", "correct the field or argument that the message names")
 	Unsupported        = code("unsupported", ClassInvalid, 0, "the request uses a feature that is not supported", "omit the field, or use the alternative that the message suggests")
-	Unauthenticated    = code("unauthenticated", ClassUnauthenticated, 0, "the API key or token is missing or invalid", "pass the key that `paddock up` printed: --api-key, PADDOCK_API_KEY, or header X-API-KEY")
+	Unauthenticated    = code("unauthenticated", ClassUnauthenticated, 0, "the API key or token is missing or invalid", "pass a key from `paddock key create`, or the operator's (secrets/api-key in the data directory): --api-key, PADDOCK_API_KEY, or header X-API-KEY")
 	TokenRejected      = code("token_rejected", ClassUnauthenticated, 0, "the shared token or download token is missing or invalid", "give every role the same CUBE_TEMPLATE_CALLBACK_TOKEN and PADDOCK_HOST_TOKEN")
 	TokenExpired       = code("token_expired", ClassUnauthenticated, 0, "the token has expired", "request a new download link with GET /cube/rootfs-artifact?artifact_id=...&link=true; hosts get a new token with each distribution")
 	TokenUnset         = code("token_unset", ClassUnavailable, 0, "this server was started without the key or token for this API, so it rejects every call", "set CUBE_TEMPLATE_CALLBACK_TOKEN and PADDOCK_HOST_TOKEN on every role")

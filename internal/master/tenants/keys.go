@@ -56,7 +56,7 @@ func (svc *Service) checkKeyRequest(req client.KeyCreateRequest) error {
 	case role == auth.RoleOperator && req.Tenant != "" && idOf(req.Tenant) != svc.operatorID:
 		return fault.New(fault.InvalidInput, "an operator key manages every tenant and belongs to tenant %s; omit the tenant", svc.OperatorTenant)
 	case role != auth.RoleOperator && req.Tenant == "":
-		return fault.New(fault.InvalidInput, "tenant: a %s key needs one", role)
+		return fault.New(fault.InvalidInput, "tenant: required for a %s key (--tenant)", role)
 	case role == auth.RoleReadOnly && req.Admin:
 		return fault.New(fault.InvalidInput, "admin: a read-only key cannot be an administrator's")
 	case req.ExpiresIn < 0 || req.ExpiresIn > int64(maxKeyLifetime/time.Second):

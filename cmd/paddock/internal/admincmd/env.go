@@ -22,7 +22,11 @@ proxy. The output includes the API key: the one given with --api-key or PADDOCK_
 the server's. With TLS, they also make Node.js trust the cluster's CA.`,
 		Example: `  eval "$(paddock env)"
   paddock env -o json`,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
+			// E2B's clients cannot name a tenant, so the output would give away the operator's key.
+			if c.Flags().Changed("as-tenant") {
+				return &fault.Error{Code: fault.InvalidInput, Message: "--as-tenant: E2B's clients need a key of the tenant", Remedy: "create one with `paddock key create`, and pass it in PADDOCK_API_KEY"}
+			}
 			vars, err := e2bVariables(a)
 			if err != nil {
 				return err
