@@ -92,7 +92,8 @@ func TestCodeInterpreter(t *testing.T) {
 	tier.Long(t)
 	c := cluster.Start(t, cluster.Options{})
 	build(t, c, "code-interpreter-v1")
-	if out, err := rig.Node(t, rig.Env(t, c), "interpreter.mjs").CombinedOutput(); err != nil {
+	// The SDK leaves its request timer running after an error response.
+	if out, err := rig.Node(t, rig.Env(t, c), "--test-force-exit", "interpreter.mjs").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 }
