@@ -1,6 +1,7 @@
 package cubelet_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -171,4 +173,39 @@ func TestAReadOnlyHostDiskIsNotBlamedOnTheSandbox(t *testing.T) {
 	check(t, w.pause(box, 3, false))
 	w.delete(box)
 	w.mustBeEmpty()
+}
+
+func TestAStopSavesMemoryOnlyIfAllFilesFit(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	check(t, os.MkdirAll(w.path(), 0o700))
+	check(t, unix.Mount("tmpfs", w.path(), "tmpfs", 0, "size=2g"))
+	t.Cleanup(func() {
+		w.stop()
+		check(t, unix.Unmount(w.path(), unix.MNT_DETACH))
+	})
+	w.cfg.Cubelet.OnStop = "pause"
+	w.open().hold()
+	small, large := w.create(request()).GetSandboxId(), w.create(request()).GetSandboxId()
+	const files = 24 << 20
+	check(t, w.write(large, "/root/data", []byte(strings.Repeat("x", files))))
+	// The large one frees no space before the small one has chosen what to save.
+	chosen, choose := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer choose()
+	w.cube.ObserveKeeping(small, func(string) { choose() })
+	w.cube.ObserveKeeping(large, func(string) { <-chosen.Done() })
+	// Beyond the reserve there is room for the files, but not for a memory image as well.
+	memory := w.cube.Group(small).Usage().MemBytes
+	leaveFree(t, w.path(), 256<<20+files+4<<20)
+	w.stop()
+
+	leaveFree(t, w.path(), 1<<30)
+	w.cfg.Cubelet.OnStop = "kill"
+	w.open()
+	for _, box := range []string{small, large} {
+		if s, err := w.get(box); err != nil || s.GetState() != isPaused || s.GetWithMemory() {
+			t.Errorf("with %d MiB of memory: %v, with memory %t, %v", memory>>20, s.GetState(), s.GetWithMemory(), err)
+		}
+		w.delete(box)
+	}
 }

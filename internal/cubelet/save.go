@@ -72,16 +72,23 @@ func (s *Instance) checkDiskSpace(dir string, withMemory bool) (limit int64, err
 	if withMemory {
 		memory = written + s.group.Usage().MemBytes
 	}
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fault.Wrap(fault.DataDirUnusable, err, "%s", dir)
+	free, err := freeBeyondReserve(dir)
+	if err != nil {
+		return 0, err
 	}
-	free := int64(st.Bavail)*st.Bsize - minFreeDisk
 	if need := written + memory; free < need {
 		return 0, fault.New(fault.DiskFull, "sandbox %s: its saved state may need %d MiB, but %s has only %d MiB free beyond its reserve",
 			s.id, need>>20, dir, max(0, free)>>20)
 	}
 	return min(s.spec.LayerLimit(), free-memory), nil
+}
+
+func freeBeyondReserve(dir string) (int64, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, fault.Wrap(fault.DataDirUnusable, err, "%s", dir)
+	}
+	return int64(st.Bavail)*st.Bsize - minFreeDisk, nil
 }
 
 // writtenBytes returns the disk space that the sandbox uses on top of its template.

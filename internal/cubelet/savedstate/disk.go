@@ -49,11 +49,13 @@ func UnlinkedBytes(pid int, dir string) (n int64) {
 	if err != nil {
 		return 0 // the process has exited
 	}
+	// A link's path may begin at the root of dir's mount, so only the end of dir is compared.
+	tail := "/" + filepath.Join(filepath.Base(filepath.Dir(dir)), filepath.Base(dir)) + "/"
 	seen := map[uint64]bool{}
 	for _, f := range names {
 		path := filepath.Join(fds, f.Name())
 		to, err := os.Readlink(path)
-		if err != nil || !strings.HasPrefix(to, dir+"/") || !strings.HasSuffix(to, " (deleted)") {
+		if err != nil || !strings.Contains(to, tail) || !strings.HasSuffix(to, " (deleted)") {
 			continue
 		}
 		var st unix.Stat_t
