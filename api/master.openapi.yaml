@@ -41,6 +41,91 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/key:
+    post:
+      operationId: postCubeKey
+      tags:
+        - tenants
+      summary: Create an API key. Only this response contains its secret.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KeyCreateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KeyResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/key/revoke:
+    post:
+      operationId: postCubeKeyRevoke
+      tags:
+        - tenants
+      summary: Revoke an API key on every server at once.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KeyRevokeRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KeyResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/keys:
+    get:
+      operationId: getCubeKeys
+      tags:
+        - tenants
+      summary: List API keys by ID.
+      parameters:
+        - name: tenant
+          in: query
+          description: filter by tenant
+          required: false
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next from the previous page
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KeyListResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/rootfs-artifact:
     get:
       operationId: getCubeRootfsArtifact
@@ -535,7 +620,7 @@ paths:
             type: string
         - name: tokens
           in: query
-          description: "true: include its tokens"
+          description: "true: include its tokens, unless the key is read-only"
           required: false
           schema:
             type: boolean
@@ -570,6 +655,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: tenant
+          in: query
+          description: filter by tenant name or ID
+          required: false
+          schema:
+            type: string
         - name: host_id
           in: query
           description: filter by host
@@ -1078,6 +1169,18 @@ paths:
           required: false
           schema:
             type: string
+        - name: tenant
+          in: query
+          description: filter by tenant name or ID
+          required: false
+          schema:
+            type: string
+        - name: own
+          in: query
+          description: "true: filter by the key's own tenant"
+          required: false
+          schema:
+            type: boolean
         - name: name_prefix
           in: query
           description: filter by the start of the name
@@ -1297,6 +1400,30 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - artifactToken: []
+  /cube/template/build:
+    post:
+      operationId: postCubeTemplateBuild
+      tags:
+        - templates
+      summary: Builds a template from a Dockerfile or a list of steps and returns the job immediately.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/BuildRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/JobAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/template/build/{build_id}/status:
     get:
       operationId: getCubeTemplateBuildBuildIdStatus
@@ -1371,7 +1498,14 @@ paths:
       parameters:
         - name: job_id
           in: query
-          required: true
+          description: required without request_id
+          required: false
+          schema:
+            type: string
+        - name: request_id
+          in: query
+          description: the ID of the request that created the job
+          required: false
           schema:
             type: string
       responses:
@@ -1570,6 +1704,76 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/template/tags:
+    delete:
+      operationId: deleteCubeTemplateTags
+      tags:
+        - templates
+      summary: Removes tags; their templates remain.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TagRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TagListAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    get:
+      operationId: getCubeTemplateTags
+      tags:
+        - templates
+      summary: Lists the tags of a name.
+      parameters:
+        - name: name
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TagListAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    put:
+      operationId: putCubeTemplateTags
+      tags:
+        - templates
+      summary: Makes NAME:TAG refer to a template, for each of the tags.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TagRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TagListAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/template/{template_id}/alias:
     put:
       operationId: putCubeTemplateTemplateIdAlias
@@ -1600,6 +1804,35 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/template/{template_id}/export:
+    get:
+      operationId: getCubeTemplateTemplateIdExport
+      tags:
+        - templates
+      summary: Streams a template as a tar archive that is both an OCI layout and the output of docker save.
+      parameters:
+        - name: template_id
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: query
+          description: the image's name in the archive, as REPOSITORY[:TAG] or :TAG; the defaults are the alias or ID, and latest
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/x-tar:
+              schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/template/{template_id}/receipt:
     get:
       operationId: getCubeTemplateTemplateIdReceipt
@@ -1618,6 +1851,269 @@ paths:
           content:
             application/json:
               schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/template/{template_id}/share:
+    put:
+      operationId: putCubeTemplateTemplateIdShare
+      tags:
+        - templates
+      summary: Shares a template with all tenants, or stops sharing it.
+      parameters:
+        - name: template_id
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ShareRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TemplateAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/tenant:
+    delete:
+      operationId: deleteCubeTenant
+      tags:
+        - tenants
+      summary: Delete a tenant that owns nothing, and revoke its keys.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TenantDeleteRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    get:
+      operationId: getCubeTenant
+      tags:
+        - tenants
+      summary: Get a tenant with its grants and quota. Only an operator key can get another tenant than its own.
+      parameters:
+        - name: name
+          in: query
+          description: the tenant's name or ID; the default is the caller's tenant
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TenantResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    post:
+      operationId: postCubeTenant
+      tags:
+        - tenants
+      summary: Create a tenant.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TenantCreateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TenantResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/tenant/update:
+    post:
+      operationId: postCubeTenantUpdate
+      tags:
+        - tenants
+      summary: Change a tenant's grants and quota.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TenantUpdateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TenantResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/tenants:
+    get:
+      operationId: getCubeTenants
+      tags:
+        - tenants
+      summary: List tenants.
+      parameters:
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next from the previous page
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TenantListResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/uploads:
+    get:
+      operationId: getCubeUploads
+      tags:
+        - templates
+      summary: Returns the limits of the caller's uploads, and the platform that images must be for.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/UploadLimitsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/uploads/{ref}:
+    get:
+      operationId: getCubeUploadsRef
+      tags:
+        - templates
+      summary: Describes an upload and restarts its time to live.
+      parameters:
+        - name: ref
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/UploadResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    put:
+      operationId: putCubeUploadsRef
+      tags:
+        - templates
+      summary: Stores a build context or an image blob for the caller's tenant. ref is sha256:HEX, which is verified, or a name. Requires Content-Length.
+      parameters:
+        - name: ref
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {}
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/UploadResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/usage:
+    get:
+      operationId: getCubeUsage
+      tags:
+        - tenants
+      summary: Report each tenant's running time in a range, and its current use and quota. Only an operator key sees other tenants.
+      parameters:
+        - name: from
+          in: query
+          description: start of the range, in RFC 3339; the default is 30 days before its end
+          required: false
+          schema:
+            type: string
+        - name: to
+          in: query
+          description: end of the range, exclusive, in RFC 3339; the default and the latest is now
+          required: false
+          schema:
+            type: string
+        - name: tenant
+          in: query
+          description: filter by tenant name or ID
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TenantUsageResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -1698,8 +2194,20 @@ paths:
       operationId: getCubeVolumes
       tags:
         - volumes
-      summary: List volumes by name.
+      summary: List volumes by tenant and name.
       parameters:
+        - name: tenant
+          in: query
+          description: filter by tenant name or ID
+          required: false
+          schema:
+            type: string
+        - name: own
+          in: query
+          description: "true: filter by the key's own tenant"
+          required: false
+          schema:
+            type: boolean
         - name: limit
           in: query
           description: page size, 1 to 1000; the default is 100
@@ -1743,6 +2251,52 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/FakeCreateAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /internal/meta/host-certificates:
+    post:
+      operationId: postInternalMetaHostCertificates
+      tags:
+        - hosts
+      summary: Join a host or renew its certificate. For cubelets; the body holds the credentials.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/HostCertificateRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HostCertificateResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security: []
+  /internal/meta/join-tokens:
+    post:
+      operationId: postInternalMetaJoinTokens
+      tags:
+        - hosts
+      summary: Create a token with which hosts join.
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/JoinTokenRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/JoinTokenResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -2002,6 +2556,53 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /internal/meta/nodes/{node_id}/revocation:
+    delete:
+      operationId: deleteInternalMetaNodesNodeIdRevocation
+      tags:
+        - hosts
+      summary: Let a revoked host join again.
+      parameters:
+        - name: node_id
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+    put:
+      operationId: putInternalMetaNodesNodeIdRevocation
+      tags:
+        - hosts
+      summary: Revoke a host's identity.
+      parameters:
+        - name: node_id
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /internal/meta/nodes/{node_id}/status:
     post:
       operationId: postInternalMetaNodesNodeIdStatus
@@ -2049,6 +2650,95 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /internal/template/jobs/{job_id}/sandbox:
+    delete:
+      operationId: deleteInternalTemplateJobsJobIdSandbox
+      tags:
+        - templates
+      summary: Deletes a build's sandbox, or keeps it for debugging.
+      parameters:
+        - name: job_id
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/BuildSandboxRelease"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TCAnswer"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
+    post:
+      operationId: postInternalTemplateJobsJobIdSandbox
+      tags:
+        - templates
+      summary: Creates the sandbox of a build stage for the template center.
+      parameters:
+        - name: job_id
+          in: path
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/BuildSandboxRequest"
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/BuildSandboxResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
+  /internal/template/jobs/{job_id}/sandbox/guest:
+    post:
+      operationId: postInternalTemplateJobsJobIdSandboxGuest
+      tags:
+        - templates
+      summary: Connects the template center to the guest of a build's sandbox.
+      parameters:
+        - name: job_id
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/x-paddock-forward:
+            schema: {}
+      responses:
+        "200":
+          description: OK
+          content:
+            application/octet-stream:
+              schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
   /internal/template/jobs/{job_id}/status:
     post:
       operationId: postInternalTemplateJobsJobIdStatus
@@ -2225,6 +2915,8 @@ components:
       properties:
         id:
           type: string
+        tenant:
+          type: string
         at:
           type: string
         actor:
@@ -2266,6 +2958,119 @@ components:
           type: string
       required:
         - index
+    BuildRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        build:
+          $ref: "#/components/schemas/BuildSpec"
+        secrets:
+          type: object
+          additionalProperties:
+            type: string
+            contentEncoding: base64
+        registry_username:
+          type: string
+        registry_password:
+          type: string
+        alias:
+          type: string
+        instance_type:
+          type: string
+        driver:
+          type: string
+        writable_layer_size:
+          type: string
+        exposed_ports:
+          type: array
+          items:
+            type: integer
+        distribution_scope:
+          type: array
+          items:
+            type: string
+        container_overrides:
+          $ref: "#/components/schemas/ContainerOverride"
+        priority:
+          type: integer
+        with_cube_ca:
+          type: boolean
+        cube_network_config:
+          $ref: "#/components/schemas/NetworkConfig"
+      required:
+        - build
+    BuildSandboxRelease:
+      type: object
+      properties:
+        sandbox_id:
+          type: string
+        keep:
+          type: boolean
+      required:
+        - sandbox_id
+    BuildSandboxRequest:
+      type: object
+      properties:
+        holder:
+          type: string
+        epoch:
+          type: integer
+          format: int64
+        guest_sha256:
+          type: string
+        image_bytes:
+          type: integer
+          format: int64
+    BuildSandboxResponse:
+      type: object
+      properties:
+        sandbox_id:
+          type: string
+        access_token:
+          type: string
+        await_job_id:
+          type: string
+    BuildSpec:
+      type: object
+      properties:
+        dockerfile:
+          type: string
+        target:
+          type: string
+        args:
+          type: object
+          additionalProperties:
+            type: string
+        context:
+          type: array
+          items:
+            type: string
+        from:
+          type: string
+        steps:
+          type: array
+          items:
+            $ref: "#/components/schemas/BuildStep"
+        start_command:
+          type: string
+        ready_command:
+          type: string
+        no_cache:
+          type: boolean
+        registry:
+          type: string
+        network:
+          $ref: "#/components/schemas/NetworkConfig"
+        cpu:
+          type: string
+        memory:
+          type: string
+        disk:
+          type: string
+        debug_seconds:
+          type: integer
+          format: int64
     BuildStatusAnswer:
       type: object
       properties:
@@ -2302,6 +3107,22 @@ components:
         - status
         - progress
         - message
+    BuildStep:
+      type: object
+      properties:
+        type:
+          type: string
+        args:
+          type: array
+          items:
+            type: string
+        upload:
+          type: string
+        force:
+          type: boolean
+      required:
+        - type
+        - args
     Capabilities:
       type: object
       properties:
@@ -2928,6 +3749,8 @@ components:
           type: string
         wait:
           type: boolean
+        build:
+          $ref: "#/components/schemas/BuildSpec"
       required:
         - source_image_ref
     GCAnswer:
@@ -3101,6 +3924,37 @@ components:
       required:
         - requestID
         - ret
+    HostCertificateRequest:
+      type: object
+      properties:
+        csr:
+          type: string
+        token:
+          type: string
+      required:
+        - csr
+    HostCertificateResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        certificate:
+          type: string
+        ca:
+          type: string
+      required:
+        - requestID
+        - ret
+        - certificate
+        - ca
     HostDrain:
       type: object
       properties:
@@ -3652,6 +4506,152 @@ components:
           type: array
           items:
             type: string
+        exposed_ports:
+          type: array
+          items:
+            type: integer
+        probe:
+          $ref: "#/components/schemas/Probe"
+    JoinToken:
+      type: object
+      properties:
+        token:
+          type: string
+        master:
+          type: string
+        expires_at:
+          $ref: "#/components/schemas/Time"
+      required:
+        - token
+        - master
+        - expires_at
+    JoinTokenRequest:
+      type: object
+      properties:
+        ttl_seconds:
+          type: integer
+          format: int64
+        uses:
+          type: integer
+        node_id:
+          type: string
+    JoinTokenResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        join_token:
+          $ref: "#/components/schemas/JoinToken"
+      required:
+        - requestID
+        - ret
+        - join_token
+    Key:
+      type: object
+      properties:
+        id:
+          type: string
+        secret:
+          type: string
+        tenant:
+          type: string
+        role:
+          type: string
+        name:
+          type: string
+        user:
+          type: string
+        status:
+          type: string
+        created_at:
+          type: string
+        expires_at:
+          type: string
+        revoked_at:
+          type: string
+      required:
+        - id
+        - tenant
+        - role
+        - user
+        - status
+        - created_at
+    KeyCreateRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        tenant:
+          type: string
+        role:
+          type: string
+        name:
+          type: string
+        expires_in_seconds:
+          type: integer
+          format: int64
+        user:
+          type: string
+        admin:
+          type: boolean
+    KeyListResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/Key"
+        next:
+          type: string
+      required:
+        - requestID
+        - ret
+        - data
+    KeyResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        key:
+          $ref: "#/components/schemas/Key"
+      required:
+        - requestID
+        - ret
+    KeyRevokeRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        id:
+          type: string
+      required:
+        - id
     KeyValue:
       type: object
       properties:
@@ -3750,6 +4750,8 @@ components:
       type: object
       properties:
         name:
+          type: string
+        tenant:
           type: string
         volume_id:
           type: string
@@ -4284,6 +5286,8 @@ components:
       properties:
         sandbox_id:
           type: string
+        tenant:
+          type: string
         status:
           type: string
         host_id:
@@ -4771,10 +5775,19 @@ components:
       required:
         - sandbox_id
         - at_us_ago
+    ShareRequest:
+      type: object
+      properties:
+        shared:
+          type: boolean
+      required:
+        - shared
     Snapshot:
       type: object
       properties:
         snapshot_id:
+          type: string
+        tenant:
           type: string
         name:
           type: string
@@ -4935,6 +5948,41 @@ components:
           type: integer
       required:
         - port
+    TagListAnswer:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/TemplateTag"
+      required:
+        - requestID
+        - ret
+        - data
+    TagRequest:
+      type: object
+      properties:
+        name:
+          type: string
+        tags:
+          type: array
+          items:
+            type: string
+        template_id:
+          type: string
+      required:
+        - name
+        - tags
     Template:
       type: object
       properties:
@@ -4944,6 +5992,10 @@ components:
           type: string
         display_name:
           type: string
+        tenant:
+          type: string
+        shared:
+          type: boolean
         driver:
           type: string
         instance_type:
@@ -4994,6 +6046,10 @@ components:
           type: string
         display_name:
           type: string
+        tenant:
+          type: string
+        shared:
+          type: boolean
         driver:
           type: string
         instance_type:
@@ -5226,6 +6282,244 @@ components:
         - mem_bytes
         - disk_bytes
         - shm_bytes
+    TemplateTag:
+      type: object
+      properties:
+        name:
+          type: string
+        tag:
+          type: string
+        template_id:
+          type: string
+        created_at:
+          type: string
+      required:
+        - name
+        - tag
+        - template_id
+        - created_at
+    Tenant:
+      type: object
+      properties:
+        id:
+          type: string
+        name:
+          type: string
+        operator:
+          type: boolean
+        grants:
+          $ref: "#/components/schemas/TenantGrants"
+        quota:
+          $ref: "#/components/schemas/TenantQuota"
+        created_at:
+          type: string
+      required:
+        - id
+        - name
+        - grants
+        - quota
+    TenantCreateRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        name:
+          type: string
+        grants:
+          $ref: "#/components/schemas/TenantGrants"
+        quota:
+          $ref: "#/components/schemas/TenantQuota"
+      required:
+        - name
+    TenantDeleteRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        name:
+          type: string
+      required:
+        - name
+    TenantGrants:
+      type: object
+      properties:
+        sandboxes:
+          type: boolean
+        hosts:
+          type: boolean
+        drivers:
+          type: boolean
+        host_mounts:
+          type: boolean
+        capabilities:
+          type: boolean
+        run_templates:
+          type: boolean
+        private_networks:
+          type: boolean
+      required:
+        - sandboxes
+        - hosts
+        - drivers
+        - host_mounts
+        - capabilities
+        - run_templates
+        - private_networks
+    TenantHoldings:
+      type: object
+      properties:
+        sandboxes:
+          type: integer
+          format: int64
+        cpu_millis:
+          type: integer
+          format: int64
+        memory_bytes:
+          type: integer
+          format: int64
+        disk_bytes:
+          type: integer
+          format: int64
+      required:
+        - sandboxes
+        - cpu_millis
+        - memory_bytes
+        - disk_bytes
+    TenantListResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/Tenant"
+        next:
+          type: string
+      required:
+        - requestID
+        - ret
+        - data
+    TenantQuota:
+      type: object
+      properties:
+        sandboxes:
+          type: integer
+          format: int64
+        cpu_millis:
+          type: integer
+          format: int64
+        memory_bytes:
+          type: integer
+          format: int64
+        disk_bytes:
+          type: integer
+          format: int64
+        creates_per_second:
+          type: integer
+          format: int64
+      required:
+        - sandboxes
+        - cpu_millis
+        - memory_bytes
+        - disk_bytes
+        - creates_per_second
+    TenantResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        tenant:
+          $ref: "#/components/schemas/Tenant"
+      required:
+        - requestID
+        - ret
+    TenantUpdateRequest:
+      type: object
+      properties:
+        requestID:
+          type: string
+        name:
+          type: string
+        grants:
+          type: object
+          additionalProperties:
+            type: boolean
+        quota:
+          type: object
+          additionalProperties:
+            type: integer
+            format: int64
+      required:
+        - name
+    TenantUsage:
+      type: object
+      properties:
+        tenant:
+          type: string
+        sandbox_seconds:
+          type: number
+        cpu_seconds:
+          type: number
+        memory_gib_seconds:
+          type: number
+        disk_gib_seconds:
+          type: number
+        current:
+          $ref: "#/components/schemas/TenantHoldings"
+        quota:
+          $ref: "#/components/schemas/TenantQuota"
+      required:
+        - tenant
+        - sandbox_seconds
+        - cpu_seconds
+        - memory_gib_seconds
+        - disk_gib_seconds
+        - current
+        - quota
+    TenantUsageResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        from:
+          type: string
+        to:
+          type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/TenantUsage"
+      required:
+        - requestID
+        - ret
+        - from
+        - to
+        - data
     TerminalSize:
       type: object
       properties:
@@ -5236,6 +6530,9 @@ components:
       required:
         - columns
         - rows
+    Time:
+      type: object
+      properties: {}
     TimeoutRequest:
       type: object
       properties:
@@ -5254,6 +6551,80 @@ components:
           type: boolean
       required:
         - timeout
+    Upload:
+      type: object
+      properties:
+        ref:
+          type: string
+        sha256:
+          type: string
+        size_bytes:
+          type: integer
+          format: int64
+        expires_at:
+          type: string
+      required:
+        - ref
+        - sha256
+        - size_bytes
+        - expires_at
+    UploadLimits:
+      type: object
+      properties:
+        platform:
+          type: string
+        max_bytes:
+          type: integer
+          format: int64
+        quota_bytes:
+          type: integer
+          format: int64
+        used_bytes:
+          type: integer
+          format: int64
+      required:
+        - platform
+        - max_bytes
+        - quota_bytes
+        - used_bytes
+    UploadLimitsResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        limits:
+          $ref: "#/components/schemas/UploadLimits"
+      required:
+        - requestID
+        - ret
+        - limits
+    UploadResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        upload:
+          $ref: "#/components/schemas/Upload"
+      required:
+        - requestID
+        - ret
+        - upload
     Usage:
       type: object
       properties:
@@ -5453,11 +6824,11 @@ components:
       type: apiKey
       in: header
       name: X-API-KEY
-      description: The API key of users.
+      description: The operator's configured key, or a key of a tenant. With the header X-Paddock-Tenant, an operator key acts as a member of that tenant.
     apiKey2:
       type: http
       scheme: bearer
-      description: The API key of users.
+      description: The operator's configured key, or a key of a tenant. With the header X-Paddock-Tenant, an operator key acts as a member of that tenant.
     artifactToken:
       type: apiKey
       in: header
@@ -5467,7 +6838,7 @@ components:
       type: apiKey
       in: header
       name: X-Paddock-Host-Token
-      description: The token shared by masters and cubelets.
+      description: The token shared by masters, proxies and cubelets. With TLS, a cubelet shows its certificate instead, and a proxy shows both.
     jobToken:
       type: apiKey
       in: header

@@ -305,8 +305,178 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - roleToken: []
+  /tc/api/v1/export:
+    get:
+      operationId: getTcApiV1Export
+      tags:
+        - artifacts
+      summary: Download a template as an image archive.
+      parameters:
+        - name: template_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: query
+          description: the image's name in the archive
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/x-tar:
+              schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
+  /tc/api/v1/upload:
+    get:
+      operationId: getTcApiV1Upload
+      tags:
+        - artifacts
+      summary: Describe a tenant's upload and restart its time to live.
+      parameters:
+        - name: ref
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: tenant
+          in: query
+          description: "the owner's ID; empty: the operator's tenant"
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Upload"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
+    put:
+      operationId: putTcApiV1Upload
+      tags:
+        - artifacts
+      summary: Store an upload for a tenant.
+      parameters:
+        - name: ref
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: tenant
+          in: query
+          description: "the owner's ID; empty: the operator's tenant"
+          required: false
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {}
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Upload"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
+  /tc/api/v1/upload/limits:
+    get:
+      operationId: getTcApiV1UploadLimits
+      tags:
+        - artifacts
+      summary: Get the limits of a tenant's uploads.
+      parameters:
+        - name: tenant
+          in: query
+          description: "the owner's ID; empty: the operator's tenant"
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/UploadLimits"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - roleToken: []
 components:
   schemas:
+    BuildSpec:
+      type: object
+      properties:
+        dockerfile:
+          type: string
+        target:
+          type: string
+        args:
+          type: object
+          additionalProperties:
+            type: string
+        context:
+          type: array
+          items:
+            type: string
+        from:
+          type: string
+        steps:
+          type: array
+          items:
+            $ref: "#/components/schemas/BuildStep"
+        start_command:
+          type: string
+        ready_command:
+          type: string
+        no_cache:
+          type: boolean
+        registry:
+          type: string
+        network:
+          $ref: "#/components/schemas/NetworkConfig"
+        cpu:
+          type: string
+        memory:
+          type: string
+        disk:
+          type: string
+        debug_seconds:
+          type: integer
+          format: int64
+    BuildStep:
+      type: object
+      properties:
+        type:
+          type: string
+        args:
+          type: array
+          items:
+            type: string
+        upload:
+          type: string
+        force:
+          type: boolean
+      required:
+        - type
+        - args
     Capabilities:
       type: object
       properties:
@@ -589,6 +759,8 @@ components:
           type: string
         wait:
           type: boolean
+        build:
+          $ref: "#/components/schemas/BuildSpec"
       required:
         - source_image_ref
     HTTPGetProbe:
@@ -801,6 +973,11 @@ components:
         envd_data:
           type: string
           contentEncoding: base64
+        secrets:
+          type: object
+          additionalProperties:
+            type: string
+            contentEncoding: base64
         trace:
           type: object
           additionalProperties:
@@ -823,6 +1000,42 @@ components:
           type: integer
       required:
         - port
+    Upload:
+      type: object
+      properties:
+        ref:
+          type: string
+        sha256:
+          type: string
+        size_bytes:
+          type: integer
+          format: int64
+        expires_at:
+          type: string
+      required:
+        - ref
+        - sha256
+        - size_bytes
+        - expires_at
+    UploadLimits:
+      type: object
+      properties:
+        platform:
+          type: string
+        max_bytes:
+          type: integer
+          format: int64
+        quota_bytes:
+          type: integer
+          format: int64
+        used_bytes:
+          type: integer
+          format: int64
+      required:
+        - platform
+        - max_bytes
+        - quota_bytes
+        - used_bytes
     VolumeMount:
       type: object
       properties:
