@@ -48,9 +48,9 @@ func Needs(spec client.BuildSpec) ([]Need, error) {
 	case amdErr != nil && armErr != nil:
 		return nil, amdErr
 	case amdErr != nil:
-		return arm, nil
+		return arm, nil //nolint:nilerr // the server decides for its own architecture
 	case armErr != nil:
-		return amd, nil
+		return amd, nil //nolint:nilerr // the server decides for its own architecture
 	}
 	var all []Need
 	for _, n := range slices.Concat(amd, arm) {

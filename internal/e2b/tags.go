@@ -39,7 +39,7 @@ func (c *call) buildUUID(t client.Template) (string, error) {
 // tagsOf returns the tags of a name other than the default.
 func (c *call) tagsOf(alias string) ([]client.TemplateTag, error) {
 	if template.CheckAlias(alias) != nil {
-		return nil, nil
+		return nil, nil //nolint:nilerr // only an alias can have tags
 	}
 	return c.api.ListTemplateTags(c.ctx, alias)
 }

@@ -82,10 +82,11 @@ func (g *Guest) runBuildCommand(w http.ResponseWriter, r *http.Request, root *bu
 		return ofFile("the image", err)
 	}
 	mounts, err := root.Mount(c, int(user.uid), int(user.gid))
-	defer mounts.Close()
 	if err != nil {
+		mounts.Close() // those that were made before the error
 		return ofFile("the command's mounts", err)
 	}
+	defer mounts.Close()
 	if mounts.Script != "" {
 		c.Args = append(c.Args, mounts.Script)
 	}

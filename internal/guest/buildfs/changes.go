@@ -129,7 +129,7 @@ type layerWriter struct {
 
 func (w layerWriter) add(name string, s status) (err error) {
 	if strings.HasPrefix(path.Base(name), whiteout) {
-		return errors.New("an image cannot contain a name that begins with " + whiteout)
+		return errors.New("names with the prefix " + whiteout + " mark deletions, so an image cannot contain them")
 	}
 	at := w.root.path(name)
 	h := &tar.Header{Name: name, Mode: int64(s.mode & 0o7777), Uid: int(s.uid), Gid: int(s.gid), ModTime: time.Unix(s.mtime.Sec, 0)}

@@ -199,7 +199,7 @@ func MoveJob(ctx context.Context, tx *store.Tx, j template.Job, on template.JobE
 // SetJobRequest replaces the stored request of a job. The caller also moves the job, which detects
 // a concurrent change.
 func SetJobRequest(ctx context.Context, tx *store.Tx, j template.Job) error {
-	_, err := tx.Exec(ctx, `UPDATE job`+tx.ByKey()+` SET request = ? WHERE id = ?`, []byte(j.Request), string(j.ID))
+	_, err := tx.Exec(ctx, `UPDATE job`+tx.ByKey()+` SET request = ? WHERE id = ?`, j.Request, string(j.ID))
 	return err
 }
 

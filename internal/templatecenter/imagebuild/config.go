@@ -91,9 +91,9 @@ func (im *Image) Probe() *client.Probe {
 		return h.Probe
 	}
 	bound := func(d time.Duration) time.Duration { return min(max(d, time.Second), sandbox.MaxProbeTime) }
-	retries := time.Duration(min(max(cmp.Or(h.Retries, healthRetries), 1), 1000))
+	retries := min(max(cmp.Or(h.Retries, healthRetries), 1), 1000)
 	attempt := bound(cmp.Or(h.Timeout, healthTimeout))
-	total := bound(max(bound(h.StartPeriod)+retries*bound(cmp.Or(h.Interval, healthInterval)), attempt))
+	total := bound(max(bound(h.StartPeriod)+time.Duration(retries)*bound(cmp.Or(h.Interval, healthInterval)), attempt))
 	return &client.Probe{
 		Handler:   client.ProbeHandler{Exec: &client.ExecProbe{Command: h.Command}},
 		TimeoutMS: total.Milliseconds(), ProbeTimeoutMS: attempt.Milliseconds(), PeriodMS: probePeriod.Milliseconds(),
