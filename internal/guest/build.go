@@ -83,7 +83,7 @@ func (g *Guest) runBuildCommand(w http.ResponseWriter, r *http.Request, root *bu
 	}
 	mounts, err := root.Mount(c, int(user.uid), int(user.gid))
 	if err != nil {
-		mounts.Close() // those that were made before the error
+		_ = mounts.Close() // those that were made before the error
 		return ofFile("the command's mounts", err)
 	}
 	defer mounts.Close()
