@@ -66,9 +66,9 @@ func TestVolumeLifecycle(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, ctx := newRig(t, dsn, patientCreates), t.Context()
 		r.start()
-		apis := r.masters(2)
 		a, b := r.volumeHost(0), r.volumeHost(1)
 		r.template(alias("base"))
+		apis := r.masters(2) // after the hosts, because a running master sees new ones only at its next refresh
 		r.addVolume("data")
 		r.addVolume("data")
 		_, err := r.api.CreateVolume(ctx, client.VolumeCreateRequest{Name: "data", SizeBytes: 2 << 30})
