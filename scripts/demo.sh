@@ -222,10 +222,10 @@ await "the deletion of the artifact's files" 15 bytes_gone
 stop
 trap - EXIT
 
-# Nothing of it may remain.
+# Only the files that identify the installation may remain.
 left=$(
 	leftovers
-	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -path "$data/cubelet/revision" 2>/dev/null || true
+	find "$data/cubelet" "$data/artifacts" "$data/work" -type f ! -name .store-id ! -path "$data/cubelet/revision" ! -path "$data/cubelet/tag" 2>/dev/null || true
 )
 rm -rf "$work"
 [ -z "$left" ] || die "cleanup is incomplete: $left"
