@@ -44,15 +44,19 @@ type source struct {
 
 func (b bundle) write(ctx context.Context, a *cli.App, out io.Writer) error {
 	l, configErr := a.Load()
+	secrets, err := knownSecrets(l, os.Environ())
+	if err != nil {
+		return err
+	}
 	key, _ := a.APIKey() // without one, the sources that need it say so
-	clean := newRedactor(append(knownSecrets(l, os.Environ()), key))
+	clean := newRedactor(append(secrets, key))
 	compressed := gzip.NewWriter(out)
 	archive := tar.NewWriter(compressed)
 	var problems bytes.Buffer
 	if configErr != nil {
 		fmt.Fprintln(&problems, configErr)
 	}
-	sources := append(b.sources(ctx, a),
+	sources := append(b.sources(ctx, a, l.File),
 		source{"config.json", func(_ context.Context, w io.Writer) error { return cli.WriteJSON(w, l.Settings(), "  ") }},
 		source{"errors.txt", func(_ context.Context, w io.Writer) error { _, err := problems.WriteTo(w); return err }},
 	)
@@ -80,7 +84,7 @@ func (b bundle) write(ctx context.Context, a *cli.App, out io.Writer) error {
 	return nil
 }
 
-func (b bundle) sources(whole context.Context, a *cli.App) []source {
+func (b bundle) sources(whole context.Context, a *cli.App, configFile string) []source {
 	list := []source{
 		{"system.txt", func(_ context.Context, w io.Writer) error { return describeSystem(w, a.Version) }},
 		listing(a, "hosts.json", (*client.Client).ListHosts),
@@ -97,6 +101,9 @@ func (b bundle) sources(whole context.Context, a *cli.App) []source {
 			return a.WithClient(func(api *client.Client) error { return api.Metrics(ctx, w) })
 		}},
 		{"journal.txt", func(ctx context.Context, w io.Writer) error {
+			if err := checkOwnJournal(configFile, cli.InstalledConfig); err != nil {
+				return err
+			}
 			cmd := exec.CommandContext(ctx, "journalctl", "--no-pager", "--all", "--output=short-iso-precise", "--unit=paddock*", "--lines="+strconv.Itoa(journalLines))
 			cmd.Stdout, cmd.Stderr = w, w
 			return cmd.Run()
@@ -109,6 +116,18 @@ func (b bundle) sources(whole context.Context, a *cli.App) []source {
 		list = append(list, source{fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(file)), func(_ context.Context, w io.Writer) error { return copyTail(w, file) }})
 	}
 	return list
+}
+
+// checkOwnJournal fails if the journal belongs to an installation whose secrets were not read.
+func checkOwnJournal(configFile, installedFile string) error {
+	installed, err := os.Stat(installedFile)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if used, failed := os.Stat(configFile); err == nil && failed == nil && os.SameFile(used, installed) {
+		return nil
+	}
+	return fmt.Errorf("left out, because the secrets of %s were not read; run the command as root, without --config and --data-dir", installedFile)
 }
 
 // listing is a list from the master. If fields are given, only those are kept, so that a field

@@ -81,3 +81,49 @@ last line
 		}
 	}
 }
+
+// A link to itself cannot be read, even by root.
+func TestSupportBundleNeedsEverySecret(t *testing.T) {
+	for _, c := range []struct{ file, text string }{
+		{file: "paddock.env"},
+		{file: "paddock.env", text: `PADDOCK_API_KEY="planted\"escaped"`},
+		{file: "paddock.yaml"},
+		{file: "paddock.yaml", text: "auth: {api_key: planted"},
+		{file: "data/secrets"},
+		{file: "data/secrets/api-key"},
+		{file: "join-token"},
+	} {
+		t.Run(c.file, func(t *testing.T) {
+			dir := t.TempDir()
+			at := func(name string) string { return filepath.Join(dir, name) }
+			clitest.Must(t, os.MkdirAll(at("data/secrets"), 0o700))
+			clitest.Must(t, os.WriteFile(at("paddock.yaml"), []byte("tls: {join_token_file: "+at("join-token")+"}"), 0o600))
+			clitest.Must(t, os.RemoveAll(at(c.file)))
+			if c.text == "" {
+				clitest.Must(t, os.Symlink(at(c.file), at(c.file)))
+			} else {
+				clitest.Must(t, os.WriteFile(at(c.file), []byte(c.text), 0o600))
+			}
+			r := clitest.Program(SupportBundleCommand).Run(t, "support-bundle", at("bundle.tar.gz"), "--skip-doctor",
+				"--config", at("paddock.yaml"), "--data-dir", at("data"), "--address", "http://127.0.0.1:1")
+			if r.Exit == 0 || !strings.Contains(r.Stderr, filepath.Base(c.file)) || strings.Contains(r.Stderr, "planted") {
+				t.Errorf("%+v", r)
+			}
+			if left, _ := filepath.Glob(at("*.[tp]ar*")); left != nil {
+				t.Errorf("it wrote %v", left)
+			}
+		})
+	}
+}
+
+func TestSupportBundleOmitsTheJournalOfAnotherInstallation(t *testing.T) {
+	installed := filepath.Join(t.TempDir(), "paddock.yaml")
+	clitest.Must(t, checkOwnJournal("", installed))
+	clitest.Must(t, os.WriteFile(installed, nil, 0o600))
+	clitest.Must(t, checkOwnJournal(installed, installed))
+	for _, used := range []string{"", "bundle_test.go"} {
+		if checkOwnJournal(used, installed) == nil {
+			t.Errorf("the journal is included with the configuration file %q", used)
+		}
+	}
+}

@@ -3,6 +3,8 @@ package admincmd
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
@@ -11,7 +13,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
@@ -38,28 +43,67 @@ var (
 	}
 )
 
-// knownSecrets returns the secrets in the settings, the data directory and the environment.
-func knownSecrets(l *config.Loaded, environ []string) []string {
-	secrets := l.SecretValues()
-	addFile := func(path string) {
-		if text, err := input.ReadFile(path); err == nil && !strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE") {
+// secretFiles returns the content of the files that each hold one secret.
+func secretFiles(l *config.Loaded) (secrets []string, _ error) {
+	add := func(path string) error {
+		text, err := input.ReadFile(path)
+		if err == nil && !strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE") {
 			secrets = append(secrets, strings.TrimSpace(string(text)))
 		}
+		if errors.Is(err, syscall.EISDIR) {
+			return nil
+		}
+		return unlessMissing(err)
 	}
 	dir := filepath.Join(l.DataDir, "secrets")
-	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error { // what this user cannot read is left to credentialForms
-		if err == nil && !d.IsDir() {
-			addFile(filepath.Join(dir, name))
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		if unlessMissing(err) != nil {
+			return fmt.Errorf("%s: %w", dir, err)
 		}
-		return nil
+		return add(filepath.Join(dir, name))
 	})
 	if l.TLS.JoinTokenFile != "" {
-		addFile(l.TLS.JoinTokenFile)
+		err = errors.Join(err, add(l.TLS.JoinTokenFile))
 	}
-	if l.File != "" { // the variables of the systemd units
-		text, _ := os.ReadFile(filepath.Join(filepath.Dir(l.File), "paddock.env"))
-		environ = slices.Concat(environ, strings.Split(string(text), "\n"))
+	return secrets, err
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
+	return err
+}
+
+// unitVariables returns the variables that systemd's units get beside a configuration file. It fails
+// if that file is unreadable or not YAML, because the settings then lack its secrets.
+func unitVariables(configFile string) ([]string, error) {
+	if configFile == "" {
+		return nil, nil
+	}
+	text, err := input.ReadFile(configFile)
+	if err != nil {
+		return nil, err
+	}
+	if _, wrong := input.YAML(text).Parse(); wrong != nil {
+		return nil, fmt.Errorf("%s:%d: invalid YAML", configFile, wrong.Line)
+	}
+	return cli.ReadEnvFile(filepath.Join(filepath.Dir(configFile), filepath.Base(cli.InstalledEnv)))
+}
+
+// knownSecrets returns the secrets in the settings, the data directory and the environment. It fails
+// if a file that may hold one cannot be read.
+func knownSecrets(l *config.Loaded, environ []string) ([]string, error) {
+	files, filesErr := secretFiles(l)
+	variables, err := unitVariables(l.File)
+	if err = errors.Join(filesErr, err); err != nil {
+		return nil, &fault.Error{
+			Code: fault.BadConfig, Message: "cannot read the secrets to keep out of the bundle: " + err.Error(),
+			Remedy: "run the command as root, or correct the file",
+		}
+	}
+	secrets := append(l.SecretValues(), files...)
+	environ = slices.Concat(environ, variables)
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		value = strings.Trim(strings.TrimSpace(value), `"'`)
@@ -74,7 +118,7 @@ func knownSecrets(l *config.Loaded, environ []string) []string {
 			secrets = append(secrets, m[1], decoded)
 		}
 	}
-	return secrets
+	return secrets, nil
 }
 
 // newRedactor returns a function that replaces the secrets, also where logs, JSON and URLs have
