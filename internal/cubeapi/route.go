@@ -40,6 +40,8 @@ type Route struct {
 	// MaskHost is what a sandbox gets for the host that a request names; empty:
 	// that. It may have the port in it, as ${PORT}.
 	MaskHost string `json:"mask_request_host,omitempty"`
+	// HostKeySHA256, in hex, is of the key with which the host joined; empty: it did not join.
+	HostKeySHA256 string `json:"host_key_sha256,omitempty"`
 	// E2B is set for a sandbox that was created with client.E2BOptions.
 	E2B        bool    `json:"e2b,omitempty"`
 	HTTPSPorts []int32 `json:"https_ports,omitempty"` // ports that speak TLS

@@ -298,8 +298,12 @@ var here = func(ip string) bool {
 // caller said of who forwarded it does not count.
 func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	h := hopOf(r.In.Context())
-	// Connections are kept for one life of a sandbox: the name is theirs.
-	r.Out.URL = &url.URL{Scheme: "http", Host: fmt.Sprintf("%s-%d:%d", h.id, h.route.Generation, h.port), Path: r.In.URL.Path, RawPath: r.In.URL.RawPath, RawQuery: r.In.URL.RawQuery}
+	// Idle connections are pooled by this name, so none is reused for another generation or host key.
+	pool := fmt.Sprintf("%s-%d", h.id, h.route.Generation)
+	if key := h.route.HostKeySHA256; key != "" {
+		pool += fmt.Sprintf(".%.32s", key)
+	}
+	r.Out.URL = &url.URL{Scheme: "http", Host: fmt.Sprintf("%s:%d", pool, h.port), Path: r.In.URL.Path, RawPath: r.In.URL.RawPath, RawQuery: r.In.URL.RawQuery}
 	if slices.Contains(h.route.HTTPSPorts, int32(h.port)) { //nolint:gosec // checked: 1 to 65535
 		r.Out.URL.Scheme = "https"
 	}

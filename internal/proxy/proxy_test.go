@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/proxy"
 	"github.com/paddock-dev/paddock/test/tier"
 )
@@ -136,6 +137,11 @@ type world struct {
 
 func newWorld(t *testing.T, h http.Handler, change ...func(*config.Proxy)) *world {
 	t.Helper()
+	return newWorldWithTLS(t, nil, h, change...)
+}
+
+func newWorldWithTLS(t *testing.T, keyring *mtls.Keyring, h http.Handler, change ...func(*config.Proxy)) *world {
+	t.Helper()
 	back := httptest.NewUnstartedServer(h)
 	back.Config.Protocols = new(http.Protocols)
 	back.Config.Protocols.SetHTTP1(true)
@@ -148,7 +154,7 @@ func newWorld(t *testing.T, h http.Handler, change ...func(*config.Proxy)) *worl
 	for _, f := range change {
 		f(&c.Proxy)
 	}
-	p := proxy.New(proxy.Deps{Config: c, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), Source: w.books})
+	p := proxy.New(proxy.Deps{Config: c, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), Source: w.books, TLS: keyring})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- p.Run(ctx) }()

@@ -39,8 +39,8 @@ type hosts struct {
 	conns map[hostKey]*hostConn
 }
 
-// hostKey includes the id, because a connection is verified for one host.
-type hostKey struct{ id, address string }
+// hostKey includes the identity, because a connection is verified for one host and key.
+type hostKey struct{ id, joinedKey, address string }
 
 type hostConn struct {
 	conn *grpc.ClientConn
@@ -54,21 +54,21 @@ func newHosts(token config.Secret, keyring *mtls.Keyring) *hosts {
 
 // to returns the connection to a host's face, and what is to be called when it
 // is needed no more.
-func (h *hosts) to(id, address string) (hostpb.HostServiceClient, func(), error) {
+func (h *hosts) to(key hostKey) (hostpb.HostServiceClient, func(), error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := h.conns[hostKey{id, address}]
+	c := h.conns[key]
 	if c == nil {
 		if h.tidyLocked(); len(h.conns) >= hostsMost {
 			return nil, nil, fault.New(fault.TooManyRequests, "already connected to %d hosts", hostsMost)
 		}
-		conn, err := grpc.NewClient("passthrough:///"+address, append(h.tls.DialHost(id, h.token),
+		conn, err := grpc.NewClient("passthrough:///"+key.address, append(h.tls.DialHostWithKey(key.id, key.joinedKey, h.token),
 			grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dialTime, Backoff: reconnect}))...)
 		if err != nil {
-			return nil, nil, fault.Wrap(fault.HostUnreachable, err, "host at %s", address)
+			return nil, nil, fault.Wrap(fault.HostUnreachable, err, "host at %s", key.address)
 		}
 		c = &hostConn{conn: conn}
-		h.conns[hostKey{id, address}] = c
+		h.conns[key] = c
 	}
 	c.open++
 	return hostpb.NewHostServiceClient(c.conn), func() {
@@ -105,7 +105,7 @@ func (h *hosts) close() error {
 // route's.
 func (h *hosts) tunnel(ctx context.Context, r cubeapi.Route, port int) (net.Conn, error) {
 	address := net.JoinHostPort(r.HostIP, strconv.Itoa(r.HostPort))
-	client, done, err := h.to(r.HostID, address)
+	client, done, err := h.to(hostKey{r.HostID, r.HostKeySHA256, address})
 	if err != nil {
 		return nil, err
 	}

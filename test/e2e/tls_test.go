@@ -155,6 +155,10 @@ func TestSplitRolesUnderTLS(t *testing.T) {
 		out, _, _ := c.run("", "sandbox", "exec", id, "--", "cat", "/tmp/page")
 		return out == "hello\n"
 	})
+	c.eventually("the proxy's tunnel to the host's new key", time.Minute, func() bool {
+		_, body := throughProxy("8081")
+		return body == "hello\n" || strings.Contains(body, "listens on loopback only")
+	})
 	c.must("sandbox", "delete", id)
 	if logs := c.logs(); strings.Contains(logs, "failed to download from a peer") || strings.Contains(logs, token.Token) {
 		t.Errorf("a download between hosts failed, or the token is in a log:\n%s", logs)

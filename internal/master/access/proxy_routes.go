@@ -72,6 +72,7 @@ func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi
 		if err == nil && identity.Revoked {
 			return fault.New(fault.HostRevoked, "the host of sandbox %s is revoked", s.ID)
 		}
+		route.HostKeySHA256 = identity.JoinedKey
 		return err
 	})
 	return route, err

@@ -21,6 +21,12 @@ func (k *Keyring) DialHost(id string, token config.Secret) []grpc.DialOption {
 	return k.dial(token, "host "+id, func(p Peer) bool { return id != "" && p.HostID == id })
 }
 
+// DialHostWithKey is DialHost for a caller that knows the host's current Peer.JoinedKey. It refuses
+// the certificates of the host's earlier keys.
+func (k *Keyring) DialHostWithKey(id, joinedKey string, token config.Secret) []grpc.DialOption {
+	return k.dial(token, "host "+id+" with its current key", func(p Peer) bool { return id != "" && p.HostID == id && p.JoinedKey == joinedKey })
+}
+
 // DialAnyHost is DialHost for a caller that verifies the data itself.
 func (k *Keyring) DialAnyHost(token config.Secret) []grpc.DialOption {
 	return k.dial(token, "a host", func(p Peer) bool { return p.HostID != "" })
