@@ -48,6 +48,7 @@ const (
 	PathSandboxExec      = "/cube/sandbox/exec"
 	PathSandboxSignal    = "/cube/sandbox/exec/signal"
 	PathSandboxResize    = "/cube/sandbox/exec/resize"
+	PathSandboxDirectory = "/cube/sandbox/directory"
 	PathSandboxFiles     = "/cube/sandbox/files"
 	PathSandboxForward   = "/cube/sandbox/forward"
 	PathSandboxDecisions = "/cube/sandbox/decisions"

@@ -44,6 +44,7 @@ const (
 	HostService_ResizeTerminal_FullMethodName  = "/paddock.host.v1.HostService/ResizeTerminal"
 	HostService_ReadFile_FullMethodName        = "/paddock.host.v1.HostService/ReadFile"
 	HostService_WriteFile_FullMethodName       = "/paddock.host.v1.HostService/WriteFile"
+	HostService_ListDirectory_FullMethodName   = "/paddock.host.v1.HostService/ListDirectory"
 	HostService_Forward_FullMethodName         = "/paddock.host.v1.HostService/Forward"
 )
 
@@ -126,6 +127,8 @@ type HostServiceClient interface {
 	ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error)
 	// WriteFile streams one file into a sandbox. The first message is target.
 	WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error)
+	// ListDirectory returns one page of a sandbox directory's entries, by name.
+	ListDirectory(ctx context.Context, in *ListDirectoryRequest, opts ...grpc.CallOption) (*ListDirectoryResponse, error)
 	// Forward carries one connection to a TCP port of a sandbox, whose address
 	// leads there from its host alone. The client's first message is target, the
 	// server's opened, once the port took the connection. A client that sends no
@@ -414,6 +417,16 @@ func (c *hostServiceClient) WriteFile(ctx context.Context, opts ...grpc.CallOpti
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_WriteFileClient = grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse]
 
+func (c *hostServiceClient) ListDirectory(ctx context.Context, in *ListDirectoryRequest, opts ...grpc.CallOption) (*ListDirectoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDirectoryResponse)
+	err := c.cc.Invoke(ctx, HostService_ListDirectory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_Forward_FullMethodName, cOpts...)
@@ -506,6 +519,8 @@ type HostServiceServer interface {
 	ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[ReadFileResponse]) error
 	// WriteFile streams one file into a sandbox. The first message is target.
 	WriteFile(grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]) error
+	// ListDirectory returns one page of a sandbox directory's entries, by name.
+	ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error)
 	// Forward carries one connection to a TCP port of a sandbox, whose address
 	// leads there from its host alone. The client's first message is target, the
 	// server's opened, once the port took the connection. A client that sends no
@@ -590,6 +605,9 @@ func (UnimplementedHostServiceServer) ReadFile(*ReadFileRequest, grpc.ServerStre
 }
 func (UnimplementedHostServiceServer) WriteFile(grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]) error {
 	return status.Error(codes.Unimplemented, "method WriteFile not implemented")
+}
+func (UnimplementedHostServiceServer) ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDirectory not implemented")
 }
 func (UnimplementedHostServiceServer) Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error {
 	return status.Error(codes.Unimplemented, "method Forward not implemented")
@@ -979,6 +997,24 @@ func _HostService_WriteFile_Handler(srv interface{}, stream grpc.ServerStream) e
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type HostService_WriteFileServer = grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]
 
+func _HostService_ListDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDirectoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).ListDirectory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_ListDirectory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).ListDirectory(ctx, req.(*ListDirectoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostService_Forward_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(HostServiceServer).Forward(&grpc.GenericServerStream[ForwardRequest, ForwardResponse]{ServerStream: stream})
 }
@@ -1060,6 +1096,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ResizeTerminal",
 			Handler:    _HostService_ResizeTerminal_Handler,
+		},
+		{
+			MethodName: "ListDirectory",
+			Handler:    _HostService_ListDirectory_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

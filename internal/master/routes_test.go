@@ -24,6 +24,7 @@ var contract = []string{
 	"GET /cube/audit apiKey",
 	"GET /cube/rootfs-artifact apiKey",
 	"GET /cube/sandbox/decisions apiKey",
+	"GET /cube/sandbox/directory apiKey",
 	"GET /cube/sandbox/files apiKey",
 	"GET /cube/sandbox/info apiKey",
 	"GET /cube/sandbox/list apiKey",

@@ -75,6 +75,7 @@ func sandboxCalls(ctx context.Context, c *client.Client, id string) map[string]e
 		"exec":      errOf(c.Exec(ctx, client.ExecRequest{SandboxID: id, Command: []string{"true"}}, io.Discard, io.Discard)),
 		"signal":    c.SignalProcess(ctx, id, 2, 9),
 		"read":      c.ReadFile(ctx, id, "/f", io.Discard),
+		"directory": errOf(c.ListDirectory(ctx, id, "/", "")),
 		"write":     errOf(c.WriteFile(ctx, id, "/f", strings.NewReader("x"))),
 		"forward":   errOf(c.DialPort(ctx, id, 80)),
 		"timeout":   errOf(c.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: id, Timeout: 1})),

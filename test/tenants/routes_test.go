@@ -124,6 +124,7 @@ var masterRoutes = map[string]probe{
 	"POST /cube/sandbox/exec":        {write, `{"sandbox_id":"SANDBOX","command":["true"]}`},
 	"POST /cube/sandbox/exec/signal": {write, `{"sandbox_id":"SANDBOX","pid":9,"signal":15}`},
 	"POST /cube/sandbox/exec/resize": {write, `{"sandbox_id":"SANDBOX","pid":9,"terminal":{"columns":80,"rows":24}}`},
+	"GET /cube/sandbox/directory":    {write, sandboxQuery + "&path=/etc"},
 	"GET /cube/sandbox/files":        {write, sandboxQuery + "&path=/etc/passwd"},
 	"PUT /cube/sandbox/files":        {write, sandboxQuery + "&path=/file"},
 	"POST /cube/sandbox/forward":     {write, sandboxQuery + "&port=49983"},

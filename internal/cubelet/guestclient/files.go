@@ -69,16 +69,24 @@ func (g *Client) WriteFile(ctx context.Context, t *hostpb.WriteFileTarget, user 
 
 // stat describes a file, or returns nil when the guest cannot.
 func (g *Client) stat(ctx context.Context, path, user string) *envdpb.EntryInfo {
-	r := connect.NewRequest(&envdpb.StatRequest{Path: path})
-	if user != "" {
-		r.Header().Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user+":")))
-	}
-	files := envdpb.NewFilesystemClient(g.http, g.base, connect.WithReadMaxBytes(maxMessageBytes), connect.WithInterceptors(tokenAuth(g.token)))
-	response, err := files.Stat(ctx, r)
+	response, err := g.files().Stat(ctx, requestAs(user, &envdpb.StatRequest{Path: path}))
 	if err != nil {
 		return nil
 	}
 	return response.Msg.GetEntry()
+}
+
+func (g *Client) files() envdpb.FilesystemClient {
+	return envdpb.NewFilesystemClient(g.http, g.base, connect.WithReadMaxBytes(maxMessageBytes), connect.WithInterceptors(tokenAuth(g.token)))
+}
+
+// requestAs returns a request that acts for user, or for the default user if that is empty.
+func requestAs[T any](user string, message *T) *connect.Request[T] {
+	r := connect.NewRequest(message)
+	if user != "" {
+		r.Header().Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user+":")))
+	}
+	return r
 }
 
 // endpointFor returns the guest's endpoint for a file or archive request.

@@ -1,6 +1,7 @@
 package hostgrpc
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -53,6 +54,18 @@ func sendFile(stream hostpb.HostService_ReadFileServer, path string, body io.Rea
 			return fault.Wrap(fault.GuestUnreachable, err, "reading %s", path)
 		}
 	}
+}
+
+// ListDirectory returns one page of a sandbox directory's entries.
+func (s *Server) ListDirectory(ctx context.Context, r *hostpb.ListDirectoryRequest) (*hostpb.ListDirectoryResponse, error) {
+	i, err := s.c.FindRunning(r.GetSandboxId())
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	ctx, cancel := i.WithLifetime(ctx)
+	defer cancel()
+	page, err := i.Guest().ListDirectory(ctx, r)
+	return page, serve.GRPCError(s.c.Explain(i, err))
 }
 
 // WriteFile streams one file into a sandbox.

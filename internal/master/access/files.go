@@ -69,7 +69,7 @@ func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) {
 
 // checkFileQuery checks the parameters that go to a host as protobuf strings.
 func checkFileQuery(q url.Values) error {
-	for _, key := range []string{"path", "user", "name"} {
+	for _, key := range []string{"path", "user", "name", "cursor"} {
 		switch value := q.Get(key); {
 		case key == "path" && value == "", strings.Contains(value, "\x00"):
 			return fault.New(fault.InvalidInput, "%s %.100q", key, value)

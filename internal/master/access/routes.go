@@ -10,6 +10,7 @@ import (
 func (svc *Service) Routes() []httpapi.Route {
 	file := []openapi.Param{httpapi.Required("sandbox_id"), httpapi.Required("path"), httpapi.Query("user", "the user that reads or writes"), {Name: "archive", What: "true: the path is a directory, transferred as a tar archive", Type: "boolean"}}
 	upload := append(file[:len(file):len(file)], httpapi.Query("mode", "permission bits of a new file in octal, 644 when absent"), httpapi.Query("name", "when the path is an existing directory, the name of the file in it"))
+	directory := append(file[:3:3], openapi.Param{Name: "limit", What: "1 to 1000; the default is 100", Type: "integer"}, httpapi.Query("cursor", "the value of next from the previous page"))
 	return []httpapi.Route{
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxExec, Tag: "sandboxes", Summary: "Run a command and stream its events, one JSON object per line.", In: openapi.JSON(client.ExecRequest{}), Out: openapi.Body{Value: client.ExecEvent{}, Media: "application/x-ndjson"}, Security: httpapi.AuthAPIKey},
@@ -36,6 +37,11 @@ func (svc *Service) Routes() []httpapi.Route {
 			Operation: openapi.Operation{Method: "PUT", Path: cubeapi.PathSandboxFiles, Tag: "sandboxes", Summary: "Upload the request body as a file.", Params: upload, In: openapi.Bytes("application/octet-stream"), Out: openapi.JSON(client.FileResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Write,
 			Handler:   svc.serveWrite,
+		},
+		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxDirectory, Tag: "sandboxes", Summary: "List a directory's entries by name.", Params: directory, Out: openapi.JSON(client.DirectoryResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.Write,
+			Handler:   svc.serveDirectory,
 		},
 		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathSandboxForward, Tag: "sandboxes", Summary: "Open a TCP connection to a sandbox's port. The request body streams to the port, and the response streams from it.", Params: []openapi.Param{httpapi.Required("sandbox_id"), {Name: "port", Required: true, Type: "integer"}}, In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Security: httpapi.AuthAPIKey},

@@ -1,0 +1,63 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/master/audit"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+)
+
+const directoryTimeout = 30 * time.Second
+
+func (svc *Service) serveDirectory(w http.ResponseWriter, r *http.Request) {
+	page, err := svc.listDirectory(r)
+	if err != nil {
+		httpapi.Reply(w, r, nil, err)
+		return
+	}
+	resp := client.DirectoryResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.DirectoryEntry{}}
+	for _, e := range page.GetEntries() {
+		entry := client.DirectoryEntry{
+			Name: e.GetName(), Type: e.GetType(), SizeBytes: e.GetSizeBytes(), Mode: fmt.Sprintf("%03o", e.GetMode()),
+			Owner: e.GetOwner(), LinkTarget: e.GetLinkTarget(),
+		}
+		if e.GetModifiedAt() != nil {
+			entry.ModifiedAt = e.GetModifiedAt().AsTime()
+		}
+		if resp.Data = append(resp.Data, entry); page.GetMore() {
+			resp.Next = entry.Name
+		}
+	}
+	httpapi.Reply(w, r, resp, nil)
+}
+
+func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryResponse, error) {
+	q := r.URL.Query()
+	if err := checkFileQuery(q); err != nil {
+		return nil, err
+	}
+	limit, err := httpapi.ParseLimit(r)
+	if err != nil {
+		return nil, err
+	}
+	host, s, done, err := svc.use(r.Context(), q.Get("sandbox_id"))
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	svc.Audit.RecordAccess(audit.For(r.Context(), s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+	ctx, cancel := context.WithTimeout(r.Context(), directoryTimeout)
+	defer cancel()
+	page, err := host.ListDirectory(ctx, &hostpb.ListDirectoryRequest{
+		SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), After: q.Get("cursor"),
+		Limit: uint32(limit), //nolint:gosec // ParseLimit bounds it
+	})
+	return page, hostconn.Error(ctx, err, s.HostID)
+}
