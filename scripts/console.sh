@@ -1,0 +1,49 @@
+#!/usr/bin/env bash
+# Builds or checks the web console. `setup.sh run` installs its modules.
+# usage: console.sh build|types|check
+#   build: into internal/console/dist/app, which the next `go build` embeds
+#   types: generate the API types from api/*.yaml; check: types, tsc and ESLint
+. "$(dirname "$0")/lib.sh"
+cd "$ROOT/web"
+app=$ROOT/internal/console/dist/app
+
+# The modules stay outside the source tree, where Go's ./... would find Go files in them.
+link_modules() {
+	[ -f "$TOOLS/web/installed" ] && command -v node >/dev/null || return 1
+	[ -e node_modules ] || ln -sfn ../.tools/web/node_modules node_modules
+}
+
+# when_changed NAME OUTPUT INPUT...: runs the npm script NAME, unless OUTPUT was made from these inputs.
+when_changed() {
+	local name=$1 output=$2 sum
+	shift 2
+	sum=$(find "$@" package.json package-lock.json -type f ! -path 'src/api/generated/*' -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum)
+	[ -e "$output" ] && [ "$(cat ".tmp/$name.stamp" 2>/dev/null)" = "$sum" ] && return
+	mkdir -p .tmp
+	rm -f ".tmp/$name.stamp"
+	quiet "console $name" npm run --silent "$name"
+	echo "$sum" >".tmp/$name.stamp"
+}
+
+types() {
+	link_modules || die "Node or the console's modules are missing: run scripts/setup.sh check"
+	when_changed types src/api/generated/cloud.d.ts ../api/master.openapi.yaml ../api/workspace.openapi.yaml
+}
+
+case ${1:-} in
+build)
+	if link_modules; then
+		when_changed build "$app/index.html" src public build index.html vite.config.js tsconfig.json
+	else
+		rm -rf "$app" # an older build may not fit this server
+		say "building without the web console, which needs Node 18 or newer and npm"
+	fi
+	;;
+types) types ;;
+check)
+	types
+	quiet "tsc" npm run --silent tsc
+	quiet "ESLint" npm run --silent lint
+	;;
+*) die "usage: console.sh build|types|check" ;;
+esac

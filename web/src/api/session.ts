@@ -1,0 +1,95 @@
+import { createContext, use } from 'react';
+import { createStore } from '../lib/store';
+import { hasStatus } from './errors';
+import { apiFetch, connected, proofKey, rejections } from './http';
+import { queryClient } from './query';
+
+type Grant = 'sandboxes' | 'hosts' | 'drivers' | 'host_mounts' | 'capabilities' | 'run_templates' | 'private_networks';
+
+export interface Session {
+  key_id: string;
+  role: 'operator' | 'member' | 'read-only';
+  tenant: string;
+  tenant_id: string;
+  grants: Partial<Record<Grant, boolean>>;
+  expires_at: string;
+  version: string;
+  insecure_open: boolean;
+  /** Whether a Workspace API is configured. */
+  cloud: boolean;
+  /** The address of a sandbox's port, with the placeholders {port} and {sandbox_id}. Empty if unknown. */
+  port_url: string;
+}
+
+export type Login =
+  | { state: 'checking' }
+  | { state: 'in'; session: Session }
+  | { state: 'out'; expired?: boolean; error?: unknown };
+
+export const login = createStore<Login>({ state: 'checking' });
+
+// The cache holds what the previous key was allowed to see.
+function change(next: Login) {
+  queryClient.clear();
+  login.set(next);
+}
+
+async function check() {
+  const before = login.get();
+  const current = before.state === 'in' ? before.session : undefined;
+  try {
+    const session = (await (await apiFetch('/session')).json()) as Session;
+    if (login.get() !== before) return;
+    if (session.key_id === current?.key_id) login.set({ state: 'in', session });
+    else change({ state: 'in', session });
+  } catch (error) {
+    if (login.get() !== before || before.state === 'out') return;
+    if (hasStatus(error, 401)) change({ state: 'out', expired: current !== undefined });
+    else if (!current && !hasStatus(error, 0)) change({ state: 'out', error });
+  }
+}
+
+export async function logIn(credential: { key: string } | { token: string }) {
+  const response = await apiFetch('/session', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(credential) });
+  const { proof, ...session } = (await response.json()) as Session & { proof: string };
+  localStorage.setItem(proofKey, proof);
+  change({ state: 'in', session });
+}
+
+export async function logOut() {
+  await apiFetch('/session', { method: 'DELETE' }).catch((error: unknown) => {
+    if (!hasStatus(error, 401)) throw error;
+  });
+  localStorage.removeItem(proofKey);
+  change({ state: 'out' });
+}
+
+/** Uses the one-time link in the address bar, if there is one. */
+function redeemLink(): boolean {
+  const token = new URLSearchParams(location.hash.slice(1)).get('token');
+  if (!token) return false;
+  history.replaceState(null, '', location.pathname + location.search);
+  logIn({ token }).catch((error: unknown) => {
+    change({ state: 'out', error });
+    void check(); // an earlier session may still be valid
+  });
+  return true;
+}
+
+/** Finds out who is logged in, and checks again whenever that may have changed. */
+export function watchSession() {
+  if (!redeemLink()) void check();
+  addEventListener('hashchange', redeemLink);
+  addEventListener('storage', (event) => event.key === proofKey && void check()); // another tab logged in or out
+  rejections.subscribe(() => void check());
+  connected.subscribe(() => connected.get() && void check());
+}
+
+export const SessionContext = createContext<Session | undefined>(undefined);
+
+/** The session. Its rights only decide what to offer: the server enforces them. */
+export function useSession(): Session & { isOperator: boolean; canWrite: boolean } {
+  const session = use(SessionContext);
+  if (!session) throw new Error('useSession was called outside the shell');
+  return { ...session, isOperator: session.role === 'operator', canWrite: session.role !== 'read-only' };
+}

@@ -1,0 +1,28 @@
+import { useState } from 'react';
+import { useAction } from '../../api';
+import { logIn } from '../../api/session';
+import { Form, Notice, Snippet, TextField } from '../../components';
+import { useTitle } from '../../lib/hooks';
+import { Logo } from '../../shell/Logo';
+
+/** `error` is why a one-time link or the session check failed. */
+export function LoginPage({ expired, error }: { expired?: boolean; error?: unknown }) {
+  useTitle('Log in');
+  const [key, setKey] = useState('');
+  const action = useAction(() => logIn({ key: key.trim() }), { inline: true });
+  return (
+    <main className="login">
+      <Logo />
+      <div className="card stack">
+        <h1>Log in</h1>
+        {expired && <Notice>Your session has ended. Log in again to continue.</Notice>}
+        <Form submit="Log in" action={action.isIdle ? { isPending: false, error } : action} onSubmit={() => action.mutate()}>
+          <TextField label="API key" type="password" autoComplete="current-password" hint="The console has the same rights as this key." value={key} onChange={setKey} />
+        </Form>
+        <hr />
+        <p className="muted">Or get a one-time link from the command line:</p>
+        <Snippet text="paddock ui" />
+      </div>
+    </main>
+  );
+}
