@@ -133,5 +133,9 @@ provide_chart_tools() {
 # out of PATH, and the machine's own containerd, if any, is not used.
 provide_kubernetes() {
 	from_conda kubernetes kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns=1.8.4
+	provide_containerd
+}
+
+provide_containerd() {
 	[ -x "$TOOLS/debian/containerd/usr/bin/containerd" ] || extract "$TOOLS/debian/containerd" containerd containernetworking-plugins
 }

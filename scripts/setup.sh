@@ -66,6 +66,12 @@ if ! [ -x "$runsc" ] || [ "$(cat "$runsc.stamp" 2>/dev/null)" != "$pin" ]; then
 fi
 [ "$level" = run ] || tool tools github.com/versity/versitygw/cmd/versitygw "$TOOLS/bin/versitygw"
 
+if [ "$level" = bench ]; then # the peers of bench/sandbox
+	tool tools/runsc gvisor.dev/gvisor/runsc "$TOOLS/peers/runsc"
+	provide_containerd
+	ln -sf ../debian/containerd/usr/bin/{containerd,containerd-shim-runc-v2,ctr} "$TOOLS/peers/"
+fi
+
 # modules DIR NAME: what its package-lock.json names, once for each lock.
 modules() {
 	local from=$ROOT/$1 to=$TOOLS/$2

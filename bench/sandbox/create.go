@@ -102,50 +102,78 @@ func measureCold(ctx context.Context, r *rig) error {
 	return nil
 }
 
+// pool returns the settings that keep size warm sandboxes of the template.
+func pool(size int) []string {
+	return []string{
+		"PADDOCK_WARM_MAX_PER_TEMPLATE=1", "PADDOCK_WARM_MEMORY_MIB=1000000",
+		fmt.Sprintf("PADDOCK_WARM_TEMPLATES=%s=%d", template, size), fmt.Sprintf("PADDOCK_WARM_MAX_TOTAL=%d", size),
+	}
+}
+
 func measureWarm(ctx context.Context, o options) error {
 	for _, level := range o.levels {
-		env := []string{
-			"PADDOCK_WARM_MAX_PER_TEMPLATE=1", "PADDOCK_WARM_MEMORY_MIB=1000000",
-			fmt.Sprintf("PADDOCK_WARM_TEMPLATES=%s=%d", template, level), fmt.Sprintf("PADDOCK_WARM_MAX_TOTAL=%d", level),
-		}
-		if err := withRig(ctx, o, []string{"up"}, env, func(ctx context.Context, r *rig) error { return warmBursts(ctx, r, level) }); err != nil {
+		if err := withRig(ctx, o, []string{"up"}, pool(level), func(ctx context.Context, r *rig) error { return warmBursts(ctx, r, level) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// warmBursts sends level creates at once to a full pool, again and again. Every create counts, and must be a warm one.
-func warmBursts(ctx context.Context, r *rig, level int) error {
-	var all samples
-	parts := steps{}
+// burst sends count creates at once to a full pool of the given size. Every create counts, and must be a warm one.
+func (r *rig) burst(ctx context.Context, size, count int, all *samples, parts steps) error {
 	q := sized("500m", "256Mi")
 	if r.egress {
 		q.Network = ruled().Network
 	}
+	if err := r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", size); err != nil {
+		return err
+	}
+	boxes, took := make([]client.SandboxResponse, count), make([]samples, count)
+	var burst errgroup.Group
+	for i := range count {
+		burst.Go(func() (err error) {
+			boxes[i], err = r.create(ctx, q, &took[i])
+			return err
+		})
+	}
+	if err := burst.Wait(); err != nil {
+		return err
+	}
+	var ids []string
+	for i, box := range boxes {
+		if _, cold := parts.add(box)["runtime"]; cold {
+			return fmt.Errorf("sandbox %s was started cold although the pool was full", box.SandboxID)
+		}
+		ids, *all = append(ids, box.SandboxID), append(*all, took[i]...)
+	}
+	return errors.Join(each(ctx, ids, r.answers), each(ctx, ids, r.api.DeleteSandbox))
+}
+
+const burstSize = 10
+
+// measureBurst alternates between single creates and bursts on one pool.
+func measureBurst(ctx context.Context, r *rig) error {
+	var alone, together samples
+	aloneParts, parts := steps{}, steps{}
+	for range r.rounds {
+		if err := errors.Join(
+			r.burst(ctx, burstSize, 1, &alone, aloneParts), r.burst(ctx, burstSize, 1, &alone, aloneParts),
+			r.burst(ctx, burstSize, burstSize, &together, parts),
+		); err != nil {
+			return err
+		}
+	}
+	r.ratio("sandbox.burst_vs_single", together, alone, "median of 10 warm creates at once, over one alone; bound 3")
+	r.median("sandbox.burst_ms", together, parts.String())
+	r.median("sandbox.single_ms", alone, aloneParts.String())
+	return nil
+}
+
+func warmBursts(ctx context.Context, r *rig, level int) error {
+	var all samples
+	parts := steps{}
 	for len(all) < r.warmCreates {
-		if err := r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", level); err != nil {
-			return err
-		}
-		boxes, took := make([]client.SandboxResponse, level), make([]samples, level)
-		var burst errgroup.Group
-		for i := range level {
-			burst.Go(func() (err error) {
-				boxes[i], err = r.create(ctx, q, &took[i])
-				return err
-			})
-		}
-		if err := burst.Wait(); err != nil {
-			return err
-		}
-		var ids []string
-		for i, box := range boxes {
-			if _, cold := parts.add(box)["runtime"]; cold {
-				return fmt.Errorf("sandbox %s was started cold although the pool was full", box.SandboxID)
-			}
-			ids, all = append(ids, box.SandboxID), append(all, took[i]...)
-		}
-		if err := errors.Join(each(ctx, ids, r.answers), each(ctx, ids, r.api.DeleteSandbox)); err != nil {
+		if err := r.burst(ctx, level, level, &all, parts); err != nil {
 			return err
 		}
 	}

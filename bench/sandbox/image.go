@@ -3,9 +3,12 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"context"
+	"fmt"
 	"io"
 	"os"
+	"os/exec"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -16,9 +19,9 @@ import (
 	"github.com/paddock-dev/paddock/test/service"
 )
 
-// push makes an image of busybox and puts it where the rig's Paddock finds it.
-func push(ctx context.Context, image string) error {
-	layer, err := tarball.LayerFromOpener(busybox)
+// push makes an image of one layer and puts it where the rig's Paddock finds it.
+func push(ctx context.Context, image string, files tarball.Opener) error {
+	layer, err := tarball.LayerFromOpener(files, tarball.WithCompressionLevel(gzip.NoCompression))
 	if err != nil {
 		return err
 	}
@@ -40,6 +43,24 @@ func push(ctx context.Context, image string) error {
 		return err
 	}
 	return remote.Write(ref, img, remote.WithContext(ctx))
+}
+
+// unpack writes the files of a layer into a new directory.
+func unpack(ctx context.Context, files tarball.Opener, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	in, err := files()
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	c := exec.CommandContext(ctx, "tar", "-x", "-C", dir)
+	c.Stdin = in
+	if out, err := c.CombinedOutput(); err != nil {
+		return fmt.Errorf("tar: %w: %s", err, out)
+	}
+	return nil
 }
 
 func busybox() (io.ReadCloser, error) {

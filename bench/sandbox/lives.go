@@ -102,30 +102,3 @@ func measureLives(ctx context.Context, r *rig) error {
 	r.median("sandbox.resume_ms", resume, "with memory, until it is usable")
 	return nil
 }
-
-func measureClone(ctx context.Context, r *rig) error {
-	model, err := r.api.CreateSandbox(ctx, sized("250m", "128Mi"))
-	if err != nil {
-		return err
-	}
-	if err := r.exec(ctx, model.SandboxID, "/bin/sh", "-c", "echo >/mark"); err != nil {
-		return err
-	}
-	var wall samples
-	var ids []string
-	if err := wall.take(func() error {
-		made, err := r.api.CloneSandbox(ctx, client.CloneRequest{SandboxID: model.SandboxID, Count: r.clones})
-		for _, one := range made.Data {
-			ids = append(ids, one.SandboxID)
-		}
-		return err
-	}); err != nil {
-		return err
-	}
-	marked := func(ctx context.Context, id string) error { return r.exec(ctx, id, "/bin/busybox", "cat", "/mark") }
-	if err := each(ctx, ids, marked); err != nil {
-		return err
-	}
-	r.median(fmt.Sprintf("sandbox.clone_%d_wall_ms", len(ids)), wall, "one call, snapshot included, until all are usable; "+r.driver)
-	return nil
-}

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -23,7 +24,10 @@ import (
 type options struct {
 	bin, driver string
 	released    string // directory of the last release's programs
+	peers       string // directory of stock runsc and containerd
 	rounds      int
+	growthFrom  int
+	work        string
 	levels      []int // of concurrency
 	warmCreates int
 	egress      bool
@@ -45,6 +49,13 @@ type family struct {
 var families = []family{
 	{"cold", true, onUp(measureCold)},
 	{"warm", false, measureWarm},
+	{"burst", false, onUp(measureBurst, pool(burstSize)...)},
+	{"first", true, onUp(measureFirstCommand, pool(1)...)},
+	{"containerd", true, measureContainerd},
+	{"work", true, onUp(measureWork)},
+	{"fork", true, onUp(measureFork)},
+	{"resume", true, onUp(measureResume)},
+	{"growth", true, onUp(measureGrowth)},
 	{"restore", true, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
 	{"clone", false, onUp(measureClone)},
 	{"idle", true, onUp(measureIdle)},
@@ -64,12 +75,15 @@ func main() {
 func run() (err error) {
 	o := options{figures: new([]bench.Figure)}
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	only := flag.String("only", "", "families, with commas: cold, warm, restore, clone, idle, density, proxy, released, leaks (default all)")
+	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default all)")
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
-	flag.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
+	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
+	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
+	flag.StringVar(&o.work, "work", "", "work: kinds of work, with commas (default all)")
+	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
 	flag.StringVar(&o.released, "released", ".tools/released", "released: directory of the last release's programs, which scripts/released.sh builds")
-	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; cold, restore and idle need runsc")
-	flag.IntVar(&o.rounds, "n", 11, "cold, restore, idle, proxy, released: rounds")
+	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
+	flag.IntVar(&o.rounds, "n", 11, "rounds; work, fork, resume and growth make at most 5")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
@@ -85,18 +99,17 @@ func run() (err error) {
 		}
 		o.levels = append(o.levels, n)
 	}
-	if min(o.rounds, o.warmCreates, o.clones, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
 	}
 	chosen, err := choose(*only, o.driver)
 	if err != nil {
 		return err
 	}
-	if o.bin, err = filepath.Abs(o.bin); err != nil {
-		return err
-	}
-	if o.released, err = filepath.Abs(o.released); err != nil {
-		return err
+	for _, dir := range []*string{&o.bin, &o.released, &o.peers} {
+		if *dir, err = filepath.Abs(*dir); err != nil {
+			return err
+		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -111,6 +124,17 @@ func run() (err error) {
 	}
 	return errors.Join(append(errs, bench.Print(os.Stdout, *asJSON, *o.figures...))...)
 }
+
+func familyNames() string {
+	var names []string
+	for _, f := range families {
+		names = append(names, f.name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// fewRounds is the number of rounds of a family whose rounds take seconds.
+func (o options) fewRounds() int { return min(o.rounds, 5) }
 
 // choose returns the families named in only; without a name, all that the driver can run.
 func choose(only, driver string) (chosen []family, err error) {

@@ -51,6 +51,9 @@ func (r *rig) withPeer(ctx context.Context, id string, program []string, do func
 	return do(p)
 }
 
+// stockRunsc is the pinned gVisor without Paddock's changes.
+func (o options) stockRunsc() string { return filepath.Join(o.peers, "runsc") }
+
 func (r *rig) peerState() string { return filepath.Join(r.dir, "runsc") }
 
 // start is the runtime's own start: no journal, no limits, no waiting for the guest.

@@ -54,7 +54,7 @@ func withRig(ctx context.Context, o options, roles, env []string, do func(contex
 	images := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
 	defer images.Close()
 	r.image = strings.TrimPrefix(images.URL, "http://") + "/bench:1"
-	if err := errors.Join(push(ctx, r.image), r.configure(ctx, env)); err != nil {
+	if err := errors.Join(push(ctx, r.image, busybox), r.configure(ctx, env)); err != nil {
 		return err
 	}
 	for _, role := range roles {
@@ -143,9 +143,13 @@ func (r *rig) stop(role string, signal syscall.Signal) error {
 }
 
 func (r *rig) makeTemplate(ctx context.Context, alias string, o *client.ContainerOverride) error {
-	j, err := r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{
+	return r.buildTemplate(ctx, client.FromImageRequest{
 		SourceImageRef: r.image, Alias: alias, WritableLayerSize: fmt.Sprintf("%dMi", writable>>20), Overrides: o,
 	})
+}
+
+func (r *rig) buildTemplate(ctx context.Context, q client.FromImageRequest) error {
+	j, err := r.api.CreateTemplateFromImage(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -201,7 +205,7 @@ func (r *rig) close() error {
 	for _, role := range []string{"up", "cubelet", "templatecenter", "master"} {
 		errs = append(errs, r.stop(role, syscall.SIGTERM))
 	}
-	return errors.Join(append(errs, mount.DetachBelow(r.peerState()), os.RemoveAll(r.dir))...)
+	return errors.Join(append(errs, mount.DetachBelow(r.dir), os.RemoveAll(r.dir))...)
 }
 
 // plain asks for a sandbox with the default resources.

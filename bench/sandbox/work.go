@@ -1,0 +1,194 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+)
+
+// workPackages are added to Debian's smallest image.
+const workPackages = "bash,coreutils,git,python3,python3-pip,python3-pip-whl,python3-setuptools-whl,libpython3.11-testsuite,gcc,libc6-dev,zlib1g-dev"
+
+// job is one kind of work. Its scripts run in an empty directory, and only run is timed.
+type job struct {
+	name         string
+	everyday     bool // part of the geometric mean
+	prepare, run string
+}
+
+var jobs = []job{
+	{"copy", true, "", `cp -a /usr/lib/python3.11 /usr/include .`},
+	{"grep", true, "", `grep -r -c deprecated /usr/lib/python3.11 /usr/include >counts`},
+	{"processes", true, "", `for i in {1..300}; do /bin/true; done`},
+	{"git", true, `cp -a /usr/include .`, `git init -q . && git add . && git -c user.name=a -c user.email=a@example.com commit -q -m all && git status -s`},
+	{"python", true, "", `for i in {1..10}; do python3 -c 'import json, re, subprocess'; done`},
+	{"install", false, "", `python3 -m pip install -q --no-index --find-links /usr/share/python-wheels --target site pip setuptools`},
+	{"compile", false, "", `for f in enough fitblk gun gzappend gzjoin minigzip zpipe; do gcc -w -O2 -o $f /usr/share/doc/zlib1g-dev/examples/$f.c -lz; done`},
+	{"tests", false, "", `python3 -m unittest -q test.test_json test.test_csv test.test_glob test.test_textwrap`},
+}
+
+// script prints the microseconds that the job took, by the clock of the place where it runs.
+func (j job) script() string {
+	return `set -e; export HOME=/root LC_ALL=C PATH=/usr/bin:/bin; rm -rf /root/work; mkdir /root/work; cd /root/work
+` + j.prepare + `
+began=${EPOCHREALTIME/.}
+{ ` + j.run + `; } >&2
+echo $((${EPOCHREALTIME/.} - began))`
+}
+
+// place runs a program in one copy of the image.
+type place struct {
+	name string
+	run  func(ctx context.Context, stdout, stderr io.Writer, args ...string) error
+}
+
+func (p place) time(ctx context.Context, j job) (time.Duration, error) {
+	var stdout, stderr bytes.Buffer
+	if err := p.run(ctx, &stdout, &stderr, "/bin/bash", "-c", j.script()); err != nil {
+		return 0, fmt.Errorf("%s in %s: %w: %s", j.name, p.name, err, stderr.Bytes())
+	}
+	return time.ParseDuration(strings.TrimSpace(stdout.String()) + "us")
+}
+
+// onHost is a place that a command of the host leads to.
+func onHost(name string, prefix ...string) place {
+	return place{name, func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
+		c := exec.CommandContext(ctx, prefix[0], slices.Concat(prefix[1:], args)...)
+		c.Stdout, c.Stderr = stdout, stderr
+		return c.Run()
+	}}
+}
+
+// measureWork runs every job in turn in a chroot, in a sandbox with the default limits, and under runc and stock runsc
+// with their defaults and no limits.
+func measureWork(ctx context.Context, r *rig) (err error) {
+	chosen := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return r.work != "" && !slices.Contains(strings.Split(r.work, ","), j.name) })
+	if len(chosen) == 0 {
+		return fmt.Errorf("-work: no kind of work is called %q", r.work)
+	}
+	build := exec.CommandContext(ctx, "scripts/image.sh", workPackages)
+	build.Stderr = os.Stderr
+	archive, err := build.Output()
+	if err != nil {
+		return fmt.Errorf("scripts/image.sh: %w", err)
+	}
+	files := func() (io.ReadCloser, error) { return os.Open(strings.TrimSpace(string(archive))) }
+	root, image := filepath.Join(r.dir, "root"), r.image+"-work"
+	if err := errors.Join(unpack(ctx, files, root), push(ctx, image, files)); err != nil {
+		return err
+	}
+	if err := r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "work", WritableLayerSize: "1Gi"}); err != nil {
+		return err
+	}
+	box, err := r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "work"})
+	if err != nil {
+		return err
+	}
+	places := []place{onHost("chroot", "chroot", root), {"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
+		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: box.SandboxID, Command: args}, stdout, stderr)
+		if err == nil && exit.Code != 0 {
+			err = fmt.Errorf("exit status %d", exit.Code)
+		}
+		return err
+	}}}
+	for _, runtime := range [][]string{{"runc"}, {r.stockRunsc(), "--network=none", "--ignore-cgroups"}} {
+		p, remove, failed := r.container(ctx, root, runtime)
+		defer func() { err = errors.Join(err, remove()) }()
+		if failed != nil {
+			return failed
+		}
+		places = append(places, p)
+	}
+	return r.compare(ctx, chosen, places)
+}
+
+// compare reports the time of each job in each place over that in the first.
+func (r *rig) compare(ctx context.Context, chosen []job, places []place) error {
+	logSums, everyday := make([]float64, len(places)), 0
+	for _, j := range chosen {
+		took := make([]samples, len(places))
+		for round := range 1 + r.fewRounds() {
+			for i, p := range places {
+				d, err := p.time(ctx, j)
+				if err != nil {
+					return err
+				}
+				if round > 0 { // the first fills the caches
+					took[i] = append(took[i], d)
+				}
+			}
+		}
+		var peers []string
+		for i, p := range places {
+			ratio := bench.P50(took[i]) / bench.P50(took[0])
+			if j.everyday {
+				logSums[i] += math.Log(ratio)
+			}
+			if i > 1 {
+				peers = append(peers, fmt.Sprintf("%s %.2f", p.name, ratio))
+			}
+		}
+		if j.everyday {
+			everyday++
+		}
+		r.ratio("sandbox.work_vs_native."+j.name, took[1], took[0], "over a chroot; "+strings.Join(peers, ", "))
+	}
+	if r.work != "" {
+		return nil
+	}
+	mean := func(i int) float64 { return math.Exp(logSums[i] / float64(everyday)) }
+	r.report("sandbox.work_vs_native", mean(1), "x", r.fewRounds(), "geometric mean of copy, grep, processes, git and python, over a chroot; bound 1.8")
+	for i := 2; i < len(places); i++ {
+		r.report("sandbox.work_peer_vs_native."+places[i].name, mean(i), "x", r.fewRounds(), "the same for a peer")
+	}
+	return nil
+}
+
+// container starts an idle container on root under an OCI runtime. Call remove even after an error.
+func (r *rig) container(ctx context.Context, root string, runtime []string) (p place, remove func() error, err error) {
+	name, id := filepath.Base(runtime[0]), fmt.Sprintf("paddock-bench-%d", os.Getpid())
+	dir := filepath.Join(r.dir, "work-"+name)
+	runtime = append(slices.Clone(runtime), "--root", filepath.Join(dir, "state"))
+	remove = func() error {
+		return command(context.WithoutCancel(ctx), runtime[0], append(runtime[1:], "delete", "-force", id)...)
+	}
+	may := sandbox.UsualCapabilities()
+	spec, err := json.Marshal(specs.Spec{
+		Version: "1.0.2", Root: &specs.Root{Path: root},
+		Process: &specs.Process{
+			Args: []string{"/bin/sleep", "infinity"}, Cwd: "/", Env: []string{"PATH=/usr/bin:/bin"},
+			Capabilities: &specs.LinuxCapabilities{Bounding: may, Effective: may, Permitted: may},
+		},
+		Mounts: []specs.Mount{{Destination: "/proc", Type: "proc", Source: "proc"}, {Destination: "/dev", Type: "tmpfs", Source: "tmpfs"}},
+		Linux: &specs.Linux{CgroupsPath: "/" + id + "-" + name, Namespaces: []specs.LinuxNamespace{
+			{Type: specs.PIDNamespace}, {Type: specs.MountNamespace}, {Type: specs.NetworkNamespace},
+		}},
+	})
+	if err == nil {
+		err = errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "config.json"), spec, 0o600))
+	}
+	if err != nil {
+		return p, remove, err
+	}
+	// The container inherits the output, so a pipe would never close.
+	if err := exec.CommandContext(ctx, runtime[0], append(runtime[1:], "run", "-detach", "-bundle", dir, id)...).Run(); err != nil {
+		return p, remove, fmt.Errorf("%s run: %w", name, err)
+	}
+	return onHost(name, slices.Concat(runtime, []string{"exec", id})...), remove, nil
+}
