@@ -1,0 +1,82 @@
+// Browser tests. Run them with scripts/test-ui.sh, which starts the server that they share.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { after, test } from 'node:test';
+import { chromium } from 'playwright-core';
+import { inspect, screenshot, watch, wide } from './support/inspect.js';
+import { clients, control, patience, run, stateFile, until } from './support/paddock.js';
+
+export { run, until };
+
+/** The server's `url` and operator `key`, a ready `template`, a small `image`, and an `agent` with its `model`. */
+export const env = JSON.parse(readFileSync(stateFile, 'utf8'));
+export const { api, cli } = clients(env);
+
+/** A name that no other test uses, even on a server that has run this test before. */
+export const unique = (prefix) => `${prefix}-${randomBytes(3).toString('hex')}`;
+
+let launched;
+async function launch() {
+  const executablePath = process.env.CHROMIUM ?? (await run('sh', ['-c', 'command -v chromium'])).trim();
+  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'], timeout: patience });
+}
+after(async () => (await launched)?.close());
+
+async function logIn(page, key) {
+  await page.goto('/ui/icon.svg'); // the console's origin, without its scripts
+  await page.evaluate(async (key) => {
+    const response = await fetch('/ui/api/session', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ key }) });
+    if (!response.ok) throw new Error(await response.text());
+    localStorage.setItem('paddock.proof', (await response.json()).proof);
+  }, key);
+}
+
+/**
+ * Declares a test with a browser profile of its own, logged in as the operator unless `loggedOut` is set.
+ * It fails on a script error, a policy violation, a status 500 or a request to another origin.
+ */
+export function spec(name, body, { loggedOut = false } = {}) {
+  test(name, async (t) => {
+    const browser = await (launched ??= launch());
+    const context = await browser.newContext({ baseURL: env.url, viewport: wide, colorScheme: 'light', reducedMotion: 'reduce', locale: 'en-US' });
+    context.setDefaultTimeout(patience);
+    const problems = await watch(context, env.url);
+    const allowed = [];
+    let stopped = false;
+    const page = await context.newPage();
+    try {
+      if (!loggedOut) await logIn(page, env.key);
+      await body({
+        t,
+        page,
+        env,
+        api,
+        cli,
+        /** Loads a page, such as /sandboxes. */
+        open: (path) => page.goto(`/ui${path}`),
+        /** Replaces the session with that of another key. Call `open` next. */
+        login: (key) => logIn(page, key),
+        check: (screenshotName) => inspect(page, screenshotName),
+        /** Accepts the problems that match a regular expression. */
+        allow: (pattern) => allowed.push(pattern),
+        server: {
+          stop() {
+            stopped = true;
+            allowed.push(/net::ERR_|WebSocket connection/);
+            return control('stop');
+          },
+          start: () => control('start'),
+        },
+      });
+      assert.deepEqual(problems.filter((problem) => !allowed.some((pattern) => pattern.test(problem))), []);
+    } catch (error) {
+      for (const problem of problems) t.diagnostic(problem);
+      await screenshot(page, `FAILED-${name.replace(/\W+/g, '-')}`).catch(() => {}); // the page may have crashed
+      throw error;
+    } finally {
+      await context.close();
+      if (stopped) await control('start');
+    }
+  });
+}

@@ -1,0 +1,122 @@
+// The installation that all specs share: `paddock up`, a registry and the scripted model.
+// Its ports are fixed, because it has a network namespace to itself.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { clients, environment, run, scratch, until } from './paddock.js';
+
+const registry = '127.0.0.1:5000';
+const model = '127.0.0.1:8099';
+const modelKey = 'scripted-model-key';
+
+export class Server {
+  #work = mkdtempSync(join(tmpdir(), 'paddock-ui-'));
+  #children = new Map();
+  #settings;
+
+  env = {
+    url: 'http://127.0.0.1:8089',
+    cloudUrl: 'http://127.0.0.1:8091',
+    dataDir: join(this.#work, 'data'),
+    agentCache: process.env.TEST_AGENTS,
+    key: '',
+    image: `${registry}/busybox:latest`,
+    template: 'python',
+    agent: 'opencode',
+    model: 'scripted',
+  };
+
+  constructor(settings) {
+    this.#settings = { PADDOCK_DATA_DIR: this.env.dataDir, PADDOCK_NODE_ID: 'host-1', CLOUD_CONTROL_HTTP_ADDR: new URL(this.env.cloudUrl).host, ...settings };
+    rmSync(join(scratch, 'logs'), { recursive: true, force: true });
+    mkdirSync(join(scratch, 'logs'));
+  }
+
+  // Detached, so that Ctrl-C reaches only this process, which deletes the sandboxes first.
+  #spawn(program, args, settings) {
+    const log = openSync(join(scratch, 'logs', `${program}.log`), 'a');
+    const child = spawn(program, args, { env: environment(settings), stdio: ['ignore', log, log], detached: true });
+    this.#children.set(program, child);
+    child.on('exit', () => this.#children.delete(program));
+  }
+
+  async #terminate(program) {
+    const child = this.#children.get(program);
+    if (!child) return;
+    const timer = setTimeout(() => child.kill('SIGKILL'), 60_000);
+    child.kill('SIGTERM');
+    await once(child, 'exit');
+    clearTimeout(timer);
+  }
+
+  /** Starts `paddock up` unless it is running, and waits until every role works. */
+  async start() {
+    if (!this.#children.has('paddock')) this.#spawn('paddock', ['up'], this.#settings);
+    const { api } = clients(this.env);
+    await until('paddock up (see web/.tmp/logs)', async () => {
+      this.env.key = readFileSync(join(this.env.dataDir, 'secrets/api-key'), 'utf8').trim();
+      await api('GET', '/api/v1/tenants/default/agents');
+      return JSON.stringify(await api('GET', '/internal/meta/nodes')).includes('"health":"healthy"');
+    });
+  }
+
+  stop() {
+    return this.#terminate('paddock');
+  }
+
+  async #busybox() {
+    const bin = join(this.#work, 'busybox/bin');
+    for (const dir of ['bin', 'etc', 'root', 'tmp']) mkdirSync(join(bin, '..', dir), { recursive: true });
+    writeFileSync(join(bin, '../etc/passwd'), 'root:x:0:0:root:/root:/bin/sh\n');
+    copyFileSync((await run('sh', ['-c', 'command -v busybox'])).trim(), join(bin, 'busybox'));
+    for (const applet of (await run('busybox', ['--list'])).split('\n')) {
+      if (applet && applet !== 'busybox') symlinkSync('busybox', join(bin, applet));
+    }
+    const tar = join(this.#work, 'busybox.tar');
+    await run('tar', ['-cf', tar, '-C', join(bin, '..'), '.']);
+    return tar;
+  }
+
+  /** Starts everything, and adds the template, the model and the agent. */
+  async setUp() {
+    const { cli } = clients(this.env);
+    const config = join(this.#work, 'registry.yml');
+    writeFileSync(config, JSON.stringify({ version: 0.1, storage: { filesystem: { rootdirectory: join(this.#work, 'registry') } }, http: { addr: registry } }));
+    this.#spawn('docker-registry', ['serve', config]);
+    this.#spawn('mockmodel', ['-listen', model], { MOCK_KEY: modelKey });
+    await this.start();
+    await until('the registry', async () => (await fetch(`http://${registry}/v2/`)).ok);
+
+    const addTemplate = async () => {
+      const image = `${registry}/debian-python:latest`;
+      await run('pushimage', [await this.#busybox(), this.env.image]);
+      await run('pushimage', [process.env.TEST_ROOTFS, image]);
+      await cli('tpl', 'create-from-image', '--image', image, '--alias', this.env.template, '--writable-layer-size', '1Gi');
+    };
+    const addAgent = async () => {
+      await cli('model', 'add', this.env.model, '--protocol', 'openai', '--url', `http://${model}`, '--model', 'scripted', '--key-stdin', { input: modelKey });
+      await cli('agent', 'add', this.env.agent);
+    };
+    await Promise.all([addTemplate(), addAgent()]);
+  }
+
+  /** Sandboxes outlive the server, so they are deleted first, after the runs that would replace them. */
+  async tearDown() {
+    const { api, cli } = clients(this.env);
+    try {
+      await this.start();
+      await until('the deletion of all sandboxes', async () => {
+        const runs = (await api('GET', '/api/v1/tenants/default/runs')).items.filter(({ phase }) => phase !== 'done');
+        for (const { id } of runs) await cli('run', 'cancel', '--force', id).catch(() => {}); // it may have just ended
+        const ids = ((await api('GET', '/cube/sandbox/list')).data ?? []).map((sandbox) => sandbox.sandbox_id);
+        if (ids.length > 0) await cli('sandbox', 'delete', ...ids);
+        return ids.length === 0 && runs.length === 0;
+      });
+    } finally {
+      await Promise.all([...this.#children.keys()].map((program) => this.#terminate(program)));
+    }
+    rmSync(this.#work, { recursive: true, force: true });
+  }
+}
