@@ -3,7 +3,7 @@ SHELL := /bin/bash
 STAMP := -s -w -X main.version=$(shell VERSION="$(VERSION)" scripts/version.sh)
 GO_BUILD := CGO_ENABLED=0 go build -trimpath
 
-.PHONY: help setup build package install demo up test-short test test-slice test-long test-package test-deploy check generate bench clean
+.PHONY: help setup build package install demo up test-short test test-ui test-slice test-long test-package test-deploy check generate bench clean
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
@@ -12,8 +12,9 @@ setup: ## Install packages, tools and the sandbox runtime
 	@scripts/setup.sh test
 	@scripts/setup.sh check
 
-build: ## Build paddock, the guest agent and the runtime into bin/
+build: ## Build paddock with its web console, the guest agent and the runtime into bin/ [CONSOLE=off]
 	@scripts/setup.sh run
+	@scripts/console.sh build
 	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock ./cmd/paddock
 	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-guest ./cmd/paddock-guest
 	@$(GO_BUILD) -ldflags "$(STAMP)" -o bin/paddock-vminit ./cmd/paddock-vminit
@@ -39,6 +40,10 @@ test-short: ## Run the tests that need no root and no services [PKG=./dir/...]
 test: build ## Run the unit and integration tests with the race detector [PKG=./dir/...]
 	@scripts/setup.sh test
 	@scripts/test.sh $(PKG)
+
+test-ui: build ## Test the web console in Chromium [SPEC=area]
+	@scripts/setup.sh ui
+	@scripts/test-ui.sh $(SPEC)
 
 test-slice: build ## Run a seeded slice of the long tests, as CI does [TEST_SEED=n]
 	@scripts/setup.sh test
@@ -69,4 +74,4 @@ bench: build ## Run the benchmarks behind the published figures
 	@scripts/bench.sh
 
 clean: ## Remove build output, installed tools and caches
-	@rm -rf bin dist .tools .cache
+	@rm -rf bin dist .tools .cache web/.tmp web/node_modules web/src/api/generated internal/console/dist/app

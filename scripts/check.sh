@@ -36,6 +36,7 @@ quiet "generated code" generated
 quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb
 quiet "released surface" env CGO_ENABLED=0 go test -trimpath -count=1 ./test/compat
 quiet "modules" tidy
+"$ROOT/scripts/console.sh" check
 quiet "golangci-lint" golangci-lint run ./...
 quiet "staticcheck" staticcheck ./...
 if db=$("$ROOT/scripts/vulndb.sh"); then

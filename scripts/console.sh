@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
-# Builds or checks the web console. `setup.sh run` installs its modules.
-# usage: console.sh build|types|check
-#   build: into internal/console/dist/app, which the next `go build` embeds
+# Builds or checks the web console.
+# usage: console.sh modules|build|types|check
+#   modules: install its npm packages into .tools/web, as setup.sh does
+#   build: into internal/console/dist/app, which the next `go build` embeds; CONSOLE=off leaves it out
 #   types: generate the API types from api/*.yaml; check: types, tsc and ESLint
 . "$(dirname "$0")/lib.sh"
+. "$ROOT/scripts/programs.sh"
 cd "$ROOT/web"
 app=$ROOT/internal/console/dist/app
 
 # The modules stay outside the source tree, where Go's ./... would find Go files in them.
 link_modules() {
-	[ -f "$TOOLS/web/installed" ] && command -v node >/dev/null || return 1
+	[ -f "$TOOLS/web/installed" ] && has node npm || return 1
 	[ -e node_modules ] || ln -sfn ../.tools/web/node_modules node_modules
 }
 
@@ -31,12 +33,16 @@ types() {
 }
 
 case ${1:-} in
+modules)
+	has node npm && printf '%s\n' v18 "$(node --version)" | sort -CV || die "the web console needs Node 18 or newer, and npm"
+	modules web web
+	;;
 build)
-	if link_modules; then
+	if [ "${CONSOLE:-}" != off ] && link_modules; then
 		when_changed build "$app/index.html" src public build index.html vite.config.js tsconfig.json
 	else
 		rm -rf "$app" # an older build may not fit this server
-		say "building without the web console, which needs Node 18 or newer and npm"
+		[ "${CONSOLE:-}" = off ] || say "building without the web console: its modules are not installed"
 	fi
 	;;
 types) types ;;
@@ -45,5 +51,5 @@ check)
 	quiet "tsc" npm run --silent tsc
 	quiet "ESLint" npm run --silent lint
 	;;
-*) die "usage: console.sh build|types|check" ;;
+*) die "usage: console.sh modules|build|types|check" ;;
 esac

@@ -9,6 +9,7 @@ target=${DESTDIR:-}$prefix
 mkdir -p "$target" && [ -w "$target" ] || die "cannot write to $target: run as root, or set PREFIX"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+[ "${CONSOLE:-}" = off ] || "$ROOT/scripts/console.sh" modules || say "the web console cannot be built; CONSOLE=off skips this step"
 stage "$work/paddock"
 lay_out "$work/paddock" "$target"
 say "installed Paddock $VERSION in $target/lib/paddock; next, run: paddock install"

@@ -96,7 +96,10 @@ make_image() {
 	archive -C "$image" -f "$out/paddock-$VERSION-image-$ARCH.tar" blobs index.json manifest.json oci-layout
 }
 
-[ "${kinds[*]}" = chart ] || stage "$staged"
+if [ "${kinds[*]}" != chart ]; then
+	stage "$staged"
+	[[ -f $console/index.html || ${BIN:-} || ${CONSOLE:-} = off ]] || die "the web console was not built: set CONSOLE=off to package Paddock without it"
+fi
 for kind in "${kinds[@]}"; do
 	began=$SECONDS
 	"make_$kind" >"$work/log" # not through quiet, which would turn errexit off

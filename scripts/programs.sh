@@ -55,13 +55,24 @@ provide_programs() {
 		extract "$TOOLS/debian/promtool" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)"
 		launcher bin/promtool promtool usr/bin/promtool
 	fi
-	# Tests copy it into images, so it must be static. That package would replace
-	# the usual busybox.
+	provide_busybox
+}
+
+# Tests copy BusyBox into images, so it must be static. That package would replace
+# the usual busybox.
+provide_busybox() {
 	if ! has busybox || ldd "$(command -v busybox)" &>/dev/null; then
 		unpack busybox busybox-static
 		mkdir -p "$TOOLS/bin"
 		mv "$(find "$TOOLS/debian/busybox" -type f -path '*/bin/busybox')" "$TOOLS/bin/"
 	fi
+}
+
+# provide_browser provides the programs of the console's tests, and the fonts of their screenshots.
+provide_browser() {
+	install_missing "${CHROMIUM:-chromium}=chromium" jq=jq
+	! has apt-get || install_missing /usr/share/fonts/opentype/inter=fonts-inter /usr/share/fonts/truetype/dejavu=fonts-dejavu-core
+	provide_busybox
 }
 
 # provide_new_e2fsck puts e2fsck 1.47.2 or newer, which finds faults that older
@@ -107,6 +118,17 @@ provide_node22() {
 is_node22() {
 	local version
 	version=$("$1" --version 2>/dev/null) && printf '%s\n' v22.19.0 "$version" | sort -CV
+}
+
+# modules DIR NAME: what its package-lock.json names, once for each lock.
+modules() {
+	local from=$ROOT/$1 to=$TOOLS/$2
+	cmp -s "$from/package-lock.json" "$to/installed" && return
+	rm -rf "$to"
+	mkdir -p "$to"
+	cp "$from/package.json" "$from/package-lock.json" "$to/"
+	quiet "modules $2" npm ci --prefix "$to" --no-audit --no-fund --ignore-scripts --prefer-offline --include=dev
+	cp "$from/package-lock.json" "$to/installed"
 }
 
 # from_conda NAME PACKAGE=VERSION...: installs conda-forge's packages into

@@ -3,8 +3,9 @@
 # It names each package first, removes none, and enables or starts no service.
 # Everything that the tests need is downloaded here, because they have no network.
 # It can be run again at any time; when all is there it takes a moment.
-# usage: setup.sh run|microvm|test|bench|check|chart|package|deploy
+# usage: setup.sh run|microvm|ui|test|bench|check|chart|package|deploy
 #   microvm: run, with QEMU and a kernel; chart: only Helm and OpenTofu
+#   ui: run, with Chromium and what else the console's tests need
 #   package: run, with nfpm; deploy: test, package and chart, with Kubernetes
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
@@ -14,6 +15,14 @@ run | microvm) programs=$level level=run ;;
 test | bench | check) programs=test ;;
 chart) provide_chart_tools; exit ;;
 package) programs=run ;;
+ui)
+	"$0" run
+	provide_browser
+	provide_node22 || true # test-ui.sh also accepts the machine's Node 20
+	quiet "base image" "$ROOT/scripts/image.sh"
+	quiet "known agents" "$ROOT/scripts/agents.sh"
+	exit
+	;;
 deploy)
 	"$0" test
 	"$0" package
@@ -23,7 +32,7 @@ deploy)
 	provide_kubernetes
 	exit
 	;;
-*) die "usage: setup.sh run|microvm|test|bench|check|chart|package|deploy" ;;
+*) die "usage: setup.sh run|microvm|ui|test|bench|check|chart|package|deploy" ;;
 esac
 GO_NEEDED=go$(sed -n 's/^go //p' "$(dirname "$0")/../tools/nfpm/go.mod") # the highest of our modules
 
@@ -51,6 +60,13 @@ tool() {
 	echo "$stamp" >"$out.stamp"
 }
 
+# Paddock works without its web console, so only the checks stop if Node or npm's registry is out of reach.
+if [ "$level" = check ]; then
+	"$ROOT/scripts/console.sh" modules
+elif [ "${CONSOLE:-}" != off ]; then
+	(install_missing node=nodejs npm=npm && "$ROOT/scripts/console.sh" modules) || say "the web console cannot be built; CONSOLE=off skips this step"
+fi
+
 if [ "$level" = package ]; then # package.sh builds its own gVisor, with the version stamped in
 	tool tools/nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm "$TOOLS/bin/nfpm"
 	exit
@@ -71,17 +87,6 @@ if [ "$level" = bench ]; then # the peers of bench/sandbox
 	provide_containerd
 	ln -sf ../debian/containerd/usr/bin/{containerd,containerd-shim-runc-v2,ctr} "$TOOLS/peers/"
 fi
-
-# modules DIR NAME: what its package-lock.json names, once for each lock.
-modules() {
-	local from=$ROOT/$1 to=$TOOLS/$2
-	cmp -s "$from/package-lock.json" "$to/installed" && return
-	rm -rf "$to"
-	mkdir -p "$to"
-	cp "$from/package.json" "$from/package-lock.json" "$to/"
-	quiet "modules $2" npm ci --prefix "$to" --no-audit --no-fund --ignore-scripts
-	cp "$from/package-lock.json" "$to/installed"
-}
 
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_node22 || say "Node 22.19 or newer is missing, so test/e2b and bench/e2b will fail: install it, or micromamba, and run this again"

@@ -7,10 +7,12 @@ native=$(go env GOHOSTARCH)
 ARCH=${ARCH:-$native}
 [[ $ARCH = amd64 || $ARCH = arm64 ]] || die "ARCH is '$ARCH': use amd64 or arm64"
 export VERSION ARCH
+console=$ROOT/internal/console/dist/app
 programs=(paddock paddock-guest paddock-vminit runsc)
 
 # build_programs DIR
 build_programs() {
+	"$ROOT/scripts/console.sh" build
 	quiet "paddock for $ARCH" env -C "$ROOT" CGO_ENABLED=0 GOOS=linux GOARCH="$ARCH" \
 		go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o "$1/" ./cmd/paddock ./cmd/paddock-guest ./cmd/paddock-vminit
 	quiet "gVisor for $ARCH" env GOOS=linux GOARCH="$ARCH" PACKAGE_VERSION="$VERSION" "$ROOT/scripts/runsc.sh" "$1/runsc"
@@ -41,6 +43,7 @@ notices() {
 		done
 		[ -n "$found" ] || die "the module $path has no licence file"
 	done < <(echo "Go $(go env GOVERSION) $(go env GOROOT)" && sort -u <<<"$list")
+	[ ! -f "$console/licenses.txt" ] || { echo && cat "$console/licenses.txt"; }
 }
 
 # stage DIR: fills DIR with bin/, LICENSE and THIRD_PARTY_NOTICES.
