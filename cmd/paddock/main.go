@@ -58,7 +58,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 func newRoot(a *cli.App) *cobra.Command {
 	return a.Root(
 		cli.Group{Title: "Work with sandboxes", Commands: []*cobra.Command{sandboxcmd.Command(a), sandboxcmd.SnapshotCommand(a), sandboxcmd.VolumeCommand(a)}},
-		cli.Group{Title: "Connect other clients", Commands: []*cobra.Command{admincmd.EnvCommand(a), mcpcmd.Command(a)}},
+		cli.Group{Title: "Connect other clients", Commands: []*cobra.Command{admincmd.UICommand(a), admincmd.EnvCommand(a), mcpcmd.Command(a)}},
 		cli.Group{Title: "Run agents", Commands: []*cobra.Command{runcmd.Command(a), agentcmd.AgentCommand(a), agentcmd.ModelCommand(a), agentcmd.CredentialCommand(a), workspacecmd.Command(a)}},
 		cli.Group{Title: "Build templates and images", Commands: []*cobra.Command{templatecmd.Command(a), imagecmd.Command(a)}},
 		cli.Group{Title: "Run Paddock", Commands: []*cobra.Command{server.UpCommand(a), installcmd.InstallCommand(a), installcmd.UninstallCommand(a), installcmd.PauseAllCommand(a), admincmd.DoctorCommand(a), admincmd.ConfigCommand(a)}},

@@ -4,6 +4,9 @@ package cubeapi
 const (
 	PathTenant       = "/cube/tenant"
 	PathUsage        = "/cube/usage"
+	PathWhoAmI       = "/cube/whoami"
+	PathStats        = "/cube/stats"
+	PathLookup       = "/cube/lookup"
 	PathTenants      = "/cube/tenants"
 	PathTenantUpdate = "/cube/tenant/update"
 	PathKey          = "/cube/key"

@@ -100,6 +100,7 @@ var contract = []string{
 	"POST /cube/tenant apiKey",
 	"GET /cube/tenant apiKey",
 	"GET /cube/tenants apiKey",
+	"GET /cube/whoami apiKey",
 	"POST /cube/tenant/update apiKey",
 	"DELETE /cube/tenant apiKey",
 	"POST /cube/key apiKey",

@@ -30,6 +30,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
@@ -316,6 +317,7 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 		r.Out.Header.Del(name) // it is between the caller and us
 	}
 	p.dropAPIKey(r.Out.Header)
+	auth.DropConsoleCookie(r.Out.Header)
 	if r.Out.Header.Get("User-Agent") == "" {
 		r.Out.Header.Set("User-Agent", "") // else one would be made up
 	}

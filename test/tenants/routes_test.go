@@ -85,6 +85,7 @@ var masterRoutes = map[string]probe{
 	"POST /cube/key/revoke":                            {operator, `{"id":"key-000000000000"}`},
 
 	"GET /cube/tenant": {anyKey, "?name=first"},
+	"GET /cube/whoami": {list, ""},
 	"GET /cube/audit":  {list, ""},
 	"GET /cube/usage":  {anyKey, "?tenant=first"},
 

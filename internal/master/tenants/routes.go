@@ -12,6 +12,11 @@ func (svc *Service) Routes() []httpapi.Route {
 	cursor := httpapi.Query("cursor", "the value of next from the previous page")
 	return []httpapi.Route{
 		{
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathWhoAmI, Tag: "tenants", Summary: "Get the role, tenant and grants of the caller's key.", Out: openapi.JSON(client.CallerResponse{}), Security: httpapi.AuthAPIKey},
+			Access:    httpapi.AnyKey,
+			Handler:   svc.serveWhoAmI,
+		},
+		{
 			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTenant, Tag: "tenants", Summary: "Create a tenant.", In: openapi.JSON(client.TenantCreateRequest{}), Out: openapi.JSON(client.TenantResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Operator,
 			Handler:   svc.serveCreate,

@@ -51,6 +51,7 @@ func (c *Config) check() []error {
 	c.checkStore(k)
 	c.checkMaster(k)
 	c.CubeMaster.check(k)
+	c.Console.check(k)
 	c.checkCenter(k)
 	c.checkCubelet(k)
 	c.checkProxy(k)

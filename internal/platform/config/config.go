@@ -21,6 +21,7 @@ type Config struct {
 	ArtifactStore  ArtifactStore  `yaml:"artifact_store"`
 	Master         Master         `yaml:"master"`
 	CubeMaster     CubeMaster     `yaml:"cubemaster"`
+	Console        Console        `yaml:"console"`
 	TemplateCenter TemplateCenter `yaml:"templatecenter"`
 	Cubelet        Cubelet        `yaml:"cubelet"`
 	Proxy          Proxy          `yaml:"proxy"`

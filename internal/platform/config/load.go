@@ -80,6 +80,7 @@ func Default() Config {
 		Control:      defaultControl(),
 		WorkspaceAPI: defaultWorkspaceAPI(),
 		E2B:          defaultE2B(),
+		Console:      defaultConsole(),
 		Objects:      defaultObjects(),
 		Controller:   defaultController(),
 		Proxy: Proxy{

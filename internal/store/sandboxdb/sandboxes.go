@@ -295,9 +295,9 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 		return s, err
 	}
 	since, endedPaused := runningSinceAfter(tx, s, to), s.State == sandbox.Paused && to == sandbox.Terminating
-	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ?, running_since_us = ?, ended_paused = (ended_paused OR ?) WHERE id = ? AND state = ? AND version = ?`,
+	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ?, running_since_us = ?, ended_paused = (ended_paused OR ?), create_took_us = create_took_us + ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), []byte(s.HostID), []byte(s.IP), []byte(fault.Clip(s.Reason, maxReason)), tx.Now.UnixMicro(),
-		micros(s.ExpiresAt), int64(s.Life.Generation), s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, wish, micros(since), endedPaused, string(s.ID), string(s.State), s.Version)
+		micros(s.ExpiresAt), int64(s.Life.Generation), s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, wish, micros(since), endedPaused, createTook(tx, s, on), string(s.ID), string(s.State), s.Version)
 	if err == nil && n == 0 {
 		err = fault.VersionConflict
 	}
@@ -310,6 +310,14 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 	tx.Moved("sandbox", string(s.ID), string(on), string(s.State), string(to))
 	s.State, s.Version, s.ChangedAt, s.RunningSince = to, s.Version+1, tx.Now, since
 	return s, nil
+}
+
+// createTook returns the duration of the create of s in microseconds if this move completes it, and else 0.
+func createTook(tx *store.Tx, s sandbox.Sandbox, on sandbox.Event) int64 {
+	if on != sandbox.OnStarted {
+		return 0
+	}
+	return max(1, tx.Now.Sub(s.CreatedAt).Microseconds())
 }
 
 // ChangeSandbox writes what of a sandbox changes beside its state and its

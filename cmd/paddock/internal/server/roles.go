@@ -89,6 +89,8 @@ type process struct {
 	listening []string
 	announced chan struct{} // closed after the banner of `up`
 
+	console serve.Service // nil if the process serves no console
+
 	e2b                http.Handler // see e2bHandler
 	e2bAddr, proxyAddr string       // empty if the process does not run that role
 
@@ -239,7 +241,7 @@ func (p *process) open(ctx context.Context, roles []string) error {
 		var err error
 		switch role {
 		case "master":
-			err = p.openMaster(ctx, listeners[role])
+			err = p.openMaster(ctx, listeners)
 			p.openCubeMaster(ctx, listeners["cubemaster"])
 		case "templatecenter":
 			err = p.openCenter(ctx, listeners[role])
@@ -258,6 +260,9 @@ func (p *process) open(ctx context.Context, roles []string) error {
 			return err
 		}
 	}
+	if p.console != nil { // last, so that it stops first: its streams would delay the other roles
+		p.parts = append(p.parts, serve.Named{Name: "console", Service: p.console})
+	}
 	return nil
 }
 
@@ -271,7 +276,7 @@ func (p *process) store(ctx context.Context) (_ *store.Store, err error) {
 	return p.db, err
 }
 
-func (p *process) openMaster(ctx context.Context, l net.Listener) error {
+func (p *process) openMaster(ctx context.Context, listeners map[string]net.Listener) error {
 	db, err := p.store(ctx)
 	if err != nil {
 		return err
@@ -293,7 +298,11 @@ func (p *process) openMaster(ctx context.Context, l net.Listener) error {
 			return nil
 		})})
 	}
-	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(l, p.log, m.Handler())})
+	handler, err := p.openConsole(m.Handler(), listeners)
+	if err != nil {
+		return err
+	}
+	p.parts = append(p.parts, serve.Named{Name: "master", Service: m}, serve.Named{Name: "master.http", Service: serve.HTTPOn(listeners["master"], p.log, handler)})
 	return nil
 }
 

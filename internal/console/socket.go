@@ -1,0 +1,214 @@
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/coder/websocket/wsjson"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
+)
+
+const (
+	maxFrameBytes = 1 << 20
+	shellTimeout  = 24 * time.Hour // the longest exec
+	pongTimeout   = time.Minute
+)
+
+var loginShell = []string{"sh", "-c", "command -v bash >/dev/null 2>&1 && exec bash -l; exec sh -l"}
+
+// frame is a text message of a terminal's WebSocket. Binary messages are input and output.
+type frame struct {
+	// The server sends ready, exit and error. The browser sends resize, ack and close.
+	Type     string        `json:"type"`
+	Terminal string        `json:"terminal,omitempty"`
+	Resumed  *bool         `json:"resumed,omitempty"`
+	Offset   *int64        `json:"offset,omitempty"`
+	Columns  uint32        `json:"columns,omitempty"`
+	Rows     uint32        `json:"rows,omitempty"`
+	Error    *fault.Detail `json:"error,omitempty"`
+	*client.ExecExit
+}
+
+func errorFrame(err error) *frame { return &frame{Type: "error", Error: new(fault.DetailOf(err))} }
+
+// viewer is one WebSocket that shows a terminal.
+type viewer struct {
+	conn   *websocket.Conn
+	master *client.Client
+	*terminal
+}
+
+// serveTerminal connects a WebSocket to a new shell, or to the one that it names. Browsers hide the
+// response to a failed upgrade, so errors after authentication are sent as frames.
+func (c *Console) serveTerminal(w http.ResponseWriter, r *http.Request, s session) {
+	if r.Header.Get("Upgrade") == "" {
+		serve.WriteError(w, r, &fault.Error{Code: fault.InvalidInput, Message: "the terminal needs a WebSocket", Remedy: "make the reverse proxy pass on the Upgrade and Connection headers"})
+		return
+	}
+	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true}) // withSession checked the origin
+	if err != nil {
+		return // Accept has responded
+	}
+	defer conn.CloseNow() //nolint:errcheck // it is usually closed already
+	conn.SetReadLimit(maxFrameBytes)
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	defer context.AfterFunc(c.running, cancel)()
+
+	v := viewer{conn: conn, master: c.masterClient(r, s.key)}
+	last := c.show(ctx, v, s, r.URL.Query())
+	// Without a last frame the browser reconnects, which it should after a restart.
+	if last != nil && c.running.Err() == nil && wsjson.Write(ctx, conn, last) == nil {
+		_ = conn.Close(websocket.StatusNormalClosure, "") // the browser may have closed first
+	}
+}
+
+// show runs a viewer. It returns the frame that ends the terminal, or nil if the connection was lost.
+func (c *Console) show(parent context.Context, v viewer, s session, query url.Values) *frame {
+	size, offset, err := parseTerminalQuery(query)
+	if err != nil {
+		return errorFrame(err)
+	}
+	v.terminal = c.terminals.find(query.Get("terminal"), s.token, query.Get("sandbox_id"))
+	resumed := v.terminal != nil
+	if resumed {
+		_, err = v.master.WhoAmI(parent) // the output that is kept needs a valid key too
+	} else {
+		v.terminal, err = c.startShell(v.master, s, client.ExecRequest{
+			SandboxID: query.Get("sandbox_id"), User: query.Get("user"), Command: loginShell, Terminal: &size,
+			Envs: map[string]string{"TERM": "xterm-256color", "COLORTERM": "truecolor"}, TimeoutMS: shellTimeout.Milliseconds(),
+		})
+		offset = 0
+	}
+	if err != nil {
+		return errorFrame(err)
+	}
+	ctx, cancel := context.WithCancelCause(parent)
+	defer cancel(nil)
+	offset, detach := v.attach(offset, func() { cancel(errTakenOver) }, c.Timings.TerminalGrace)
+	defer detach()
+
+	var started bool
+	if v.await(ctx, func() bool { started = v.pid != 0; return started || v.last != nil }) != nil {
+		return nil
+	}
+	if started && wsjson.Write(ctx, v.conn, frame{Type: "ready", Terminal: v.id, Resumed: &resumed, Offset: &offset}) != nil {
+		return nil
+	}
+	if resumed {
+		v.resize(ctx, size)
+	}
+	// Cancelling a read or a ping closes the connection, so these outlive ctx for the last frame.
+	go func() { cancel(v.receive(parent)) }()
+	go func() { cancel(v.ping(parent, c.Timings.Ping)) }()
+	for {
+		output, last, err := v.next(ctx, offset)
+		switch {
+		case errors.Is(context.Cause(ctx), errTakenOver):
+			return errorFrame(errTakenOver)
+		case last != nil:
+			v.hangUp()
+			return last
+		case err != nil, v.conn.Write(ctx, websocket.MessageBinary, output) != nil:
+			return nil
+		}
+		offset += int64(len(output))
+	}
+}
+
+var errTakenOver = &fault.Error{Code: fault.Cancelled, Message: "the terminal was opened in another window", Remedy: "continue there, or open a new terminal"}
+
+func parseTerminalQuery(query url.Values) (size client.TerminalSize, offset int64, err error) {
+	numbers := map[string]int64{"columns": 80, "rows": 24, "offset": 0}
+	for name := range numbers {
+		if given := query.Get(name); given != "" {
+			n, err := strconv.ParseInt(given, 10, 64)
+			if err != nil || n < 0 || name != "offset" && (n < 1 || n > 10_000) {
+				return size, 0, fault.New(fault.InvalidInput, "%s %.20q: not a number in its range", name, given)
+			}
+			numbers[name] = n
+		}
+	}
+	return client.TerminalSize{Columns: uint32(numbers["columns"]), Rows: uint32(numbers["rows"])}, numbers["offset"], nil //nolint:gosec // checked above
+}
+
+// startShell runs a shell until it exits, its terminal is hung up, or the session ends. The terminal
+// stays until it is hung up, so that a browser that reconnects learns how the shell ended.
+func (c *Console) startShell(master *client.Client, s session, req client.ExecRequest) (*terminal, error) {
+	ctx, cancel := c.whileValid(c.running, s)
+	t := &terminal{id: rand.Text(), sessionToken: s.token, sandboxID: req.SandboxID, hangUp: cancel, changed: make(chan struct{})}
+	context.AfterFunc(ctx, func() { t.update(func() { t.closed = true }) })
+	run := func() {
+		exit, err := master.ExecWithStreams(ctx, req, client.ExecStreams{Stdin: t, Stdout: t, Stderr: t, Started: func(pid uint32) { t.update(func() { t.pid = pid }) }})
+		last := &frame{Type: "exit", ExecExit: &exit}
+		if ctx.Err() != nil {
+			last = errorFrame(context.Cause(ctx))
+		} else if err != nil {
+			if _, invalid := master.WhoAmI(ctx); invalid != nil { // a revocation only cancels the exec
+				err = invalid
+			}
+			last = errorFrame(err)
+		}
+		t.update(func() { t.closed, t.last = true, last })
+		<-ctx.Done()
+		c.terminals.remove(t)
+	}
+	if err := c.terminals.add(t, func() { c.shells.Go(run) }); err != nil {
+		cancel()
+		return nil, err
+	}
+	return t, nil
+}
+
+// receive handles the browser's messages until the connection fails.
+func (v viewer) receive(ctx context.Context) error {
+	for {
+		kind, data, err := v.conn.Read(ctx)
+		if err != nil {
+			return err
+		}
+		var f frame
+		switch {
+		case kind == websocket.MessageBinary:
+			v.send(data)
+		case json.Unmarshal(data, &f) != nil:
+			return errors.Join(v.conn.Close(websocket.StatusInvalidFramePayloadData, "a text frame must be a JSON object"), fault.InvalidInput)
+		case f.Type == "ack" && f.Offset != nil:
+			v.acknowledge(*f.Offset)
+		case f.Type == "resize":
+			v.resize(ctx, client.TerminalSize{Columns: f.Columns, Rows: f.Rows})
+		case f.Type == "close":
+			v.hangUp()
+		}
+	}
+}
+
+func (v viewer) resize(ctx context.Context, size client.TerminalSize) {
+	v.mu.Lock()
+	pid := v.pid
+	v.mu.Unlock()
+	_ = v.master.ResizeTerminal(ctx, v.sandboxID, pid, size) // the exec reports a shell that has ended
+}
+
+// ping keeps an idle connection open through proxies, and returns when the browser stops responding.
+func (v viewer) ping(ctx context.Context, interval time.Duration) (err error) {
+	for err == nil {
+		if err = backoff.Sleep(ctx, interval); err == nil {
+			bounded, cancel := context.WithTimeout(ctx, pongTimeout)
+			err = v.conn.Ping(bounded)
+			cancel()
+		}
+	}
+	return err
+}
