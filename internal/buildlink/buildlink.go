@@ -3,7 +3,8 @@ package buildlink
 
 // Routes of the guest.
 const (
-	PathFiles   = "/build/files"   // PUT: extracts a tar archive at the root
+	PathNames   = "/build/names"   // PUT, before all others: the paths of the image's files, each ending in a NUL
+	PathFiles   = "/build/files"   // PUT: applies a sequence of OCI layers to the root
 	PathRun     = "/build/run"     // POST: runs a Command; the response is its output
 	PathChanges = "/build/changes" // GET: what the last command changed, as an OCI layer
 )

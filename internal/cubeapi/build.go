@@ -18,14 +18,16 @@ const (
 
 // BuildSandboxRequest asks for the sandbox of a build stage. It replaces the job's previous one.
 type BuildSandboxRequest struct {
-	Holder      string `json:"holder"` // with Epoch, the builder's lease on the job
-	Epoch       int64  `json:"epoch"`
-	GuestSHA256 string `json:"guest_sha256"`
-	ImageBytes  int64  `json:"image_bytes"` // of the files that the stage starts with
+	Holder     string `json:"holder"` // with Epoch, the builder's lease on the job
+	Epoch      int64  `json:"epoch"`
+	ArtifactID string `json:"artifact_id"` // the sandbox's image
+	ExtraBytes int64  `json:"extra_bytes"` // of the files that are extracted over it
+	// Built describes that artifact after the master has not found it. Such a request gets no sandbox.
+	Built *JobReport `json:"built,omitempty"`
 }
 
-// BuildSandboxResponse has a sandbox, or else the job that must finish before the request is
-// repeated, because it makes the empty template that build sandboxes start from.
+// BuildSandboxResponse has a sandbox, or else the request must be repeated, after the job that
+// distributes the image has finished.
 type BuildSandboxResponse struct {
 	SandboxID   string `json:"sandbox_id,omitempty"`
 	AccessToken string `json:"access_token,omitempty"`

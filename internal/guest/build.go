@@ -50,13 +50,16 @@ func (g *Guest) buildRoute(serve func(http.ResponseWriter, *http.Request, *build
 	}
 }
 
-func extractBuildFiles(w http.ResponseWriter, r *http.Request, root *buildfs.Root) error {
-	if err := root.Extract(bufio.NewReaderSize(r.Body, buildBuffer)); err != nil {
-		_, _ = io.Copy(io.Discard, r.Body) // or the sender may miss the response
-		return ofFile("the image", err)
+// receiveBuildData serves a route that only takes data.
+func receiveBuildData(take func(*buildfs.Root, io.Reader) error) func(http.ResponseWriter, *http.Request, *buildfs.Root) error {
+	return func(w http.ResponseWriter, r *http.Request, root *buildfs.Root) error {
+		if err := take(root, r.Body); err != nil {
+			_, _ = io.Copy(io.Discard, r.Body) // or the sender may miss the response
+			return ofFile("the image", err)
+		}
+		w.WriteHeader(http.StatusNoContent)
+		return nil
 	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
 }
 
 func sendBuildChanges(w http.ResponseWriter, _ *http.Request, root *buildfs.Root) error {

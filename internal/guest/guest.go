@@ -28,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/buildlink"
 	"github.com/paddock-dev/paddock/internal/envdpb"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/guest/buildfs"
 	"github.com/paddock-dev/paddock/internal/nodelink"
 )
 
@@ -227,7 +228,8 @@ func (g *Guest) Handler() http.Handler {
 	mux.HandleFunc("GET /metrics", g.metrics)
 	mux.HandleFunc("GET /loopback", g.loopback)
 	mux.HandleFunc("GET "+nodelink.PathUpgrade, g.bridgeNode)
-	mux.HandleFunc("PUT "+buildlink.PathFiles, g.buildRoute(extractBuildFiles))
+	mux.HandleFunc("PUT "+buildlink.PathNames, g.buildRoute(receiveBuildData((*buildfs.Root).SetNames)))
+	mux.HandleFunc("PUT "+buildlink.PathFiles, g.buildRoute(receiveBuildData((*buildfs.Root).Extract)))
 	mux.HandleFunc("POST "+buildlink.PathRun, g.buildRoute(g.runBuildCommand))
 	mux.HandleFunc("GET "+buildlink.PathChanges, g.buildRoute(sendBuildChanges))
 	return crossOrigin(g.life.within(g.admit(mux)))

@@ -50,6 +50,9 @@ var Definitions = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 	},
 })
 
+// BuildSandboxImage is the image of the templates that the sandboxes of builds start from.
+const BuildSandboxImage = "build://sandbox"
+
 // Usable reports whether sandboxes may be made from a template in state s.
 func (s State) Usable() bool { return s == Ready || s == PartiallyReady }
 

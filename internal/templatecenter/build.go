@@ -296,7 +296,7 @@ func lockOf(id template.ArtifactID) string { return id.BuildLock() }
 // master has the row: the next in line must find it.
 func (c *Center) settle(ctx context.Context, j claim, im *rootfs.Image, settings cubeapi.JobReport, t *teller) error {
 	for try := 1; ; try++ {
-		done, err := c.make(ctx, j, im, t)
+		done, err := c.make(ctx, j, im, t.say, func() { t.phase(template.PhaseStoring) })
 		if err != nil {
 			return err
 		}
@@ -368,8 +368,8 @@ func (c *Center) row(ctx context.Context, id template.ArtifactID) (a template.Ar
 	return a, err == nil, err
 }
 
-// make finds or makes the artifact of im.
-func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, t *teller) (done cubeapi.JobReport, err error) {
+// make finds or makes the artifact of im. It calls storing when the image has been written.
+func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, say func(string, ...any), storing func()) (done cubeapi.JobReport, err error) {
 	key := im.ContentKey()
 	id := template.ArtifactIDOf(key)
 	done = cubeapi.JobReport{
@@ -382,7 +382,7 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, t *teller)
 		return done, err
 	}
 	if have != nil {
-		t.say("reusing identical artifact %s: %d bytes", id, have.SizeBytes)
+		say("reusing identical artifact %s: %d bytes", id, have.SizeBytes)
 		done.Ext4SHA256, done.Ext4SizeBytes, done.Reused = have.SHA256, have.SizeBytes, true
 		done.StorageBackend, done.ObjectKey = have.Backend, have.Location // they may be in the directory of before
 		return done, nil
@@ -397,10 +397,10 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, t *teller)
 		return done, err
 	}
 	for i, l := range res.Receipt.Layers {
-		t.say("layer %d of %d, %s: %d bytes pulled, %d bytes and %d entries in its archive", i+1, len(res.Receipt.Layers), l.Digest, l.SizeBytes, l.ArchiveBytes, l.Entries)
+		say("layer %d of %d, %s: %d bytes pulled, %d bytes and %d entries in its archive", i+1, len(res.Receipt.Layers), l.Digest, l.SizeBytes, l.ArchiveBytes, l.Entries)
 	}
-	t.say("ext4 image: %d entries, %d bytes, sha256 %s", res.Entries, res.SizeBytes, res.SHA256)
-	t.phase(template.PhaseStoring)
+	say("ext4 image: %d entries, %d bytes, sha256 %s", res.Entries, res.SizeBytes, res.SHA256)
+	storing()
 	defer func() {
 		if err != nil && stillLocked(ctx) {
 			c.unstore(ctx, id)
@@ -426,7 +426,7 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, t *teller)
 	if err := c.keep.Put(ctx, objectKey(id), file); err != nil {
 		return done, err
 	}
-	t.say("stored in %s as %s", c.keep.Backend(), objectKey(id))
+	say("stored in %s as %s", c.keep.Backend(), objectKey(id))
 	c.metrics.bytes.WithLabelValues("stored").Add(float64(res.SizeBytes))
 	done.Ext4SHA256, done.Ext4SizeBytes = res.SHA256, res.SizeBytes
 	if _, done.ManifestSHA256, err = manifestOf(res.Receipt).Encode(); err != nil {

@@ -9,7 +9,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"hash"
 	"io"
 	"log/slog"
@@ -17,7 +16,6 @@ import (
 	"path"
 	"regexp"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,7 +25,6 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
@@ -93,9 +90,14 @@ func (c *Center) export(ctx context.Context, id template.ID, imageName string, s
 	if err != nil {
 		return err
 	}
-	config, err := exportConfig(d, a)
+	settings, err := templateConfig(d, a)
 	if err != nil {
 		return err
+	}
+	created := v1.Time{Time: d.CreatedAt.UTC()}
+	config := v1.ConfigFile{
+		Architecture: runtime.GOARCH, OS: "linux", Created: created, Config: ociConfig(settings),
+		History: []v1.History{{Created: created, CreatedBy: "paddock tpl export " + string(d.ID)}},
 	}
 	select {
 	case c.measuring <- struct{}{}:
@@ -140,34 +142,6 @@ func exportTag(d template.Definition, given string) (name.Tag, error) {
 
 // repositoryForm matches the aliases that Docker accepts as the name of an image.
 var repositoryForm = regexp.MustCompile(`^[a-z0-9]+(-*[a-z0-9])+$`)
-
-// exportConfig returns the image's configuration with the template's own settings applied.
-func exportConfig(d template.Definition, a template.Artifact) (v1.ConfigFile, error) {
-	var r client.FromImageRequest
-	if err := json.Unmarshal(d.Request, &r); err != nil {
-		return v1.ConfigFile{}, fault.Wrap(fault.Internal, err, "stored request of template %s", d.ID)
-	}
-	c := v1.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: slices.Clone(a.Env), WorkingDir: a.WorkingDir, User: a.User, ExposedPorts: map[string]struct{}{}}
-	for _, p := range r.ExposedPorts {
-		c.ExposedPorts[fmt.Sprintf("%d/tcp", p)] = struct{}{}
-	}
-	o := cmp.Or(r.Overrides, &client.ContainerOverride{})
-	if len(o.Command) > 0 {
-		c.Entrypoint, c.Cmd = o.Command, nil
-	}
-	if len(o.Args) > 0 {
-		c.Cmd = o.Args
-	}
-	c.WorkingDir = cmp.Or(o.WorkingDir, c.WorkingDir)
-	for _, e := range o.Envs {
-		c.Env = append(slices.DeleteFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, e.Key+"=") }), e.Key+"="+e.Value)
-	}
-	created := v1.Time{Time: d.CreatedAt.UTC()}
-	return v1.ConfigFile{
-		Architecture: runtime.GOARCH, OS: "linux", Created: created, Config: c,
-		History: []v1.History{{Created: created, CreatedBy: "paddock tpl export " + string(d.ID)}},
-	}, nil
-}
 
 func measureLayer(write func(io.Writer) error) (d v1.Descriptor, err error) {
 	sum := &countedHash{Hash: sha256.New()}

@@ -200,18 +200,6 @@ func (q *queue) free() int {
 	return max(0, q.limit-len(q.inHand))
 }
 
-// lend allows one more concurrent build until the result is called.
-func (q *queue) lend() (reclaim func()) {
-	change := func(by int) {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.limit += by
-	}
-	change(1)
-	q.rouse()
-	return func() { change(-1) }
-}
-
 // knows reports whether this process could build j, as far as credentials go.
 func (q *queue) knows(j template.Job) bool {
 	q.mu.Lock()

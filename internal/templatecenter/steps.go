@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/buildplan"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/rootfs"
@@ -62,8 +63,8 @@ func (c *Center) trySteps(ctx context.Context, j claim, req client.FromImageRequ
 		Spec: *req.Build, Secrets: j.hand.secrets, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Dir: spool,
 		Room:   func(ctx context.Context) error { return c.workRoom(ctx, req.SourceImageRef) },
 		Inputs: inputs, Cache: stepCache{c, j.job.Tenant},
-		NewSandbox: func(ctx context.Context, imageBytes int64) (imagebuild.Sandbox, error) {
-			return c.newBuildSandbox(ctx, j, t, imageBytes)
+		NewSandbox: func(ctx context.Context, root imagebuild.Root) (imagebuild.Sandbox, error) {
+			return c.newBuildSandbox(ctx, j, t, root)
 		},
 		Log: func(line string) { t.say("%s", line) }, Progress: t.steps,
 	})
@@ -89,24 +90,26 @@ func tcpPorts(exposed []string) (ports []int) {
 	return ports
 }
 
-// writeBuiltImage moves the layers of im into an OCI layout.
+// ociConfig returns the parts of c that a template keeps in its image.
+func ociConfig(c buildplan.Config) v1.Config {
+	config := v1.Config{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User, ExposedPorts: map[string]struct{}{}}
+	for _, p := range c.ExposedPorts {
+		config.ExposedPorts[p] = struct{}{}
+	}
+	return config
+}
+
+// writeBuiltImage links the layers of im into an OCI layout.
 func writeBuiltImage(dir string, im *imagebuild.Image) error {
 	store, err := newBlobs(dir)
 	if err != nil {
 		return err
 	}
-	c := im.Config
-	config := v1.ConfigFile{
-		Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers"},
-		Config: v1.Config{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, WorkingDir: c.WorkingDir, User: c.User, ExposedPorts: map[string]struct{}{}},
-	}
-	for _, p := range c.ExposedPorts {
-		config.Config.ExposedPorts[p] = struct{}{}
-	}
+	config := v1.ConfigFile{Architecture: runtime.GOARCH, OS: "linux", RootFS: v1.RootFS{Type: "layers"}, Config: ociConfig(im.Config)}
 	var layers []v1.Descriptor
 	for _, l := range im.Layers {
 		digest := v1.Hash{Algorithm: "sha256", Hex: strings.TrimPrefix(l.Digest, "sha256:")}
-		if err := os.Rename(l.Path, filepath.Join(string(store), digest.Hex)); err != nil {
+		if err := os.Link(l.Path, filepath.Join(string(store), digest.Hex)); err != nil && !errors.Is(err, os.ErrExist) {
 			return fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 		}
 		layers = append(layers, v1.Descriptor{MediaType: types.OCIUncompressedLayer, Digest: digest, Size: l.Size})

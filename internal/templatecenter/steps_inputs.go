@@ -74,9 +74,9 @@ func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Bas
 	if err != nil {
 		return nil, err
 	}
-	var settings client.FromImageRequest
-	if err := json.Unmarshal(d.Request, &settings); err != nil {
-		return nil, fault.Wrap(fault.Internal, err, "stored request of template %s", d.ID)
+	config, err := templateConfig(d, a)
+	if err != nil {
+		return nil, err
 	}
 	in.t.say("%s is template %s", ref, d.ID)
 	layer := func(ctx context.Context, read func(io.Reader) (string, error)) error {
@@ -85,13 +85,17 @@ func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Bas
 			return err
 		})
 	}
-	return &imagebuild.Base{Key: a.SHA256, Config: templateConfig(a.ImageConfig, settings), Layers: []imagebuild.BaseLayer{layer}}, nil
+	return &imagebuild.Base{Key: a.SHA256, Artifact: string(a.ID), Config: config, Layers: []imagebuild.BaseLayer{layer}}, nil
 }
 
-// templateConfig returns what a stage inherits from a template: its image's configuration, with the
-// template's own settings where a Dockerfile has an instruction for them.
-func templateConfig(image template.ImageConfig, r client.FromImageRequest) buildplan.Config {
-	c := buildplan.Config{Entrypoint: image.Entrypoint, Cmd: image.Cmd, Env: slices.Clone(image.Env), WorkingDir: image.WorkingDir, User: image.User}
+// templateConfig returns the configuration of a template's image, with the template's own settings
+// where a Dockerfile has an instruction for them.
+func templateConfig(d template.Definition, a template.Artifact) (buildplan.Config, error) {
+	var r client.FromImageRequest
+	if err := json.Unmarshal(d.Request, &r); err != nil {
+		return buildplan.Config{}, fault.Wrap(fault.Internal, err, "stored request of template %s", d.ID)
+	}
+	c := buildplan.Config{Entrypoint: a.Entrypoint, Cmd: a.Cmd, Env: slices.Clone(a.Env), WorkingDir: a.WorkingDir, User: a.User}
 	for _, p := range r.ExposedPorts {
 		c.ExposedPorts = append(c.ExposedPorts, fmt.Sprintf("%d/tcp", p))
 	}
@@ -109,7 +113,7 @@ func templateConfig(image template.ImageConfig, r client.FromImageRequest) build
 	if p := o.Probe; p != nil {
 		c.Healthcheck = &buildplan.Healthcheck{Probe: p}
 	}
-	return c
+	return c, nil
 }
 
 func (in *stepInputs) image(ctx context.Context, ref string) (*imagebuild.Base, error) {

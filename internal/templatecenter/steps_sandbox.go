@@ -10,7 +10,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,8 +19,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
-	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 	"github.com/paddock-dev/paddock/internal/templatecenter/imagebuild"
 )
@@ -50,33 +47,34 @@ type buildSandbox struct {
 	pingsEnded sync.WaitGroup
 }
 
-func (c *Center) newBuildSandbox(ctx context.Context, j claim, t *teller, imageBytes int64) (imagebuild.Sandbox, error) {
-	guest, err := os.Open(c.cfg.TemplateCenter.GuestBinary)
+func (c *Center) newBuildSandbox(ctx context.Context, j claim, t *teller, root imagebuild.Root) (imagebuild.Sandbox, error) {
+	im, err := c.openSandboxImage(ctx, j, root)
 	if err != nil {
-		return nil, fault.Wrap(fault.ToolMissing, err, "templatecenter.guest_binary")
+		return nil, err
 	}
-	defer guest.Close()
-	req := cubeapi.BuildSandboxRequest{Holder: j.Holder, Epoch: int64(j.Epoch), ImageBytes: imageBytes}
-	if req.GuestSHA256, _, err = sumOf(ctx, guest); err != nil {
-		return nil, fault.Wrap(fault.ToolMissing, err, "templatecenter.guest_binary")
-	}
+	defer im.close() //nolint:errcheck // the next start sweeps the work directory
 	retry := backoff.New(firstBackoff, maxBackoff)
-	for began, told := time.Now(), false; ; {
-		resp, err := c.report.CreateBuildSandbox(ctx, string(j.job.ID), req)
+	for deadline := (time.Time{}); ; {
+		resp, err := c.report.CreateBuildSandbox(ctx, string(j.job.ID), cubeapi.BuildSandboxRequest{Holder: j.Holder, Epoch: int64(j.Epoch), ArtifactID: string(im.artifact), ExtraBytes: root.Extra})
+		if errors.Is(err, fault.ArtifactNotFound) {
+			t.say("  making an image for the sandbox")
+			resp, err = c.storeSandboxImage(ctx, j, t, im)
+		}
 		switch {
-		case err == nil && resp.AwaitJobID != "":
-			t.say("  preparing the hosts for builds, in job %s", resp.AwaitJobID)
-			err = c.awaitJob(ctx, template.JobID(resp.AwaitJobID))
-		case err == nil:
+		case err == nil && resp.SandboxID != "":
 			t.say("  running in sandbox %s", resp.SandboxID)
 			s := &buildSandbox{c: c, job: string(j.job.ID), id: resp.SandboxID, token: resp.AccessToken}
 			s.keepAlive(ctx)
 			return s, nil
-		case worthWaiting(err) && time.Since(began) < sandboxWait:
-			if !told {
+		case err == nil && resp.AwaitJobID != "":
+			t.say("  distributing the sandbox's image in job %s", resp.AwaitJobID)
+			err = c.awaitJob(ctx, template.JobID(resp.AwaitJobID))
+		case err != nil && worthWaiting(err) && (deadline.IsZero() || time.Now().Before(deadline)):
+			if deadline.IsZero() {
+				deadline = time.Now().Add(sandboxWait)
 				t.say("  waiting for a sandbox: %s", fault.Describe(err).Message)
 			}
-			told, err = true, retry.Wait(ctx)
+			err = retry.Wait(ctx)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("create the build's sandbox: %w", err)
@@ -84,31 +82,9 @@ func (c *Center) newBuildSandbox(ctx context.Context, j claim, t *teller, imageB
 	}
 }
 
-// worthWaiting reports whether a create may succeed shortly. Its template may just have been replaced.
+// worthWaiting reports whether a create may succeed shortly. Its template may just have expired.
 func worthWaiting(err error) bool {
 	return fault.Of(err).Class.Retry && !errors.Is(err, fault.QuotaExceeded) || errors.Is(err, fault.TemplateNotReady) || errors.Is(err, fault.TemplateNotFound)
-}
-
-// awaitJob waits for another job. It lends that job the caller's place among the concurrent builds,
-// because all places may be taken by builds that wait for it.
-func (c *Center) awaitJob(ctx context.Context, id template.JobID) error {
-	defer c.queue.lend()()
-	for poll := backoff.New(10*time.Millisecond, 200*time.Millisecond); ; {
-		var j template.Job
-		err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-			j, err = templatedb.GetJob(ctx, tx, id)
-			return err
-		})
-		switch {
-		case err != nil || j.State == template.JobReady:
-			return err
-		case !j.State.Active():
-			return fault.FromName(j.ErrorCode, 0, fmt.Sprintf("job %s: %s", id, j.Error))
-		}
-		if err := poll.Wait(ctx); err != nil {
-			return err
-		}
-	}
 }
 
 // keepAlive keeps the sandbox from its idle timeout while the builder does other work.
@@ -214,8 +190,8 @@ func asJSON(v any) func(io.Writer) error {
 	return func(w io.Writer) error { return json.NewEncoder(w).Encode(v) }
 }
 
-func (s *buildSandbox) Extract(ctx context.Context, write func(io.Writer) error) error {
-	_, err := s.call(ctx, http.MethodPut, buildlink.PathFiles, write, nil)
+func (s *buildSandbox) Send(ctx context.Context, route string, write func(io.Writer) error) error {
+	_, err := s.call(ctx, http.MethodPut, route, write, nil)
 	return err
 }
 

@@ -1,4 +1,4 @@
-// Package buildfs manages the root file system of a build sandbox. It extracts the image there,
+// Package buildfs manages the root file system of a build sandbox. It extracts layers there,
 // provides a command's secrets and caches, and finds what the command changed.
 package buildfs
 
@@ -12,8 +12,11 @@ import (
 	"strings"
 )
 
-// privateDir holds what a command needs but must not leave in the image.
-const privateDir = ".paddock/build"
+const (
+	guestFile  = ".paddock/guest"
+	privateDir = ".paddock/build" // holds what a command needs but must not leave in the image
+	scriptFile = privateDir + "/script"
+)
 
 // resolverFiles are written by the host. As in a container, they hide those of the image.
 var resolverFiles = []string{"etc/hostname", "etc/hosts", "etc/resolv.conf"}
@@ -28,13 +31,15 @@ func ofSandbox(name string) bool {
 type Root struct {
 	dir      string
 	resolver map[string][]byte
-	baseline *listing // the files before the next command; nil if they must be listed again
+	overlay  overlay
+	baseline *node // the files before the next command
+	stale    bool  // baseline must be scanned again
 	writes   *writeWatch
 }
 
 // Open takes over the root file system at dir.
 func Open(dir string) (*Root, error) {
-	r := &Root{dir: dir, resolver: map[string][]byte{}}
+	r := &Root{dir: dir, resolver: map[string][]byte{}, stale: true}
 	for _, name := range resolverFiles {
 		if data, err := os.ReadFile(r.path(name)); err == nil {
 			r.resolver[name] = data
@@ -44,6 +49,10 @@ func Open(dir string) (*Root, error) {
 	if err := os.Remove(r.path("tmp/.paddock")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	if err := errors.Join(os.MkdirAll(r.path(privateDir), 0o755), os.WriteFile(r.path(scriptFile), nil, 0o755)); err != nil { //nolint:gosec // any user may run it
+		return nil, err
+	}
+	r.overlay = detectOverlay(r.path(guestFile), r.path(scriptFile), r.path(privateDir))
 	var err error
 	r.writes, err = newWriteWatch()
 	return r, err
@@ -57,14 +66,14 @@ func (r *Root) Prepare() (err error) {
 		if have, err := os.ReadFile(r.path(name)); err == nil && bytes.Equal(have, want) {
 			continue
 		}
-		r.baseline = nil
+		r.stale = true
 		err := errors.Join(os.MkdirAll(r.path("etc"), 0o755), os.RemoveAll(r.path(name)), os.WriteFile(r.path(name), want, 0o644)) //nolint:gosec // every user reads them
 		if err != nil {
 			return err
 		}
 	}
-	if r.baseline == nil {
-		if r.baseline, err = r.list(); err != nil {
+	if r.stale {
+		if err := r.rescan(); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -16,60 +17,59 @@ import (
 
 const whiteout = ".wh."
 
-// status is what identifies one version of a file.
-type status struct {
-	dev, ino       uint64
-	size           int64
-	mtime, ctime   unix.Timespec
-	mode, uid, gid uint32
-	linked         bool
-}
-
-func (s status) kind() uint32 { return s.mode & unix.S_IFMT }
-
-// listing holds the files of the image. Parents come before their entries in names.
-type listing struct {
-	names []string
-	files map[string]status
-}
-
-// list walks the file system, and watches every directory for writes.
-func (r *Root) list() (*listing, error) {
-	l := &listing{files: map[string]status{}}
-	return l, r.listDir(l, "")
-}
-
-func (r *Root) listDir(l *listing, dir string) error {
-	if err := r.writes.watch(r.path(dir), dir); err != nil {
-		return fmt.Errorf("watch /%s: %w", dir, err)
+// WriteChanges writes what has changed since Prepare as an OCI layer.
+func (r *Root) WriteChanges(w io.Writer) error {
+	before := r.baseline
+	if r.stale {
+		return errors.New("no command has run")
 	}
-	f, err := os.Open(r.path(dir))
+	written, err := r.writes.drain()
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	entries, err := f.Readdirnames(-1)
-	if err != nil {
+	if err := r.rescan(); err != nil {
 		return err
 	}
-	slices.Sort(entries)
-	fd := int(f.Fd())
-	for _, entry := range entries {
-		name := path.Join(dir, entry)
-		if ofSandbox(name) {
+	out := layerWriter{root: r, tar: tar.NewWriter(w), links: map[[2]uint64]string{}, buffer: make([]byte, copyBuffer), suspect: map[uint64]bool{}, suspectAll: written.overflow}
+	for name := range written.names {
+		n := r.baseline
+		for part := range strings.SplitSeq(name, "/") {
+			n = n.child(part)
+		}
+		if n != nil && n.status != nil {
+			out.suspect[n.ino] = true
+		}
+	}
+	if err := out.compare("", before, r.baseline); err != nil {
+		return err
+	}
+	return out.tar.Close()
+}
+
+// compare writes the differences between two versions of a directory. before may be nil.
+func (w layerWriter) compare(dir string, before, after *node) error {
+	if before != nil {
+		for _, entry := range slices.Sorted(maps.Keys(before.children)) {
+			if after.children[entry] != nil {
+				continue
+			}
+			if err := w.tar.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: path.Join(dir, whiteout+entry)}); err != nil {
+				return err
+			}
+		}
+	}
+	for _, entry := range slices.Sorted(maps.Keys(after.children)) {
+		name, old, n := path.Join(dir, entry), before.child(entry), after.children[entry]
+		if n.status == nil {
 			continue
 		}
-		var st unix.Stat_t
-		if err := unix.Fstatat(fd, entry, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return fmt.Errorf("/%s: %w", name, err)
+		if old == nil || old.status == nil || *old.status != *n.status || w.suspect[n.ino] || w.suspectAll {
+			if err := w.add(name, n.status); err != nil {
+				return fmt.Errorf("/%s: %w", name, err)
+			}
 		}
-		s := status{dev: st.Dev, ino: st.Ino, size: st.Size, mtime: st.Mtim, ctime: st.Ctim, mode: st.Mode, uid: st.Uid, gid: st.Gid, linked: st.Nlink > 1}
-		if k := s.kind(); k == unix.S_IFSOCK || k == unix.S_IFCHR || k == unix.S_IFBLK {
-			continue
-		}
-		l.names, l.files[name] = append(l.names, name), s
-		if s.kind() == unix.S_IFDIR {
-			if err := r.listDir(l, name); err != nil {
+		if n.kind() == unix.S_IFDIR {
+			if err := w.compare(name, old, n); err != nil {
 				return err
 			}
 		}
@@ -77,57 +77,17 @@ func (r *Root) listDir(l *listing, dir string) error {
 	return nil
 }
 
-// WriteChanges writes what has changed since Prepare as an OCI layer.
-func (r *Root) WriteChanges(w io.Writer) error {
-	before := r.baseline
-	if before == nil {
-		return errors.New("no command has run")
-	}
-	r.baseline = nil
-	written, err := r.writes.drain()
-	if err != nil {
-		return err
-	}
-	after, err := r.list()
-	if err != nil {
-		return err
-	}
-	suspect := map[uint64]bool{} // by inode, so that hard links count too
-	for name := range written.names {
-		if s, ok := after.files[name]; ok {
-			suspect[s.ino] = true
-		}
-	}
-	out := layerWriter{root: r, tar: tar.NewWriter(w), links: map[[2]uint64]string{}, buffer: make([]byte, copyBuffer)}
-	for _, name := range before.names {
-		dir, base := path.Split(name)
-		_, kept := after.files[name]
-		if kept || dir != "" && after.files[dir[:len(dir)-1]].kind() != unix.S_IFDIR {
-			continue // an entry for its parent removes it
-		}
-		if err := out.tar.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: dir + whiteout + base}); err != nil {
-			return err
-		}
-	}
-	for _, name := range after.names {
-		if s := after.files[name]; s != before.files[name] || suspect[s.ino] || written.overflow {
-			if err := out.add(name, s); err != nil {
-				return fmt.Errorf("/%s: %w", name, err)
-			}
-		}
-	}
-	r.baseline = after
-	return out.tar.Close()
-}
-
 type layerWriter struct {
 	root   *Root
 	tar    *tar.Writer
 	links  map[[2]uint64]string // the first name of each file that has several
 	buffer []byte
+
+	suspect    map[uint64]bool // files that may have been written, by inode, so that hard links count too
+	suspectAll bool
 }
 
-func (w layerWriter) add(name string, s status) (err error) {
+func (w layerWriter) add(name string, s *status) (err error) {
 	if strings.HasPrefix(path.Base(name), whiteout) {
 		return errors.New("names with the prefix " + whiteout + " mark deletions, so an image cannot contain them")
 	}

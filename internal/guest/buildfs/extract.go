@@ -2,6 +2,7 @@ package buildfs
 
 import (
 	"archive/tar"
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -17,11 +18,21 @@ const (
 	copyBuffer  = 256 << 10
 )
 
-// Extract writes the entries of a tar archive, and replaces what is in their way. Each entry's
-// parent must exist or come earlier.
-func (r *Root) Extract(archive io.Reader) error {
-	r.baseline = nil
-	in, buffer := tar.NewReader(archive), make([]byte, copyBuffer)
+// Extract applies a sequence of layers, and replaces what is in their way. Each entry's parent must
+// exist or come earlier.
+func (r *Root) Extract(layers io.Reader) error {
+	r.stale = true
+	for in, buffer := bufio.NewReaderSize(layers, copyBuffer), make([]byte, copyBuffer); ; {
+		if _, err := in.Peek(1); errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err := r.extractLayer(tar.NewReader(in), buffer); err != nil {
+			return err
+		}
+	}
+}
+
+func (r *Root) extractLayer(in *tar.Reader, buffer []byte) error {
 	var dirs []*tar.Header
 	for {
 		h, err := in.Next()
@@ -50,6 +61,13 @@ func (r *Root) Extract(archive io.Reader) error {
 }
 
 func (r *Root) extract(h *tar.Header, data io.Reader, buffer []byte) error {
+	dir, base := path.Split(h.Name)
+	if gone, ok := strings.CutPrefix(base, whiteout); ok {
+		return os.RemoveAll(r.path(dir + gone))
+	}
+	if h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock {
+		return nil // a sandbox cannot create them
+	}
 	at := r.path(h.Name)
 	err := r.create(at, h, data, buffer)
 	if errors.Is(err, unix.EEXIST) {

@@ -39,7 +39,7 @@ func (r *Root) Mount(c buildlink.Command, uid, gid int) (*Mounts, error) {
 		return m, err
 	}
 	if c.Script != "" {
-		m.Script = r.path(privateDir + "/script")
+		m.Script = r.path(scriptFile)
 		if err := os.WriteFile(m.Script, []byte(c.Script), 0o755); err != nil { //nolint:gosec // any user may run it
 			return m, err
 		}

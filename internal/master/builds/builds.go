@@ -33,7 +33,7 @@ import (
 const (
 	// idleSeconds ends the sandbox of a builder that has died. A living one keeps it active.
 	idleSeconds   = 120
-	maxImageBytes = 1 << 50
+	maxExtraBytes = 1 << 50
 )
 
 // Service serves the routes for build sandboxes.
@@ -76,9 +76,10 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRequest) (resp cubeapi.BuildSandboxResponse, err error) {
-	if req.ImageBytes < 0 || req.ImageBytes > maxImageBytes {
-		return resp, fault.New(fault.InvalidInput, "image_bytes %d is out of range", req.ImageBytes)
+	if req.ExtraBytes < 0 || req.ExtraBytes > maxExtraBytes {
+		return resp, fault.New(fault.InvalidInput, "extra_bytes %d is out of range", req.ExtraBytes)
 	}
+	var j template.Job
 	var k spec.StoredTemplate
 	var owner auth.Principal
 	var earlier []sandbox.ID
@@ -86,7 +87,6 @@ func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.
 		if err := tx.Guard(ctx, lease.Fence{Subject: template.BuildSubject(job), Holder: req.Holder, Epoch: lease.Epoch(req.Epoch)}); err != nil {
 			return err
 		}
-		var j template.Job
 		if j, k, err = activeBuild(ctx, tx, job); err != nil {
 			return err
 		}
@@ -102,8 +102,8 @@ func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.
 	for _, id := range earlier {
 		_ = svc.Lifecycle.ConfirmRemoval(ctx, id) // frees the quota sooner; the outbox retries
 	}
-	empty, await, err := svc.Templates.SandboxTemplate(ctx, k.InstanceType, req.GuestSHA256)
-	if err != nil || await != "" {
+	image, await, err := svc.Templates.SandboxTemplate(ctx, j, template.ArtifactID(req.ArtifactID), req.Built)
+	if err != nil || await != "" || req.Built != nil {
 		return cubeapi.BuildSandboxResponse{AwaitJobID: string(await)}, err
 	}
 	disk, err := spec.BuildDisk(k.Build)
@@ -113,9 +113,9 @@ func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.
 	network := *cmp.Or(k.Build.Network, &client.NetworkConfig{})
 	network.AllowInternetAccess, network.AllowPublicTraffic = cmp.Or(network.AllowInternetAccess, new(true)), new(false)
 	s, err := svc.Create.CreateForBuild(auth.WithPrincipal(ctx, owner), client.SandboxCreateRequest{
-		TemplateID: string(empty), Timeout: new(int64(idleSeconds)), Secure: new(true), Network: &network, Scope: k.DistributionScope,
+		TemplateID: string(image), Timeout: new(int64(idleSeconds)), Secure: new(true), Network: &network, Scope: k.DistributionScope,
 		Labels: map[string]string{spec.LabelBuildJob: string(job)}, Containers: []client.Container{{Resources: spec.BuildResources(k.Build)}},
-	}, (req.ImageBytes+disk+1<<20-1)&^(1<<20-1))
+	}, (req.ExtraBytes+disk+1<<20-1)&^(1<<20-1))
 	return cubeapi.BuildSandboxResponse{SandboxID: string(s.ID), AccessToken: s.Life.AccessToken}, err
 }
 
@@ -130,10 +130,10 @@ func activeBuild(ctx context.Context, tx *store.Tx, id template.JobID) (j templa
 	return j, k, err
 }
 
-// principalOf returns a member of a tenant who may use the operator's empty template.
+// principalOf returns a member of a tenant.
 func principalOf(ctx context.Context, tx *store.Tx, tenant string) (auth.Principal, error) {
 	// The job's scope and network policy were checked against its submitter's grants.
-	p := auth.Principal{Tenant: tenant, Role: auth.RoleMember, OperatorTemplates: true, Grants: auth.Grants{Sandboxes: true, Hosts: true, PrivateNetworks: true}}
+	p := auth.Principal{Tenant: tenant, Role: auth.RoleMember, Grants: auth.Grants{Sandboxes: true, Hosts: true, PrivateNetworks: true}}
 	if tenant == auth.OperatorTenant {
 		return p, nil
 	}

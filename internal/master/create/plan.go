@@ -191,11 +191,15 @@ func (p *plan) merge() error {
 		return err
 	}
 	p.writable = cmp.Or(p.ownWritable, size)
+	image := p.artifact.ImageConfig
+	if p.template.ImageRef == template.BuildSandboxImage { // a build wants only the files
+		image = template.ImageConfig{}
+	}
 	// Start from scratch, because the transaction may be retried.
-	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, p.artifact.WorkingDir, p.artifact.User
+	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, image.WorkingDir, image.User
 	p.driver = cmp.Or(p.req.Driver, t.Driver)
-	run := program{p.artifact.Entrypoint, p.artifact.Cmd}
-	for _, kv := range p.artifact.Env {
+	run := program{image.Entrypoint, image.Cmd}
+	for _, kv := range image.Env {
 		if k, v, ok := strings.Cut(kv, "="); ok && k != "" {
 			p.envs[k] = v
 		}

@@ -6,9 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,12 +14,8 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/buildplan"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
-	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -29,9 +23,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
-
-// sandboxImageRef marks the empty templates that build sandboxes start from. Lists omit them.
-const sandboxImageRef = client.BuildRefPrefix + "sandbox"
 
 func (svc *Service) serveBuild(w http.ResponseWriter, r *http.Request) {
 	var b client.BuildRequest
@@ -102,60 +93,6 @@ func applyBuildResult(ctx context.Context, tx *store.Tx, j *template.Job, rep cu
 func submittedDigest(stored []byte) string {
 	sum := sha256.Sum256(stored)
 	return hex.EncodeToString(sum[:])
-}
-
-// SandboxTemplate returns the empty template for build sandboxes with the given guest. If there is
-// none, it returns the job that makes it. ctx must be the operator's.
-func (svc *Service) SandboxTemplate(ctx context.Context, instanceType, guestSHA256 string) (template.ID, template.JobID, error) {
-	alias := "paddock-build-" + submittedDigest([]byte(instanceType + " " + guestSHA256))[:16]
-	var all []template.Definition
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		all, err = templatedb.PageOfDefinitions(ctx, tx, templatedb.Filter{Image: sandboxImageRef, InstanceType: instanceType})
-		return err
-	})
-	if err != nil {
-		return "", "", err
-	}
-	// A template that a user made from the same artifact has the same image, but no build.
-	all = slices.DeleteFunc(all, func(d template.Definition) bool {
-		k, err := spec.DecodeTemplate(d.Request)
-		return err != nil || k.Build == nil || d.ImageRef != sandboxImageRef
-	})
-	if i := slices.IndexFunc(all, func(d template.Definition) bool { return d.Alias == alias && d.State.Usable() }); i >= 0 {
-		svc.deleteUnused(ctx, all[i+1:]) // older ones
-		return all[i].ID, "", nil
-	}
-	noCA := false
-	req := client.FromImageRequest{
-		RequestID: id.New("build-sandbox-"), Alias: alias, InstanceType: instanceType, Driver: host.DriverRunsc, Priority: maxPriority, WithCubeCA: &noCA,
-		SourceImageRef: sandboxImageRef, Build: &client.BuildSpec{Dockerfile: "# " + alias + "\nFROM scratch\n"},
-	}
-	if err := normalizeSpec(&req); err != nil {
-		return "", "", err
-	}
-	j, err := svc.submit(ctx, auth.OperatorTenant, req)
-	return "", j.ID, err
-}
-
-// deleteUnused deletes those of the templates that have no sandboxes.
-func (svc *Service) deleteUnused(ctx context.Context, list []template.Definition) {
-	for _, d := range list {
-		if d.State == template.Deleting {
-			continue
-		}
-		if _, err := svc.deleteTemplate(ctx, client.TemplateDeleteRequest{TemplateID: string(d.ID)}); err != nil && !errors.Is(err, fault.TemplateInUse) {
-			svc.Log.WarnContext(ctx, "failed to delete an outdated template for build sandboxes", slog.String("template_id", string(d.ID)), slog.String("error", err.Error()))
-		}
-	}
-}
-
-// hiddenImage returns the image of the templates that a list omits: those for build sandboxes,
-// unless the list asks for them.
-func hiddenImage(f templatedb.Filter) string {
-	if strings.HasPrefix(f.Image, sandboxImageRef) {
-		return ""
-	}
-	return sandboxImageRef
 }
 
 // EndBuildSandboxes starts to delete the sandboxes of a job, and returns their IDs.

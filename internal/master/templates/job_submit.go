@@ -237,9 +237,9 @@ func (svc *Service) submit(ctx context.Context, owner string, req client.FromIma
 }
 
 // specKey hashes the fields that determine a template's content, and its owner, so that no request
-// joins another tenant's job. Users' builds never join each other: their secrets may differ.
+// joins another tenant's job. Builds never join each other: their secrets may differ.
 func specKey(owner string, req client.FromImageRequest) ([]byte, error) {
-	if req.Build != nil && req.SourceImageRef != sandboxImageRef {
+	if req.Build != nil {
 		owner += " " + id.New("build-")
 	}
 	req.RequestID, req.Alias, req.Priority, req.DistributionScope = "", "", 0, nil

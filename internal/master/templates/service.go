@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -81,6 +82,8 @@ type Service struct {
 	migrateSlots    chan struct{} // limits concurrent migrations
 	uploadSlots     chan struct{} // limits concurrent uploads of guest agents
 
+	nextSandboxSweep atomic.Int64 // in Unix time; see sweepSandboxTemplates
+
 	mu          sync.Mutex
 	credentials map[template.JobID]credentials // of builds that no builder has started
 	running     map[template.JobID]bool        // jobs that this process is running
@@ -122,6 +125,7 @@ func (svc *Service) SweepSteps() []sweep.Step {
 		{Run: svc.sweepBuilt},
 		{Lock: "cubemaster_templatecenter_image_job_reconcile_v1", Run: svc.sweepStalled},
 		{Lock: "paddock_master_moves", Run: svc.sweepMigrations},
+		{Run: svc.sweepSandboxTemplates},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/template"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -19,7 +20,7 @@ func LiveObjects(ctx context.Context, tx *store.Tx, id string) (owned []string, 
 		{"sandboxes", `sandbox WHERE tenant = ? AND state <> '` + string(sandbox.Terminated) + `'`, owner},
 		{"snapshots", `snapshot WHERE tenant = ? AND state <> '` + string(sandbox.SnapGone) + `'`, owner},
 		{"volumes", `volume WHERE tenant = ?`, owner},
-		{"templates", `definition WHERE tenant = ?`, owner},
+		{"templates", fmt.Sprintf(`definition WHERE tenant = ? AND image_ref <> x'%x'`, template.BuildSandboxImage), owner}, // the master sweeps those
 		{"active template jobs", `job WHERE tenant = ? AND state NOT IN ('ready', 'failed')`, owner},
 		{"Projects", `project WHERE tenant_id = ? AND hidden = 0 AND state <> '` + string(workspace.ProjectDeleted) + `'`, id},
 		{"Workspaces", `workspace WHERE tenant_id = ? AND state <> '` + string(workspace.Deleted) + `'`, id},

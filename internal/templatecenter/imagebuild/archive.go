@@ -137,25 +137,11 @@ var typeflags = map[tarfile.Type]byte{
 	tarfile.FIFO: tar.TypeFifo, tarfile.CharDevice: tar.TypeChar, tarfile.BlockDevice: tar.TypeBlock,
 }
 
-// files calls visit for each of a sequence of files.
-type files func(visit func(file) error) error
-
-func listed(list []file) files {
-	return func(visit func(file) error) error {
-		for _, f := range list {
-			if err := visit(f); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
 // writeArchive writes files as a tar archive. Those that share an inode become hard links.
-func writeArchive(w io.Writer, each files) error {
+func writeArchive(w io.Writer, files []file) error {
 	out, buffer := tar.NewWriter(w), make([]byte, bufferSize)
 	first, at := map[*inode]string{}, map[string]*inode{}
-	err := each(func(f file) error {
+	write := func(f file) error {
 		h := &tar.Header{
 			Typeflag: typeflags[f.Type], Name: f.path, Linkname: f.Linkname, Mode: int64(f.Mode), Uid: int(f.UID), Gid: int(f.GID),
 			ModTime: f.ModTime, Devmajor: int64(f.Major), Devminor: int64(f.Minor),
@@ -182,9 +168,11 @@ func writeArchive(w io.Writer, each files) error {
 		}
 		_, err := io.CopyBuffer(out, f.open(), buffer)
 		return err
-	})
-	if err != nil {
-		return err
+	}
+	for _, f := range files {
+		if err := write(f); err != nil {
+			return err
+		}
 	}
 	return out.Close()
 }

@@ -29,9 +29,10 @@ const defaultPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbi
 
 // Base is an image or a template that a stage starts from.
 type Base struct {
-	Key    string // identifies its files
-	Config buildplan.Config
-	Layers []BaseLayer
+	Key      string // identifies its files
+	Artifact string // of a template
+	Config   buildplan.Config
+	Layers   []BaseLayer
 }
 
 // BaseLayer calls read with an uncompressed layer. read returns the layer's digest.
@@ -63,10 +64,9 @@ type Job struct {
 	Dir     string                      // an empty directory, which the caller removes
 	Room    func(context.Context) error // fails if Dir is short of space
 
-	Inputs Inputs
-	Cache  Cache
-	// NewSandbox returns an empty sandbox with space for an image of that size.
-	NewSandbox func(ctx context.Context, imageBytes int64) (Sandbox, error)
+	Inputs     Inputs
+	Cache      Cache
+	NewSandbox func(context.Context, Root) (Sandbox, error)
 	Log        func(line string)
 	Progress   func(done, total int)
 }
@@ -177,7 +177,7 @@ func (b *builder) source(ctx context.Context, from buildplan.Source) (*stage, er
 	for _, layer := range base.Layers {
 		s.pending = append(s.pending, func(ctx context.Context) error {
 			return layer(ctx, func(r io.Reader) (string, error) {
-				l, err := b.addLayer(ctx, s, r)
+				l, err := b.addLayer(ctx, s, r, base)
 				return l.Digest, err
 			})
 		})
@@ -228,17 +228,11 @@ func (b *builder) result(ctx context.Context, s *stage) (*Image, error) {
 	if err := b.load(ctx, s); err != nil {
 		return nil, err
 	}
-	im := &Image{Config: withCommands(s.config, b.Spec, s.tree), Warnings: b.warnings}
-	if len(s.layers) == 0 {
-		s.layers = []*layer{{}}
+	layers, err := b.storeAll(ctx, s.layers)
+	if err != nil {
+		return nil, err
 	}
-	for _, l := range s.layers {
-		if err := b.store(ctx, l); err != nil {
-			return nil, err
-		}
-		im.Layers = append(im.Layers, l.Layer)
-	}
-	return im, nil
+	return &Image{Config: withCommands(s.config, b.Spec, s.tree), Layers: layers, Warnings: b.warnings}, nil
 }
 
 // keyOf returns a digest of values that JSON can encode.

@@ -96,7 +96,7 @@ func (w *world) build(t *testing.T, dockerfile string, limits rootfs.Limits) ([]
 	j := Job{
 		Spec: client.BuildSpec{Dockerfile: dockerfile, Context: []string{"context"}}, Limits: limits, Dir: t.TempDir(), Inputs: w, Cache: w,
 		Room: func(context.Context) error { return nil }, Log: func(string) {}, Progress: func(int, int) {},
-		NewSandbox: func(context.Context, int64) (Sandbox, error) { return nil, errNoSandbox },
+		NewSandbox: func(context.Context, Root) (Sandbox, error) { return nil, errNoSandbox },
 	}
 	im, err := Build(t.Context(), j)
 	if err != nil {

@@ -10,24 +10,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/buildlink"
 	"github.com/paddock-dev/paddock/internal/buildplan"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/rootfs/tarfile"
 )
 
 const statusKilled = 137
-
-// Sandbox executes the RUN steps of one stage. All that it returns is untrusted.
-type Sandbox interface {
-	// Extract adds the files of the tar archive that write produces.
-	Extract(ctx context.Context, write func(io.Writer) error) error
-	// Run returns the command's exit status, after killing the processes that it left.
-	Run(ctx context.Context, c buildlink.Command, output io.Writer) (status int, err error)
-	// Changes calls read with the layer of the last command.
-	Changes(ctx context.Context, read func(io.Reader) error) error
-	// Keep leaves the sandbox to the user, with the environment of c, and returns its ID.
-	Keep(ctx context.Context, c buildlink.Command) (id string, err error)
-	// Close deletes the sandbox unless it was kept. It works even if ctx has ended.
-	Close(ctx context.Context)
-}
 
 func (b *builder) run(ctx context.Context, s *stage, st step) error {
 	key := keyOf(s.key, "run", st.Run)
@@ -54,10 +39,10 @@ func (b *builder) run(ctx context.Context, s *stage, st step) error {
 	}
 	var l Layer
 	err = s.sandbox.Changes(ctx, func(r io.Reader) (err error) {
-		l, err = b.addLayer(ctx, s, r)
+		l, err = b.addLayer(ctx, s, r, nil)
 		return err
 	})
-	if err == nil {
+	if s.sent = len(s.layers); err == nil {
 		b.keep(ctx, s, key, l)
 	}
 	return err
@@ -79,39 +64,6 @@ func (b *builder) command(r *buildplan.Run) (buildlink.Command, error) {
 		}
 	}
 	return c, nil
-}
-
-// sendFiles gives the stage a sandbox that has all its files.
-func (b *builder) sendFiles(ctx context.Context, s *stage) (err error) {
-	each := listed(s.unsent)
-	if s.sandbox == nil {
-		each = func(visit func(file) error) error { return s.tree.root.walk("", visit) }
-		const block = 4096
-		var size int64
-		seen := map[*inode]bool{}
-		_ = each(func(f file) error {
-			if !seen[f.inode] {
-				seen[f.inode], size = true, size+f.Size+block
-			}
-			return nil
-		})
-		if s.sandbox, err = b.NewSandbox(ctx, size); err != nil {
-			return err
-		}
-	} else if len(s.unsent) == 0 {
-		return nil
-	}
-	s.unsent = nil
-	return s.sandbox.Extract(ctx, func(w io.Writer) error {
-		return writeArchive(w, func(visit func(file) error) error {
-			return each(func(f file) error {
-				if f.Type == tarfile.CharDevice || f.Type == tarfile.BlockDevice {
-					return nil // a sandbox cannot create them
-				}
-				return visit(f)
-			})
-		})
-	})
 }
 
 // failure describes a command that failed, and keeps its sandbox if the user asked for that.

@@ -27,7 +27,7 @@ type stage struct {
 	layers []*layer
 
 	sandbox Sandbox // from the first RUN that is not cached
-	unsent  []file  // what the sandbox lacks
+	sent    int     // how many of the layers it has
 }
 
 // step is an evaluated step.
@@ -41,14 +41,16 @@ type step struct {
 // layer is an archive, or the files of one that has not been needed yet.
 type layer struct {
 	Layer
-	files []file
+	files   []file
+	entries int64 // of an archive without files
+	base    *Base // the image or template that it is from, if any
 }
 
 func (b *builder) runStage(ctx context.Context, s *stage) (err error) {
 	defer func() {
 		if s.sandbox != nil {
 			s.sandbox.Close(ctx)
-			s.sandbox, s.unsent = nil, nil
+			s.sandbox = nil
 		}
 	}()
 	b.begin(s.plan.Where, s.plan.Text)
@@ -128,14 +130,11 @@ func (b *builder) users(source *stage) (n int) {
 	return n
 }
 
-// record returns the files that change puts into the tree, and notes that the sandbox lacks them.
+// record returns the files that change puts into the tree.
 func (s *stage) record(change func() error) (added []file, err error) {
 	s.tree.added = func(f file) { added = append(added, f) }
 	err = change()
 	s.tree.added = nil
-	if s.sandbox != nil {
-		s.unsent = append(s.unsent, added...)
-	}
 	return added, err
 }
 
@@ -148,11 +147,26 @@ func (s *stage) edit(change func() error) error {
 	return err
 }
 
-// addLayer adds an archive to a stage.
-func (b *builder) addLayer(ctx context.Context, s *stage, r io.Reader) (Layer, error) {
+// addLayer adds an archive to a stage. base is nil unless the archive is from one.
+func (b *builder) addLayer(ctx context.Context, s *stage, r io.Reader, base *Base) (Layer, error) {
+	before := b.budget.entries
 	l, err := b.ingest(ctx, s.tree, r, layerArchive)
-	s.layers = append(s.layers, &layer{Layer: l})
+	s.layers = append(s.layers, &layer{Layer: l, entries: b.budget.entries - before, base: base})
 	return l, err
+}
+
+// storeAll returns the archives of an image's layers. An image has at least one.
+func (b *builder) storeAll(ctx context.Context, layers []*layer) (all []Layer, _ error) {
+	if len(layers) == 0 {
+		layers = []*layer{{}}
+	}
+	for _, l := range layers {
+		if err := b.store(ctx, l); err != nil {
+			return nil, err
+		}
+		all = append(all, l.Layer)
+	}
+	return all, nil
 }
 
 // store writes a layer's archive unless it has one.
@@ -164,7 +178,7 @@ func (b *builder) store(ctx context.Context, l *layer) error {
 	if err != nil {
 		return err
 	}
-	if err := writeArchive(out, listed(l.files)); err != nil {
+	if err := writeArchive(out, l.files); err != nil {
 		return out.explain(fault.Wrap(fault.ImageUnfit, err, "write a layer"))
 	}
 	l.Layer, err = out.finish()
@@ -173,7 +187,7 @@ func (b *builder) store(ctx context.Context, l *layer) error {
 
 // reuse takes a step's layer from the cache, and reports whether it was there.
 func (b *builder) reuse(ctx context.Context, s *stage, st step, key string) (bool, error) {
-	if s.force || s.sandbox != nil { // a cached layer may delete files, which a sandbox cannot be sent
+	if s.force {
 		return false, nil
 	}
 	digest, err := b.Cache.Find(ctx, key)
@@ -187,7 +201,7 @@ func (b *builder) reuse(ctx context.Context, s *stage, st step, key string) (boo
 		r, err := b.Cache.Open(ctx, key)
 		if err == nil {
 			defer r.Close()
-			l, err = b.addLayer(ctx, s, r)
+			l, err = b.addLayer(ctx, s, r, nil)
 		}
 		if errors.Is(err, fault.UploadNotFound) || err == nil && l.Digest != digest {
 			return fault.Wrap(fault.BuildFailed, ErrCacheChanged, "step cache")

@@ -1,0 +1,146 @@
+package buildfs
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// status is what identifies one version of a file.
+type status struct {
+	dev, ino       uint64
+	size           int64
+	mtime, ctime   unix.Timespec
+	mode, uid, gid uint32
+	linked         bool
+}
+
+func (s *status) kind() uint32 { return s.mode & unix.S_IFMT }
+
+// node is a file, and all that is below it, at one moment.
+type node struct {
+	*status  // nil if they are still as in the sandbox's image
+	children map[string]*node
+}
+
+// child returns an entry of n, which may be nil, or else nil.
+func (n *node) child(name string) *node {
+	if n == nil {
+		return nil
+	}
+	return n.children[name]
+}
+
+// overlay tells the files of the sandbox's image from those of the writable layer above it. gVisor
+// copies a file and all its parents to that layer before it changes the file, so nothing has changed
+// below a directory that is still the image's. The zero value takes every file for writable.
+type overlay struct {
+	known    bool
+	imageDev uint64
+}
+
+// detectOverlay compares a file of the image with a new file and a new directory. It returns the
+// zero value unless they differ in the ways that inImage relies on.
+func detectOverlay(imageFile, newFile, newDir string) overlay {
+	var image, file, dir unix.Stat_t
+	if errors.Join(unix.Lstat(imageFile, &image), unix.Lstat(newFile, &file), unix.Lstat(newDir, &dir)) != nil {
+		return overlay{}
+	}
+	return overlay{known: image.Dev != file.Dev && dir.Blocks == 0, imageDev: image.Dev}
+}
+
+func (o overlay) inImage(st *unix.Stat_t) bool {
+	if st.Mode&unix.S_IFMT == unix.S_IFDIR { // all directories have one device, but only ext4's have blocks
+		return o.known && st.Blocks > 0
+	}
+	return o.known && st.Dev == o.imageDev
+}
+
+// SetNames reads the paths of the image's files. Each ends in a NUL and follows its parent. They are
+// needed to find deletions in directories that no scan has entered before.
+func (r *Root) SetNames(list io.Reader) error {
+	r.baseline, r.stale = &node{}, true
+	for in := bufio.NewReader(list); ; {
+		name, err := in.ReadString(0)
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		n := r.baseline
+		for part := range strings.SplitSeq(name[:len(name)-1], "/") {
+			if n.children == nil {
+				n.children = map[string]*node{}
+			}
+			if n.children[part] == nil {
+				n.children[strings.Clone(part)] = &node{}
+			}
+			n = n.children[part]
+		}
+	}
+	if r.baseline.child("lost+found") == nil { // it belongs to ext4 and not to the image
+		_ = unix.Rmdir(r.path("lost+found")) // there may be none
+	}
+	return nil
+}
+
+// scan returns the entries of a directory, and watches it for writes. Those that are still the
+// image's are taken from old, which may be nil.
+func (r *Root) scan(dir string, old *node) (map[string]*node, error) {
+	if err := r.writes.watch(r.path(dir), dir); err != nil {
+		return nil, fmt.Errorf("watch /%s: %w", dir, err)
+	}
+	fd, err := unix.Open(r.path(dir), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) // os.Open makes more system calls
+	if err != nil {
+		return nil, fmt.Errorf("/%s: %w", dir, err)
+	}
+	f := os.NewFile(uintptr(fd), "/"+dir) //nolint:gosec // a descriptor is not negative
+	defer f.Close()
+	entries, err := f.Readdirnames(-1)
+	if err != nil {
+		return nil, err
+	}
+	children := make(map[string]*node, len(entries))
+	for _, entry := range entries {
+		name := path.Join(dir, entry)
+		if ofSandbox(name) {
+			continue
+		}
+		var st unix.Stat_t
+		if err := unix.Fstatat(fd, entry, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+			return nil, fmt.Errorf("/%s: %w", name, err)
+		}
+		n := &node{}
+		switch kind := st.Mode & unix.S_IFMT; {
+		case kind == unix.S_IFSOCK || kind == unix.S_IFCHR || kind == unix.S_IFBLK:
+			continue
+		case !r.overlay.inImage(&st):
+			n.status = &status{dev: st.Dev, ino: st.Ino, size: st.Size, mtime: st.Mtim, ctime: st.Ctim, mode: st.Mode, uid: st.Uid, gid: st.Gid, linked: st.Nlink > 1}
+			if kind == unix.S_IFDIR {
+				if n.children, err = r.scan(name, old.child(entry)); err != nil {
+					return nil, err
+				}
+			}
+		case old.child(entry) != nil:
+			n.children = old.child(entry).children
+		}
+		children[entry] = n
+	}
+	return children, nil
+}
+
+// rescan brings the baseline up to date.
+func (r *Root) rescan() error {
+	children, err := r.scan("", r.baseline)
+	if err == nil {
+		r.baseline, r.stale = &node{children: children}, false
+	}
+	return err
+}
