@@ -404,6 +404,53 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/sandbox/directory:
+    get:
+      operationId: getCubeSandboxDirectory
+      tags:
+        - sandboxes
+      summary: List a directory's entries by name.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: path
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: user
+          in: query
+          description: the user that reads or writes
+          required: false
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: 1 to 1000; the default is 100
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next from the previous page
+          required: false
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DirectoryResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/sandbox/exec:
     post:
       operationId: postCubeSandboxExec
@@ -3434,6 +3481,14 @@ components:
           type: array
           items:
             type: string
+        parts:
+          type: array
+          items:
+            $ref: "#/components/schemas/ScorePart"
+        runner_up_parts:
+          type: array
+          items:
+            $ref: "#/components/schemas/ScorePart"
       required:
         - at
         - kind
@@ -3483,6 +3538,53 @@ components:
         - cause
         - remedy
         - retryable
+    DirectoryEntry:
+      type: object
+      properties:
+        name:
+          type: string
+        type:
+          type: string
+        size_bytes:
+          type: integer
+          format: int64
+        mode:
+          type: string
+        owner:
+          type: string
+        modified_at:
+          $ref: "#/components/schemas/Time"
+        link_target:
+          type: string
+      required:
+        - name
+        - type
+        - size_bytes
+        - mode
+        - modified_at
+    DirectoryResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/DirectoryEntry"
+        next:
+          type: string
+      required:
+        - requestID
+        - ret
+        - data
     Download:
       type: object
       properties:
@@ -5222,6 +5324,8 @@ components:
         guest_needs_key:
           type: boolean
         mask_request_host:
+          type: string
+        host_key_sha256:
           type: string
         e2b:
           type: boolean

@@ -976,6 +976,12 @@ paths:
           required: false
           schema:
             type: string
+        - name: show
+          in: query
+          description: active, finished, or all (default)
+          required: false
+          schema:
+            type: string
       responses:
         "200":
           description: OK
@@ -1156,6 +1162,35 @@ paths:
           content:
             application/octet-stream:
               schema: {}
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - user: []
+        - user2: []
+  /api/v1/tenants/{tenant}/runs/{run}/revision/diff:
+    get:
+      operationId: getApiV1TenantsTenantRunsRunRevisionDiff
+      tags:
+        - files
+      summary: Get a Revision's changes as its sandbox reported them
+      parameters:
+        - name: tenant
+          in: path
+          required: true
+          schema:
+            type: string
+        - name: run
+          in: path
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Diff"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -2485,6 +2520,26 @@ components:
         - cause
         - remedy
         - retryable
+    Diff:
+      type: object
+      properties:
+        filesChanged:
+          type: integer
+        insertions:
+          type: integer
+        deletions:
+          type: integer
+        files:
+          type: array
+          items:
+            $ref: "#/components/schemas/FileDiff"
+        warning:
+          type: string
+      required:
+        - filesChanged
+        - insertions
+        - deletions
+        - files
     Download:
       type: object
       properties:
@@ -2544,6 +2599,24 @@ components:
         - code
         - message
         - remedy
+    FileDiff:
+      type: object
+      properties:
+        path:
+          type: string
+        insertions:
+          type: integer
+        deletions:
+          type: integer
+        binary:
+          type: boolean
+        patch:
+          type: string
+      required:
+        - path
+        - insertions
+        - deletions
+        - binary
     ForceStop:
       type: object
       properties:
@@ -3025,6 +3098,8 @@ components:
         agentVersion:
           type: string
         sandboxId:
+          type: string
+        baseCommitId:
           type: string
         usage:
           $ref: "#/components/schemas/Usage"

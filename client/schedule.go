@@ -38,6 +38,9 @@ type Decision struct {
 	PreviousFailure string      `json:"after,omitempty"`   // why the previous attempt failed
 	Request         Placement   `json:"request"`
 	Truncated       []string    `json:"clipped,omitempty"` // fields that were too large to store in full
+	// Parts and RunnerUpParts break down the scores of a stored decision. A dry run has them in its response.
+	Parts         []ScorePart `json:"parts,omitempty"`
+	RunnerUpParts []ScorePart `json:"runner_up_parts,omitempty"`
 }
 
 // DropCount is the number of hosts that one filter rejected.

@@ -105,10 +105,15 @@ func (t *txn) addedAgent(ctx context.Context, tenant *workspace.Tenant, plugin s
 }
 
 // ListTenantRuns lists the tenant's runs of every kind, newest first.
-type ListTenantRuns struct{ Page Page }
+type ListTenantRuns struct {
+	Page    Page
+	Settled *bool // if set, selects the runs whose outcome is known, or the others
+}
 
 func (ListTenantRuns) access() access { return viewing }
 
 func (c ListTenantRuns) run(ctx context.Context, t *txn) (List[*workspace.Run], error) {
-	return paged(ctx, t.by.Tenant, c.Page, t.u.TenantRuns)
+	return paged(ctx, t.by.Tenant, c.Page, func(ctx context.Context, tenant workspace.TenantID, p Page) (List[*workspace.Run], error) {
+		return t.u.TenantRuns(ctx, tenant, c.Settled, p)
+	})
 }

@@ -41,7 +41,7 @@ func (r *rig) quiet() {
 
 // reasons is what must be equal of two decisions that are one.
 func reasons(d client.Decision) client.Decision {
-	d.SandboxID, d.Attempt, d.At = "", 0, ""
+	d.SandboxID, d.Attempt, d.At, d.Parts, d.RunnerUpParts = "", 0, "", nil, nil
 	return d
 }
 
@@ -65,6 +65,9 @@ func TestADryRunIsTheDecisionOfACreate(t *testing.T) {
 			must(t, err)
 			if got, want := reasons(dry.Decision), reasons(kept[0]); !reflect.DeepEqual(got, want) {
 				t.Errorf("a dry run decides\n%+v\nthe create did\n%+v", got, want)
+			}
+			if !reflect.DeepEqual(kept[0].Parts, dry.Parts) || !reflect.DeepEqual(kept[0].RunnerUpParts, dry.RunnerUpParts) {
+				t.Errorf("stored the scores %+v and %+v, want %+v and %+v", kept[0].Parts, kept[0].RunnerUpParts, dry.Parts, dry.RunnerUpParts)
 			}
 			if !dry.Fits || len(dry.Hosts) != 3 || len(dry.Rejected) != 0 || dry.HostIP != "127.0.0.1" || len(dry.Parts) == 0 || len(dry.RunnerUpParts) == 0 || dry.All < dry.Select {
 				t.Errorf("answer: %+v", dry)

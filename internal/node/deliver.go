@@ -32,6 +32,8 @@ type frozenDelivery struct {
 	Streamed bool `json:"streamed,omitempty"`
 	// Summary is the last line of the history.
 	Summary string `json:"summary,omitempty"`
+	// Patches: the line before it is in the file at patchPath.
+	Patches bool `json:"patches,omitempty"`
 }
 
 // delivery saves the work and the history of a session.
@@ -98,14 +100,19 @@ func (d *delivery) freeze(ctx context.Context) (reason string, err error) {
 	}
 	d.Commit, d.Exclude = s.commit, s.base
 	changed := d.Commit != d.BaseCommit && (d.Prior == nil || d.Commit != d.Prior.FinalCommit)
-	var summary sync.WaitGroup
-	summary.Go(func() { d.Summary = d.summarize(ctx, s) })
+	var sum *summary
+	var summarizing sync.WaitGroup
+	summarizing.Go(func() { sum = d.summarize(ctx, s) })
 	if changed {
 		err = d.freezeBundle(ctx)
 	}
-	summary.Wait()
+	summarizing.Wait()
 	if err != nil {
 		return "bundle_failed", err
+	}
+	if sum != nil {
+		sum.PatchBytes = d.freezePatches(sum)
+		d.Summary, d.Patches = string(journal.Encode(0, sum).Value)+"\n", sum.PatchBytes > 0
 	}
 	d.History, err = measure(d.HistoryKey, io.Discard, d.writeHistory)
 	return "history_unavailable", err
@@ -146,19 +153,18 @@ func (d *delivery) writeBundle(ctx context.Context, w io.Writer) error {
 	if d.Streamed {
 		return d.createBundle(ctx, w)
 	}
-	file, err := os.Open(d.bundlePath())
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	_, err = io.Copy(w, file)
-	return err
+	return copyFileTo(w, d.bundlePath())
 }
 
 func (d *delivery) writeHistory(w io.Writer) error {
 	buffered := bufio.NewWriterSize(w, 64<<10)
 	if err := d.session.writeHistory(buffered); err != nil {
 		return err
+	}
+	if d.Patches {
+		if err := copyFileTo(buffered, d.patchPath()); err != nil {
+			return err
+		}
 	}
 	_, _ = buffered.WriteString(d.Summary) // Flush reports a failure
 	return buffered.Flush()

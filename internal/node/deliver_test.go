@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"os"
 	"strings"
@@ -22,7 +24,7 @@ func TestDeliveryHasCommitsAndUncommittedChanges(t *testing.T) {
 	}
 	lines := strings.Split(strings.TrimSuffix(string(r.stored(delivered.History)), "\n"), "\n")
 	events, truncated := r.seen["session"], 0
-	if len(lines) != len(events) { // the summary stands in the result's place
+	if len(lines) != len(events)+1 { // the patches and the summary stand in the result's place
 		t.Fatalf("%d lines for %d events", len(lines), len(events))
 	}
 	for i, e := range events[:len(events)-1] {
@@ -37,6 +39,25 @@ func TestDeliveryHasCommitsAndUncommittedChanges(t *testing.T) {
 		t.Fatal("no record was truncated")
 	}
 	r.contains("the summary", lines[len(lines)-1], `"type":"changes","filesChanged":3,"insertions":2,"deletions":1`, `"path":"two"`)
+}
+
+func TestHistoryHasAPatchForEachFile(t *testing.T) {
+	r := newRig(t, options{})
+	base := r.prepare()
+	r.converse("session", session("run rm README && ln -s b README && seq 100000 >a-large && echo 'diff --git a/x b/x' >b && head -c 9 /dev/zero >c"))
+	lines := strings.SplitAfter(string(r.stored(r.run("deliver", delivery("session", base)).History)), "\n")
+	line, summary := lines[len(lines)-3], lines[len(lines)-2]
+	r.contains("the summary", summary, `"filesChanged":4`, fmt.Sprintf(`"patchBytes":%d}`, len(line)))
+	var record struct{ Patches []string }
+	if err := json.Unmarshal([]byte(line), &record); err != nil || len(record.Patches) != 4 {
+		t.Fatalf("%v: %s", err, line)
+	}
+	r.contains("a file that became a link", record.Patches[0], "deleted file mode", "new file mode 120000")
+	if record.Patches[1] != "" {
+		t.Errorf("a patch of %d bytes was recorded", len(record.Patches[1]))
+	}
+	r.contains("a file that looks like a patch", record.Patches[2], "+++ b/b\n", "+diff --git a/x b/x\n")
+	r.contains("a binary file", record.Patches[3], "Binary files")
 }
 
 func TestDeliveryAfterTheAgentMisusedGit(t *testing.T) {

@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/node/journal"
 )
 
 // These keep a summary below the size of a thread record.
@@ -26,7 +26,10 @@ type summary struct {
 	Insertions   int           `json:"insertions"`
 	Deletions    int           `json:"deletions"`
 	Files        []changedFile `json:"files"`
-	Warning      string        `json:"warning,omitempty"` // names files that the Revision lacks
+	Warning      string        `json:"warning,omitempty"`    // names files that the Revision lacks
+	PatchBytes   int           `json:"patchBytes,omitempty"` // size of the previous line, if that is a patchRecord
+
+	patches []string
 }
 
 type changedFile struct {
@@ -36,22 +39,28 @@ type changedFile struct {
 	Binary     bool   `json:"binary"`
 }
 
-// summarize returns the summary's line, or "" if there is nothing to say. A delivery does not fail
-// for lack of a summary.
-func (d *delivery) summarize(ctx context.Context, s snapshot) string {
+func diffArgs(revisions []string, format ...string) []string {
+	return slices.Concat([]string{"diff", "--no-renames", "--no-ext-diff", "--no-textconv"}, format, revisions, []string{"--"})
+}
+
+// summarize returns nil if there is nothing to say. A delivery does not fail for lack of a summary.
+func (d *delivery) summarize(ctx context.Context, s snapshot) *summary {
 	var numstat string
+	var patches []string
 	if s.base != "" && s.commit != s.base {
-		diff := []string{"diff", "--numstat", "-z", "--no-renames", "--no-ext-diff", "--no-textconv"}
-		var err error
 		// A resumed run may build on an older commit than its base.
-		if numstat, err = d.scratchGit().output(ctx, append(diff, s.base+"..."+s.commit, "--")...); err != nil {
-			numstat, _ = d.scratchGit().output(ctx, append(diff, s.base, s.commit, "--")...)
+		for _, revisions := range [][]string{{s.base + "..." + s.commit}, {s.base, s.commit}} {
+			var err error
+			if numstat, err = d.scratchGit().output(ctx, diffArgs(revisions, "--numstat", "-z")...); err == nil {
+				patches = d.readPatches(ctx, revisions)
+				break
+			}
 		}
 	}
 	if numstat == "" && s.warning == "" {
-		return ""
+		return nil
 	}
-	sum := summary{At: time.Now().UTC().Format(time.RFC3339), Seq: d.session.progress().events, Type: "changes", Files: []changedFile{}, Warning: s.warning}
+	sum := &summary{At: time.Now().UTC().Format(time.RFC3339), Seq: d.session.progress().events, Type: "changes", Files: []changedFile{}, Warning: s.warning, patches: patches}
 	for line := range strings.SplitSeq(numstat, "\x00") {
 		fields := strings.SplitN(line, "\t", 3)
 		if len(fields) != 3 {
@@ -67,5 +76,5 @@ func (d *delivery) summarize(ctx context.Context, s snapshot) string {
 			sum.Files = append(sum.Files, file)
 		}
 	}
-	return string(journal.Encode(0, sum).Value) + "\n"
+	return sum
 }

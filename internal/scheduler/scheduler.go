@@ -51,6 +51,8 @@ type Request struct {
 	Force   bool
 	Seed    uint64 // breaks ties; the same seed breaks them the same way
 	Explain bool   // fill what Decision has for readers
+	// Breakdown fills only the Decision's Parts and RunnerUpParts, whose cost does not grow with the fleet.
+	Breakdown bool
 
 	lists bool // the list of fit hosts is wanted
 }
@@ -237,7 +239,7 @@ func (c *cycle) run(d *Decision, relaxed []string) {
 	if second.at >= 0 {
 		d.RunnerUp, d.NextScore = c.view.at(second.at).ID, second.score
 	}
-	if c.req.Explain {
+	if c.req.Explain || c.req.Breakdown {
 		d.Parts = c.parts(best.at)
 		if second.at >= 0 {
 			d.RunnerUpParts = c.parts(second.at)

@@ -137,6 +137,7 @@ type Run struct {
 	PluginVersion string     // of an added agent
 	Resumes       RunID
 	SubstrateID   string // of its sandbox, also after that has ended
+	BaseCommit    string `json:",omitempty"` // of its checkout, once that exists
 	Budget        int64  // in tokens: the lower of its own and its model's when it was created
 	Usage         Usage
 	Error         *Failure  `json:",omitzero"` // reported by the controller; see Explanation
@@ -288,6 +289,7 @@ func (a *Aggregate) runProvisioned() {
 	}
 	a.moveRun(OnRunProvisioned)
 	r.Error = nil // a retry has overcome it
+	r.BaseCommit = w.BaseCommit
 	a.reserve(OwnerID(r.ID), r.Actor)
 	r.Target.Sandbox, r.Target.NodeID = w.Sandbox.ID, w.Sandbox.NodeID
 	a.offer(Input{Kind: AgentSession, Session: &SessionSpec{

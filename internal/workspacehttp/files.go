@@ -36,6 +36,7 @@ func fileRoutes() []route {
 			openapi.Bytes(mediaBytes), getRevision(core.RevisionBundle, mediaBytes)).withFiles(),
 		rawRoute(http.MethodGet, atRun+"/revision/history", "Download a Revision's session history; supports Range",
 			openapi.Bytes(mediaHistory), getRevision(core.RevisionHistory, mediaHistory)),
+		rawRoute(http.MethodGet, atRun+"/revision/diff", "Get a Revision's changes as its sandbox reported them", openapi.JSON(Diff{}), getDiff),
 	}
 }
 

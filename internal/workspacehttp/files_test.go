@@ -122,6 +122,7 @@ func tourFiles(r *rig, project string) {
 	r.deliver(r.startWork(), "bundle", "history")
 	u.downloads(run+"/revision/bundle", "bundle")
 	u.downloads(run+"/revision/history", "history")
+	u.get(run+"/revision/diff").is(200, "filesChanged=0")
 	if events := u.raw("GET", run+"/thread/events", 200).Body.String(); !strings.HasSuffix(events, "event: end\ndata: {}\n\n") {
 		r.t.Errorf("the events of a run that is done: %s", events)
 	}

@@ -86,7 +86,8 @@ func routes() []route {
 		),
 		tagged("runs",
 			write(post, atTenant+"/runs", accepted, "Run an agent on a repository", startRun, showRun).withPrompt(),
-			read(atTenant+"/runs", "List all runs, newest first", listTenantRuns, showRuns).paged(),
+			read(atTenant+"/runs", "List all runs, newest first", listTenantRuns, showRuns).paged().
+				withParam("show", "active, finished, or all (default)"),
 			write(post, atTenant+"/issues/{issue}/runs", accepted, "Run an agent on an issue", createRun, showRun).withPrompt(),
 			write(post, atTenant+"/workflows/{workflow}/runs", accepted, "Run an agent for a workflow", createRun, showRun).withPrompt(),
 			read(atTenant+"/issues/{issue}/runs", "List an issue's runs", listRuns, showRuns).paged(),
@@ -160,6 +161,11 @@ func (rt route) paged() route {
 		{Name: "limit", Type: "integer", What: "1 to 100; default 50"},
 		{Name: "after", What: "nextCursor of the previous page; the last page has an empty nextCursor"},
 	}
+	return rt
+}
+
+func (rt route) withParam(name, what string) route {
+	rt.Params = append(rt.Params, openapi.Param{Name: name, What: what})
 	return rt
 }
 

@@ -36,7 +36,8 @@ type Run struct {
 	CreatedAt    string                `json:"createdAt"`
 	RunSettings
 	AgentVersion string   `json:"agentVersion,omitempty"`
-	SandboxID    string   `json:"sandboxId,omitempty"` // in the sandbox API; it stays after the sandbox has ended
+	SandboxID    string   `json:"sandboxId,omitempty"`    // in the sandbox API; it stays after the sandbox has ended
+	BaseCommitID string   `json:"baseCommitId,omitempty"` // once the repository is checked out
 	Usage        Usage    `json:"usage"`
 	Error        *Failure `json:"error,omitempty"`   // if the run, its delivery or the latest attempt to deliver failed
 	Warning      *Failure `json:"warning,omitempty"` // while the run is in progress and its model requests fail
@@ -78,7 +79,7 @@ func showRun(_ *request, r *workspace.Run) Run {
 		EndReason: r.End, ErrorCode: r.Failure, Residual: r.Residual, Version: r.Version, CreatedAt: showTime(r.Created),
 		RunSettings: showSettings(r), AgentVersion: r.PluginVersion, SandboxID: r.SubstrateID, Usage: Usage(r.Usage), Error: (*Failure)(r.Explanation()),
 		Delivery: Delivery{State: d.State, Attempts: d.Attempts, ErrorCode: d.Failure, Revision: showRevision(d.Revision)},
-		Warning:  (*Failure)(r.Warning()),
+		Warning:  (*Failure)(r.Warning()), BaseCommitID: r.BaseCommit,
 	}
 }
 

@@ -1,6 +1,7 @@
 package workspacehttp
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"strings"
@@ -83,7 +84,13 @@ func encodeNetwork(policy *client.NetworkConfig, operator bool) (encoded string,
 	return string(text), private, err
 }
 
-func listTenantRuns(r *request) core.ListTenantRuns { return core.ListTenantRuns{Page: r.idPage()} }
+func listTenantRuns(r *request) core.ListTenantRuns {
+	list := core.ListTenantRuns{Page: r.idPage()}
+	if show := r.oneOf("show", cmp.Or(r.URL.Query().Get("show"), "all"), "active", "finished", "all"); show != "all" {
+		list.Settled = new(show == "finished")
+	}
+	return list
+}
 
 // Usage is what a run has used of its model.
 type Usage struct {

@@ -66,7 +66,7 @@ func tourStandalone(r *rig) {
 	session := r.startWork()
 	control(r, core.RecordModelUsage{Execution: session.ID, InputTokens: 7, OutputTokens: 2})
 	r.report(session.Workspace, "model_auth_failed")
-	if u.get(run).is(200, "usage.inputTokens=7", "usage.outputTokens=2", "usage.requests=1", "error=<nil>", "warning.code=model_auth_failed").at("sandboxId") == nil {
+	if u.get(run).is(200, "usage.inputTokens=7", "usage.outputTokens=2", "usage.requests=1", "baseCommitId="+aCommit, "error=<nil>", "warning.code=model_auth_failed").at("sandboxId") == nil {
 		r.t.Error("the run has no sandboxId")
 	}
 	r.lose(session.Workspace)

@@ -192,7 +192,7 @@ func (u *user) checkThread(run workspaces.Run, turns []turn, followed []workspac
 	for line := range strings.Lines(history.String()) {
 		records = append(records, describeRecord(t, []byte(line)))
 	}
-	wantLines(t, "history", records[:len(records)-1], wantHistory) // the last line summarizes the changes
+	wantLines(t, "history", records[:len(records)-2], wantHistory) // the last lines are the patches and the summary
 }
 
 // checkRevision also checks the agent's own log of the prompts that reached it.

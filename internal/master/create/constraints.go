@@ -51,7 +51,7 @@ func queueType(r client.SandboxCreateRequest) string { return cmp.Or(r.InstanceT
 func (p *plan) schedulerRequest() (scheduler.Request, error) {
 	r := scheduler.Request{
 		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.artifactID(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.instanceType(),
-		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver,
+		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver, Breakdown: true,
 	}
 	for _, s := range p.req.Scope {
 		r.Scope = append(r.Scope, host.ID(s))

@@ -147,7 +147,7 @@ func seedOf(r *http.Request) (uint64, error) {
 // response lists the named hosts, or else up to limit fitting and up to limit dropped ones.
 func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 	a := client.ScheduleResponse{
-		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: scoreParts(d.decision.Parts), RunnerUpParts: scoreParts(d.decision.RunnerUpParts),
+		Fits: d.rejection == nil, HostIP: d.host.IP, Decision: placement.DecisionView(&d.decision, d.rejection), Parts: placement.PartsView(d.decision.Parts), RunnerUpParts: placement.PartsView(d.decision.RunnerUpParts),
 		Hosts: []client.ScoredHost{}, Rejected: []client.DroppedHost{},
 	}
 	a.Decision.At, a.Decision.Request = httpapi.Timestamp(d.at), placement.RequestView(&d.request, d.queue)
@@ -178,14 +178,6 @@ func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 		a.BreakersOpen = append(a.BreakersOpen, string(id))
 	}
 	return a
-}
-
-func scoreParts(list []scheduler.Part) []client.ScorePart {
-	var out []client.ScorePart
-	for _, p := range list {
-		out = append(out, client.ScorePart{Plugin: p.Plugin, Score: p.Score, Weight: p.Weight})
-	}
-	return out
 }
 
 // serveFakeCreate is the dry run in CubeSandbox's format.

@@ -79,10 +79,20 @@ func EncodeDecision(d *client.Decision) ([]byte, error) {
 func choiceView(c Choice) client.Decision {
 	d := DecisionView(&c.Decision, c.Rejection)
 	d.SandboxID, d.Attempt, d.At, d.Request = string(c.Request.Sandbox), c.Attempt, httpapi.Timestamp(c.At), RequestView(&c.Request, c.Tenant)
+	d.Parts, d.RunnerUpParts = PartsView(c.Decision.Parts), PartsView(c.Decision.RunnerUpParts)
 	if c.PreviousErr != nil {
 		d.PreviousFailure = fault.Clip(c.PreviousErr.Error(), maxReason)
 	}
 	return d
+}
+
+// PartsView converts the parts of a score to their API form.
+func PartsView(list []scheduler.Part) []client.ScorePart {
+	var out []client.ScorePart
+	for _, p := range list {
+		out = append(out, client.ScorePart{Plugin: p.Plugin, Score: p.Score, Weight: p.Weight})
+	}
+	return out
 }
 
 // DecisionView converts a decision and its rejection, if any, to the API form.

@@ -89,10 +89,15 @@ func (u *Unit) Runs(ctx context.Context, t workspace.TenantID, kind workspace.Ru
 	return Runs.page(ctx, u, p, `tenant_id = ? AND subject = ? AND kind = ? AND deleted = 0`, t, bounded(subject), kind)
 }
 
-// TenantRuns lists all of a tenant's runs that are not deleted, newest first.
-func (u *Unit) TenantRuns(ctx context.Context, t workspace.TenantID, p Page) (List[*workspace.Run], error) {
+// TenantRuns lists a tenant's runs that are not deleted, newest first. If settled is not nil, it
+// lists only those for which Run.Settled has that value.
+func (u *Unit) TenantRuns(ctx context.Context, t workspace.TenantID, settled *bool, p Page) (List[*workspace.Run], error) {
 	const afterEveryID = "g"
-	return Runs.ordered(ctx, u, p.Limit, "id", `tenant_id = ? AND deleted = 0 AND id < ? ORDER BY id DESC`, t, bounded(cmp.Or(p.After, afterEveryID)))
+	where, args := `tenant_id = ? AND deleted = 0 AND id < ?`, []any{t, bounded(cmp.Or(p.After, afterEveryID))}
+	if settled != nil {
+		where, args = where+` AND (state IN (?, ?)) = ?`, append(args, workspace.RunReleasing, workspace.RunDone, *settled)
+	}
+	return Runs.ordered(ctx, u, p.Limit, "id", where+` ORDER BY id DESC`, args...)
 }
 
 // entryBytes of stored entries end a page of a thread, which is in memory until its

@@ -80,14 +80,17 @@ func (r usageReport) print(w io.Writer) {
 	fmt.Fprintln(w, "\nNow, as use/limit:\nTENANT\tSANDBOXES\tCPU\tMEMORY_MIB\tDISK_MIB")
 	for _, u := range r.Tenants {
 		now, limit := u.Current, u.Quota
-		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", u.Tenant, ofLimit(now.Sandboxes, limit.Sandboxes, 1), ofLimit(now.CPUMillis, limit.CPUMillis, 1000),
-			ofLimit(now.MemoryBytes, limit.MemoryBytes, 1<<20), ofLimit(now.DiskBytes, limit.DiskBytes, 1<<20))
+		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", u.Tenant, ofLimit(now.Sandboxes, limit.Sandboxes, count), ofLimit(now.CPUMillis, limit.CPUMillis, cores),
+			ofLimit(now.MemoryBytes, limit.MemoryBytes, mib), ofLimit(now.DiskBytes, limit.DiskBytes, mib))
 	}
 }
 
-// ofLimit formats use and limit as multiples of unit, with a dash for no limit.
-func ofLimit(used, limit int64, unit float64) string {
-	format := func(n int64) string { return strconv.FormatFloat(float64(n)/unit, 'g', 10, 64) }
+func count(n int64) string      { return strconv.FormatInt(n, 10) }
+func cores(millis int64) string { return strconv.FormatFloat(float64(millis)/1000, 'f', -1, 64) }
+func mib(bytes int64) string    { return strconv.FormatFloat(float64(bytes)/(1<<20), 'f', 0, 64) }
+
+// ofLimit formats use and limit, with a dash for no limit.
+func ofLimit(used, limit int64, format func(int64) string) string {
 	if limit == 0 {
 		return format(used) + "/-"
 	}
