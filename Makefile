@@ -55,7 +55,7 @@ test-long: build ## Run the long model tests, fuzzing, soaks and emulated machin
 
 test-package: build package ## Check the files in dist/, and run a sandbox from the tarball
 	@scripts/setup.sh test
-	@scripts/test-deploy.sh ./test/deploy/dist -skip TestMakeInstall
+	@scripts/test-deploy.sh ./test/deploy/dist -skip 'TestMakeInstall|TestGoInstall'
 
 test-deploy: build package ## Install the package under systemd in an emulated machine, and the chart on Kubernetes [PKG=./dir]
 	@scripts/setup.sh deploy

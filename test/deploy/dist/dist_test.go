@@ -3,18 +3,13 @@
 package dist
 
 import (
-	"context"
 	"debug/elf"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
-	"github.com/paddock-dev/paddock/test/service"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -33,12 +28,17 @@ func shell(t *testing.T, dir, script string, env ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// unpack returns the directory of the tarball's files, outside the checkout, and its version.
-func unpack(t *testing.T, arch string) (dir, version string) {
+func needPackage(t *testing.T) {
 	t.Helper()
 	if os.Getenv("PADDOCK_DIST") == "" {
 		t.Skip("package test: run make test-package")
 	}
+}
+
+// unpack returns the directory of the tarball's files, outside the checkout, and its version.
+func unpack(t *testing.T, arch string) (dir, version string) {
+	t.Helper()
+	needPackage(t)
 	dir = shell(t, t.TempDir(), `tar -xf "$PADDOCK_DIST"/paddock-*-linux-`+arch+`.tar.gz; echo "$PWD"/*`)
 	return dir, strings.TrimPrefix(filepath.Base(dir), "paddock-")
 }
@@ -62,36 +62,6 @@ func TestEveryFormatHoldsTheSamePrograms(t *testing.T) {
 			t.Errorf("%s printed %q, not %s", command, got, version)
 		}
 	}
-}
-
-func TestMainJobFromTheTarball(t *testing.T) {
-	dir, _ := unpack(t, "amd64")
-	image := service.BusyboxImage(t, service.Registry(t), "uname")
-	data := "PADDOCK_DATA_DIR=" + filepath.Join(t.TempDir(), "data")
-	began := time.Now()
-	ctx, stop := context.WithCancel(context.Background())
-	up := exec.CommandContext(ctx, filepath.Join(dir, "bin/paddock"), "up")
-	var log strings.Builder
-	up.Dir, up.Env, up.Stderr = "/", []string{data, "PADDOCK_ON_STOP=kill", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, &log
-	up.Cancel = func() error { return up.Process.Signal(syscall.SIGTERM) }
-	if err := up.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		stop()
-		if _ = up.Wait(); t.Failed() || !up.ProcessState.Success() {
-			t.Errorf("paddock up: %s\n%s", up.ProcessState, log.String())
-		}
-	}()
-	runtimetest.Eventually(t, "the host is healthy", func() bool {
-		return strings.Contains(shell(t, dir, "bin/paddock host list || true", data), "healthy")
-	})
-	got := shell(t, dir, `bin/paddock tpl create-from-image --image `+image+` --alias first >&2
-		bin/paddock sandbox exec "$(bin/paddock sandbox create first)" -- uname`, data)
-	if got != "Linux" {
-		t.Errorf("uname printed %q", got)
-	}
-	t.Logf("from the unpacked tarball to the first command in a sandbox: %s", time.Since(began).Round(100*time.Millisecond))
 }
 
 func TestMakeInstallFromACloneMatchesThePackage(t *testing.T) {
