@@ -97,19 +97,20 @@ func (m *vm) oneMachine(t *testing.T) {
 			t.FailNow()
 		}
 	}
-	step("MemoryLimit", func(t *testing.T) {
+	t.Run("MemoryLimit", func(t *testing.T) {
 		limit, err := strconv.Atoi(m.run(t, "cat /sys/fs/cgroup/system.slice/paddock-sandboxes.service/paddock-*/"+w.id+"/memory.max"))
 		if err != nil || limit < 128<<20 || limit > 256<<20 {
 			t.Errorf("memory.max is %d (%v)", limit, err)
 		}
-		m.fails(t, "paddock sandbox exec --timeout 10m "+w.id+" -- tail /dev/zero", "memory limit")
+		// One large read, because system calls are slow under emulation.
+		m.fails(t, "paddock sandbox exec --timeout 10m "+w.id+" -- dd if=/dev/zero of=/dev/null bs=300M count=1", "memory limit")
 		m.expectIntact(t, w)
 	})
 	step("Reboot", func(t *testing.T) {
 		m.reboot(t)
 		m.resume(t, w)
 	})
-	step("FirewallReload", func(t *testing.T) {
+	t.Run("FirewallReload", func(t *testing.T) {
 		// The test's shell listens on every address of the sandbox's host.
 		reach := "paddock sandbox exec --timeout 10m " + w.id + " -- sh -c 'echo echo reached | nc -w 5 " + vmIP + " 2222; echo done'"
 		m.expect(t, "echo echo reached | busybox nc -w 60 "+vmIP+" 2222 | grep reached", "reached")

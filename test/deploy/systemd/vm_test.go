@@ -32,7 +32,7 @@ const (
 
 	// slowMachine reaches every unit as a default, so the guide's commands need no change.
 	slowMachine = "PADDOCK_START_TIMEOUT=10m PADDOCK_CREATE_TIMEOUT=12m PADDOCK_LIFE_TIMEOUT=10m PADDOCK_HOST_STALE_AFTER=5m " +
-		"PADDOCK_WARM_MAX_PER_TEMPLATE=0 PADDOCK_NETWORK_POOL=1"
+		"PADDOCK_WARM_MAX_PER_TEMPLATE=0 PADDOCK_NETWORK_POOL=1 PADDOCK_CPU_OVERCOMMIT=10 PADDOCK_HEARTBEAT_INTERVAL=10s"
 )
 
 // guestFiles give the machine its address, a shell for the test, and a registry on its loopback.
@@ -96,8 +96,9 @@ func boot(t *testing.T) *vm {
 
 	console := filepath.Join(dir, "console")
 	// Without tsc=reliable the kernel falls back to the HPET, and each reading of the clock is slow.
+	// A second CPU would mostly spin, waiting for the first, when this machine is busy.
 	qemu := exec.Command("qemu-system-x86_64", "-nodefaults", "-no-user-config", "-display", "none", "-serial", "file:console",
-		"-accel", "tcg,thread=multi", "-cpu", "max,la57=off", "-smp", "2", "-m", "4096", "-device", "virtio-rng-pci",
+		"-accel", "tcg", "-cpu", "max,la57=off", "-smp", "1", "-m", "4096", "-device", "virtio-rng-pci",
 		"-netdev", "tap,id=net,ifname=tap0,script=no,downscript=no", "-device", "virtio-net-pci,netdev=net,romfile=",
 		"-kernel", "boot/kernel", "-initrd", "boot/initrd", "-drive", "if=virtio,format=raw,cache=unsafe,file=disk",
 		"-append", "root=/dev/vda rootfstype=ext4 rw console=ttyS0 quiet net.ifnames=0 tsc=reliable no_timer_check nowatchdog cryptomgr.notests mitigations=off init_on_alloc=0")
@@ -119,7 +120,7 @@ func boot(t *testing.T) *vm {
 func (m *vm) serve(t *testing.T) {
 	t.Helper()
 	registry := service.Registry(t)
-	image := service.BusyboxImage(t, registry, "uname", "cat", "sleep", "tail", "nc", "echo", "pidof", "setsid")
+	image := service.BusyboxImage(t, registry, "uname", "cat", "sleep", "dd", "nc", "echo", "pidof", "setsid")
 	m.image = strings.Replace(image, registry, "127.0.0.1:5000", 1)
 	mux := http.NewServeMux()
 	mux.Handle("/v2/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: registry}))
