@@ -113,7 +113,7 @@ func rootDisk(t *testing.T, dir, kernel string, o Options) string {
 	}
 	staticTest(t, root)
 	for name, text := range map[string]string{
-		"init":       fmt.Sprintf(initScript, testCommand(t, o.Env)),
+		"init":       fmt.Sprintf(initScript, testCommand(t, o)),
 		"etc/passwd": "root:x:0:0:root:/root:/bin/sh\n",
 		"etc/group":  "root:x:0:\n",
 		"etc/hosts":  "127.0.0.1 localhost\n",
@@ -130,10 +130,10 @@ func rootDisk(t *testing.T, dir, kernel string, o Options) string {
 }
 
 // testCommand returns the shell command that runs the calling test.
-func testCommand(t *testing.T, env []string) string {
+func testCommand(t *testing.T, o Options) string {
 	words := slices.Concat(
-		[]string{"env", insideEnv + "=1", "TEST_TIER=" + os.Getenv("TEST_TIER"), "PADDOCK_BIN=" + BinDir, "PADDOCK_RUNSC=" + BinDir + "/runsc"}, env,
-		[]string{testBinary, "-test.v", "-test.run=^" + t.Name() + "$", "-test.timeout=" + testTimeout.String()})
+		[]string{"env", insideEnv + "=1", "TEST_TIER=" + os.Getenv("TEST_TIER"), "PADDOCK_BIN=" + BinDir, "PADDOCK_RUNSC=" + BinDir + "/runsc"}, o.Env,
+		[]string{testBinary, "-test.v", "-test.run=^" + t.Name() + "$", "-test.timeout=" + o.Timeout.String()})
 	for i, word := range words {
 		words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}

@@ -27,7 +27,7 @@ const (
 	// A panic or reboot ends QEMU. The timer check fails on a busy host.
 	kernelArgs = "console=ttyS0 quiet panic=-1 reboot=t no_timer_check nowatchdog cryptomgr.notests mitigations=off init_on_alloc=0"
 
-	testTimeout = 20 * time.Minute
+	defaultTimeout = 20 * time.Minute
 )
 
 // Options describes a machine. Every machine has sh, the BusyBox programs, and
@@ -48,6 +48,8 @@ type Options struct {
 	Env []string
 	// Tap names a tap device of the caller's network namespace, which becomes eth0.
 	Tap string
+	// Timeout bounds the test in the machine. The default is 20 minutes.
+	Timeout time.Duration
 }
 
 // Inside reports whether this process runs in an emulated machine.
@@ -77,9 +79,10 @@ func boot(t *testing.T, o Options) (console string, passed bool) {
 	if _, err := os.Stat(filepath.Join(kernel, "lib", "modules")); err != nil {
 		t.Fatalf("this test needs a kernel with its modules: run `scripts/setup.sh test`: %v", err)
 	}
+	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	disk, initrd := rootDisk(t, dir, kernel, o), initramfs(t, dir, kernel)
 
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout+time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), o.Timeout+time.Minute)
 	defer cancel()
 	qemu := exec.CommandContext(ctx, "qemu-system-x86_64",
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-nic", "none", "-serial", "stdio",

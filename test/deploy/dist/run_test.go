@@ -118,13 +118,16 @@ func TestMainJobWithOneProcessPerRole(t *testing.T) {
 }
 
 // Git fetches the module from this repository, and the dependencies come from the module cache.
+// An overlay keeps that cache unchanged.
 func TestGoInstallGivesAClient(t *testing.T) {
 	image, s := busybox(t), newSystem(t)
 	bin := t.TempDir()
 	shell(t, repository, `export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$PWD.insteadOf" GIT_CONFIG_VALUE_0=https://$MODULE
-		export GOPROXY=file://$(go env GOMODCACHE)/cache/download GONOPROXY=$MODULE GOSUMDB=off GOMODCACHE=$CACHE
-		cd / && go install -modcacherw -trimpath $MODULE/cmd/paddock@latest`,
-		"MODULE=github.com/paddock-dev/paddock", "GOBIN="+bin, "CACHE="+t.TempDir())
+		export GOMODCACHE=$(go env GOMODCACHE) GOPROXY=off GONOPROXY=$MODULE GOSUMDB=off
+		cd "$SCRATCH" && mkdir upper work
+		unshare --mount sh -ec 'mount -t overlay -o "lowerdir=$GOMODCACHE,upperdir=upper,workdir=work" modules "$GOMODCACHE"
+			go install -trimpath $MODULE/cmd/paddock@latest'`,
+		"MODULE=github.com/paddock-dev/paddock", "GOBIN="+bin, "SCRATCH="+t.TempDir())
 	client := filepath.Join(bin, "paddock")
 	if got := s.run(`"$P" --version`, "P="+client); !strings.Contains(got, " v") {
 		t.Errorf("--version printed %q, not the module's version", got)

@@ -68,7 +68,7 @@ func (c *cluster) startWorker() (stop func()) {
 
 	containerd := func(name string) string { return service.Tool("debian", "containerd", "usr", "bin", name) }
 	o := machine.Options{
-		CPUs: 2, MemoryMiB: 3072, Tap: "worker",
+		MemoryMiB: 3072, Tap: "worker", Timeout: 4 * patience,
 		Programs: []string{service.Tool("kubernetes", "bin", "kubelet"), containerd("containerd"), containerd("containerd-shim-runc-v2"), "runc", "ip", "mount", "umount"},
 		Env:      []string{"PADDOCK_TEST_ISOLATED_PID=0"}, // the machine's only link ends in this process's namespace
 		Prepare: func(root string) {
