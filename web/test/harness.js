@@ -25,11 +25,9 @@ after(async () => (await launched)?.close());
 
 async function logIn(page, key) {
   await page.goto('/ui/icon.svg'); // the console's origin, without its scripts
-  await page.evaluate(async (key) => {
-    const response = await fetch('/ui/api/session', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ key }) });
-    if (!response.ok) throw new Error(await response.text());
-    localStorage.setItem('paddock.proof', (await response.json()).proof);
-  }, key);
+  const response = await page.request.post('/ui/api/session', { data: { key }, headers: { Origin: env.url } });
+  assert.ok(response.ok(), await response.text());
+  await page.evaluate((proof) => localStorage.setItem('paddock.proof', proof), (await response.json()).proof);
 }
 
 /**

@@ -1,0 +1,37 @@
+// The console's logic that needs no browser.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { transformWithEsbuild } from 'vite';
+
+async function load(name) {
+  const { code } = await transformWithEsbuild(readFileSync(new URL(`../src/lib/${name}`, import.meta.url), 'utf8'), name);
+  return import(`data:text/javascript,${encodeURIComponent(code)}`);
+}
+
+const { LogBuffer } = await load('logBuffer.ts');
+const { formatBytes, formatDuration, formatRelative } = await load('format.ts');
+
+function textAfter(chunks) {
+  const log = new LogBuffer();
+  for (const chunk of chunks) log.append(chunk);
+  return log.blocks().reduce((all, { text }) => all + text, '');
+}
+
+test('a log keeps only its end, whatever the length of its lines', () => {
+  const lines = textAfter(Array.from({ length: 100_000 }, (_, number) => `line ${number}\n`)).split('\n');
+  assert.deepEqual([lines.length, lines[0], lines.at(-2)], [5001, 'line 95000', 'line 99999']);
+
+  const endless = textAfter([...Array(200).fill('x'.repeat(65_536)), 'end']);
+  assert.ok(endless.length < 2 ** 20 && endless.endsWith('end'));
+});
+
+test('a log drops escape sequences, even across chunks, and keeps markup as text', () => {
+  assert.equal(textAfter(['\x1b[3', '1m<b>red</b>\x1b[0m\r', '\n\x1b]0;title\x07\ta\u202eb\n\n10%\r100%']), '<b>red</b>\n\tab\n\n100%');
+});
+
+test('values change units at their boundaries', () => {
+  assert.deepEqual([0, 1023, 1536, 2 ** 30].map(formatBytes), ['0 B', '1,023 B', '1.5 KiB', '1 GiB']);
+  assert.deepEqual([0, 999.6, 59_990, 90_000, 3_600_000, 90_000_000].map(formatDuration), ['0 ms', '1 s', '1m', '1m 30s', '1h', '1d 1h']);
+  assert.deepEqual([-500, -59_000, 60_000, -7_200_000].map(formatRelative), ['just now', '59s ago', 'in 1m', '2h ago']);
+});
