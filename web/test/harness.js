@@ -24,7 +24,9 @@ async function launch() {
 after(async () => (await launched)?.close());
 
 async function logIn(page, key) {
-  await page.goto('/ui/icon.svg'); // the console's origin, without its scripts
+  // An empty page of the console's origin, to reach its storage.
+  await page.route('/ui/blank', (route) => route.fulfill({ contentType: 'text/html', body: '' }), { times: 1 });
+  await page.goto('/ui/blank');
   const response = await page.request.post('/ui/api/session', { data: { key }, headers: { Origin: env.url } });
   assert.ok(response.ok(), await response.text());
   await page.evaluate((proof) => localStorage.setItem('paddock.proof', proof), (await response.json()).proof);
