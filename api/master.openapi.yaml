@@ -17,6 +17,36 @@ paths:
           required: false
           schema:
             type: string
+        - name: action
+          in: query
+          description: filter by the start of the action, such as sandbox.
+          required: false
+          schema:
+            type: string
+        - name: actor
+          in: query
+          description: filter by the start of the actor, such as a key's ID
+          required: false
+          schema:
+            type: string
+        - name: q
+          in: query
+          description: filter by a part of the subject, action, actor, request ID or detail, in any case
+          required: false
+          schema:
+            type: string
+        - name: since
+          in: query
+          description: filter by earliest time, in RFC 3339
+          required: false
+          schema:
+            type: string
+        - name: until
+          in: query
+          description: omit entries at or after this time
+          required: false
+          schema:
+            type: string
         - name: limit
           in: query
           description: page size, 1 to 1000; the default is 100
@@ -121,6 +151,30 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/KeyListResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
+  /cube/lookup:
+    get:
+      operationId: getCubeLookup
+      tags:
+        - overview
+      summary: Find the objects of any kind that have an ID or name.
+      parameters:
+        - name: q
+          in: query
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/LookupResponse"
         default:
           $ref: "#/components/responses/Refusal"
       security:
@@ -732,6 +786,18 @@ paths:
           required: false
           schema:
             type: string
+        - name: q
+          in: query
+          description: filter by a part of the ID, the host, a label, or the template's ID or alias, in any case
+          required: false
+          schema:
+            type: string
+        - name: count
+          in: query
+          description: "true: also return total, the number of matches on all pages"
+          required: false
+          schema:
+            type: boolean
         - name: created_since
           in: query
           description: filter by earliest creation time, in RFC 3339
@@ -1258,6 +1324,31 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/stats:
+    get:
+      operationId: getCubeStats
+      tags:
+        - overview
+      summary: Get the capacity in use, and the rate, latency and failures of recent creates.
+      parameters:
+        - name: window
+          in: query
+          description: seconds of creates to report, 60 to 86400; the default is 3600
+          required: false
+          schema:
+            type: integer
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StatsResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /cube/template:
     delete:
       operationId: deleteCubeTemplate
@@ -1327,6 +1418,12 @@ paths:
         - name: instance_type
           in: query
           description: filter by instance type
+          required: false
+          schema:
+            type: string
+        - name: q
+          in: query
+          description: filter by a part of the ID, alias or image, in any case
           required: false
           schema:
             type: string
@@ -2279,6 +2376,24 @@ paths:
       security:
         - apiKey: []
         - apiKey2: []
+  /cube/whoami:
+    get:
+      operationId: getCubeWhoami
+      tags:
+        - tenants
+      summary: Get the role, tenant and grants of the caller's key.
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CallerResponse"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /internal/fake_create:
     post:
       operationId: postInternalFakeCreate
@@ -2354,7 +2469,32 @@ paths:
       operationId: getInternalMetaNodes
       tags:
         - hosts
-      summary: List hosts.
+      summary: List hosts by ID.
+      parameters:
+        - name: q
+          in: query
+          description: filter by a part of the ID, address, zone, cluster, instance type or a label, in any case
+          required: false
+          schema:
+            type: string
+        - name: health
+          in: query
+          description: "filter by health: healthy, not_ready, cordoned or unknown; separate several with commas"
+          required: false
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: page size, 1 to 1000; without limit and cursor, the list is not paged
+          required: false
+          schema:
+            type: integer
+        - name: cursor
+          in: query
+          description: the value of next from the previous page
+          required: false
+          schema:
+            type: string
       responses:
         "200":
           description: OK
@@ -2911,6 +3051,26 @@ components:
       properties:
         alias:
           type: string
+    Amounts:
+      type: object
+      properties:
+        sandboxes:
+          type: integer
+          format: int64
+        milli_cpu:
+          type: integer
+          format: int64
+        mem_bytes:
+          type: integer
+          format: int64
+        disk_bytes:
+          type: integer
+          format: int64
+      required:
+        - sandboxes
+        - milli_cpu
+        - mem_bytes
+        - disk_bytes
     Artifact:
       type: object
       properties:
@@ -3064,11 +3224,13 @@ components:
         epoch:
           type: integer
           format: int64
-        guest_sha256:
+        artifact_id:
           type: string
-        image_bytes:
+        extra_bytes:
           type: integer
           format: int64
+        built:
+          $ref: "#/components/schemas/JobReport"
     BuildSandboxResponse:
       type: object
       properties:
@@ -3170,6 +3332,48 @@ components:
       required:
         - type
         - args
+    Caller:
+      type: object
+      properties:
+        key_id:
+          type: string
+        role:
+          type: string
+          enum:
+            - operator
+            - member
+            - read-only
+        tenant:
+          type: string
+        tenant_id:
+          type: string
+        grants:
+          $ref: "#/components/schemas/TenantGrants"
+      required:
+        - key_id
+        - role
+        - tenant
+        - tenant_id
+        - grants
+    CallerResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        caller:
+          $ref: "#/components/schemas/Caller"
+      required:
+        - requestID
+        - ret
+        - caller
     Capabilities:
       type: object
       properties:
@@ -3417,6 +3621,65 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/VolumeMount"
+    CreateFailure:
+      type: object
+      properties:
+        sandbox_id:
+          type: string
+        template_id:
+          type: string
+        at:
+          type: string
+        reason:
+          type: string
+      required:
+        - sandbox_id
+        - template_id
+        - at
+        - reason
+    CreateStats:
+      type: object
+      properties:
+        created:
+          type: integer
+          format: int64
+        failed:
+          type: integer
+          format: int64
+        p50_ms:
+          type: integer
+          format: int64
+        p95_ms:
+          type: integer
+          format: int64
+      required:
+        - created
+        - failed
+        - p50_ms
+        - p95_ms
+    CreateStep:
+      type: object
+      properties:
+        at:
+          type: string
+        created:
+          type: integer
+          format: int64
+        failed:
+          type: integer
+          format: int64
+        p50_ms:
+          type: integer
+          format: int64
+        p95_ms:
+          type: integer
+          format: int64
+      required:
+        - at
+        - created
+        - failed
+        - p50_ms
+        - p95_ms
     DNSConfig:
       type: object
       properties:
@@ -3800,6 +4063,22 @@ components:
         - ret
         - path
         - written_bytes
+    FleetStats:
+      type: object
+      properties:
+        hosts:
+          type: integer
+        healthy_hosts:
+          type: integer
+        allocatable:
+          $ref: "#/components/schemas/Amounts"
+        allocated:
+          $ref: "#/components/schemas/Amounts"
+      required:
+        - hosts
+        - healthy_hosts
+        - allocatable
+        - allocated
     FromImageRequest:
       type: object
       properties:
@@ -4137,6 +4416,10 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Host"
+        next:
+          type: string
+        total:
+          type: integer
       required:
         - requestID
         - ret
@@ -4782,6 +5065,50 @@ components:
       required:
         - at_ms
         - line
+    LookupMatch:
+      type: object
+      properties:
+        kind:
+          type: string
+          enum:
+            - sandbox
+            - template
+            - job
+            - snapshot
+            - volume
+            - host
+            - tenant
+            - key
+        id:
+          type: string
+        name:
+          type: string
+        parent_id:
+          type: string
+      required:
+        - kind
+        - id
+    LookupResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        data:
+          type: array
+          items:
+            $ref: "#/components/schemas/LookupMatch"
+      required:
+        - requestID
+        - ret
+        - data
     MigrateAnswer:
       type: object
       properties:
@@ -5696,6 +6023,9 @@ components:
             type: string
         next:
           type: string
+        total:
+          type: integer
+          format: int64
       required:
         - requestID
         - ret
@@ -6030,6 +6360,60 @@ components:
           type: string
       required:
         - exit_code
+    Stats:
+      type: object
+      properties:
+        sandboxes:
+          type: object
+          additionalProperties:
+            type: integer
+            format: int64
+        used:
+          $ref: "#/components/schemas/Amounts"
+        quota:
+          $ref: "#/components/schemas/Amounts"
+        fleet:
+          $ref: "#/components/schemas/FleetStats"
+        creates:
+          $ref: "#/components/schemas/CreateStats"
+        step_seconds:
+          type: integer
+          format: int64
+        series:
+          type: array
+          items:
+            $ref: "#/components/schemas/CreateStep"
+        failures:
+          type: array
+          items:
+            $ref: "#/components/schemas/CreateFailure"
+      required:
+        - sandboxes
+        - used
+        - quota
+        - creates
+        - step_seconds
+        - series
+        - failures
+    StatsResponse:
+      type: object
+      properties:
+        requestID:
+          type: string
+        ret:
+          $ref: "#/components/schemas/Ret"
+        error:
+          $ref: "#/components/schemas/Detail"
+        warnings:
+          type: array
+          items:
+            type: string
+        stats:
+          $ref: "#/components/schemas/Stats"
+      required:
+        - requestID
+        - ret
+        - stats
     TCAnswer:
       type: object
       properties:

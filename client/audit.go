@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"time"
 )
 
 // AuditEntry records one action that a user requested.
@@ -22,6 +23,10 @@ type AuditQuery struct {
 	Subject string
 	Limit   int    // page size; 0 means 100
 	Cursor  string // returned with the previous page
+
+	Action, Actor string    // prefixes
+	Search        string    // part of the subject, action, actor, request ID or detail, in any case
+	Since, Until  time.Time // inclusive and exclusive
 }
 
 // AuditResponse contains a page of the audit log, newest first.
@@ -34,7 +39,13 @@ type AuditResponse struct {
 // ListAuditPage returns one page of the audit log, newest first, and the cursor
 // of the next page, which is empty after the last.
 func (c *Client) ListAuditPage(ctx context.Context, q AuditQuery) (page []AuditEntry, next string, err error) {
-	path := query{}.set("subject", q.Subject).set("cursor", q.Cursor).limit(max(q.Limit, 0)).on("/cube/audit")
+	params := query{}.set("subject", q.Subject).set("action", q.Action).set("actor", q.Actor).set("q", q.Search).set("cursor", q.Cursor).limit(max(q.Limit, 0))
+	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until} {
+		if !t.IsZero() {
+			params.set(name, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	path := params.on("/cube/audit")
 	resp, err := callFor[AuditResponse](ctx, c, http.MethodGet, path, nil)
 	return resp.Data, resp.NextCursor, err
 }

@@ -61,6 +61,8 @@ type HostUsage struct {
 type HostListResponse struct {
 	Envelope `schema:"HostListAnswer"`
 	Data     []Host `json:"data"`
+	Next     string `json:"next,omitempty"`  // cursor of the next page; empty on the last
+	Total    *int   `json:"total,omitempty"` // of the hosts that match, on all pages
 }
 
 // HostResponse contains one host.
@@ -80,6 +82,20 @@ func (c *Client) callForHost(ctx context.Context, method, path string, in any) (
 func (c *Client) ListHosts(ctx context.Context) ([]Host, error) {
 	resp, err := callFor[HostListResponse](ctx, c, http.MethodGet, "/internal/meta/nodes", nil)
 	return resp.Data, err
+}
+
+// HostQuery filters and pages a list of hosts. Zero fields do neither.
+type HostQuery struct {
+	Search string // part of the ID, address, zone, cluster, instance type or a label, in any case
+	Health string // values of Host.Health, separated by commas
+	Limit  int
+	Cursor string // Next of the previous page
+}
+
+// ListHostsPage returns the hosts that match q, ordered by ID.
+func (c *Client) ListHostsPage(ctx context.Context, q HostQuery) (HostListResponse, error) {
+	params := query{}.set("q", q.Search).set("health", q.Health).set("cursor", q.Cursor).limit(q.Limit)
+	return callFor[HostListResponse](ctx, c, http.MethodGet, params.on("/internal/meta/nodes"), nil)
 }
 
 // GetHost returns one host.

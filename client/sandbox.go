@@ -110,6 +110,9 @@ type SandboxQuery struct {
 
 	CreatedSince time.Time // inclusive
 	OldestFirst  bool      // the default is newest first
+
+	Search string // part of the ID, the host, a label, or the template's ID or alias, in any case
+	Count  bool   // ask for Total
 }
 
 // SandboxListResponse contains a page of sandboxes.
@@ -118,7 +121,8 @@ type SandboxListResponse struct {
 	Data     []Sandbox `json:"data"`
 	// Partial lists unresponsive hosts, whose sandboxes appear in their last known state.
 	Partial []string `json:"partial,omitempty"`
-	Next    string   `json:"next,omitempty"` // cursor of the next page; empty on the last
+	Next    string   `json:"next,omitempty"`  // cursor of the next page; empty on the last
+	Total   *int64   `json:"total,omitempty"` // of the sandboxes that match, on all pages; only if asked for
 }
 
 // ListSandboxes returns all sandboxes that match q. Those on unresponsive hosts
@@ -146,6 +150,9 @@ func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (Sandbox
 	}
 	if !q.CreatedSince.IsZero() {
 		params.set("created_since", q.CreatedSince.UTC().Format(time.RFC3339Nano))
+	}
+	if params.set("q", q.Search); q.Count {
+		params.set("count", "true")
 	}
 	if q.OldestFirst {
 		params.set("order", "asc")

@@ -79,6 +79,7 @@ type TemplateQuery struct {
 	InstanceType string
 	AliasPrefix  string
 	Image        string // substring of the image's name or digest
+	Search       string // part of the ID, alias or image, in any case
 	Limit        int    // page size
 	Cursor       string // returned with the previous page
 }
@@ -108,7 +109,7 @@ func (c *Client) ListTemplates(ctx context.Context, q TemplateQuery) ([]Template
 // ListTemplatesPage returns one page of templates and the cursor of the next
 // page, which is empty after the last.
 func (c *Client) ListTemplatesPage(ctx context.Context, q TemplateQuery) (page []Template, next string, err error) {
-	path := query{}.set("status", q.Status).set("instance_type", q.InstanceType).set("alias", q.AliasPrefix).set("image", q.Image).
+	path := query{}.set("status", q.Status).set("instance_type", q.InstanceType).set("alias", q.AliasPrefix).set("image", q.Image).set("q", q.Search).
 		set("cursor", q.Cursor).limit(max(q.Limit, 0)).on("/cube/template")
 	resp, err := callFor[TemplateListResponse](ctx, c, http.MethodGet, path, nil)
 	return resp.Data, resp.NextCursor, err

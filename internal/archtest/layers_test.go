@@ -33,7 +33,7 @@ var layers = map[string][][]string{
 		{"placement", "routing", "tenants"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
-		{"builds"},
+		{"builds", "overview"},
 		{"."},
 	},
 }

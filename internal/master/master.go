@@ -29,6 +29,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/overview"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/reconcile"
 	"github.com/paddock-dev/paddock/internal/master/retention"
@@ -82,6 +83,7 @@ type Master struct {
 	cleaner     *templates.Cleaner
 	templates   *templates.Service
 	builds      *builds.Service
+	overview    overview.Service
 	gc          *templates.Collector
 	repairer    *templates.Repairer
 	reconciler  *reconcile.Reconciler

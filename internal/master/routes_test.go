@@ -101,6 +101,8 @@ var contract = []string{
 	"GET /cube/tenant apiKey",
 	"GET /cube/tenants apiKey",
 	"GET /cube/whoami apiKey",
+	"GET /cube/stats apiKey",
+	"GET /cube/lookup apiKey",
 	"POST /cube/tenant/update apiKey",
 	"DELETE /cube/tenant apiKey",
 	"POST /cube/key apiKey",

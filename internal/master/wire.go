@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
+	"github.com/paddock-dev/paddock/internal/master/overview"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/reconcile"
 	"github.com/paddock-dev/paddock/internal/master/retention"
@@ -106,6 +107,7 @@ func (m *Master) wire(d Deps) (err error) {
 		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, InsecureOpen: c.Auth.InsecureOpen,
 	})
 	m.builds = &builds.Service{DB: m.db, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
+	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
 	m.gc = templates.NewCollector(templates.CollectorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,
 		ArtifactGCAfter: c.Master.ArtifactGCAfter,

@@ -21,6 +21,7 @@ type dialect struct {
 	skip      string        // follows exclusive: rows that another has locked are left out
 	byKey     string        // follows a table whose rows must be found by their primary key, not by a scan
 	now       string        // reads the database's clock, in microseconds since 1970; empty: it is ours
+	lower     string        // formats an expression of text or bytes in lower case
 	maxConns  int
 	oneWriter bool             // at a time, in the whole database
 	unique    func(error) bool // a unique key was taken
@@ -33,6 +34,7 @@ type dialect struct {
 var sqliteDialect = dialect{
 	name:      "sqlite",
 	read:      sql.TxOptions{ReadOnly: true},
+	lower:     "LOWER(CAST(%s AS TEXT))",
 	maxConns:  8,
 	oneWriter: true,
 	unique: func(err error) bool {
@@ -65,6 +67,7 @@ var mysqlDialect = dialect{
 	skip:      " SKIP LOCKED",
 	byKey:     " FORCE INDEX (PRIMARY)",
 	now:       "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
+	lower:     "CAST(LOWER(CONVERT(%s USING utf8mb4)) AS BINARY)",
 	maxConns:  32,
 	unique: func(err error) bool {
 		var e *mysql.MySQLError

@@ -9,6 +9,7 @@ const (
 	bodyOnly                      // takes its credentials from the body, and rejects an empty one whatever the key
 	operator                      // operator keys only
 	anyKey                        // every valid key, about its own tenant
+	ownKey                        // every valid key, about itself
 	list                          // reads the objects of the caller's tenant
 	read                          // reads the object that the request names
 	write                         // changes or enters the object that the request names
@@ -85,7 +86,9 @@ var masterRoutes = map[string]probe{
 	"POST /cube/key/revoke":                            {operator, `{"id":"key-000000000000"}`},
 
 	"GET /cube/tenant": {anyKey, "?name=first"},
-	"GET /cube/whoami": {list, ""},
+	"GET /cube/whoami": {ownKey, ""},
+	"GET /cube/stats":  {list, ""},
+	"GET /cube/lookup": {list, "?q=SANDBOX"},
 	"GET /cube/audit":  {list, ""},
 	"GET /cube/usage":  {anyKey, "?tenant=first"},
 

@@ -145,7 +145,7 @@ func (w *world) expect(t *testing.T, a api, route string, p probe) {
 
 	want := map[access]struct{ readOnly, other int }{
 		tokenOnly: {unauthenticated, unauthenticated}, operator: {forbidden, forbidden}, unsupported: {http.StatusNotImplemented, http.StatusNotImplemented},
-		anyKey: {ok, notFound}, list: {ok, ok}, read: {ok, notFound}, write: {forbidden, notFound}, writeOwn: {forbidden, 0},
+		anyKey: {ok, notFound}, ownKey: {ok, ok}, list: {ok, ok}, read: {ok, notFound}, write: {forbidden, notFound}, writeOwn: {forbidden, 0},
 	}[p.access]
 	got := try("a read-only key", "first", w.readOnly, want.readOnly)
 	if secretField.MatchString(got.body) || strings.Contains(got.body, w.tokens[0]) || strings.Contains(got.body, w.tokens[1]) {
@@ -166,7 +166,7 @@ func (w *world) expect(t *testing.T, a api, route string, p probe) {
 	if got = try("another tenant's key", "second", w.other, want.other); got.status >= http.StatusInternalServerError && p.access != unsupported {
 		t.Errorf("%s with another tenant's key: %+v", route, got)
 	}
-	if p.access == list {
+	if p.access == list || p.access == ownKey {
 		w.checkHidden(t, route, got)
 	}
 }

@@ -2,6 +2,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -153,13 +154,29 @@ func RecordCreate(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) error {
 		"volumes", strings.Join(volumes, ","))
 }
 
+func parseFilter(r *http.Request) (templatedb.AuditFilter, error) {
+	q := r.URL.Query()
+	f := templatedb.AuditFilter{Tenant: httpapi.TenantFilter(r.Context()), Subject: q.Get("subject")}
+	var errs [5]error
+	f.Action, errs[0] = httpapi.ParseText(q, "action")
+	f.Actor, errs[1] = httpapi.ParseText(q, "actor")
+	f.Search, errs[2] = httpapi.ParseText(q, "q")
+	f.Since, errs[3] = httpapi.ParseTime(q, "since")
+	f.Until, errs[4] = httpapi.ParseTime(q, "until")
+	return f, cmp.Or(errs[:]...)
+}
+
 func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 	resp := client.AuditResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.AuditEntry{}}
 	l.flush(r.Context())
 	limit, after, err := httpapi.ParsePage(r)
+	var f templatedb.AuditFilter
+	if err == nil {
+		f, err = parseFilter(r)
+	}
 	if err == nil {
 		err = l.db.View(r.Context(), func(tx *store.Tx) error {
-			list, err := templatedb.ListAudit(r.Context(), tx, httpapi.TenantFilter(r.Context()), r.URL.Query().Get("subject"), after.Place, limit+1)
+			list, err := templatedb.ListAudit(r.Context(), tx, f, after.Place, limit+1)
 			resp.Data = resp.Data[:0]
 			for i, e := range list {
 				if i == limit {
@@ -184,7 +201,7 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 func (l *Log) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(client.AuditResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.Query("action", "filter by the start of the action, such as sandbox."), httpapi.Query("actor", "filter by the start of the actor, such as a key's ID"), httpapi.SearchParam("the subject, action, actor, request ID or detail"), httpapi.Query("since", "filter by earliest time, in RFC 3339"), httpapi.Query("until", "omit entries at or after this time"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(client.AuditResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   l.serveAudit,
 		},

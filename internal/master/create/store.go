@@ -136,10 +136,10 @@ func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox,
 	}
 }
 
-// reasonLost is stored in rows and matched by failedCreate, so its text must not change.
-const reasonLost = "its create was lost"
+// ReasonLost is stored in rows and matched by failedCreate, so its text must not change.
+const ReasonLost = "its create was lost"
 
 func failedCreate(s sandbox.Sandbox) bool {
 	ended := s.State == sandbox.Terminating || s.State == sandbox.Terminated
-	return ended && (s.Reason == reasonLost || strings.HasPrefix(s.Reason, lifecycle.ReasonFailedPrefix))
+	return ended && (s.Reason == ReasonLost || strings.HasPrefix(s.Reason, lifecycle.ReasonFailedPrefix))
 }

@@ -40,7 +40,7 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID) error
 		}
 		lost = (s.State == sandbox.Allocating || s.State == sandbox.Starting) && s.ChangedAt.Before(tx.Now.Add(-svc.Timings.LostAfter))
 		if lost {
-			_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, reasonLost, 0)
+			_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, ReasonLost, 0)
 		}
 		return err
 	})

@@ -10,7 +10,7 @@ import (
 func (svc *Service) Routes() []httpapi.Route {
 	return []httpapi.Route{
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathHosts, Tag: "hosts", Summary: "List hosts.", Out: openapi.JSON(client.HostListResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathHosts, Tag: "hosts", Summary: "List hosts by ID.", Params: []openapi.Param{httpapi.SearchParam("the ID, address, zone, cluster, instance type or a label"), httpapi.Query("health", "filter by health: healthy, not_ready, cordoned or unknown; separate several with commas"), {Name: "limit", What: "page size, 1 to 1000; without limit and cursor, the list is not paged", Type: "integer"}, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.HostListResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Operator,
 			Handler:   svc.serveHosts,
 		},

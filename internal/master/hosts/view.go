@@ -63,18 +63,6 @@ func drainView(f host.Facts, now time.Time, left int) *client.HostDrain {
 	return view
 }
 
-func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
-	resp := client.HostListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Host{}}
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
-		list, err := sandboxdb.ListHosts(r.Context(), tx)
-		for _, f := range list {
-			resp.Data = append(resp.Data, svc.hostView(f, tx.Now))
-		}
-		return err
-	})
-	httpapi.Reply(w, r, resp, err)
-}
-
 func (svc *Service) serveHost(w http.ResponseWriter, r *http.Request) {
 	h, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (client.Host, error) {
 		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))

@@ -73,6 +73,9 @@ func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 			return f, "", fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
+	if f.Search, err = httpapi.ParseText(q, "q"); err != nil {
+		return f, "", err
+	}
 	return f, q.Get("template_id"), parseOrder(q, &f)
 }
 
@@ -82,12 +85,8 @@ func parseOrder(q url.Values, f *sandboxdb.Filter) (err error) {
 	if f.Ascending = order == "asc"; order != "" && order != "asc" && order != "desc" {
 		return fault.New(fault.InvalidInput, "order %.20q: must be asc or desc", order)
 	}
-	if given := q.Get("created_since"); given != "" {
-		if f.CreatedSince, err = time.Parse(time.RFC3339Nano, given); err != nil {
-			return fault.New(fault.InvalidInput, "created_since %.64q: must be an RFC 3339 time", given)
-		}
-	}
-	return nil
+	f.CreatedSince, err = httpapi.ParseTime(q, "created_since")
+	return err
 }
 
 // cursorAfter returns the cursor of the page that follows s.
@@ -108,7 +107,17 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	var page []sandbox.Sandbox
 	if err == nil {
 		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
-			page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f, name)
+			var possible bool
+			if r.URL.Query().Get("count") == "true" {
+				resp.Total = new(int64)
+			}
+			if f.TemplateID, possible, err = filteredTemplate(r.Context(), tx, name); !possible {
+				return err
+			}
+			page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f)
+			if err == nil && resp.Total != nil {
+				*resp.Total, err = sandboxdb.CountSandboxes(r.Context(), tx, f)
+			}
 			return err
 		})
 	}
@@ -119,19 +128,23 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, r, resp, err)
 }
 
-func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter, name string) (page []sandbox.Sandbox, next string, partial []string, err error) {
-	if name != "" { // An ID also matches a deleted template; an alias does not.
-		d, err := masterdb.Template(ctx, tx, name)
-		if err != nil && !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.TemplateNotReady) {
-			return nil, "", nil, err
-		}
-		if f.TemplateID = d.ID; d.ID == "" {
-			f.TemplateID = template.ID(name)
-			if bad := template.CheckID(name) != nil || !strings.HasPrefix(name, template.IDPrefix); bad {
-				return page, "", nil, nil
-			}
-		}
+// filteredTemplate returns the ID that a list's template_id means. An ID also matches a deleted
+// template; an alias does not. possible is false if no sandbox can match.
+func filteredTemplate(ctx context.Context, tx *store.Tx, name string) (id template.ID, possible bool, err error) {
+	if name == "" {
+		return "", true, nil
 	}
+	d, err := masterdb.Template(ctx, tx, name)
+	switch {
+	case err != nil && !errors.Is(err, fault.TemplateNotFound) && !errors.Is(err, fault.TemplateNotReady):
+		return "", false, err
+	case d.ID != "":
+		return d.ID, true, nil
+	}
+	return template.ID(name), template.CheckID(name) == nil && strings.HasPrefix(name, template.IDPrefix), nil
+}
+
+func (svc *Service) sandboxPage(ctx context.Context, tx *store.Tx, f sandboxdb.Filter) (page []sandbox.Sandbox, next string, partial []string, err error) {
 	hosts, err := sandboxdb.ListHosts(ctx, tx)
 	if err != nil {
 		return nil, "", nil, err

@@ -29,6 +29,9 @@ func parseFilter(r *http.Request) (f templatedb.Filter, err error) {
 	if len(f.InstanceType) > spec.MaxTypeLength || len(f.AliasPrefix) > spec.MaxTypeLength || len(f.Image) > maxImageRefLength {
 		return f, fault.New(fault.InvalidInput, "instance_type, alias or image is too long")
 	}
+	if f.Search, err = httpapi.ParseText(q, "q"); err != nil {
+		return f, err
+	}
 	f.NotImage = hiddenImage(f)
 	if statuses := q.Get("status"); statuses != "" {
 		for status := range strings.SplitSeq(statuses, ",") {

@@ -84,7 +84,7 @@ func (svc *Service) Routes(center *url.URL) []httpapi.Route {
 			Handler:   svc.serveBuildStatus,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathTemplate, Tag: "templates", Summary: "Lists templates. With template_id, returns one template and its replicas.", Params: []openapi.Param{httpapi.Query("template_id", "template ID or alias"), httpapi.Query("include_request", "true: include the request that created the template"), httpapi.LimitParam, httpapi.CursorParam, httpapi.Query("status", "filter by status, comma-separated: READY, FAILED..."), httpapi.Query("instance_type", "filter by instance type"), httpapi.Query("alias", "filter by alias prefix"), httpapi.Query("image", "filter by a substring of the image name or digest")}, Out: openapi.Body{Value: client.TemplateListResponse{}, Or: client.TemplateResponse{}}, Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathTemplate, Tag: "templates", Summary: "Lists templates. With template_id, returns one template and its replicas.", Params: []openapi.Param{httpapi.Query("template_id", "template ID or alias"), httpapi.Query("include_request", "true: include the request that created the template"), httpapi.LimitParam, httpapi.CursorParam, httpapi.Query("status", "filter by status, comma-separated: READY, FAILED..."), httpapi.Query("instance_type", "filter by instance type"), httpapi.SearchParam("the ID, alias or image"), httpapi.Query("alias", "filter by alias prefix"), httpapi.Query("image", "filter by a substring of the image name or digest")}, Out: openapi.Body{Value: client.TemplateListResponse{}, Or: client.TemplateResponse{}}, Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveTemplates,
 		},

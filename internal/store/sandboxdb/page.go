@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -32,4 +34,23 @@ func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 		slices.Reverse(page)
 	}
 	return page[:min(len(page), f.Limit)], nil
+}
+
+// CountSandboxes returns how many sandboxes match f, whatever its position and limit.
+func CountSandboxes(ctx context.Context, tx *store.Tx, f Filter) (n int64, err error) {
+	where, args, err := f.where(ctx, tx)
+	if err == nil {
+		_, err = tx.Row(ctx, `SELECT COUNT(*) FROM sandbox WHERE `+strings.Join(where, " AND "), args, &n)
+	}
+	return n, err
+}
+
+// search returns the condition of Filter.Search. It matches only aliases that the caller can see.
+func search(ctx context.Context, tx *store.Tx, text string) (string, []any) {
+	aliases, args := tx.Search(text).In("d.alias").Where()
+	if p := auth.PrincipalOf(ctx); !p.IsOperator() {
+		aliases, args = aliases+" AND (d.shared = 1 OR d.tenant = ?)", append(args, []byte(p.Tenant))
+	}
+	return tx.Search(text).In("id", "template_id", "host_id").InMap("metadata").
+		Or("template_id IN (SELECT d.id FROM definition d WHERE "+aliases+")", args...).Where()
 }

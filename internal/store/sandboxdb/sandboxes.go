@@ -130,7 +130,8 @@ type Filter struct {
 	// first: what comes behind it. Rows that come and go do not matter.
 	After        Place
 	CreatedSince time.Time
-	Ascending    bool // in the order of creation; After then excludes earlier rows
+	Search       string // part of the ID, the host, a label, or the template's ID or alias
+	Ascending    bool   // in the order of creation; After then excludes earlier rows
 }
 
 // Place is where a row stands in the order of making.
@@ -139,10 +140,9 @@ type Place struct {
 	ID sandbox.ID
 }
 
-// ListSandboxes returns sandboxes, newest first unless asked otherwise.
-func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandbox, error) {
-	where, args := f.Owners.where(ctx, "tenant")
-	owned := len(where) > 0
+// where returns the conditions of f, except for its position.
+func (f Filter) where(ctx context.Context, tx *store.Tx) (where []string, args []any, err error) {
+	where, args = f.Owners.where(ctx, "tenant")
 	where = append(where, "1 = 1")
 	if len(f.States) > 0 {
 		where = append(where, "state IN (?"+strings.Repeat(", ?", len(f.States)-1)+")")
@@ -162,14 +162,25 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 	if !f.ExpiredBy.IsZero() {
 		where, args = append(where, "expires_us > 0 AND expires_us <= ?"), append(args, f.ExpiredBy.UnixMicro())
 	}
-	labels, more, err := labelled(f.Labels)
-	if err != nil {
-		return nil, err
+	if f.Search != "" {
+		found, more := search(ctx, tx, f.Search)
+		where, args = append(where, found), append(args, more...)
 	}
+	labels, more, err := labelled(f.Labels)
 	where, args = append(where, labels...), append(args, more...)
 	if !f.CreatedSince.IsZero() {
 		where, args = append(where, "created_us >= ?"), append(args, f.CreatedSince.UnixMicro())
 	}
+	return where, args, err
+}
+
+// ListSandboxes returns sandboxes, newest first unless asked otherwise.
+func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandbox, error) {
+	where, args, err := f.where(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	owner, _ := f.Owners.where(ctx, "tenant")
 	// The first comparison of after lets the database seek in an index.
 	order, after := "created_us DESC, id DESC", "created_us <= ? AND (created_us < ? OR id < ?)"
 	if f.Ascending {
@@ -178,7 +189,7 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 	index := ""
 	switch {
 	case len(f.States) != 1 || f.HostID != "" || f.TemplateID != "":
-	case owned:
+	case len(owner) > 0:
 		index = tx.ByIndex("sandbox_tenant")
 	case f.After.ID != "":
 		index = tx.ByIndex("sandbox_created")

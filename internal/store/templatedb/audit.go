@@ -42,15 +42,40 @@ func (p Place) behind(at, id string) (string, []any) {
 	return "(" + at + " < ? OR (" + at + " = ? AND " + id + " < ?))", []any{p.At.UnixMicro(), p.At.UnixMicro(), p.ID}
 }
 
+// AuditFilter narrows ListAudit; zero fields do not.
+type AuditFilter struct {
+	Tenant        *string
+	Subject       string
+	Action, Actor string // prefixes
+	Search        string // part of the subject, action, actor, request ID or detail
+	Since, Until  time.Time
+}
+
 // ListAudit returns what was changed, newest first, at most limit (0: 100).
-// subject, when not empty, narrows it to one thing, and tenant, when not nil, to one tenant.
-func ListAudit(ctx context.Context, tx *store.Tx, tenant *string, subject string, after Place, limit int) ([]template.AuditEntry, error) {
+func ListAudit(ctx context.Context, tx *store.Tx, f AuditFilter, after Place, limit int) ([]template.AuditEntry, error) {
 	where, args := after.behind("at_us", "id")
-	if tenant != nil {
-		where, args = where+" AND tenant = ?", append(args, []byte(*tenant))
+	and := func(condition string, more ...any) { where, args = where+" AND "+condition, append(args, more...) }
+	if f.Tenant != nil {
+		and("tenant = ?", []byte(*f.Tenant))
 	}
-	if subject != "" {
-		where, args = where+" AND subject = ?", append(args, []byte(subject))
+	if f.Subject != "" {
+		and("subject = ?", []byte(f.Subject))
+	}
+	if f.Action != "" {
+		and("INSTR(CAST(action AS CHAR), ?) = 1", f.Action)
+	}
+	if f.Actor != "" {
+		and("INSTR(CAST(actor AS CHAR), ?) = 1", f.Actor)
+	}
+	if f.Search != "" {
+		found, more := tx.Search(f.Search).In("subject", "action", "actor", "request_id").InMap("detail").Where()
+		and(found, more...)
+	}
+	if !f.Since.IsZero() {
+		and("at_us >= ?", f.Since.UnixMicro())
+	}
+	if !f.Until.IsZero() {
+		and("at_us < ?", f.Until.UnixMicro())
 	}
 	return store.Collect(ctx, tx, func(r store.Scanner) (e template.AuditEntry, err error) {
 		var at int64

@@ -16,11 +16,12 @@ type Filter struct {
 	AliasPrefix  string
 	Image        string // part of the image's name or digest
 	NotImage     string // omit the templates with exactly this image
+	Search       string // part of the ID, alias or image
 	After        Place
 	Limit        int // 0: 100
 }
 
-func (f Filter) where(created, id, alias, image, digest string) (string, []any) {
+func (f Filter) where(tx *store.Tx, created, id, templateID, alias, image, digest string) (string, []any) {
 	first, args := f.After.behind(created, id)
 	where := []string{first}
 	if f.AliasPrefix != "" {
@@ -28,6 +29,10 @@ func (f Filter) where(created, id, alias, image, digest string) (string, []any) 
 	}
 	if f.Image != "" {
 		where, args = append(where, "(INSTR("+image+", ?) > 0 OR INSTR("+digest+", ?) > 0)"), append(args, []byte(f.Image), []byte(f.Image))
+	}
+	if f.Search != "" {
+		found, more := tx.Search(f.Search).In(templateID, alias, image).Where()
+		where, args = append(where, found), append(args, more...)
 	}
 	if f.NotImage != "" {
 		where, args = append(where, image+" <> ?"), append(args, []byte(f.NotImage))
@@ -37,7 +42,7 @@ func (f Filter) where(created, id, alias, image, digest string) (string, []any) 
 
 // PageOfDefinitions returns templates, newest first.
 func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.Definition, error) {
-	where, args := f.where("created_us", "id", "alias", "image_ref", "digest")
+	where, args := f.where(tx, "created_us", "id", "id", "alias", "image_ref", "digest")
 	if f.Tenant != nil {
 		where, args = where+" AND (tenant = ? OR shared = 1)", append(args, []byte(*f.Tenant))
 	}
@@ -58,7 +63,7 @@ func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.
 // Creating and Failed can be met. The instance type is not looked at: only the
 // request has it.
 func PageOfPending(ctx context.Context, tx *store.Tx, f Filter) ([]template.Job, error) {
-	where, args := f.where("j.created_us", "j.id", "j.alias", "j.image_ref", "j.digest")
+	where, args := f.where(tx, "j.created_us", "j.id", "j.template_id", "j.alias", "j.image_ref", "j.digest")
 	if f.Tenant != nil {
 		where, args = where+" AND j.tenant = ?", append(args, []byte(*f.Tenant))
 	}

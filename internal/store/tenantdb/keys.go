@@ -92,9 +92,15 @@ func RevokeKey(ctx context.Context, tx *store.Tx, id string) (k Key, changed boo
 	if err != nil {
 		return k, false, err
 	}
+	k, err = GetKey(ctx, tx, id)
+	return k, n > 0, err
+}
+
+// GetKey returns the key with an ID, or fault.KeyNotFound.
+func GetKey(ctx context.Context, tx *store.Tx, id string) (Key, error) {
 	k, found, err := store.First(ctx, tx, scanKey, selectKeys+` WHERE id = ?`, id)
 	if err == nil && !found {
 		err = fault.New(fault.KeyNotFound, "key %s", id)
 	}
-	return k, n > 0, err
+	return k, err
 }

@@ -1,0 +1,78 @@
+package hosts
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// hostFilter selects a page of hosts. Health depends on the time, so it is applied to the rows in memory.
+type hostFilter struct {
+	text   string // in lower case
+	health []string
+	after  string
+	limit  int // 0: no paging
+}
+
+func parseHostFilter(r *http.Request) (f hostFilter, err error) {
+	q := r.URL.Query()
+	if f.text, err = httpapi.ParseText(q, "q"); err != nil {
+		return f, err
+	}
+	f.text, f.after = strings.ToLower(f.text), q.Get("cursor")
+	f.health = strings.FieldsFunc(q.Get("health"), func(r rune) bool { return r == ',' })
+	for _, word := range f.health {
+		if !slices.Contains([]host.Health{host.Healthy, host.NotReady, host.Cordoned, host.Unknown}, host.Health(word)) {
+			return f, fault.New(fault.InvalidInput, "health %.20q: must be healthy, not_ready, cordoned or unknown", word)
+		}
+	}
+	if q.Get("limit") != "" || f.after != "" {
+		f.limit, err = httpapi.ParseLimit(r)
+	}
+	return f, err
+}
+
+func (f hostFilter) matches(h client.Host) bool {
+	texts := []string{h.NodeID, h.HostIP, h.Zone, h.ClusterLabel, h.InstanceType}
+	for _, labels := range []map[string]string{h.Labels, h.OperatorLabels} {
+		for key, value := range labels {
+			texts = append(texts, key+"="+value)
+		}
+	}
+	return (len(f.health) == 0 || slices.Contains(f.health, h.Health)) &&
+		slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), f.text) })
+}
+
+func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
+	resp := client.HostListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	f, err := parseHostFilter(r)
+	if err == nil {
+		resp.Data, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Host, error) {
+			found := []client.Host{}
+			list, err := sandboxdb.ListHosts(r.Context(), tx)
+			for _, facts := range list {
+				if h := svc.hostView(facts, tx.Now); f.matches(h) {
+					found = append(found, h)
+				}
+			}
+			return found, err
+		})
+	}
+	resp.Total = new(len(resp.Data))
+	slices.SortFunc(resp.Data, func(a, b client.Host) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	resp.Data = slices.DeleteFunc(resp.Data, func(h client.Host) bool { return h.NodeID <= f.after })
+	if f.limit > 0 && len(resp.Data) > f.limit {
+		resp.Data, resp.Next = resp.Data[:f.limit], resp.Data[f.limit-1].NodeID
+	}
+	httpapi.Reply(w, r, resp, err)
+}

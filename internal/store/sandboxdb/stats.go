@@ -1,0 +1,77 @@
+package sandboxdb
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+)
+
+// StateTotal sums the sandboxes in one state. As in a quota, paused ones hold no CPU or memory.
+type StateTotal struct {
+	State sandbox.State
+	Holdings
+}
+
+// ownRows returns the table and the first conditions of a query, for the caller's rows in some states.
+func ownRows(ctx context.Context, tx *store.Tx, states string) (string, []any) {
+	where, args := Owners{}.where(ctx, "tenant")
+	index := "sandbox_created"
+	if len(where) > 0 {
+		index = "sandbox_tenant"
+	}
+	return `sandbox` + tx.ByIndex(index) + ` WHERE ` + strings.Join(append(where, "state IN "+states), " AND "), args
+}
+
+// TotalsByState sums the caller's sandboxes that have not terminated.
+func TotalsByState(ctx context.Context, tx *store.Tx) ([]StateTotal, error) {
+	from, args := ownRows(ctx, tx, liveStates)
+	return store.Collect(ctx, tx, func(r store.Scanner) (t StateTotal, err error) {
+		err = r.Scan(&t.State, &t.Sandboxes, &t.MilliCPU, &t.MemBytes, &t.DiskBytes)
+		return t, err
+	}, `SELECT state, COUNT(*), `+unlessPaused+`milli_cpu END), 0), `+unlessPaused+`mem_bytes END), 0), SUM(disk_bytes) FROM `+from+` GROUP BY state`, args...)
+}
+
+// FailureReasons are the prefixes of the reasons with which a create fails.
+type FailureReasons []string
+
+func (reasons FailureReasons) where() (string, []any) {
+	var terms []string
+	var args []any
+	for _, prefix := range reasons {
+		terms, args = append(terms, "INSTR(reason, ?) = 1"), append(args, []byte(prefix))
+	}
+	return "(create_took_us = 0 AND (" + strings.Join(terms, " OR ") + "))", args
+}
+
+// CreateCount counts the creates that started in one step of time and had the same outcome.
+type CreateCount struct {
+	Step   time.Time     // its start, a multiple of the step since 1970
+	Took   time.Duration // rounded up to milliseconds; 0 unless the create succeeded
+	Failed bool
+	Count  int64
+}
+
+// CountCreates groups the caller's sandboxes that were created since a time.
+func CountCreates(ctx context.Context, tx *store.Tx, since time.Time, step time.Duration, reasons FailureReasons) ([]CreateCount, error) {
+	failed, args := reasons.where()
+	from, more := ownRows(ctx, tx, allStates)
+	return store.Collect(ctx, tx, func(r store.Scanner) (c CreateCount, err error) {
+		var start, took int64
+		err = r.Scan(&start, &took, &c.Failed, &c.Count)
+		c.Step, c.Took = time.UnixMicro(start), time.Duration(took)*time.Microsecond
+		return c, err
+	}, `SELECT created_us - created_us % `+strconv.FormatInt(step.Microseconds(), 10)+`, create_took_us + 999 - (create_took_us + 999) % 1000, `+failed+`, COUNT(*)
+		FROM `+from+` AND created_us >= ? GROUP BY 1, 2, 3`, append(append(args, more...), since.UnixMicro())...)
+}
+
+// FailedCreates returns the newest of the caller's sandboxes whose create started since a time and failed.
+func FailedCreates(ctx context.Context, tx *store.Tx, since time.Time, reasons FailureReasons, limit int) ([]sandbox.Sandbox, error) {
+	from, args := ownRows(ctx, tx, stateList(func(s sandbox.State) bool { return s == sandbox.Terminating || s == sandbox.Terminated }))
+	failed, more := reasons.where()
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM `+from+` AND `+failed+` AND created_us >= ? ORDER BY created_us DESC, id DESC LIMIT ?`,
+		append(append(args, more...), since.UnixMicro(), limit)...)
+}
