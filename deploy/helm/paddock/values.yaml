@@ -192,7 +192,7 @@ ingress:
   enabled: false
   className: ""
   annotations: {}
-  apiHost: "" # for the master
+  apiHost: "" # for the master and the web console
   workspaceHost: "" # for the Workspace API
   proxy: true # *.proxy.domain, unless that is localhost
   tlsSecret: "" # a certificate for all of these hosts

@@ -35,6 +35,7 @@ func TestDefaultsUseOneVolume(t *testing.T) {
 		equal(t, role+"'s master.addr", c.Master.Addr, "https://paddock-master.agents.svc.cluster.local:8089")
 	}
 	master, center := r.config(t, "master"), r.config(t, "templatecenter")
+	equal(t, "console.cloud_url", master.Console.CloudURL, master.Objects.URL)
 	equal(t, "the template center's address", master.Master.TemplateCenterAddr, "https://paddock-templatecenter.agents.svc.cluster.local:8090")
 	if token := master.Auth.CallbackToken; token == "" || token != center.Auth.CallbackToken {
 		t.Error("the master and the template center do not share a callback token")

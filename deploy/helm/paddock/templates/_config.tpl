@@ -12,6 +12,7 @@
   "proxy" (dict "listen" ":3002" "metrics_listen" ":9997" "domain" $v.proxy.domain)
   "tls" (dict "enabled" $v.tls.enabled)
 -}}
+{{- if $v.cloud.enabled }}{{ $_ := set $c "console" (dict "cloud_url" (include "paddock.url" (list . "cloud"))) }}{{ end -}}
 {{- if $v.tls.enabled -}}
   {{- $names := concat $v.tls.names (compact (list $v.ingress.apiHost $v.ingress.workspaceHost)) -}}
   {{- with $v.master.externalUrl }}{{ $names = append $names (urlParse .).hostname }}{{ end -}}
