@@ -11,10 +11,18 @@ export const routes = [
   // Templates
 
   // Runs
+  page('/runs', () => import('./pages/runs/RunsPage')),
+  page('/runs/new', () => import('./pages/runs/NewRunPage')),
+  page('/runs/:id', () => import('./pages/runs/RunPage')),
 
   // Hosts and placement
+  page('/hosts', () => import('./pages/hosts/HostsPage')),
+  page('/hosts/:id', () => import('./pages/hosts/HostPage')),
+  page('/placement', () => import('./pages/hosts/PlacementPage')),
+  page('/placement/:id', () => import('./pages/hosts/DecisionPage')),
 
   // Keys, tenants, usage and audit
+  page('/access/:tab?', () => import('./pages/access/AccessPage')),
 
   page('*', () => import('./pages/NotFoundPage')),
 ];

@@ -1,0 +1,127 @@
+import { useState } from 'react';
+import { useLocation } from 'wouter';
+import { apiFetch, useAction, useSession, type Cloud } from '../../api';
+import { Async, Card, Checkbox, Form, Notice, PageHeader, Segmented, SelectField, TextArea, TextField } from '../../components';
+import { formatBytes } from '../../lib/format';
+import { TemplateField } from '../hosts/TemplateField';
+import { hex, startRun } from './api';
+import './runs.css';
+import { isReady, NeedsCloud, Setup, useRegistry, type Registry } from './Setup';
+
+/** The digest needs the whole file in memory. */
+const maxBundle = 512 << 20;
+
+async function upload(tenant: string, file: File): Promise<string> {
+  if (file.size > maxBundle) throw new Error(`The bundle is larger than ${formatBytes(maxBundle)}. Start this run with "paddock run".`);
+  if (!/^# v\d git bundle/.test(await file.slice(0, 32).text())) throw new Error(`The file ${file.name} is not a Git bundle. Create one with "git bundle create".`);
+  const digest = hex(new Uint8Array(await crypto.subtle.digest('SHA-256', await file.arrayBuffer())));
+  const response = await apiFetch(`/cloud/api/v1/tenants/${encodeURIComponent(tenant)}/uploads/${digest}`, { method: 'PUT', body: file });
+  return ((await response.json()) as Cloud['Upload']).url;
+}
+
+const sources = [
+  ['url', 'Git URL'],
+  ['bundle', 'Git bundle'],
+] as const;
+
+const blank = { prompt: '', repository: '', ref: '', credential: '', agent: '', model: '', template: '', cpu: '', memory: '', minutes: '', tokens: '', allowOut: '' };
+const scaled = (text: string, unit: number) => (text === '' ? undefined : Math.round(Number(text) * unit));
+
+function RunForm({ registry }: { registry: Registry }) {
+  const { tenant } = useSession();
+  const [, navigate] = useLocation();
+  const [form, setForm] = useState(blank);
+  const [source, setSource] = useState<'url' | 'bundle'>('url');
+  const [bundle, setBundle] = useState<File>();
+  const [keepOpen, setKeepOpen] = useState(true);
+  const field = (name: keyof typeof blank) => ({ value: form[name], onChange: (value: string) => setForm({ ...form, [name]: value }) });
+
+  const agent = registry.agents.find(({ name }) => name === form.agent) ?? registry.agents[0];
+  const models = registry.models.filter(({ protocol }) => agent?.protocols.includes(protocol));
+  const model = models.find(({ name }) => name === form.model) ?? models[0];
+  const allowOut = form.allowOut.split(/[\s,]+/).filter(Boolean);
+
+  const start = useAction(
+    async () =>
+      startRun(tenant, {
+        prompt: form.prompt,
+        repository: source === 'bundle' && bundle ? await upload(tenant, bundle) : form.repository.trim(),
+        ref: form.ref.trim(),
+        credential: source === 'url' ? form.credential.trim() : undefined,
+        agent: agent?.name,
+        model: model?.name,
+        template: form.template.trim(),
+        cpuMillis: scaled(form.cpu, 1000),
+        memoryBytes: scaled(form.memory, 2 ** 20),
+        timeoutSeconds: scaled(form.minutes, 60),
+        tokenBudget: scaled(form.tokens, 1),
+        network: allowOut.length > 0 ? { allowOut } : undefined,
+        keepOpen,
+      }),
+    { inline: true, onSuccess: (run) => navigate(`/runs/${run.id}`) },
+  );
+
+  return (
+    <Form submit="Start run" action={start} onSubmit={() => start.mutate()} onCancel={() => navigate('/runs')}>
+      <TextArea label="Task" required rows={6} spellCheck placeholder="What should the agent do?" {...field('prompt')} />
+      {isSecureContext && <Segmented label="Source of the repository" value={source} options={sources} onChange={(next) => (setSource(next), setBundle(undefined))} />}
+      <div className="run-source">
+        {source === 'url' ? (
+          <TextField label="Repository" required placeholder="https://git.example.com/site.git" hint="The server clones it. For a local clone, upload a bundle or use “paddock run”." {...field('repository')} />
+        ) : (
+          <div className="field">
+            <label htmlFor="bundle">Bundle</label>
+            <input id="bundle" type="file" required onChange={(event) => setBundle(event.target.files?.[0])} />
+            <span className="muted small">
+              In your clone: <code>git bundle create repo.bundle HEAD</code>
+            </span>
+          </div>
+        )}
+        <TextField label="Branch" placeholder="Default" {...field('ref')} />
+      </div>
+      <div className="fields">
+        <SelectField label="Agent" options={registry.agents.map(({ name }) => [name, name])} {...field('agent')} value={agent?.name ?? ''} />
+        <SelectField label="Model" disabled={!model} options={model ? models.map(({ name, model: id }) => [name, `${name} (${id})`]) : [['', 'None']]} {...field('model')} value={model?.name ?? ''} />
+        <TemplateField placeholder="Default" {...field('template')} />
+      </div>
+      <Checkbox label="Wait for my follow-up messages after the agent’s turn" checked={keepOpen} onChange={setKeepOpen} />
+      <details>
+        <summary>Limits and access</summary>
+        <div className="stack">
+          <div className="fields">
+            <TextField label="vCPU" type="number" min={0.001} step="any" placeholder="Default" {...field('cpu')} />
+            <TextField label="Memory (MiB)" type="number" min={1} placeholder="Default" {...field('memory')} />
+            <TextField label="Timeout (minutes)" type="number" min={1} placeholder="None" {...field('minutes')} />
+            <TextField label="Token budget" type="number" min={1} placeholder="The model’s" {...field('tokens')} />
+          </div>
+          <TextField label="Allowed destinations" placeholder="proxy.golang.org, *.npmjs.org" hint="The model and the repository need no rule." {...field('allowOut')} />
+          {source === 'url' && <TextField label="Git credential" placeholder="The one for the repository’s host" {...field('credential')} />}
+        </div>
+      </details>
+    </Form>
+  );
+}
+
+function NewRun() {
+  const { canWrite } = useSession();
+  const query = useRegistry();
+  const form = (registry: Registry) => (
+    <Card>
+      <RunForm registry={registry} />
+    </Card>
+  );
+  return (
+    <div className="stack run-form">
+      <PageHeader title="New run" crumbs={[{ label: 'Runs', href: '/runs' }]} />
+      {canWrite ? <Async query={query}>{(registry) => (isReady(registry) ? form(registry) : <Setup registry={registry} />)}</Async> : <Notice>A read-only key cannot start runs.</Notice>}
+    </div>
+  );
+}
+
+export default function NewRunPage() {
+  return (
+    <NeedsCloud>
+      <NewRun />
+    </NeedsCloud>
+  );
+}
