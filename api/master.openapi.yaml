@@ -3816,7 +3816,7 @@ components:
         owner:
           type: string
         modified_at:
-          $ref: "#/components/schemas/Time"
+          type: string
         link_target:
           type: string
       required:
@@ -3824,7 +3824,6 @@ components:
         - type
         - size_bytes
         - mode
-        - modified_at
     DirectoryResponse:
       type: object
       properties:
@@ -4700,6 +4699,8 @@ components:
         error_message:
           type: string
         error_code:
+          type: string
+        error_remedy:
           type: string
         expected_node_count:
           type: integer

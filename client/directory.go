@@ -3,19 +3,18 @@ package client
 import (
 	"context"
 	"net/http"
-	"time"
 )
 
 // DirectoryEntry describes a file in a sandbox. For a symbolic link, all fields but Name describe
 // its target, if that exists.
 type DirectoryEntry struct {
-	Name       string    `json:"name"`
-	Type       string    `json:"type"` // "file", "directory" or "other"
-	SizeBytes  int64     `json:"size_bytes"`
-	Mode       string    `json:"mode"` // permission bits in octal
-	Owner      string    `json:"owner,omitempty"`
-	ModifiedAt time.Time `json:"modified_at,omitzero"`
-	LinkTarget string    `json:"link_target,omitempty"`
+	Name       string `json:"name"`
+	Type       string `json:"type"` // "file", "directory" or "other"
+	SizeBytes  int64  `json:"size_bytes"`
+	Mode       string `json:"mode"` // permission bits in octal
+	Owner      string `json:"owner,omitempty"`
+	ModifiedAt string `json:"modified_at,omitempty"`
+	LinkTarget string `json:"link_target,omitempty"`
 }
 
 // DirectoryResponse is one page of a directory, ordered by name.

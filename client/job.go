@@ -42,6 +42,7 @@ type Job struct {
 	Progress           int              `json:"progress"` // percent
 	ErrorMessage       string           `json:"error_message,omitempty"`
 	ErrorCode          string           `json:"error_code,omitempty"`
+	ErrorRemedy        string           `json:"error_remedy,omitempty"` // the usual remedy for ErrorCode
 	ExpectedNodeCount  int              `json:"expected_node_count,omitempty"`
 	ReadyNodeCount     int              `json:"ready_node_count,omitempty"`
 	FailedNodeCount    int              `json:"failed_node_count,omitempty"`

@@ -211,7 +211,7 @@ func TestAnEndedJobKeepsItsOutcome(t *testing.T) {
 	refused(t, r.center.report.Job(t.Context(), second.JobID, r.center.built(second)), fault.StateConflict)
 	j, err := r.api.GetJob(t.Context(), second.JobID)
 	must(t, err)
-	if j.Status != "FAILED" || j.ErrorCode != "image_not_found" || j.ErrorMessage != "no such image" {
+	if j.Status != "FAILED" || j.ErrorCode != "image_not_found" || j.ErrorRemedy != fault.ImageNotFound.Remedy || j.ErrorMessage != "no such image" {
 		t.Errorf("job: %+v", j)
 	}
 	d, err := r.api.GetTemplate(t.Context(), second.TemplateID)

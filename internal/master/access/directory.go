@@ -29,7 +29,7 @@ func (svc *Service) serveDirectory(w http.ResponseWriter, r *http.Request) {
 			Owner: e.GetOwner(), LinkTarget: e.GetLinkTarget(),
 		}
 		if e.GetModifiedAt() != nil {
-			entry.ModifiedAt = e.GetModifiedAt().AsTime()
+			entry.ModifiedAt = httpapi.Timestamp(e.GetModifiedAt().AsTime())
 		}
 		if resp.Data = append(resp.Data, entry); page.GetMore() {
 			resp.Next = entry.Name
