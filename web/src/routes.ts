@@ -7,8 +7,14 @@ export const routes = [
   // Overview
 
   // Sandboxes
+  page('/sandboxes', () => import('./pages/sandboxes/SandboxesPage')),
+  page('/sandboxes/:id/:tab?', () => import('./pages/sandboxes/SandboxPage')),
 
   // Templates
+  page('/templates', () => import('./pages/templates/TemplatesPage')),
+  page('/templates/new', () => import('./pages/templates/NewTemplatePage')),
+  page('/templates/jobs/:id', () => import('./pages/templates/JobPage')),
+  page('/templates/:id', () => import('./pages/templates/TemplatePage')),
 
   // Runs
   page('/runs', () => import('./pages/runs/RunsPage')),

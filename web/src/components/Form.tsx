@@ -1,4 +1,4 @@
-import { useId, type ComponentProps, type ReactNode } from 'react';
+import { useEffect, useId, useRef, type ComponentProps, type ReactNode } from 'react';
 import { Button } from './Button';
 import { Icon } from './Icon';
 import { ErrorBox } from './States';
@@ -16,6 +16,11 @@ interface FormProps {
 }
 
 export function Form({ submit, onSubmit, onCancel, action, danger, disabled, children }: FormProps) {
+  const buttons = useRef<HTMLDivElement>(null);
+  const error = action?.error;
+  useEffect(() => {
+    if (error != null) buttons.current?.scrollIntoView({ block: 'nearest' }); // the error is just above them
+  }, [error]);
   return (
     <form
       className="stack"
@@ -27,7 +32,7 @@ export function Form({ submit, onSubmit, onCancel, action, danger, disabled, chi
     >
       {children}
       {action?.error != null && <ErrorBox error={action.error} />}
-      <div className="row end">
+      <div ref={buttons} className="row end">
         {onCancel && <Button onClick={onCancel}>Cancel</Button>}
         <Button type="submit" variant={danger ? 'danger' : 'primary'} busy={action?.isPending} disabled={disabled}>
           {submit}

@@ -19,13 +19,13 @@ export interface PageRequest {
 }
 
 /** Loads and polls one page of a list. Put the filters in `key`: when it changes, the list returns to its first page. */
-export function usePaged<Row>(key: QueryKey, load: (request: PageRequest) => Promise<Page<Row>>, limit = 50) {
+export function usePaged<Row>(key: QueryKey, load: (request: PageRequest) => Promise<Page<Row>>, limit = 50, { poll = true } = {}) {
   const list = hashKey(key);
   const [position, setPosition] = useState({ list, cursors: [] as string[] });
   if (position.list !== list) setPosition({ list, cursors: [] });
   const cursors = position.list === list ? position.cursors : [];
   const cursor = cursors.at(-1);
-  const query = useQuery({ queryKey: [...key, { cursor, limit }], queryFn: ({ signal }) => load({ cursor, limit, signal }), placeholderData: keepPreviousData });
+  const query = useQuery({ queryKey: [...key, { cursor, limit }], queryFn: ({ signal }) => load({ cursor, limit, signal }), placeholderData: keepPreviousData, ...(poll ? {} : { refetchInterval: false }) });
   const next = query.data?.next;
   return {
     query,

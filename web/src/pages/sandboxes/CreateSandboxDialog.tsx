@@ -1,0 +1,104 @@
+import { Link, useLocation } from 'wouter';
+import { body, faultOf, master, useAction, useSession, type Master } from '../../api';
+import { Async, Checkbox, Dialog, Empty, Form, LinkButton, Loading, SelectField, TextArea, TextField } from '../../components';
+import { formatBytes, formatCpu, plural } from '../../lib/format';
+import { parseList, parsePairs, parsePorts } from '../../lib/parse';
+import { useFields } from '../../lib/useFields';
+import { isUsable, templateName, useTemplates, type Template } from '../templates/template';
+import { createdIds, sandboxHref } from './sandbox';
+import './sandboxes.css';
+import { TimeoutFields, timeoutForm, timeoutRequest } from './TimeoutFields';
+
+const blank = { template: '', count: '1', labels: '', environment: '', ports: '', internet: '', allow: '', private: '', ...timeoutForm() };
+
+const internetChoices = [
+  ['', 'As in the template'],
+  ['allow', 'Allowed'],
+  ['block', 'Blocked'],
+] as const;
+
+async function create(fields: typeof blank): Promise<string[]> {
+  const request: Master['SandboxCreateRequest'] = {
+    template_id: fields.template,
+    ...timeoutRequest(fields),
+    labels: parsePairs(fields.labels, 'Labels'),
+    create_time_env_vars: parsePairs(fields.environment, 'Environment'),
+    exposed_ports: parsePorts(fields.ports),
+    cube_network_config: {
+      allowInternetAccess: fields.internet ? fields.internet === 'allow' : undefined,
+      allowOut: parseList(fields.allow),
+      allowPublicTraffic: fields.private ? false : undefined,
+    },
+  };
+  const count = Number(fields.count);
+  if (count > 1) return createdIds(await body(master.POST('/cube/sandbox/batch', { body: { ...request, count } })));
+  return [(await body(master.POST('/cube/sandbox', { body: request }))).sandbox_id ?? ''];
+}
+
+function CreateForm({ templates, initial, onClose }: { templates: Template[]; initial: string; onClose: () => void }) {
+  const { isOperator, tenant } = useSession();
+  const [, navigate] = useLocation();
+  const chosen = templates.find((each) => each.template_id === initial) ?? templates.find((each) => each.alias === initial) ?? templates[0];
+  const [fields, bind] = useFields({ ...blank, template: chosen?.template_id ?? '' });
+  const action = useAction(() => create(fields), { inline: true, done: (ids) => `Created ${plural(ids.length, 'sandbox', 'sandboxes')}` });
+  const show = ([first, second]: string[]) => {
+    onClose();
+    navigate(first && !second ? sandboxHref(first) : '/sandboxes');
+  };
+  const size = templates.find((each) => each.template_id === fields.template)?.resources;
+  const unplaced = action.error && ['no_host', 'no_capacity'].includes(faultOf(action.error).code);
+  return (
+    <Form submit="Create" action={action} onSubmit={() => action.mutate(undefined, { onSuccess: show })} onCancel={onClose}>
+      <div className="template-and-count">
+        <SelectField
+          label="Template"
+          options={templates.map((each) => [each.template_id ?? '', templateName(each) + (each.tenant && each.tenant !== tenant ? ` (${each.tenant})` : '')])}
+          hint={size && `${formatCpu(size.milli_cpu)}, ${formatBytes(size.mem_bytes)} of memory, ${formatBytes(size.disk_bytes)} of disk`}
+          {...bind('template')}
+        />
+        <TextField label="Count" type="number" required min={1} max={1000} {...bind('count')} />
+      </div>
+      <TimeoutFields bind={bind} />
+      <details>
+        <summary>Labels, environment and network</summary>
+        <div className="stack details-body">
+          <TextArea label="Labels" className="mono" rows={2} placeholder="team=search" hint="One NAME=VALUE on each line." {...bind('labels')} />
+          <TextArea label="Environment" className="mono" rows={2} placeholder="LOG_LEVEL=debug" {...bind('environment')} />
+          <div className="fields">
+            <SelectField label="Internet access" options={internetChoices} {...bind('internet')} />
+            <TextField label="Exposed ports" placeholder="3000, 8080" {...bind('ports')} />
+          </div>
+          <TextField label="Allowed destinations" placeholder="pypi.org, *.github.com" {...bind('allow')} />
+          <Checkbox label="Require a traffic token on its ports" checked={fields.private !== ''} onChange={(checked) => bind('private').onChange(checked ? 'yes' : '')} />
+        </div>
+      </details>
+      {unplaced && isOperator && <Link href={`/placement?template=${encodeURIComponent(fields.template)}`}>Why does no host fit?</Link>}
+    </Form>
+  );
+}
+
+/** `template` is the ID or alias to choose at first. */
+export function CreateSandboxDialog({ template = '', onClose }: { template?: string; onClose: () => void }) {
+  const templates = useTemplates({ fresh: true });
+  const build = (
+    <LinkButton variant="primary" href="/templates/new">
+      Build a template
+    </LinkButton>
+  );
+  const empty = (
+    <Empty icon="template" title="No template is ready" action={build}>
+      Every sandbox starts from a template.
+    </Empty>
+  );
+  return (
+    <Dialog title="Create a sandbox" onClose={onClose}>
+      {templates.isFetchedAfterMount ? ( // the cached list may lack a template that has just been built
+        <Async query={templates} empty={empty} isEmpty={(all) => !all.some(isUsable)}>
+          {(all) => <CreateForm templates={all.filter(isUsable)} initial={template} onClose={onClose} />}
+        </Async>
+      ) : (
+        <Loading />
+      )}
+    </Dialog>
+  );
+}

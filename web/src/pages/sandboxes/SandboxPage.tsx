@@ -1,0 +1,82 @@
+import { useQuery } from '@tanstack/react-query';
+import { lazy, Suspense, useState } from 'react';
+import { Redirect, useParams } from 'wouter';
+import { body, hasStatus, master, useSession } from '../../api';
+import { Async, CopyButton, Loading, Notice, PageHeader, StatusBadge, Tabs } from '../../components';
+import { humanize } from '../../lib/format';
+import { HeaderActions } from './detail/HeaderActions';
+import { LogsTab } from './detail/LogsTab';
+import { NetworkTab } from './detail/NetworkTab';
+import { NotRunning } from './detail/NotRunning';
+import { OverviewTab } from './detail/OverviewTab';
+import { SnapshotsTab } from './detail/SnapshotsTab';
+import { useUsage } from './detail/useUsage';
+import { FilesTab } from './files/FilesTab';
+import { hasEnded, isRunning, sandboxHref, type Sandbox } from './sandbox';
+import './sandboxes.css';
+
+const TerminalTab = lazy(() => import('./terminal/TerminalTab'));
+
+function Detail({ sandbox, tab }: { sandbox: Sandbox; tab: string }) {
+  const id = sandbox.sandbox_id;
+  const { canWrite } = useSession();
+  const running = isRunning(sandbox);
+  const usage = useUsage(id, running);
+  // Once opened, the terminal stays mounted, so that its shell survives a visit to another tab.
+  const [terminalOpen, setTerminalOpen] = useState(false);
+  const wantsTerminal = canWrite && running && (terminalOpen || tab === 'terminal');
+  if (wantsTerminal !== terminalOpen) setTerminalOpen(wantsTerminal);
+
+  const tabs = ['', ...(canWrite ? ['terminal', 'files'] : []), 'logs', 'network', 'snapshots'];
+  if (!tabs.includes(tab)) return <Redirect to={sandboxHref(id)} replace />;
+  return (
+    <>
+      {sandbox.reason && (
+        <Notice tone={hasEnded(sandbox) ? 'neutral' : 'warn'}>
+          <b>{hasEnded(sandbox) ? 'This sandbox has ended.' : 'The last change of state reported a problem.'}</b> Reason: {sandbox.reason}
+        </Notice>
+      )}
+      <Tabs label="Sandbox" tabs={tabs.map((name) => ({ label: humanize(name || 'overview'), href: sandboxHref(id, name) }))} />
+      {tab === '' && <OverviewTab sandbox={sandbox} usage={usage} />}
+      {(tab === 'terminal' || tab === 'files') && !running && <NotRunning sandbox={sandbox} purpose={tab === 'files' ? 'browse its files' : 'open a terminal'} />}
+      {terminalOpen && (
+        <div hidden={tab !== 'terminal'}>
+          <Suspense fallback={<Loading />}>
+            <TerminalTab key={sandbox.generation} sandboxId={id} visible={tab === 'terminal'} />
+          </Suspense>
+        </div>
+      )}
+      {tab === 'files' && running && <FilesTab sandboxId={id} />}
+      {tab === 'logs' && <LogsTab sandbox={sandbox} />}
+      {tab === 'network' && <NetworkTab sandbox={sandbox} />}
+      {tab === 'snapshots' && <SnapshotsTab sandboxId={id} sandbox={sandbox} />}
+    </>
+  );
+}
+
+export default function SandboxPage() {
+  const { id, tab = '' } = useParams<{ id: string; tab?: string }>();
+  const query = useQuery({
+    queryKey: ['sandbox', id],
+    queryFn: async ({ signal }) => (await body(master.GET('/cube/sandbox/info', { params: { query: { sandbox_id: id } }, signal }))).sandbox!,
+  });
+  const sandbox = query.data;
+  // Snapshots outlive the record of their sandbox.
+  const onlySnapshots = tab === 'snapshots' && hasStatus(query.error, 404);
+  return (
+    <>
+      <PageHeader
+        title={id}
+        crumbs={[{ label: 'Sandboxes', href: '/sandboxes' }]}
+        meta={
+          <>
+            <CopyButton text={id} label="Copy ID" />
+            {sandbox && <StatusBadge status={sandbox.status} />}
+          </>
+        }
+        actions={sandbox && <HeaderActions key={id} sandbox={sandbox} />}
+      />
+      {onlySnapshots ? <SnapshotsTab sandboxId={id} /> : <Async query={query}>{(loaded) => <Detail key={id} sandbox={loaded} tab={tab} />}</Async>}
+    </>
+  );
+}

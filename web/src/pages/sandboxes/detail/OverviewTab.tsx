@@ -1,0 +1,53 @@
+import { useSession, type Master } from '../../../api';
+import { Card, Facts, Id, RelativeTime } from '../../../components';
+import { formatBytes, formatCpu } from '../../../lib/format';
+import { TemplateLink } from '../../templates/TemplateLink';
+import { Labels } from '../Labels';
+import { isPaused, isRunning, type Sandbox } from '../sandbox';
+import { TimersCard } from './TimersCard';
+import { UsageCharts } from './UsageCharts';
+import type { UsageQuery } from './useUsage';
+
+function StartExit({ exit }: { exit: Master['StartExit'] }) {
+  return (
+    <>
+      {exit.signal ? `Killed by ${exit.signal}` : `Exited with status ${exit.exit_code}`}
+      {exit.ended_at && (
+        <span className="muted">
+          {' · '}
+          <RelativeTime at={exit.ended_at} />
+        </span>
+      )}
+    </>
+  );
+}
+
+export function OverviewTab({ sandbox, usage }: { sandbox: Sandbox; usage: UsageQuery }) {
+  const { isOperator } = useSession();
+  const { host_id: host, labels = {} } = sandbox;
+  return (
+    <>
+      <div className="columns">
+        <Card title="Details">
+          <Facts
+            items={[
+              ['Template', <TemplateLink id={sandbox.template_id} />],
+              ['From snapshot', sandbox.snapshot_id && <Id id={sandbox.snapshot_id} />],
+              ['Tenant', sandbox.tenant],
+              ['Host', host && <Id id={host} href={isOperator ? `/hosts/${encodeURIComponent(host)}` : undefined} />],
+              ['Address', sandbox.sandbox_ip && <code>{sandbox.sandbox_ip}</code>],
+              ['Driver', sandbox.driver],
+              ['Size', `${formatCpu(sandbox.milli_cpu)} · ${formatBytes(sandbox.mem_bytes)} memory · ${formatBytes(sandbox.disk_bytes)} disk`],
+              ['Saved state', isPaused(sandbox) && `${formatBytes(sandbox.kept_bytes ?? 0)}, ${sandbox.memory ? 'files and memory' : 'files only'}`],
+              ['Start command', sandbox.start_exit && <StartExit exit={sandbox.start_exit} />],
+              ['Volumes', sandbox.named_volumes?.map(({ name, path }) => `${name} at ${path}`).join(', ')],
+              ['Labels', Object.keys(labels).length > 0 && <Labels labels={labels} />],
+            ]}
+          />
+        </Card>
+        <TimersCard sandbox={sandbox} />
+      </div>
+      {isRunning(sandbox) && <UsageCharts usage={usage} />}
+    </>
+  );
+}

@@ -1,0 +1,55 @@
+import { useLocation } from 'wouter';
+import { useSession } from '../../../api';
+import { Badge, Button, Id, RelativeTime, StatusBadge, type Column } from '../../../components';
+import { formatBytes, formatCpu } from '../../../lib/format';
+import { TemplateLink } from '../../templates/TemplateLink';
+import { Labels } from '../Labels';
+import { hasEnded, isPaused, isRunning, sandboxHref, type Sandbox } from '../sandbox';
+import { useSandboxActions } from '../useSandboxActions';
+
+/** An operator's list has every tenant's sandboxes. */
+function OtherTenant({ name }: { name?: string }) {
+  const { tenant } = useSession();
+  return name && name !== tenant ? <Badge tone="info">{name}</Badge> : null;
+}
+
+export const columns: Column<Sandbox>[] = [
+  { header: 'Sandbox', cell: ({ sandbox_id }) => <Id id={sandbox_id} href={sandboxHref(sandbox_id)} /> },
+  {
+    header: 'State',
+    cell: ({ status, reason }) => (
+      <span title={reason}>
+        <StatusBadge status={status} />
+      </span>
+    ),
+  },
+  {
+    header: 'Template',
+    optional: true,
+    cell: ({ template_id, tenant }) => (
+      <span className="labels short">
+        <TemplateLink id={template_id} />
+        <OtherTenant name={tenant} />
+      </span>
+    ),
+  },
+  { header: 'Labels', optional: true, cell: ({ labels }) => <Labels labels={labels} limit={2} /> },
+  { header: 'Size', optional: true, cell: (sandbox) => <span className="muted nowrap">{`${formatCpu(sandbox.milli_cpu)} · ${formatBytes(sandbox.mem_bytes)}`}</span> },
+  { header: 'Created', optional: true, cell: ({ created_at }) => <RelativeTime at={created_at} /> },
+  { header: 'Expires', optional: true, cell: (sandbox) => <RelativeTime at={isRunning(sandbox) ? sandbox.end_at : undefined} /> },
+];
+
+export function RowActions({ sandbox, onDeleted }: { sandbox: Sandbox; onDeleted: () => void }) {
+  const id = sandbox.sandbox_id;
+  const [, navigate] = useLocation();
+  const { pause, resume, remove } = useSandboxActions(id, onDeleted);
+  if (hasEnded(sandbox)) return null;
+  const paused = isPaused(sandbox) || sandbox.status === 'RESUMING';
+  return (
+    <div className="row row-actions">
+      <Button variant="ghost" small icon="terminal" aria-label="Open a terminal" disabled={!isRunning(sandbox)} onClick={() => navigate(sandboxHref(id, 'terminal'))} />
+      <Button variant="ghost" small icon={paused ? 'play' : 'pause'} aria-label={paused ? 'Resume' : 'Pause'} {...(paused ? resume : pause)} />
+      <Button variant="ghost" small icon="trash" aria-label="Delete" {...remove} />
+    </div>
+  );
+}

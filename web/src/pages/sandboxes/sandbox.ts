@@ -1,0 +1,20 @@
+import { ApiError, body, master, type Master } from '../../api';
+
+export type Sandbox = Master['Sandbox'];
+
+export const sandboxHref = (id: string, tab?: string) => `/sandboxes/${encodeURIComponent(id)}${tab ? `/${tab}` : ''}`;
+
+export const isRunning = (sandbox: Sandbox) => sandbox.status === 'RUNNING';
+export const isPaused = (sandbox: Sandbox) => sandbox.status === 'PAUSED';
+export const hasEnded = (sandbox: Sandbox) => sandbox.status === 'TERMINATING' || sandbox.status === 'TERMINATED';
+
+export const pauseSandbox = (id: string) => body(master.POST('/cube/sandbox/pause', { body: { sandbox_id: id } }));
+export const resumeSandbox = (id: string) => body(master.POST('/cube/sandbox/resume', { body: { sandbox_id: id } }));
+export const deleteSandbox = (id: string) => body(master.DELETE('/cube/sandbox', { body: { sandbox_id: id } }));
+
+/** The IDs that a batch or a fork created. It throws the first failure, if there is one. */
+export function createdIds({ data }: Master['SandboxBatchAnswer']): string[] {
+  const failure = data.find((result) => result.error)?.error;
+  if (failure) throw new ApiError(500, failure);
+  return data.flatMap((result) => result.sandbox_id ?? []);
+}
