@@ -21,6 +21,11 @@ generated() (
 tidy() {
 	for dir in . tools tools/nfpm tools/runsc; do (cd $dir && go mod tidy -diff) || return 1; done
 }
+interpreter() (
+	cd internal/starter/files/interpreter
+	PATH=$TOOLS/python/bin:$PATH
+	ruff check --no-cache && ruff format --no-cache --diff && mypy --cache-dir "$ROOT/.cache/mypy"
+)
 # vulnerable DATABASE: govulncheck exits with 3 if it has findings. Those in the
 # standard library are ignored, because only a newer toolchain fixes them.
 vulnerable() {
@@ -31,6 +36,7 @@ vulnerable() {
 }
 
 quiet "format" formatted
+quiet "Python" interpreter
 quiet "vet" go vet ./...
 quiet "generated code" generated
 quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb

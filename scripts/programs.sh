@@ -151,6 +151,12 @@ provide_chart_tools() {
 	ln -sf ../chart/bin/{helm,tofu} "$TOOLS/bin/"
 }
 
+# provide_python_checks puts Ruff and mypy into .tools/python, with the libraries of the
+# code interpreter's server at about the versions of Debian 13.
+provide_python_checks() {
+	from_conda python python=3.13.16 ruff=0.16.9 mypy=1.20.0 tornado=6.4.2 jupyter_client=8.6.3 ipykernel=6.29.5 ipython=8.37.0
+}
+
 # provide_kubernetes puts the programs of a one-node cluster below .tools. They stay
 # out of PATH, and the machine's own containerd, if any, is not used.
 provide_kubernetes() {

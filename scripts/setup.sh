@@ -103,6 +103,7 @@ fi
 # A shallow clone cannot build the last release. The other tests can still run.
 [ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the last release, so test/compat/upgrade will fail"
 if [ "$level" = check ]; then
+	if has micromamba; then provide_python_checks; else say "micromamba is missing, so the Python checks of make check will fail: install it, and run this again"; fi
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
 	tool tools honnef.co/go/tools/cmd/staticcheck "$TOOLS/bin/staticcheck"
 	tool tools golang.org/x/vuln/cmd/govulncheck "$TOOLS/bin/govulncheck"

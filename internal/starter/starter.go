@@ -1,5 +1,5 @@
-// Package starter prepares the builds of the starter templates from Debian's packages. It downloads
-// and verifies the packages; the build installs them in a sandbox that has no network.
+// Package starter prepares the builds of the starter templates from Debian's packages. It downloads,
+// verifies and unpacks the packages; the build runs their scripts in a sandbox that has no network.
 package starter
 
 import (
@@ -37,7 +37,7 @@ type Starter struct {
 
 var starters = []Starter{
 	{template.StarterBase, "512Mi", []string{
-		"ca-certificates", "curl", "git", "iproute2", "netbase", "nodejs", "procps", "python3", "python3-pip", "python3-venv", "sudo",
+		"ca-certificates", "curl", "git", "iproute2", "netbase", "nodejs", "passwd", "procps", "python3", "python3-pip", "python3-venv", "sudo",
 	}},
 	{template.StarterInterpreter, "1Gi", []string{
 		"python3-ipykernel", "python3-jupyter-client", "python3-matplotlib", "python3-pandas", "python3-tornado",

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/ProtonMail/go-crypto/openpgp"
-	"github.com/ulikunitz/xz"
+	"github.com/therootcompany/xz"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -71,7 +71,7 @@ func Load(ctx context.Context, keys openpgp.KeyRing, arch string, sources ...Sou
 		if err := list.fetch(ctx, func() (io.Writer, error) { packed.Reset(); return &packed, nil }); err != nil {
 			return nil, err
 		}
-		text, err := xz.NewReader(&packed)
+		text, err := xz.NewReader(&packed, xz.DefaultDictMax)
 		if err == nil {
 			err = x.read(text, s.Mirror)
 		}

@@ -1,12 +1,15 @@
-# The starter templates. The context has these files, a directory of packages for each step, and
-# root.tar, in which the core packages are unpacked.
+# The starter templates. For each set of packages, the context has their unpacked files and their
+# records for dpkg. As with dpkg, preinst scripts run before a set's files are added, except for
+# the core set, without which nothing runs.
 FROM scratch AS base
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8
-ADD root.tar /
-COPY core/ files/bootstrap.sh /packages/
-RUN ["/bin/sh", "/packages/bootstrap.sh"]
-COPY base/ files/install.sh /packages/
-RUN sh /packages/install.sh
+ADD core/files/*.tar.zst /
+COPY core/dpkg/ files/*.sh /packages/
+RUN sh /packages/bootstrap.sh
+COPY base/dpkg/ files/install.sh /packages/
+RUN bash /packages/install.sh prepare
+ADD base/files/*.tar.zst /
+RUN bash /packages/install.sh configure
 # The sandbox is the isolation, so pip needs no virtual environment.
 RUN useradd --create-home --shell /bin/bash user && \
     echo 'user ALL=(ALL:ALL) NOPASSWD: ALL' >/etc/sudoers.d/user && chmod 440 /etc/sudoers.d/user && \
@@ -15,8 +18,10 @@ RUN useradd --create-home --shell /bin/bash user && \
     ln -s /usr/bin/python3 /usr/local/bin/python
 
 FROM base AS code-interpreter-v1
-COPY code-interpreter-v1/ files/install.sh /packages/
-RUN sh /packages/install.sh
+COPY code-interpreter-v1/dpkg/ files/install.sh /packages/
+RUN bash /packages/install.sh prepare
+ADD code-interpreter-v1/files/*.tar.zst /
+RUN bash /packages/install.sh configure
 USER user
 WORKDIR /home/user
 # Saves each sandbox from building the font cache, and from creating pip's directory after its kernel has started.

@@ -1,8 +1,6 @@
 #!/bin/sh
-# Installs the core packages over their unpacked files, so that their scripts run and dpkg knows them.
+# Sets up dpkg and apt, and installs the core packages, whose files are already in place.
 set -eu
-export DEBIAN_FRONTEND=noninteractive
-cd /packages
 
 cat >/etc/dpkg/dpkg.cfg.d/paddock <<EOF
 force-unsafe-io
@@ -15,23 +13,6 @@ EOF
 # A sandbox has no init system that could start a package's service.
 printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
 chmod +x /usr/sbin/policy-rc.d
-
-# forced ACTION FILE...: dpkg does not know the unpacked files yet, so it would warn of each dependency.
-forced() {
-	action=$1
-	shift
-	dpkg --force-depends "$action" "$@" 2>errors || { tail -n 30 errors >&2; exit 1; }
-	rm "$@"
-}
-
-# The other packages' scripts assume awk, the system's users and its directories.
-ln -s mawk /usr/bin/awk
-forced --install base-passwd.deb
-forced --install base-files.deb
-rm /usr/bin/awk
-forced --install mawk.deb libc6.deb dpkg.deb
-forced --unpack ./*.deb
-dpkg --configure --pending
 
 cat >/etc/apt/sources.list.d/debian.sources <<EOF
 Types: deb
@@ -46,5 +27,11 @@ Suites: trixie-security
 Components: main
 Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg
 EOF
-cd /
-rm -r /packages
+
+mkdir -p /var/lib/dpkg/info /var/lib/dpkg/triggers
+echo 1 >/var/lib/dpkg/info/format
+bash /packages/install.sh prepare
+# The other packages' scripts assume awk, the system's users and its directories.
+DEBIAN_FRONTEND=noninteractive dpkg --force-depends --configure mawk base-passwd base-files 2>/packages/errors ||
+	{ tail -n 30 /packages/errors >&2; exit 1; }
+bash /packages/install.sh configure

@@ -24,14 +24,19 @@ func guide(t *testing.T) map[string]string {
 	return sections
 }
 
-// follow runs a section of the guide as it is written.
+// smallTemplate replaces the starter template, whose build is too slow under emulation.
+// test/starters runs those commands unchanged.
+var smallTemplate = strings.NewReplacer(
+	"tpl starter base", `tpl create-from-image --image "$IMAGE" --alias first`, "sandbox create base", "sandbox create first")
+
+// follow runs a section of the guide as it is written, apart from smallTemplate.
 func (m *vm) follow(t *testing.T, heading string) string {
 	t.Helper()
 	script := guide(t)[heading]
 	if script == "" {
 		t.Fatalf("the install guide has no commands under %q", heading)
 	}
-	return m.run(t, script)
+	return m.run(t, smallTemplate.Replace(script))
 }
 
 // This test needs no machine, so `make test` notices a section that the others do not run.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
 	"strings"
 	"sync"
 
@@ -37,15 +38,16 @@ func starterCommand(a *cli.App) *cobra.Command {
   base                 bash, git, curl, Python, Node, and the user "user" with sudo
   code-interpreter-v1  also Jupyter kernels, pandas and matplotlib, for E2B's code interpreter SDKs
 
-This command downloads the packages and checks Debian's signature. A sandbox without network access installs them.`,
+This command checks Debian's signature, and downloads and unpacks the packages. A sandbox without network access runs their scripts.`,
 		Example: `  paddock tpl starter base
   paddock tpl starter code-interpreter-v1 --memory 2Gi`,
 		ValidArgs: []string{template.StarterBase, template.StarterInterpreter},
 		RunE:      func(c *cobra.Command, args []string) error { return s.run(c.Context(), a, args[0]) },
 	}
 	f := c.Flags()
-	f.StringVar(&s.mirror, "mirror", starter.DefaultMirror, "URL of a Debian mirror")
-	f.StringVar(&s.security, "security-mirror", starter.DefaultSecurityMirror, "URL of a mirror of Debian's security updates, or none")
+	f.StringVar(&s.mirror, "mirror", "", "URL of a Debian mirror (default $DEBIAN_MIRROR, or "+starter.DefaultMirror+")")
+	f.StringVar(&s.security, "security-mirror", "",
+		"URL of a mirror of Debian's security updates, or none (default $DEBIAN_SECURITY_MIRROR, or "+starter.DefaultSecurityMirror+")")
 	f.StringVar(&s.alias, "alias", "", "name of the template (default NAME)")
 	f.StringVar(&s.resources.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
 	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi, and 1Gi for the code interpreter)")
@@ -54,14 +56,15 @@ This command downloads the packages and checks Debian's signature. A sandbox wit
 }
 
 func (s *starterFlags) mirrors() (mirror, security *url.URL, err error) {
-	if mirror, err = debian.ParseMirror(s.mirror); err != nil {
-		return nil, nil, fault.New(fault.InvalidInput, "--mirror: %v", err)
+	if mirror, err = debian.ParseMirror(cmp.Or(s.mirror, os.Getenv("DEBIAN_MIRROR"), starter.DefaultMirror)); err != nil {
+		return nil, nil, fault.New(fault.InvalidInput, "--mirror or DEBIAN_MIRROR: %v", err)
 	}
-	if s.security == "none" {
+	address := cmp.Or(s.security, os.Getenv("DEBIAN_SECURITY_MIRROR"), starter.DefaultSecurityMirror)
+	if address == "none" {
 		return mirror, nil, nil
 	}
-	if security, err = debian.ParseMirror(s.security); err != nil {
-		return nil, nil, fault.New(fault.InvalidInput, "--security-mirror: %v", err)
+	if security, err = debian.ParseMirror(address); err != nil {
+		return nil, nil, fault.New(fault.InvalidInput, "--security-mirror or DEBIAN_SECURITY_MIRROR: %v", err)
 	}
 	return mirror, security, nil
 }

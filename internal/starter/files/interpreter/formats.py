@@ -26,7 +26,7 @@ def _add_formats() -> None:
     display = get_ipython().display_formatter
     tables = display.formatters[TableFormatter.format_type] = TableFormatter(parent=display)
     for module in ("pandas", "pandas.core.frame"):  # by name, so that pandas is not imported
-        tables.for_type_by_name(module, "DataFrame", as_columns)
+        tables.for_type_by_name(module, "DataFrame", as_columns)  # type: ignore[no-untyped-call]
     for kind in (dict, list):
         display.formatters["application/json"].for_type(kind, as_json)
 

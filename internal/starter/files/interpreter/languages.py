@@ -27,15 +27,19 @@ PYTHON = Language(
 BASH = Language(
     "bash",
     [sys.executable, f"{HERE}/pipe_kernel.py", "bash"],
-    lambda variables: f'_saved_env="unset {" ".join(variables)}; $(declare -p {" ".join(variables)} 2>/dev/null)"\n'
-    + shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]),
+    lambda variables: (
+        f'_saved_env="unset {" ".join(variables)}; $(declare -p {" ".join(variables)} 2>/dev/null)"\n'
+        + shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())])
+    ),
     'eval "${_saved_env-}"; unset _saved_env',
 )
 JAVASCRIPT = Language(
     "javascript",
     [sys.executable, f"{HERE}/pipe_kernel.py", "javascript"],
-    lambda variables: f"globalThis._savedEnv = {json.dumps(list(variables))}.map((k) => [k, process.env[k]]);"
-    f"void Object.assign(process.env, {json.dumps(variables)})",
+    lambda variables: (
+        f"globalThis._savedEnv = {json.dumps(list(variables))}.map((k) => [k, process.env[k]]);"
+        f"void Object.assign(process.env, {json.dumps(variables)})"
+    ),
     "globalThis._savedEnv?.forEach(([k, v]) => v === undefined ? delete process.env[k] : process.env[k] = v); delete globalThis._savedEnv",
 )
 LANGUAGES = {"python": PYTHON, "bash": BASH, "javascript": JAVASCRIPT, "js": JAVASCRIPT}

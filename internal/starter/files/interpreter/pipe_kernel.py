@@ -91,7 +91,7 @@ class PipeKernel(Kernel):
                 self.publish("stream", {"name": name, "text": text})
 
     def publish(self, kind: str, content: dict[str, Any]) -> None:
-        self.send_response(self.iopub_socket, kind, content)
+        self.send_response(self.iopub_socket, kind, content)  # type: ignore[no-untyped-call]
 
 
 if __name__ == "__main__":
