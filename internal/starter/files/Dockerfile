@@ -1,13 +1,16 @@
 # The starter templates. For each set of packages, the context has their unpacked files and their
 # records for dpkg. As with dpkg, preinst scripts run before a set's files are added, except for
-# the core set, without which nothing runs.
-FROM scratch AS base
+# the core set, without which nothing runs. Each ADD begins a stage, so that the files are written
+# into the image of a new sandbox: extracting them in a running one is several times slower.
+FROM scratch AS before-base
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8
 ADD core/files/*.tar.zst /
 COPY core/dpkg/ files/*.sh /packages/
 RUN sh /packages/bootstrap.sh
 COPY base/dpkg/ files/install.sh /packages/
 RUN bash /packages/install.sh prepare
+
+FROM before-base AS base
 ADD base/files/*.tar.zst /
 RUN bash /packages/install.sh configure
 # The sandbox is the isolation, so pip needs no virtual environment.
@@ -17,9 +20,11 @@ RUN useradd --create-home --shell /bin/bash user && \
     printf '[global]\nbreak-system-packages = true\n' >/etc/pip.conf && \
     ln -s /usr/bin/python3 /usr/local/bin/python
 
-FROM base AS code-interpreter-v1
+FROM base AS before-code-interpreter
 COPY code-interpreter-v1/dpkg/ files/install.sh /packages/
 RUN bash /packages/install.sh prepare
+
+FROM before-code-interpreter AS code-interpreter-v1
 ADD code-interpreter-v1/files/*.tar.zst /
 RUN bash /packages/install.sh configure
 USER user
