@@ -14,7 +14,7 @@ spec('a host shows its sandboxes, is cordoned and drained, and both placements a
   });
   await open('/hosts');
   await page.getByRole('link', { name: 'host-1' }).click();
-  const row = page.getByRole('row').filter({ hasText: sandbox_id.slice(0, 8) });
+  const row = page.getByRole('row').filter({ has: page.locator(`a[href$='${sandbox_id}']`) });
   await row.waitFor();
   await check('host');
 
@@ -38,7 +38,7 @@ spec('a host shows its sandboxes, is cordoned and drained, and both placements a
 
   const [refused] = (await api('GET', '/cube/sandbox/list?all=true&limit=1')).data;
   await open('/placement');
-  await page.getByRole('table', { name: 'Failed creates' }).getByRole('link', { name: refused.sandbox_id.slice(0, 8) }).click();
+  await page.getByRole('table', { name: 'Failed creates' }).locator(`a[href$='${refused.sandbox_id}']`).click();
   await heading(page, 'Why nowhere?');
   await filters(page).getByText('Healthy and not cordoned').waitFor();
   await page.getByText('Uncordon a host').waitFor();

@@ -3,8 +3,21 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { run, spec, unique } from './harness.js';
+import { after, before } from 'node:test';
+import { cli, run, spec, unique } from './harness.js';
+import { root } from './support/paddock.js';
 import { newTenant } from './support/tenants.js';
+
+/** Its prompt is its script: see test/scriptagent. */
+const agent = 'script';
+
+before(async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'paddock-ui-agent-'));
+  await run('go', ['build', '-trimpath', '-buildvcs=false', '-ldflags', '-s -w', '-o', dir, './test/scriptagent/cmd/scriptagent'], { cwd: root, env: { ...process.env, CGO_ENABLED: '0' } });
+  await cli('agent', 'add', agent, '--dir', dir, '--', 'scriptagent');
+  rmSync(dir, { recursive: true });
+});
+after(() => cli('agent', 'delete', agent));
 
 const homePage = `<!doctype html>
 <title>Paddock</title>
@@ -46,7 +59,8 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await page.getByRole('link', { name: 'New run' }).click();
   await page
     .getByLabel('Task')
-    .fill('Fix the typo in the footer\n@@run grep -n footer index.html@@ @@run sed -i s/Copyrihgt/Copyright/ index.html && rm TODO@@ @@say I fixed the typo in `index.html`, and removed the finished item.@@');
+    .fill('Fix the typo in the footer\nrun sed -i s/Copyrihgt/Copyright/ index.html\nrun rm TODO\nrun test -e TODO\nsay I fixed the typo in `index.html`, and removed the finished item.');
+  await page.getByLabel('Agent', { exact: true }).selectOption(agent);
   await page.getByLabel('Repository', { exact: true }).fill('git@git.invalid:site');
   await button(page, 'Start run').click();
   await page.getByRole('alert').getByText('Remedy:').waitFor();
@@ -62,15 +76,15 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await page.waitForURL(/\/runs\/[0-9a-f-]{36}$/);
   const id = page.url().split('/').at(-1);
 
-  // The tool's output and the uncommitted change appear while the run is open.
-  await thread.locator('.tool').getByText('7:<footer>Copyrihgt').waitFor();
+  // The tool calls and the uncommitted change appear while the run is open.
+  await thread.locator('.tool', { hasText: 'test -e TODO' }).getByText('Failed').waitFor();
   await thread.locator('.agent code').getByText('index.html').waitFor();
   await status(page, 'Waiting');
   await changes.locator('.diff-code-insert').getByText('Copyright').waitFor();
   await page.getByText('Not saved yet').waitFor();
   await check('run-live');
 
-  await send(`Add a note\n@@run echo '${markup}' | tee '<b>note.html'@@ @@say ${markup} [link](javascript:alert(1)) ![image](/ui/icon.svg)@@`);
+  await send(`Add a note\nwrite <b>note.html ${markup}\nsay ${markup} [link](javascript:alert(1)) ![image](/ui/icon.svg)`);
   await thread.locator('.agent').getByText(`${markup} [link](javascript:alert(1))`).waitFor();
   await changes.getByText('<b>note.html').waitFor();
   await status(page, 'Waiting');
@@ -80,6 +94,7 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await changes.locator('.diff-code-insert').getByText(markup).waitFor();
   assert.deepEqual(await changes.locator('summary code').allTextContents(), ['<b>note.html', 'TODO', 'index.html']);
   assert.equal(await page.locator('.pane-body :is(img, script, a)').count(), 0);
+  assert.equal(await thread.getByText(/^(Queued|Not delivered)$/).count(), 0);
   assert.match(await page.title(), /^Fix the typo in the footer/);
 
   const items = () => thread.locator('.message p, .tool summary code').allTextContents();
@@ -99,8 +114,8 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await git('fetch', '-q', file, revision.ref);
   assert.match(await git('show', 'FETCH_HEAD:index.html'), /Copyright 2019/);
 
-  // A second run continues from the first, and is cancelled while its model hangs.
-  await send('Update the year\n@@run sed -i s/2019/2026/ index.html@@ @@hang@@');
+  // A second run continues from the first, and is cancelled during its turn.
+  await send('Update the year\nrun sed -i s/2019/2026/ index.html\nhang');
   await page.getByRole('heading', { name: 'Update the year' }).waitFor();
   await changes.locator('.diff-code-insert').getByText('2026').waitFor();
   await send('This arrives too late');
@@ -132,9 +147,9 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   assert.equal(await page.getByLabel('Follow-up').or(button(page, 'Delete')).or(page.getByRole('link', { name: 'Git bundle' })).count(), 0);
 });
 
-spec('a run that fails shows the cause and the remedy', async ({ page, open, check, cli, t }) => {
+spec('a run that fails shows the cause and the remedy', async ({ page, open, check, t }) => {
   const { cwd } = await repository(t);
-  const id = await cli('run', '--detach', '--template', unique('missing'), 'Fix the footer', { cwd });
+  const id = await cli('run', '--detach', '--agent', agent, '--template', unique('missing'), 'Fix the footer', { cwd });
   await open(`/runs/${id.trim()}`);
   await status(page, 'Failed');
   await page.getByRole('alert').getByText('Remedy:').waitFor();

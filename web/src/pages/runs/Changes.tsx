@@ -70,15 +70,18 @@ export function Changes({ run, thread: { transcript, loaded } }: { run: Run; thr
   // Each preview is an exec in the sandbox, so it is taken only when the agent may have changed something.
   const edits = transcript.items.filter((item) => item.type === 'tool' && item.status === 'completed' && !['read', 'search', 'think', 'fetch'].includes(item.kind));
   const moment = useDebounced(`${transcript.turns} ${edits.length} ${edits.at(-1)?.key}`, 600);
+  const [previewed, setPreviewed] = useState(moment);
   const query = useQuery({
-    queryKey: ['run-diff', run.id, saved ? 'saved' : moment],
-    queryFn: ({ signal }) => (saved ? body(cloud.GET('/api/v1/tenants/{tenant}/runs/{run}/revision/diff', { params: { path }, signal })) : previewDiff(sandboxId, baseCommitId, signal)),
+    queryKey: ['run-diff', run.id, saved ? 'saved' : previewed],
+    queryFn: () => (saved ? body(cloud.GET('/api/v1/tenants/{tenant}/runs/{run}/revision/diff', { params: { path } })) : previewDiff(sandboxId, baseCommitId)),
     enabled: saved || live,
     placeholderData: keepPreviousData,
     refetchInterval: false,
     refetchOnWindowFocus: false,
     gcTime: 0,
   });
+  // One preview at a time, or a fast agent would never let one finish.
+  if (previewed !== moment && !query.isFetching) setPreviewed(moment);
   const shown = saved || live || (!isSettled(run) && query.data !== undefined && !query.isError);
   const diff = shown ? query.data : undefined;
 

@@ -1,6 +1,6 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
-import { apiFetch, useAction, useSession, type Cloud } from '../../api';
+import { ApiError, apiFetch, useAction, useSession, type Cloud } from '../../api';
 import { Async, Card, Checkbox, Form, Notice, PageHeader, Segmented, SelectField, TextArea, TextField } from '../../components';
 import { formatBytes } from '../../lib/format';
 import { TemplateField } from '../hosts/TemplateField';
@@ -11,9 +11,11 @@ import { isReady, NeedsCloud, Setup, useRegistry, type Registry } from './Setup'
 /** The digest needs the whole file in memory. */
 const maxBundle = 512 << 20;
 
+const badBundle = (message: string, remedy: string) => new ApiError(400, { code: 'invalid_input', message, remedy });
+
 async function upload(tenant: string, file: File): Promise<string> {
-  if (file.size > maxBundle) throw new Error(`The bundle is larger than ${formatBytes(maxBundle)}. Start this run with "paddock run".`);
-  if (!/^# v\d git bundle/.test(await file.slice(0, 32).text())) throw new Error(`The file ${file.name} is not a Git bundle. Create one with "git bundle create".`);
+  if (file.size > maxBundle) throw badBundle(`the bundle is larger than ${formatBytes(maxBundle)}`, 'start this run with `paddock run`');
+  if (!/^# v\d git bundle/.test(await file.slice(0, 32).text())) throw badBundle(`the file ${file.name} is not a Git bundle`, 'create one with `git bundle create`');
   const digest = hex(new Uint8Array(await crypto.subtle.digest('SHA-256', await file.arrayBuffer())));
   const response = await apiFetch(`/cloud/api/v1/tenants/${encodeURIComponent(tenant)}/uploads/${digest}`, { method: 'PUT', body: file });
   return ((await response.json()) as Cloud['Upload']).url;
@@ -61,17 +63,23 @@ function RunForm({ registry }: { registry: Registry }) {
     { inline: true, onSuccess: (run) => navigate(`/runs/${run.id}`) },
   );
 
+  const choose = (next: typeof source, file?: File) => {
+    setSource(next);
+    setBundle(file);
+    if (start.isError) start.reset();
+  };
+
   return (
     <Form submit="Start run" action={start} onSubmit={() => start.mutate()} onCancel={() => navigate('/runs')}>
       <TextArea label="Task" required rows={6} spellCheck placeholder="What should the agent do?" {...field('prompt')} />
-      {isSecureContext && <Segmented label="Source of the repository" value={source} options={sources} onChange={(next) => (setSource(next), setBundle(undefined))} />}
+      {isSecureContext && <Segmented label="Source of the repository" value={source} options={sources} onChange={(next) => next !== source && choose(next)} />}
       <div className="run-source">
         {source === 'url' ? (
           <TextField label="Repository" required placeholder="https://git.example.com/site.git" hint="The server clones it. For a local clone, upload a bundle or use “paddock run”." {...field('repository')} />
         ) : (
           <div className="field">
             <label htmlFor="bundle">Bundle</label>
-            <input id="bundle" type="file" required onChange={(event) => setBundle(event.target.files?.[0])} />
+            <input id="bundle" type="file" required onChange={(event) => choose(source, event.target.files?.[0])} />
             <span className="muted small">
               In your clone: <code>git bundle create repo.bundle HEAD</code>
             </span>
@@ -81,7 +89,7 @@ function RunForm({ registry }: { registry: Registry }) {
       </div>
       <div className="fields">
         <SelectField label="Agent" options={registry.agents.map(({ name }) => [name, name])} {...field('agent')} value={agent?.name ?? ''} />
-        <SelectField label="Model" disabled={!model} options={model ? models.map(({ name, model: id }) => [name, `${name} (${id})`]) : [['', 'None']]} {...field('model')} value={model?.name ?? ''} />
+        <SelectField label="Model" disabled={!model} options={model ? models.map(({ name, model: id }) => [name, name === id ? name : `${name} (${id})`]) : [['', 'None']]} {...field('model')} value={model?.name ?? ''} />
         <TemplateField placeholder="Default" {...field('template')} />
       </div>
       <Checkbox label="Wait for my follow-up messages after the agent’s turn" checked={keepOpen} onChange={setKeepOpen} />

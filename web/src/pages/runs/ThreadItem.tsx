@@ -27,8 +27,8 @@ function Tool({ tool, live }: { tool: Item & { type: 'tool' }; live: boolean }) 
   );
 }
 
-/** One item of a thread. `live`: the run is still open. */
-export const ThreadItem = memo(function ThreadItem({ item, live }: { item: Item; live: boolean }) {
+/** One item of a thread. `live`: the run has not ended. `busy`: a turn is in progress. */
+export const ThreadItem = memo(function ThreadItem({ item, live, busy }: { item: Item; live: boolean; busy: boolean }) {
   switch (item.type) {
     case 'user':
       return (
@@ -36,7 +36,7 @@ export const ThreadItem = memo(function ThreadItem({ item, live }: { item: Item;
           <div className="row muted small">
             <b>User</b>
             <RelativeTime at={item.at} />
-            {!item.delivered && <Badge tone={live ? 'info' : 'warn'}>{live ? 'Queued' : 'Not delivered'}</Badge>}
+            {!item.delivered && (live ? busy && <Badge tone="info">Queued</Badge> : <Badge tone="warn">Not delivered</Badge>)}
           </div>
           <p>{item.text}</p>
         </div>

@@ -15,9 +15,9 @@ git add --intent-to-add --ignore-errors . 2>/dev/null || true
 git -c core.quotePath=false diff --no-renames --no-ext-diff --no-textconv --no-color --src-prefix=a/ --dst-prefix=b/ "$1" -- | head -c ${maxBytes}`;
 
 /** Compares a live run's checkout with its base commit. Like `paddock run shell`, it runs git in the sandbox as the agent's user. */
-export async function previewDiff(sandbox: string, base: string, signal: AbortSignal): Promise<Diff> {
+export async function previewDiff(sandbox: string, base: string): Promise<Diff> {
   const request = { sandbox_id: sandbox, command: ['sh', '-c', script, 'sh', base], cwd: '/workspace/repo', user: '1000:1000', envs: { HOME: '/nonexistent' }, timeout_ms: 20_000 };
-  const { response } = await master.POST('/cube/sandbox/exec', { body: request, parseAs: 'stream', signal });
+  const { response } = await master.POST('/cube/sandbox/exec', { body: request, parseAs: 'stream' });
   let [stdout, stderr] = ['', ''];
   for await (const lines of readLines(response)) {
     for (const line of lines.filter(Boolean)) {

@@ -20,6 +20,8 @@ export interface Transcript {
   dropped: number;
   /** How many turns have ended. */
   turns: number;
+  /** The turn that the agent is answering. */
+  turn?: string;
 }
 
 export const emptyTranscript: Transcript = { items: [], dropped: 0, turns: 0 };
@@ -37,10 +39,17 @@ const clip = (value: string) => (value.length > maxText ? `${value.slice(0, maxT
 /** Returns the transcript with more entries. Unchanged items keep their identity. */
 export function extend(transcript: Transcript, entries: Entry[]): Transcript {
   const items = [...transcript.items];
-  for (const entry of entries) addEntry(items, entry);
+  let { turn } = transcript;
+  for (const entry of entries) {
+    if (entry.source === 'node' && entry.turnId) {
+      if (entry.turnId !== turn) beginTurn(items, entry.turnId);
+      turn = entry.kind === 'turnEnded' ? undefined : entry.turnId;
+    }
+    addEntry(items, entry);
+  }
   const dropped = items.splice(0, Math.max(0, items.length - maxItems)).length;
   const turns = entries.filter((entry) => entry.kind === 'turnEnded').length;
-  return { items, dropped: transcript.dropped + dropped, turns: transcript.turns + turns };
+  return { items, dropped: transcript.dropped + dropped, turns: transcript.turns + turns, turn };
 }
 
 function addEntry(items: Item[], entry: Entry) {
@@ -63,18 +72,18 @@ function addEntry(items: Item[], entry: Entry) {
 
 type Base = Pick<Item, 'key' | 'at'>;
 
+/** The first record of a turn shows that the agent has its message. One that was sent during an earlier turn moves behind that turn. */
+function beginTurn(items: Item[], turn: string) {
+  const at = items.findLastIndex((item) => item.type === 'user' && item.turn === turn);
+  const message = items[at];
+  if (message?.type !== 'user') return;
+  const later = items.splice(at).slice(1);
+  const waiting = (item: Item) => item.type === 'user' && item.key > message.key;
+  items.push(...later.filter((item) => !waiting(item)), { ...message, delivered: true }, ...later.filter(waiting));
+}
+
 function addUpdate(items: Item[], base: Base, turn: string | undefined, update: Record<string, unknown>) {
   switch (update.sessionUpdate) {
-    case 'user_message_chunk': {
-      // The agent has taken a message. One that was sent during an earlier turn moves behind that turn.
-      const at = items.findLastIndex((item) => item.type === 'user' && item.turn === turn);
-      const message = items[at];
-      if (message?.type !== 'user') return;
-      const later = items.splice(at).slice(1);
-      const waiting = (item: Item) => item.type === 'user' && item.key > message.key;
-      items.push(...later.filter((item) => !waiting(item)), { ...message, delivered: true }, ...later.filter(waiting));
-      return;
-    }
     case 'agent_message_chunk':
       addChunk(items, base, 'agent', update);
       return;
