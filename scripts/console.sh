@@ -3,7 +3,7 @@
 # usage: console.sh modules|build|types|check
 #   modules: install its npm packages into .tools/web, as setup.sh does
 #   build: into internal/console/dist/app, which the next `go build` embeds; CONSOLE=off leaves it out
-#   types: generate the API types from api/*.yaml; check: types, tsc and ESLint
+#   types: generate the API types from api/*.yaml; check: types, Prettier, tsc and ESLint
 . "$(dirname "$0")/lib.sh"
 . "$ROOT/scripts/programs.sh"
 cd "$ROOT/web"
@@ -48,6 +48,7 @@ build)
 types) types ;;
 check)
 	types
+	quiet "Prettier" npm run --silent formatted
 	quiet "tsc" npm run --silent tsc
 	quiet "ESLint" npm run --silent lint
 	;;

@@ -127,7 +127,9 @@ modules() {
 	rm -rf "$to"
 	mkdir -p "$to"
 	cp "$from/package.json" "$from/package-lock.json" "$to/"
-	quiet "modules $2" npm ci --prefix "$to" --no-audit --no-fund --ignore-scripts --prefer-offline --include=dev
+	quiet "modules $2" npm ci --prefix "$to" --no-audit --no-fund --ignore-scripts --include=dev
+	# Without a network, npm 10 can fail and still exit with 0.
+	npm ls --prefix "$to" --include=dev &>/dev/null || die "npm did not install the modules of $1: check that its registry is reachable"
 	cp "$from/package-lock.json" "$to/installed"
 }
 

@@ -4,7 +4,7 @@ const page = (path: string, load: () => Promise<{ default: ComponentType }>) => 
 
 /** The first route that matches wins. A page reads its parameters with useParams. */
 export const routes = [
-  // Overview
+  page('/', () => import('./pages/overview/OverviewPage')),
 
   // Sandboxes
   page('/sandboxes', () => import('./pages/sandboxes/SandboxesPage')),

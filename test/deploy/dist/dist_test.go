@@ -74,6 +74,7 @@ func TestMakeInstallFromACloneMatchesThePackage(t *testing.T) {
 		t.Skip("the package was not built from a commit")
 	}
 	shell(t, dir, `git clone --quiet --depth=1 "file://$REPOSITORY" ../clone
+		mkdir ../clone/.tools && ln -s "$REPOSITORY/.tools/web" ../clone/.tools/ # npm has no network here
 		make -C ../clone install DESTDIR="$PWD/../installed"
 		dpkg-deb --extract "$PADDOCK_DIST"/*_amd64.deb ../deb
 		diff -r --no-dereference ../deb/usr ../installed/usr`, "REPOSITORY="+root)

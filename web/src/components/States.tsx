@@ -1,6 +1,6 @@
 import type { UseQueryResult } from '@tanstack/react-query';
 import type { ReactNode } from 'react';
-import { faultOf, hasStatus } from '../api/errors';
+import { faultOf, hasStatus, type Fault } from '../api/errors';
 import { capitalize } from '../lib/format';
 import type { Tone } from './Badge';
 import { Button } from './Button';
@@ -30,22 +30,33 @@ export function Notice({ tone = 'info', children }: { tone?: Tone; children: Rea
   return <div className={`notice tone-${tone}`}>{children}</div>;
 }
 
+/** The server's messages put commands between backquotes. */
+const prose = (text: string) => text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part));
+
+/** The message without the route that failed. If that leaves only the code, the cause says more. */
+function headline({ code, message, cause }: Fault): string {
+  const text = message.replace(/^(GET|POST|PUT|DELETE) \/\S*: /, '');
+  return text === code && cause ? cause : text;
+}
+
 /** Shows a thrown error or an API's fault object, with its cause and remedy. */
 export function ErrorBox({ error, onRetry, children }: { error: unknown; onRetry?: () => void; children?: ReactNode }) {
-  const { code, message, cause, remedy } = faultOf(error);
+  const fault = faultOf(error);
+  const { code, cause, remedy } = fault;
+  const message = headline(fault);
   return (
     <div className="notice error tone-bad" role="alert">
       <Icon name="alert" />
       <div>
-        <strong>{capitalize(message)}</strong>
+        <strong>{prose(/^[a-z]+ /.test(message) ? capitalize(message) : message)}</strong>
         {cause && cause !== message && (
           <p>
-            <b>Cause:</b> {cause}
+            <b>Cause:</b> {prose(cause)}
           </p>
         )}
         {remedy && (
           <p>
-            <b>Remedy:</b> {remedy}
+            <b>Remedy:</b> {prose(remedy)}
           </p>
         )}
         {children}

@@ -1,6 +1,18 @@
-import { Component, type ReactNode } from 'react';
-import { faultOf } from '../api';
+import { Component, useEffect, type ReactNode } from 'react';
+import { apiFetch, faultOf } from '../api';
+import { connected } from '../api/http';
 import { ErrorBox } from '../components';
+
+// A browser never imports a module again after it has failed, so only a reload helps.
+// If the cause is an outage, the reload happens by itself when the server is back.
+function Failure({ error }: { error: unknown }) {
+  useEffect(() => {
+    apiFetch('/session').catch(() => {}); // only to notice an outage
+    return connected.subscribe(() => connected.get() && location.reload());
+  }, []);
+  const fault = { code: '', message: 'This page could not be shown', cause: faultOf(error).message, remedy: 'Reload it. The server may have been restarted or upgraded.' };
+  return <ErrorBox error={fault} onRetry={() => location.reload()} />;
+}
 
 interface Props {
   location: string;
@@ -25,8 +37,6 @@ export class PageBoundary extends Component<Props, State> {
   }
 
   override render() {
-    if (!this.state.failure) return this.props.children;
-    const fault = { code: '', message: 'This page could not be shown', cause: faultOf(this.state.failure.error).message, remedy: 'Reload it. The server may have been restarted or upgraded.' };
-    return <ErrorBox error={fault} onRetry={() => location.reload()} />;
+    return this.state.failure ? <Failure error={this.state.failure.error} /> : this.props.children;
   }
 }

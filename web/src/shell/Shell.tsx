@@ -8,6 +8,7 @@ import { clearToasts, ToastHost } from '../components/Toast';
 import { setTheme, useTheme } from '../lib/theme';
 import { routes } from '../routes';
 import { PageBoundary } from './PageBoundary';
+import { Search } from './Search';
 import { Sidebar } from './Sidebar';
 
 function TopBar() {
@@ -16,6 +17,7 @@ function TopBar() {
   const leave = useAction(logOut);
   return (
     <header className="topbar">
+      <Search />
       <span className="account">
         <span className="truncate" title="Tenant">
           {tenant}

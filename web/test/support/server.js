@@ -40,6 +40,10 @@ export class Server {
     const child = spawn(program, args, { env: environment(settings), stdio: ['ignore', log, log], detached: true });
     this.#children.set(program, child);
     child.on('exit', () => this.#children.delete(program));
+    return once(child, 'spawn').catch((error) => {
+      this.#children.delete(program);
+      throw new Error(`cannot start ${program}: run make test-ui`, { cause: error });
+    });
   }
 
   async #terminate(program) {
@@ -53,7 +57,7 @@ export class Server {
 
   /** Starts `paddock up` unless it is running, and waits until every role works. */
   async start() {
-    if (!this.#children.has('paddock')) this.#spawn('paddock', ['up'], this.#settings);
+    if (!this.#children.has('paddock')) await this.#spawn('paddock', ['up'], this.#settings);
     const { api } = clients(this.env);
     await until('paddock up (see web/.tmp/logs)', async () => {
       this.env.key = readFileSync(join(this.env.dataDir, 'secrets/api-key'), 'utf8').trim();
@@ -84,8 +88,8 @@ export class Server {
     const { cli } = clients(this.env);
     const config = join(this.#work, 'registry.yml');
     writeFileSync(config, JSON.stringify({ version: 0.1, storage: { filesystem: { rootdirectory: join(this.#work, 'registry') } }, http: { addr: registry } }));
-    this.#spawn('docker-registry', ['serve', config]);
-    this.#spawn('mockmodel', ['-listen', model], { MOCK_KEY: modelKey });
+    await this.#spawn('docker-registry', ['serve', config]);
+    await this.#spawn('mockmodel', ['-listen', model], { MOCK_KEY: modelKey });
     await this.start();
     await until('the registry', async () => (await fetch(`http://${registry}/v2/`)).ok);
 
@@ -103,17 +107,21 @@ export class Server {
   }
 
   /** Sandboxes outlive the server, so they are deleted first, after the runs that would replace them. */
-  async tearDown() {
+  async #deleteSandboxes() {
     const { api, cli } = clients(this.env);
+    await this.start();
+    await until('the deletion of all sandboxes', async () => {
+      const runs = (await api('GET', '/api/v1/tenants/default/runs')).items.filter(({ phase }) => phase !== 'done');
+      for (const { id } of runs) await cli('run', 'cancel', '--force', id).catch(() => {}); // it may have just ended
+      const ids = ((await api('GET', '/cube/sandbox/list')).data ?? []).map((sandbox) => sandbox.sandbox_id);
+      if (ids.length > 0) await cli('sandbox', 'delete', ...ids);
+      return ids.length === 0 && runs.length === 0;
+    });
+  }
+
+  async tearDown() {
     try {
-      await this.start();
-      await until('the deletion of all sandboxes', async () => {
-        const runs = (await api('GET', '/api/v1/tenants/default/runs')).items.filter(({ phase }) => phase !== 'done');
-        for (const { id } of runs) await cli('run', 'cancel', '--force', id).catch(() => {}); // it may have just ended
-        const ids = ((await api('GET', '/cube/sandbox/list')).data ?? []).map((sandbox) => sandbox.sandbox_id);
-        if (ids.length > 0) await cli('sandbox', 'delete', ...ids);
-        return ids.length === 0 && runs.length === 0;
-      });
+      if (this.env.key) await this.#deleteSandboxes(); // without a key, it never started
     } finally {
       await Promise.all([...this.#children.keys()].map((program) => this.#terminate(program)));
     }

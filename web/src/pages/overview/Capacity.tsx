@@ -1,0 +1,29 @@
+import { Link } from 'wouter';
+import type { Master } from '../../api';
+import { Meter, Stat } from '../../components';
+import { formatBytes, formatCpu, formatNumber } from '../../lib/format';
+
+const resources = [
+  { label: 'CPU', field: 'milli_cpu', format: formatCpu },
+  { label: 'Memory', field: 'mem_bytes', format: formatBytes },
+  { label: 'Disk', field: 'disk_bytes', format: formatBytes },
+] as const;
+
+/** What is reserved: of the fleet for an operator, and of the quota for a tenant. */
+export function Capacity({ stats }: { stats: Master['Stats'] }) {
+  const { fleet, sandboxes } = stats;
+  const used = fleet?.allocated ?? stats.used;
+  const limit = fleet?.allocatable ?? stats.quota;
+  const unhealthy = fleet ? fleet.hosts - fleet.healthy_hosts : 0;
+  return (
+    <div className="stats">
+      <Stat label="Running sandboxes" value={<Link href="/sandboxes?state=RUNNING">{formatNumber(sandboxes.RUNNING ?? 0)}</Link>} note={`${formatNumber(sandboxes.PAUSED ?? 0)} paused`} />
+      {fleet && <Stat label="Healthy hosts" value={<Link href="/hosts">{formatNumber(fleet.healthy_hosts)}</Link>} note={unhealthy > 0 ? <b className="attention">{unhealthy} not healthy</b> : `of ${formatNumber(fleet.hosts)}`} />}
+      {resources.map(({ label, field, format }) => (
+        <Stat key={field} label={`${label} reserved`} value={format(used[field])} note={limit[field] > 0 ? `of ${format(limit[field])}${fleet ? '' : ' quota'}` : !fleet && 'No quota'}>
+          {limit[field] > 0 && <Meter label={label} value={used[field]} max={limit[field]} />}
+        </Stat>
+      ))}
+    </div>
+  );
+}
