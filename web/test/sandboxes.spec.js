@@ -99,7 +99,7 @@ spec('type in the terminal', async ({ page, open, check, server }) => {
   await check('sandbox-terminal');
 
   // More than the server sends without an acknowledgment.
-  await type(page, 'seq 70000; echo flood-$kept', 'flood-42');
+  await type(page, 'head -c 300000 /dev/zero; echo flood-$kept', 'flood-42');
 
   await tab(page, 'Logs');
   await tab(page, 'Terminal');
@@ -170,7 +170,7 @@ spec('browse, upload, preview and download files', async ({ page, open, check })
   await button(page, 'Next page').click();
   await button(page, '1200').waitFor();
   await open(`/sandboxes/${id}/files?path=/missing`);
-  await page.getByRole('alert').getByText('file_not_found').waitFor();
+  await page.getByRole('alert').getByText('file_not_found', { exact: true }).waitFor();
 });
 
 spec('follow logs, pause, resume, snapshot and fork', async ({ page, open, check }) => {
@@ -273,5 +273,5 @@ spec('a read-only key is offered no changes', async ({ page, open, login }) => {
     assert.equal(await changes.or(page.getByRole('link', { name: /Terminal|Files/ })).count(), 0);
   }
   await open(`/sandboxes/i${'0'.repeat(24)}`);
-  await page.getByRole('alert').getByText('sandbox_not_found').waitFor();
+  await page.getByRole('alert').getByText('sandbox_not_found', { exact: true }).waitFor();
 });

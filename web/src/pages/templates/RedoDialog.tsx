@@ -18,7 +18,7 @@ function Plan({ plan }: { plan: Master['RedoPlan'] }) {
     <Facts
       items={[
         ['Artifact', plan.rebuild ? 'Will be rebuilt' : 'Will be reused'],
-        ['Reason', capitalize(plan.why)],
+        ['Reason', plan.rebuild && capitalize(plan.why)],
         ['Copied to', hosts(false)],
         ['Already on', hosts(true)],
         ['To transfer', plan.rebuild ? 'Unknown until it is rebuilt' : formatBytes(plan.bytes_to_move)],

@@ -1,6 +1,6 @@
 import { useState } from 'react';
 import { useSession } from '../../../api';
-import { Button, Card, Dialog, Facts, Form, Icon, Snippet, TextField } from '../../../components';
+import { Button, Card, Dialog, Form, Icon, Snippet, TextField } from '../../../components';
 import { parsePorts } from '../../../lib/parse';
 import { hasEnded, type Sandbox } from '../sandbox';
 import { useUpdate } from './useUpdate';
@@ -68,7 +68,9 @@ export function PortsCard({ sandbox }: { sandbox: Sandbox }) {
     <Card title="Ports" actions={edit}>
       {listed.length === 0 && <AnyPort sandboxId={id} />}
       {listed.length > 0 && ports.length === 0 && <p>All ports are closed.</p>}
-      {ports.length > 0 && <Facts items={ports.map((port) => [String(port), <PortLink sandboxId={id} port={port} />])} />}
+      {ports.map((port) => (
+        <PortLink key={port} sandboxId={id} port={port} />
+      ))}
       <p className="muted small">
         {sandbox.cube_network_config?.allowPublicTraffic === false
           ? "Requests need the sandbox's traffic token in a header, so a browser cannot open these links."

@@ -8,12 +8,14 @@ type ServerMessage = { type: 'ready'; terminal: string; resumed: boolean; offset
 type ClientMessage = { type: 'resize'; columns: number; rows: number } | { type: 'ack'; offset: number } | { type: 'close' };
 
 const maxFrameBytes = 64 * 1024;
+const ackInterval = 32 * 1024; // bytes; well below the server's window
 
 /** Connects a terminal to a shell in a sandbox, and reconnects until the shell ends. Returns a function that hangs up. */
 export function connect(terminal: Terminal, sandboxId: string, onStatus: (status: Status) => void): () => void {
   let socket: WebSocket;
   let shell: string | undefined;
   let received = 0;
+  let acknowledged = 0;
   let attempt = 0;
   let ended = false;
   let retry: number | undefined;
@@ -37,7 +39,7 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
       terminal.write('\x1bc[The previous shell was lost. This is a new one.]\r\n');
     }
     shell = message.terminal;
-    received = message.offset;
+    received = acknowledged = message.offset;
     attempt = 0;
     sendSize();
     onStatus({ state: 'connected' });
@@ -51,7 +53,8 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
     current.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
       if (typeof data === 'string') return onControl(JSON.parse(data) as ServerMessage);
       received += data.byteLength;
-      const offset = received;
+      if (received - acknowledged < ackInterval) return terminal.write(new Uint8Array(data));
+      const offset = (acknowledged = received);
       // The server sends more only as output is acknowledged, so a flood cannot outrun the screen.
       terminal.write(new Uint8Array(data), () => send({ type: 'ack', offset }, current));
     };
