@@ -1,0 +1,47 @@
+// Command console measures the web console in Chromium, against `paddock up`. The browser's side is
+// web/test/bench.js.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+)
+
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "bench/console:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	flags := flag.NewFlagSet("console", flag.ExitOnError) // the default set gets the flags of package testing
+	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
+	rounds := flags.Int("n", 21, "loads of each list")
+	stored := flags.Int("stored", 10_000, "sandboxes in the long list; the short one has 100")
+	_ = flags.Parse(os.Args[1:]) // it exits on an error
+	if *rounds < 1 || *stored < shortList {
+		return fmt.Errorf("-n must be positive, and -stored at least %d", shortList)
+	}
+	if err := bench.Isolate(); err != nil {
+		return fmt.Errorf("enter a network namespace: %w", err)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	var figures []bench.Figure
+	err := cluster.Standalone(ctx, func(tb cluster.TB) {
+		s := newServer(tb)
+		figures = append(figures, s.firstLoad())
+		figures = append(figures, s.logMemory())
+		figures = append(figures, s.listGrowth(*rounds, *stored))
+	})
+	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
+}

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+const shortList = 100
+
+// chatter prints an hour of logs at 100 lines of 100 bytes a second, in two halves. It waits for the
+// file /tmp/N before half N, and pauses after each minute's worth, so that the host drops nothing.
+const chatter = `echo ready
+for half in 1 2; do
+	until [ -e /tmp/$half ]; do sleep 0.1; done
+	for minute in $(seq 30); do
+		seq 6000 | sed "s/.*/$half-$minute & GET \/api\/items?page=& 200, a line of an ordinary server with some padding at the end ...../"
+		sleep 0.3
+	done
+	echo "end of half $half"
+done
+sleep 3600`
+
+type server struct {
+	*cluster.Cluster
+	tb cluster.TB
+}
+
+func newServer(tb cluster.TB) *server {
+	c := cluster.Start(tb, cluster.Options{Env: []string{"PADDOCK_SWEEP_INTERVAL=5s", "PADDOCK_HEARTBEAT_INTERVAL=2s"}})
+	c.AddTemplate(cluster.Template, service.BusyboxImage(tb, c.Registry, "sh", "sleep", "seq", "sed"))
+	return &server{c, tb}
+}
+
+func (s *server) check(err error) {
+	if err != nil {
+		s.tb.Fatal(err)
+	}
+}
+
+// browser runs one measurement of bench.js and decodes its result. Durations are nanoseconds.
+func (s *server) browser(result any, args ...string) {
+	link, err := s.Master.CreateConsoleLink(s.tb.Context())
+	s.check(err)
+	node := service.Tool("node22", "bin", "node")
+	if _, err := os.Stat(node); err != nil {
+		node = "node"
+	}
+	cmd := exec.CommandContext(s.tb.Context(), node, append([]string{"web/test/bench.js"}, args...)...) //nolint:gosec // the arguments are this program's
+	cmd.Env, cmd.Stderr = append(os.Environ(), "LOGIN_LINK="+link.URL, "API_KEY="+s.APIKey), os.Stderr
+	out, err := cmd.Output()
+	s.check(err)
+	s.check(json.Unmarshal(out, result))
+}
+
+func (s *server) firstLoad() bench.Figure {
+	var gzip, brotli struct{ Bytes, Requests int }
+	s.browser(&gzip, "firstLoad", "gzip")
+	s.browser(&brotli, "firstLoad", "br")
+	return bench.Figure{
+		Name: "console.first_load_kb", Value: float64(gzip.Bytes) / 1000, Unit: "KB", N: 1,
+		Note: fmt.Sprintf("from a login link to the overview with an empty cache: %d responses with their headers, with gzip; %.0f KB with Brotli", gzip.Requests, float64(brotli.Bytes)/1000),
+	}
+}
+
+func (s *server) logMemory() bench.Figure {
+	created, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{
+		TemplateID: cluster.Template, Timeout: new(int64(-1)), Containers: []client.Container{{Command: []string{"sh", "-c", chatter}}},
+	})
+	s.check(err)
+	var at [3]struct{ Resident, Heap, Received float64 } // the start, half an hour, an hour
+	s.browser(&at, "logs", created.SandboxID)
+	s.check(s.Master.DeleteSandbox(s.tb.Context(), created.SandboxID))
+	return bench.Figure{
+		Name: "console.log_memory_growth", Value: at[2].Resident / at[1].Resident, Unit: "x", N: 1,
+		Note: fmt.Sprintf("the tab's memory after an hour's worth of logs (%.0f MB received) over half an hour's: process %.0f, %.0f and %.0f MB from the start on, JavaScript heap %.1f, %.1f and %.1f MB",
+			at[2].Received/1e6, at[0].Resident/1e6, at[1].Resident/1e6, at[2].Resident/1e6, at[0].Heap/1e6, at[1].Heap/1e6, at[2].Heap/1e6),
+	}
+}
+
+func (s *server) listGrowth(rounds, stored int) bench.Figure {
+	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
+	s.check(err)
+	defer func() { s.check(db.Close()) }()
+	var short, long struct{ List, Search []time.Duration }
+	wanted := s.addPaused(db, shortList)
+	s.browser(&short, "list", strconv.Itoa(rounds), wanted)
+	s.addPaused(db, stored-shortList)
+	s.browser(&long, "list", strconv.Itoa(rounds), wanted)
+	return bench.Figure{
+		Name: "console.list_growth", Value: bench.P50(long.List) / bench.P50(short.List), Unit: "x", N: rounds,
+		Note: fmt.Sprintf("navigation to painted rows, on SQLite: %.0f ms with %d sandboxes, %.0f ms with %d; with a search for one old ID, %.0f and %.0f ms",
+			bench.P50(long.List), stored, bench.P50(short.List), shortList, bench.P50(long.Search), bench.P50(short.Search)),
+	}
+}
+
+// addPaused stores n copies of the first sandbox's row as paused, and returns one of their IDs. Their
+// host is not registered, so no reconciliation ends them.
+func (s *server) addPaused(db *store.Store, n int) string {
+	ctx := s.tb.Context()
+	var row sandbox.Sandbox
+	s.check(db.Update(ctx, func(tx *store.Tx) error {
+		earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
+		if err != nil {
+			return err
+		}
+		row = earlier[0]
+		row.HostID, row.ExpiresAt, row.Reason = "absent", time.Time{}, ""
+		for i := range n {
+			row.ID, row.Metadata = sandbox.ID(id.New(sandbox.IDPrefix)), map[string]string{"job": strconv.Itoa(i)}
+			if _, err := sandboxdb.AddSandbox(ctx, tx, row); err != nil {
+				return err
+			}
+		}
+		_, err = tx.Exec(ctx, `UPDATE sandbox SET state = ? WHERE state = ?`, string(sandbox.Paused), string(sandbox.Machine.Initial()))
+		return err
+	}))
+	return string(row.ID)
+}
