@@ -69,7 +69,10 @@ export function spec(name, body, { loggedOut = false } = {}) {
           start: () => control('start'),
         },
       });
-      assert.deepEqual(problems.filter((problem) => !allowed.some((pattern) => pattern.test(problem))), []);
+      assert.deepEqual(
+        problems.filter((problem) => !allowed.some((pattern) => pattern.test(problem))),
+        [],
+      );
     } catch (error) {
       for (const problem of problems) t.diagnostic(problem);
       await screenshot(page, `FAILED-${name.replace(/\W+/g, '-')}`).catch(() => {}); // the page may have crashed

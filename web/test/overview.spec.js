@@ -26,7 +26,7 @@ spec('the overview counts creates and failures as they happen', async ({ page, o
 spec(
   'a new tenant sees the first steps and its own quota',
   async ({ page, open, login, check }) => {
-    const { key } = await newTenant('member', { quota: { mem_bytes: 8 * 2 ** 30 } });
+    const { key } = await newTenant('member', { quota: { memory_bytes: 8 * 2 ** 30 } });
     await login(key.secret);
     await open('/');
     await stat(page, 'Memory reserved').getByText('of 8 GiB quota').waitFor();

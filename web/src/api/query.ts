@@ -24,7 +24,10 @@ interface ActionOptions<Result, Input> {
 }
 
 /** A change that reports its outcome and then refreshes what is on the screen. */
-export function useAction<Result, Input = void>(run: (input: Input) => Promise<Result>, { done, inline, onSuccess }: ActionOptions<Result, Input> = {}) {
+export function useAction<Result, Input = void>(
+  run: (input: Input) => Promise<Result>,
+  { done, inline, onSuccess }: ActionOptions<Result, Input> = {},
+) {
   return useMutation({
     mutationFn: (input: Input) => run(input),
     gcTime: 0, // inputs and results can be secrets

@@ -21,10 +21,7 @@ export interface Session {
   port_url: string;
 }
 
-export type Login =
-  | { state: 'checking' }
-  | { state: 'in'; session: Session }
-  | { state: 'out'; expired?: boolean; error?: unknown };
+export type Login = { state: 'checking' } | { state: 'in'; session: Session } | { state: 'out'; expired?: boolean; error?: unknown };
 
 export const login = createStore<Login>({ state: 'checking' });
 

@@ -8,7 +8,8 @@ interface Look {
   icon?: IconName;
 }
 
-const classes = ({ variant, small }: Look, children: ReactNode) => ['button', variant, small && 'small', !children && 'icon-only'].filter(Boolean).join(' ');
+const classes = ({ variant, small }: Look, children: ReactNode) =>
+  ['button', variant, small && 'small', !children && 'icon-only'].filter(Boolean).join(' ');
 
 /** A button without children needs an aria-label. A busy one ignores clicks but keeps the focus. */
 export function Button({ variant, small, icon, busy, children, onClick, ...rest }: Look & ComponentProps<'button'> & { busy?: boolean }) {

@@ -14,7 +14,12 @@ export function Dialog({ title, wide, onClose, children }: { title: string; wide
   }, []);
   // The close button comes last, so that the first field or Cancel gets the focus.
   return (
-    <dialog ref={ref} className={wide ? 'wide' : undefined} aria-labelledby={titleId} onClose={(event) => event.target === ref.current && !ref.current.open && onClose()}>
+    <dialog
+      ref={ref}
+      className={wide ? 'wide' : undefined}
+      aria-labelledby={titleId}
+      onClose={(event) => event.target === ref.current && !ref.current.open && onClose()}
+    >
       <h2 id={titleId}>{title}</h2>
       <div className="stack">{children}</div>
       <Button variant="ghost" small icon="close" aria-label="Close" onClick={onClose} />

@@ -49,7 +49,8 @@ interface Labelled {
   hideLabel?: boolean;
 }
 
-type Control<Tag extends 'input' | 'textarea' | 'select'> = Labelled & Omit<ComponentProps<Tag>, 'value' | 'onChange'> & { value: string; onChange: (value: string) => void };
+type Control<Tag extends 'input' | 'textarea' | 'select'> = Labelled &
+  Omit<ComponentProps<Tag>, 'value' | 'onChange'> & { value: string; onChange: (value: string) => void };
 
 function Field({ label, hint, hideLabel, children }: Labelled & { children: (ids: { id: string; 'aria-describedby'?: string }) => ReactNode }) {
   const id = useId();
@@ -69,14 +70,29 @@ function Field({ label, hint, hideLabel, children }: Labelled & { children: (ids
 }
 
 export function TextField({ label, hint, hideLabel, onChange, ...rest }: Control<'input'>) {
-  return <Field {...{ label, hint, hideLabel }}>{(ids) => <input autoComplete="off" spellCheck={false} {...ids} {...rest} onChange={(event) => onChange(event.target.value)} />}</Field>;
+  return (
+    <Field {...{ label, hint, hideLabel }}>
+      {(ids) => <input autoComplete="off" spellCheck={false} {...ids} {...rest} onChange={(event) => onChange(event.target.value)} />}
+    </Field>
+  );
 }
 
 export function TextArea({ label, hint, hideLabel, onChange, ...rest }: Control<'textarea'>) {
-  return <Field {...{ label, hint, hideLabel }}>{(ids) => <textarea rows={4} spellCheck={false} {...ids} {...rest} onChange={(event) => onChange(event.target.value)} />}</Field>;
+  return (
+    <Field {...{ label, hint, hideLabel }}>
+      {(ids) => <textarea rows={4} spellCheck={false} {...ids} {...rest} onChange={(event) => onChange(event.target.value)} />}
+    </Field>
+  );
 }
 
-export function SelectField({ label, hint, hideLabel, onChange, options, ...rest }: Control<'select'> & { options: readonly (readonly [value: string, label: string])[] }) {
+export function SelectField({
+  label,
+  hint,
+  hideLabel,
+  onChange,
+  options,
+  ...rest
+}: Control<'select'> & { options: readonly (readonly [value: string, label: string])[] }) {
   return (
     <Field {...{ label, hint, hideLabel }}>
       {(ids) => (
@@ -92,7 +108,17 @@ export function SelectField({ label, hint, hideLabel, onChange, options, ...rest
   );
 }
 
-export function Checkbox({ label, checked, disabled, onChange }: { label: ReactNode; checked: boolean; disabled?: boolean; onChange: (checked: boolean) => void }) {
+export function Checkbox({
+  label,
+  checked,
+  disabled,
+  onChange,
+}: {
+  label: ReactNode;
+  checked: boolean;
+  disabled?: boolean;
+  onChange: (checked: boolean) => void;
+}) {
   return (
     <label className="checkbox">
       <input type="checkbox" checked={checked} disabled={disabled} onChange={(event) => onChange(event.target.checked)} />
@@ -102,11 +128,28 @@ export function Checkbox({ label, checked, disabled, onChange }: { label: ReactN
 }
 
 /** The search box of a list. Pass its value through useDebounced before you query with it. */
-export function SearchField({ label, placeholder = label, value, onChange }: { label: string; placeholder?: string; value: string; onChange: (value: string) => void }) {
+export function SearchField({
+  label,
+  placeholder = label,
+  value,
+  onChange,
+}: {
+  label: string;
+  placeholder?: string;
+  value: string;
+  onChange: (value: string) => void;
+}) {
   return (
     <div className="search-field">
       <Icon name="search" />
-      <input type="search" aria-label={label} placeholder={placeholder} spellCheck={false} value={value} onChange={(event) => onChange(event.target.value)} />
+      <input
+        type="search"
+        aria-label={label}
+        placeholder={placeholder}
+        spellCheck={false}
+        value={value}
+        onChange={(event) => onChange(event.target.value)}
+      />
     </div>
   );
 }

@@ -52,7 +52,17 @@ async function follow(source: LogSource, signal: AbortSignal, update: (change: P
  * Follows a log as plain text, and keeps only its end. It calls the source again, and replaces the text,
  * after a broken connection and when the tab becomes visible. Change its React key to show another log.
  */
-export function LogView({ label, source, empty = 'No output yet.', height }: { label: string; source: LogSource; empty?: string; height?: number | string }) {
+export function LogView({
+  label,
+  source,
+  empty = 'No output yet.',
+  height,
+}: {
+  label: string;
+  source: LogSource;
+  empty?: string;
+  height?: number | string;
+}) {
   const [log, setLog] = useState<Log>({ blocks: [], state: 'live' });
   const [retries, setRetries] = useState(0);
   const [following, setFollowing] = useState(true);

@@ -25,7 +25,12 @@ export function usePaged<Row>(key: QueryKey, load: (request: PageRequest) => Pro
   if (position.list !== list) setPosition({ list, cursors: [] });
   const cursors = position.list === list ? position.cursors : [];
   const cursor = cursors.at(-1);
-  const query = useQuery({ queryKey: [...key, { cursor, limit }], queryFn: ({ signal }) => load({ cursor, limit, signal }), placeholderData: keepPreviousData, ...(poll ? {} : { refetchInterval: false }) });
+  const query = useQuery({
+    queryKey: [...key, { cursor, limit }],
+    queryFn: ({ signal }) => load({ cursor, limit, signal }),
+    placeholderData: keepPreviousData,
+    ...(poll ? {} : { refetchInterval: false }),
+  });
   const next = query.data?.next;
   return {
     query,

@@ -28,7 +28,8 @@ export interface TableProps<Row> {
 function Select({ label, keys, selection }: { label: string; keys: string[]; selection: Selection }) {
   const count = keys.filter((key) => selection.selected.has(key)).length;
   const all = count > 0 && count === keys.length;
-  const toggle = () => selection.onChange(new Set(all ? [...selection.selected].filter((key) => !keys.includes(key)) : [...selection.selected, ...keys]));
+  const toggle = () =>
+    selection.onChange(new Set(all ? [...selection.selected].filter((key) => !keys.includes(key)) : [...selection.selected, ...keys]));
   return (
     <input
       type="checkbox"

@@ -32,7 +32,8 @@ const increments = {
 };
 
 const colorOf = (series: Series, index: number) => series.color ?? `--chart-${(index % 3) + 1}`;
-const clock = (time: number, seconds: boolean) => new Date(time * 1000).toLocaleTimeString([], { hour: '2-digit', minute: '2-digit', second: seconds ? '2-digit' : undefined, hourCycle: 'h23' });
+const clock = (time: number, seconds: boolean) =>
+  new Date(time * 1000).toLocaleTimeString([], { hour: '2-digit', minute: '2-digit', second: seconds ? '2-digit' : undefined, hourCycle: 'h23' });
 
 function options({ series, format = formatNumber, max = 0, ticks, bars }: TimeChartProps): Omit<uPlot.Options, 'width' | 'height'> {
   const axis = { stroke: cssColor('--muted'), font: `11px ${cssColor('--font')}`, ticks: { show: false } };
@@ -43,7 +44,13 @@ function options({ series, format = formatNumber, max = 0, ticks, bars }: TimeCh
     scales: { y: { range: (_, __, highest) => [0, Math.max(max, highest * 1.1) || 1] } },
     axes: [
       { ...axis, size: 28, space: 80, grid: { show: false }, values: (_, times, __, ___, step) => times.map((time) => clock(time, step < 60)) },
-      { ...axis, size: 64, incrs: ticks && increments[ticks], grid: { stroke: cssColor('--border'), width: 1 }, values: (_, values) => values.map((value) => format(value)) },
+      {
+        ...axis,
+        size: 64,
+        incrs: ticks && increments[ticks],
+        grid: { stroke: cssColor('--border'), width: 1 },
+        values: (_, values) => values.map((value) => format(value)),
+      },
     ],
     series: [
       {},
@@ -51,8 +58,14 @@ function options({ series, format = formatNumber, max = 0, ticks, bars }: TimeCh
         const color = cssColor(colorOf(each, index));
         if (bars) return { fill: color, width: 0, paths: uPlot.paths.bars?.({ size: [0.7, 24] }), points: { show: false } };
         // A value between two gaps has no line, so it gets a point.
-        const isolated = (plot: uPlot) => [...(plot.data[index + 1] ?? [])].flatMap((value, at, all) => (value != null && all[at - 1] == null && all[at + 1] == null ? [at] : []));
-        return { stroke: color, width: 1.5, fill: index === 0 ? `${color}1a` : undefined, points: { show: false, filter: isolated, size: 6, fill: color } };
+        const isolated = (plot: uPlot) =>
+          [...(plot.data[index + 1] ?? [])].flatMap((value, at, all) => (value != null && all[at - 1] == null && all[at + 1] == null ? [at] : []));
+        return {
+          stroke: color,
+          width: 1.5,
+          fill: index === 0 ? `${color}1a` : undefined,
+          points: { show: false, filter: isolated, size: 6, fill: color },
+        };
       }),
     ],
   };

@@ -47,9 +47,10 @@ export function CopyButton({ text, label = 'Copy' }: { text: string; label?: str
   );
 }
 
-/** An identifier. `short` shows only its beginning, `href` links it, and `copy` adds a button. */
+/** An identifier. `short` leaves out its middle, `href` links it, and `copy` adds a button. */
 export function Id({ id, href, short, copy }: { id: string; href?: string; short?: boolean; copy?: boolean }) {
-  const shown = short && id.length > 20 ? id.slice(0, id.search(/[0-9a-f]{8}|$/) + 12).replace(/-[0-9a-f]{3}$/, '') : id;
+  // IDs begin with their creation time, so only the end tells neighbors apart.
+  const shown = short && id.length > 20 ? `${id.slice(0, 4)}…${id.slice(-8)}` : id;
   const text = <code title={shown === id ? undefined : id}>{shown}</code>;
   return (
     <span className={short ? 'id nowrap' : 'id'}>

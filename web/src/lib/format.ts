@@ -18,7 +18,8 @@ export function formatDuration(ms: number): string {
   if (ms < 999.5) return `${Math.round(ms)} ms`;
   if (ms < 59_950) return `${short.format(ms / 1000)} s`;
   const seconds = Math.round(ms / 1000);
-  const pair = (large: number, unit: string, small: number, smallUnit: string) => `${Math.floor(large)}${unit}${small >= 1 ? ` ${Math.floor(small)}${smallUnit}` : ''}`;
+  const pair = (large: number, unit: string, small: number, smallUnit: string) =>
+    `${Math.floor(large)}${unit}${small >= 1 ? ` ${Math.floor(small)}${smallUnit}` : ''}`;
   if (seconds < 3600) return pair(seconds / 60, 'm', seconds % 60, 's');
   if (seconds < 86400) return pair(seconds / 3600, 'h', (seconds % 3600) / 60, 'm');
   return pair(seconds / 86400, 'd', (seconds % 86400) / 3600, 'h');

@@ -10,7 +10,12 @@ function Failure({ error }: { error: unknown }) {
     apiFetch('/session').catch(() => {}); // only to notice an outage
     return connected.subscribe(() => connected.get() && location.reload());
   }, []);
-  const fault = { code: '', message: 'This page could not be shown', cause: faultOf(error).message, remedy: 'Reload it. The server may have been restarted or upgraded.' };
+  const fault = {
+    code: '',
+    message: 'This page could not be shown',
+    cause: faultOf(error).message,
+    remedy: 'Reload it. The server may have been restarted or upgraded.',
+  };
   return <ErrorBox error={fault} onRetry={() => location.reload()} />;
 }
 

@@ -25,7 +25,16 @@ export async function addHosts(t, hosts) {
       cpu_util: cpu * 3,
     });
   for (const { id } of hosts) {
-    await asHost('register', { node_id: id, host_ip: '127.0.0.1', grpc_port: 9, instance_type: real.instance_type, drivers: real.drivers, default_driver: real.default_driver, capacity: size, allocatable: size });
+    await asHost('register', {
+      node_id: id,
+      host_ip: '127.0.0.1',
+      grpc_port: 9,
+      instance_type: real.instance_type,
+      drivers: real.drivers,
+      default_driver: real.default_driver,
+      capacity: size,
+      allocatable: size,
+    });
   }
   let beat = Promise.all(hosts.map(report));
   const timer = setInterval(() => (beat = beat.then(() => Promise.all(hosts.map(report)))), 1000);

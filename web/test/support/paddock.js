@@ -48,7 +48,11 @@ export function clients(env) {
     /** Calls the master, or the Workspace API for a path below /api/, and returns the JSON response. */
     async api(method, path, body, key = env.key) {
       const headers = { 'X-API-KEY': key, 'Content-Type': 'application/json', Connection: 'close' };
-      const response = await fetch((path.startsWith('/api/') ? env.cloudUrl : env.url) + path, { method, headers, body: body && JSON.stringify(body) });
+      const response = await fetch((path.startsWith('/api/') ? env.cloudUrl : env.url) + path, {
+        method,
+        headers,
+        body: body && JSON.stringify(body),
+      });
       const text = await response.text();
       if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
       return text ? JSON.parse(text) : undefined;

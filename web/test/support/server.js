@@ -29,7 +29,12 @@ export class Server {
   };
 
   constructor(settings) {
-    this.#settings = { PADDOCK_DATA_DIR: this.env.dataDir, PADDOCK_NODE_ID: 'host-1', CLOUD_CONTROL_HTTP_ADDR: new URL(this.env.cloudUrl).host, ...settings };
+    this.#settings = {
+      PADDOCK_DATA_DIR: this.env.dataDir,
+      PADDOCK_NODE_ID: 'host-1',
+      CLOUD_CONTROL_HTTP_ADDR: new URL(this.env.cloudUrl).host,
+      ...settings,
+    };
     rmSync(join(scratch, 'logs'), { recursive: true, force: true });
     mkdirSync(join(scratch, 'logs'));
   }
@@ -87,7 +92,10 @@ export class Server {
   async setUp() {
     const { cli } = clients(this.env);
     const config = join(this.#work, 'registry.yml');
-    writeFileSync(config, JSON.stringify({ version: 0.1, storage: { filesystem: { rootdirectory: join(this.#work, 'registry') } }, http: { addr: registry } }));
+    writeFileSync(
+      config,
+      JSON.stringify({ version: 0.1, storage: { filesystem: { rootdirectory: join(this.#work, 'registry') } }, http: { addr: registry } }),
+    );
     await this.#spawn('docker-registry', ['serve', config]);
     await this.#spawn('mockmodel', ['-listen', model], { MOCK_KEY: modelKey });
     await this.start();
@@ -100,7 +108,9 @@ export class Server {
       await cli('tpl', 'create-from-image', '--image', image, '--alias', this.env.template, '--writable-layer-size', '1Gi');
     };
     const addAgent = async () => {
-      await cli('model', 'add', this.env.model, '--protocol', 'openai', '--url', `http://${model}`, '--model', 'scripted', '--key-stdin', { input: modelKey });
+      await cli('model', 'add', this.env.model, '--protocol', 'openai', '--url', `http://${model}`, '--model', 'scripted', '--key-stdin', {
+        input: modelKey,
+      });
       await cli('agent', 'add', this.env.agent);
     };
     await Promise.all([addTemplate(), addAgent()]);

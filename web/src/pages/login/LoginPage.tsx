@@ -26,7 +26,14 @@ export function LoginPage({ expired, error }: { expired?: boolean; error?: unkno
         <h1>Log in</h1>
         {expired && <Notice>Your session has ended. Log in again to continue.</Notice>}
         <Form submit="Log in" action={{ isPending: action.isPending, error: failure }} onSubmit={() => action.mutate()}>
-          <TextField label="API key" type="password" autoComplete="current-password" hint="The console has the same rights as this key." value={key} onChange={setKey} />
+          <TextField
+            label="API key"
+            type="password"
+            autoComplete="current-password"
+            hint="The console has the same rights as this key."
+            value={key}
+            onChange={setKey}
+          />
         </Form>
         <hr />
         <p className="muted">Or get a one-time link from the command line:</p>

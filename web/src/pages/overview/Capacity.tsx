@@ -17,10 +17,25 @@ export function Capacity({ stats }: { stats: Master['Stats'] }) {
   const unhealthy = fleet ? fleet.hosts - fleet.healthy_hosts : 0;
   return (
     <div className="stats">
-      <Stat label="Running sandboxes" value={<Link href="/sandboxes?state=RUNNING">{formatNumber(sandboxes.RUNNING ?? 0)}</Link>} note={`${formatNumber(sandboxes.PAUSED ?? 0)} paused`} />
-      {fleet && <Stat label="Healthy hosts" value={<Link href="/hosts">{formatNumber(fleet.healthy_hosts)}</Link>} note={unhealthy > 0 ? <b className="attention">{unhealthy} not healthy</b> : `of ${formatNumber(fleet.hosts)}`} />}
+      <Stat
+        label="Running sandboxes"
+        value={<Link href="/sandboxes?state=RUNNING">{formatNumber(sandboxes.RUNNING ?? 0)}</Link>}
+        note={`${formatNumber(sandboxes.PAUSED ?? 0)} paused`}
+      />
+      {fleet && (
+        <Stat
+          label="Healthy hosts"
+          value={<Link href="/hosts">{formatNumber(fleet.healthy_hosts)}</Link>}
+          note={unhealthy > 0 ? <b className="attention">{unhealthy} not healthy</b> : `of ${formatNumber(fleet.hosts)}`}
+        />
+      )}
       {resources.map(({ label, field, format }) => (
-        <Stat key={field} label={`${label} reserved`} value={format(used[field])} note={limit[field] > 0 ? `of ${format(limit[field])}${fleet ? '' : ' quota'}` : !fleet && 'No quota'}>
+        <Stat
+          key={field}
+          label={`${label} reserved`}
+          value={format(used[field])}
+          note={limit[field] > 0 ? `of ${format(limit[field])}${fleet ? '' : ' quota'}` : !fleet && 'No quota'}
+        >
           {limit[field] > 0 && <Meter label={label} value={used[field]} max={limit[field]} />}
         </Stat>
       ))}

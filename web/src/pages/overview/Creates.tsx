@@ -7,7 +7,7 @@ export function Creates({ stats }: { stats: Master['Stats'] }) {
   const { creates, series, step_seconds: step } = stats;
   const times = series.map(({ at }) => Date.parse(at) / 1000);
   const perMinute = (field: 'created' | 'failed') => series.map((point) => (point[field] * 60) / step);
-  const latency = (field: 'p50_ms' | 'p95_ms') => series.map((point) => (point[field] || null));
+  const latency = (field: 'p50_ms' | 'p95_ms') => series.map((point) => point[field] || null);
   return (
     <div className="columns">
       <Card

@@ -13,7 +13,11 @@ const columns: Column<Failure>[] = [
 export function Failures({ failures }: { failures: Failure[] }) {
   return (
     <Card title="Recent failures" flush>
-      {failures.length === 0 ? <Empty icon="check" title="No create failed in this period" /> : <Table label="Recent failures" columns={columns} rows={failures} rowKey={({ sandbox_id: id }) => id} />}
+      {failures.length === 0 ? (
+        <Empty icon="check" title="No create failed in this period" />
+      ) : (
+        <Table label="Recent failures" columns={columns} rows={failures} rowKey={({ sandbox_id: id }) => id} />
+      )}
     </Card>
   );
 }

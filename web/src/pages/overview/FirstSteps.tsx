@@ -54,14 +54,32 @@ export function FirstSteps({ healthyHosts }: { healthyHosts?: number }) {
             const name = ready ? ready.template_id : 'python';
             return (
               <ol className="first-steps">
-                <Step title="Build a template" state={ready ? 'done' : 'next'} action="Build a template" href="/templates/new" command="paddock tpl create-from-image --image python:3.12 --alias python --writable-layer-size 1Gi">
+                <Step
+                  title="Build a template"
+                  state={ready ? 'done' : 'next'}
+                  action="Build a template"
+                  href="/templates/new"
+                  command="paddock tpl create-from-image --image python:3.12 --alias python --writable-layer-size 1Gi"
+                >
                   A template is an image or a Dockerfile, prepared so that sandboxes start from it quickly.
                 </Step>
-                <Step title="Create a sandbox" state={ready ? 'next' : 'later'} action="Create a sandbox" href="/sandboxes?create=1" command={`paddock sandbox create ${name}`}>
+                <Step
+                  title="Create a sandbox"
+                  state={ready ? 'next' : 'later'}
+                  action="Create a sandbox"
+                  href="/sandboxes?create=1"
+                  command={`paddock sandbox create ${name}`}
+                >
                   Then open its terminal, upload files, or pause it and resume it later.
                 </Step>
                 {cloud && (
-                  <Step title="Run an agent" state="later" action="Start a run" href="/runs/new" command={`paddock run --repo . --agent opencode --model MODEL --template ${name} "Fix the tests"`}>
+                  <Step
+                    title="Run an agent"
+                    state="later"
+                    action="Start a run"
+                    href="/runs/new"
+                    command={`paddock run --repo . --agent opencode --model MODEL --template ${name} "Fix the tests"`}
+                  >
                     Give a coding agent a repository and a task, follow its work, and read its diff.
                   </Step>
                 )}

@@ -25,7 +25,12 @@ async function load(window: number, signal: AbortSignal) {
 export default function OverviewPage() {
   const { isOperator, tenant } = useSession();
   const [window, setWindow] = useParam('window', '3600');
-  const query = useQuery({ queryKey: ['stats', window], queryFn: ({ signal }) => load(Number(window), signal), refetchInterval: 5000, placeholderData: keepPreviousData });
+  const query = useQuery({
+    queryKey: ['stats', window],
+    queryFn: ({ signal }) => load(Number(window), signal),
+    refetchInterval: 5000,
+    placeholderData: keepPreviousData,
+  });
   return (
     <>
       <PageHeader
