@@ -20,7 +20,6 @@ ui)
 	provide_browser
 	provide_node22 || true # test-ui.sh also accepts the machine's Node 20
 	quiet "base image" "$ROOT/scripts/image.sh"
-	quiet "known agents" "$ROOT/scripts/agents.sh"
 	exit
 	;;
 deploy)

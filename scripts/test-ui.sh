@@ -25,6 +25,6 @@ isolate_tests "$@"
 exec 8>"$lock"
 flock 8
 rm -f "$state"
-TEST_ROOTFS=$(scripts/image.sh) TEST_AGENTS=$(scripts/agents.sh)
-export TEST_ROOTFS TEST_AGENTS
+TEST_ROOTFS=$(scripts/image.sh)
+export TEST_ROOTFS
 exec node web/test/support/run.js start "$@"

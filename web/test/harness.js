@@ -9,7 +9,7 @@ import { clients, control, patience, run, stateFile, until } from './support/pad
 
 export { run, until };
 
-/** The server's `url` and operator `key`, a ready `template`, a small `image`, and an `agent` with its `model`. */
+/** The server's `url` and operator `key`, a ready `template`, a small `image`, and a scripted `model`. */
 export const env = JSON.parse(readFileSync(stateFile, 'utf8'));
 export const { api, cli } = clients(env);
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { spec } from './harness.js';
+import { spec, until } from './harness.js';
 import { newTenant } from './support/tenants.js';
 
 const stat = (page, name) => page.getByRole('group', { name });
@@ -11,10 +11,11 @@ spec('the overview counts creates and failures as they happen', async ({ page, o
   t.after(() => api('DELETE', '/cube/sandbox', { sandbox_id }));
   await assert.rejects(api('POST', '/cube/sandbox', { template_id: env.template, containers: [{ resources: { cpu: '500' } }] }));
 
-  const { stats } = await api('GET', '/cube/stats');
-  assert.ok(stats.creates.created > 0 && stats.failures.length > 0);
-  await page.getByText(`${stats.creates.created} requested, ${stats.creates.failed} failed`).waitFor();
-  await page.getByRole('table', { name: 'Recent failures' }).getByText(stats.failures[0].reason).first().waitFor();
+  await until('the new counts', async () => {
+    const { created, failed } = (await api('GET', '/cube/stats')).stats.creates;
+    return created >= 2 && failed >= 1 && page.getByText(`${created} requested, ${failed} failed`).isVisible();
+  });
+  await page.getByRole('table', { name: 'Recent failures' }).getByText('no_capacity').first().waitFor();
   assert.ok(Number(await page.getByRole('meter', { name: 'Memory' }).getAttribute('aria-valuenow')) > 0);
   await check('overview');
 

@@ -43,7 +43,7 @@ export function clients(env) {
     /** Runs paddock as the operator. A last argument that is an object may give `input` and `cwd`. */
     cli(...args) {
       const options = typeof args.at(-1) === 'object' ? args.pop() : {};
-      return run('paddock', args, { env: environment({ PADDOCK_DATA_DIR: env.dataDir, XDG_CACHE_HOME: env.agentCache }), ...options });
+      return run('paddock', args, { env: environment({ PADDOCK_DATA_DIR: env.dataDir }), ...options });
     },
     /** Calls the master, or the Workspace API for a path below /api/, and returns the JSON response. */
     async api(method, path, body, key = env.key) {

@@ -2,7 +2,7 @@
 // usage: run.js start|attach [serve|restart|AREA...]
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { control, controlPort, root, scratch, stateFile } from './paddock.js';
@@ -29,6 +29,9 @@ async function runSpecs(files) {
   interrupt.signal.onabort = () => child.kill();
   const [code] = await once(child, 'exit');
   process.exitCode = code ?? 1;
+  if (process.env.UPDATE && code === 0 && files.some((file) => file.endsWith('/runs.spec.js'))) {
+    copyFileSync(join(scratch, 'screenshots/run-live-light.png'), join(root, 'docs/console.png'));
+  }
   console.log('==> screenshots are in web/.tmp/screenshots, and server logs in web/.tmp/logs');
 }
 

@@ -20,11 +20,9 @@ export class Server {
     url: 'http://127.0.0.1:8089',
     cloudUrl: 'http://127.0.0.1:8091',
     dataDir: join(this.#work, 'data'),
-    agentCache: process.env.TEST_AGENTS,
     key: '',
     image: `${registry}/busybox:latest`,
     template: 'python',
-    agent: 'opencode',
     model: 'scripted',
   };
 
@@ -88,7 +86,7 @@ export class Server {
     return tar;
   }
 
-  /** Starts everything, and adds the template, the model and the agent. */
+  /** Starts everything, and adds the template and the model. */
   async setUp() {
     const { cli } = clients(this.env);
     const config = join(this.#work, 'registry.yml');
@@ -101,19 +99,11 @@ export class Server {
     await this.start();
     await until('the registry', async () => (await fetch(`http://${registry}/v2/`)).ok);
 
-    const addTemplate = async () => {
-      const image = `${registry}/debian-python:latest`;
-      await run('pushimage', [await this.#busybox(), this.env.image]);
-      await run('pushimage', [process.env.TEST_ROOTFS, image]);
-      await cli('tpl', 'create-from-image', '--image', image, '--alias', this.env.template, '--writable-layer-size', '1Gi');
-    };
-    const addAgent = async () => {
-      await cli('model', 'add', this.env.model, '--protocol', 'openai', '--url', `http://${model}`, '--model', 'scripted', '--key-stdin', {
-        input: modelKey,
-      });
-      await cli('agent', 'add', this.env.agent);
-    };
-    await Promise.all([addTemplate(), addAgent()]);
+    const image = `${registry}/debian-python:latest`;
+    await Promise.all([run('pushimage', [await this.#busybox(), this.env.image]), run('pushimage', [process.env.TEST_ROOTFS, image])]);
+    await cli('tpl', 'create-from-image', '--image', image, '--alias', this.env.template, '--writable-layer-size', '1Gi');
+    const connection = ['--protocol', 'openai', '--url', `http://${model}`, '--model', 'scripted'];
+    await cli('model', 'add', this.env.model, ...connection, '--key-stdin', { input: modelKey });
   }
 
   /** Sandboxes outlive the server, so they are deleted first, after the runs that would replace them. */

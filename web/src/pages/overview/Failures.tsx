@@ -6,7 +6,7 @@ type Failure = Master['CreateFailure'];
 const columns: Column<Failure>[] = [
   { header: 'Sandbox', cell: ({ sandbox_id: id }) => <Id id={id} href={`/sandboxes/${id}`} short /> },
   { header: 'Template', optional: true, cell: ({ template_id: id }) => id && <Id id={id} href={`/templates/${id}`} short /> },
-  { header: 'Reason', cell: ({ reason }) => <span className="failure-reason">{reason}</span> },
+  { header: 'Reason', cell: ({ reason, sandbox_id: id }) => <span className="failure-reason">{reason.replace(`place sandbox ${id}: `, '')}</span> },
   { header: 'When', align: 'right', cell: ({ at }) => <RelativeTime at={at} /> },
 ];
 
