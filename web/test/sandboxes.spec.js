@@ -30,7 +30,24 @@ async function type(page, command, output) {
   await page.locator('.xterm-rows').getByText(output).first().waitFor();
 }
 
-before(() => cli('tpl', 'create-from-image', '--image', env.image, '--alias', template, '--cmd', 'true', '--cpu', '250m', '--memory', '128Mi', '--writable-layer-size', '64Mi'));
+before(() =>
+  cli(
+    'tpl',
+    'create-from-image',
+    '--image',
+    env.image,
+    '--alias',
+    template,
+    '--cmd',
+    'true',
+    '--cpu',
+    '250m',
+    '--memory',
+    '128Mi',
+    '--writable-layer-size',
+    '64Mi',
+  ),
+);
 after(async () => {
   for (const { sandbox_id } of await list(`template_id=${template}`)) await api('DELETE', '/cube/sandbox', { sandbox_id });
 });
@@ -123,7 +140,10 @@ spec('type in the terminal', async ({ page, open, check, server }) => {
 
 spec('browse, upload, preview and download files', async ({ page, open, check }) => {
   const id = await create();
-  await shell(id, 'mkdir -p /srv/app/src && cd /srv/app && echo old >notes.txt && head -c 9 /dev/zero >data.bin && ln -s /etc settings && seq 90000 >long.log');
+  await shell(
+    id,
+    'mkdir -p /srv/app/src && cd /srv/app && echo old >notes.txt && head -c 9 /dev/zero >data.bin && ln -s /etc settings && seq 90000 >long.log',
+  );
   await open(`/sandboxes/${id}/files`);
   await page.getByRole('link', { name: 'srv', exact: true }).click();
   await page.getByRole('link', { name: 'app', exact: true }).click();
@@ -133,7 +153,9 @@ spec('browse, upload, preview and download files', async ({ page, open, check })
   const content = `<script>document.title = 1</script>${markup}\n`;
   const chooser = page.waitForEvent('filechooser');
   await button(page, 'Upload').click();
-  await (await chooser).setFiles([
+  await (
+    await chooser
+  ).setFiles([
     { name, mimeType: 'text/html', buffer: Buffer.from(content) },
     { name: 'notes.txt', mimeType: 'text/plain', buffer: Buffer.from('new') },
   ]);
@@ -149,7 +171,10 @@ spec('browse, upload, preview and download files', async ({ page, open, check })
   await assertNoMarkup(page);
   await check('sandbox-file-preview');
   await page.keyboard.press('Escape');
-  for (const [file, text] of [['data.bin', 'This is not a text file'], ['long.log', 'The first 256 KiB']]) {
+  for (const [file, text] of [
+    ['data.bin', 'This is not a text file'],
+    ['long.log', 'The first 256 KiB'],
+  ]) {
     await button(page, file).click();
     await page.getByText(text).waitFor();
     await page.keyboard.press('Escape');
@@ -216,7 +241,14 @@ spec('search, and act on many sandboxes', async ({ page, open, check }) => {
   const bystander = await create();
 
   // Pages of two rows stand in for a list too long to create here.
-  await page.route(/\/cube\/sandbox\/list\?/, (route) => route.continue({ url: route.request().url().replace(/limit=\d+/, 'limit=2') }));
+  await page.route(/\/cube\/sandbox\/list\?/, (route) =>
+    route.continue({
+      url: route
+        .request()
+        .url()
+        .replace(/limit=\d+/, 'limit=2'),
+    }),
+  );
   await open('/sandboxes');
   await page.getByRole('searchbox', { name: 'Search sandboxes' }).fill(batch);
   await page.getByText('1–2 of 3').waitFor();
@@ -262,12 +294,16 @@ spec('search, and act on many sandboxes', async ({ page, open, check }) => {
 
 spec('a read-only key is offered no changes', async ({ page, open, login }) => {
   const id = await create();
-  await login((await cli('key', 'create', '--role', 'read-only')).trim());
+  await login((await cli('key', 'create', '--tenant', 'default', '--role', 'read-only')).trim());
   const changes = page.getByRole('main').getByRole('button', { name: /Create|Pause|Delete|Fork|Edit|Take|Terminal/i });
   await open(`/sandboxes?q=${id}`);
   await page.getByText('1–1 of 1').waitFor();
   assert.equal(await changes.or(page.getByRole('checkbox')).count(), 0);
-  for (const [name, text] of [['terminal', 'Idle timeout'], ['network', 'Outgoing connections'], ['snapshots', 'No snapshots']]) {
+  for (const [name, text] of [
+    ['terminal', 'Idle timeout'],
+    ['network', 'Outgoing connections'],
+    ['snapshots', 'No snapshots'],
+  ]) {
     await open(`/sandboxes/${id}/${name}`);
     await page.getByText(text).waitFor();
     assert.equal(await changes.or(page.getByRole('link', { name: /Terminal|Files/ })).count(), 0);

@@ -37,7 +37,10 @@ spec('build a template from an image, redo it and delete it', async ({ page, ope
   await page.getByText('Ready on 1 of 1 host.').waitFor();
 
   await page.getByRole('link', { name: 'View template' }).click();
-  await page.getByRole('table', { name: 'Replicas' }).getByRole('row', { name: /host-1.*Ready/ }).waitFor();
+  await page
+    .getByRole('table', { name: 'Replicas' })
+    .getByRole('row', { name: /host-1.*Ready/ })
+    .waitFor();
   await page.getByText('128 MiB').waitFor();
   await check('template');
 
@@ -119,7 +122,11 @@ spec('reject a bad Dockerfile, and stop a running build', async ({ page, open, c
   const dockerfile = page.getByRole('textbox', { name: 'Dockerfile' });
   await dockerfile.fill(`FROM ${env.image}\nRUNN true\n`);
   await button(page, 'Build').click();
-  await page.getByRole('alert').getByText(/line 2/).first().waitFor();
+  await page
+    .getByRole('alert')
+    .getByText(/line 2/i)
+    .first()
+    .waitFor();
 
   await dockerfile.fill(`FROM ${env.image}\nRUN echo started-$((6*7)) && sleep 3600\n`);
   await startBuild(page, unique('slow'));
@@ -138,10 +145,20 @@ spec('starters show their command, and a read-only key is offered no changes', a
   await page.getByText('paddock tpl starter base').waitFor();
   await check('template-starters');
 
-  await login((await cli('key', 'create', '--role', 'read-only')).trim());
-  for (const [path, text] of [['/templates', 'Sandbox size'], [`/templates/${env.template}`, 'Each sandbox'], ['/templates/new', 'This key is read-only']]) {
+  await login((await cli('key', 'create', '--tenant', 'default', '--role', 'read-only')).trim());
+  for (const [path, text] of [
+    ['/templates', 'Sandbox size'],
+    [`/templates/${env.template}`, 'Each sandbox'],
+    ['/templates/new', 'This key is read-only'],
+  ]) {
     await open(path);
     await page.getByText(text).waitFor();
-    assert.equal(await page.getByRole('main').locator('.button', { hasText: /Create|Build|Redo|Delete/ }).count(), 0);
+    assert.equal(
+      await page
+        .getByRole('main')
+        .locator('.button', { hasText: /Create|Build|Redo|Delete/ })
+        .count(),
+      0,
+    );
   }
 });

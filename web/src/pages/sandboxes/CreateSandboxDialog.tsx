@@ -52,7 +52,10 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
       <div className="template-and-count">
         <SelectField
           label="Template"
-          options={templates.map((each) => [each.template_id ?? '', templateName(each) + (each.tenant && each.tenant !== tenant ? ` (${each.tenant})` : '')])}
+          options={templates.map((each) => [
+            each.template_id ?? '',
+            templateName(each) + (each.tenant && each.tenant !== tenant ? ` (${each.tenant})` : ''),
+          ])}
           hint={size && `${formatCpu(size.milli_cpu)}, ${formatBytes(size.mem_bytes)} of memory, ${formatBytes(size.disk_bytes)} of disk`}
           {...bind('template')}
         />
@@ -69,7 +72,11 @@ function CreateForm({ templates, initial, onClose }: { templates: Template[]; in
             <TextField label="Exposed ports" placeholder="3000, 8080" {...bind('ports')} />
           </div>
           <TextField label="Allowed destinations" placeholder="pypi.org, *.github.com" {...bind('allow')} />
-          <Checkbox label="Require a traffic token on its ports" checked={fields.private !== ''} onChange={(checked) => bind('private').onChange(checked ? 'yes' : '')} />
+          <Checkbox
+            label="Require a traffic token on its ports"
+            checked={fields.private !== ''}
+            onChange={(checked) => bind('private').onChange(checked ? 'yes' : '')}
+          />
         </div>
       </details>
       {unplaced && isOperator && <Link href={`/placement?template=${encodeURIComponent(fields.template)}`}>Why does no host fit?</Link>}

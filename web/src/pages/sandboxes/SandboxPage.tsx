@@ -38,7 +38,9 @@ function Detail({ sandbox, tab }: { sandbox: Sandbox; tab: string }) {
       )}
       <Tabs label="Sandbox" tabs={tabs.map((name) => ({ label: humanize(name || 'overview'), href: sandboxHref(id, name) }))} />
       {tab === '' && <OverviewTab sandbox={sandbox} usage={usage} />}
-      {(tab === 'terminal' || tab === 'files') && !running && <NotRunning sandbox={sandbox} purpose={tab === 'files' ? 'browse its files' : 'open a terminal'} />}
+      {(tab === 'terminal' || tab === 'files') && !running && (
+        <NotRunning sandbox={sandbox} purpose={tab === 'files' ? 'browse its files' : 'open a terminal'} />
+      )}
       {terminalOpen && (
         <div hidden={tab !== 'terminal'}>
           <Suspense fallback={<Loading />}>

@@ -34,7 +34,12 @@ export default function SandboxesPage() {
   });
   const page: (Page<Sandbox> & { partial?: string[] }) | undefined = paged.query.data;
 
-  const actions: Column<Sandbox> = { header: 'Actions', hideHeader: true, align: 'right', cell: (sandbox) => <RowActions sandbox={sandbox} onDeleted={() => selection.deselect([sandbox.sandbox_id])} /> };
+  const actions: Column<Sandbox> = {
+    header: 'Actions',
+    hideHeader: true,
+    align: 'right',
+    cell: (sandbox) => <RowActions sandbox={sandbox} onDeleted={() => selection.deselect([sandbox.sandbox_id])} />,
+  };
   const createButton = canWrite && (
     <Button variant="primary" icon="plus" onClick={() => setCreating('1')}>
       Create sandbox
@@ -52,7 +57,11 @@ export default function SandboxesPage() {
     <>
       <PageHeader title="Sandboxes" actions={createButton} />
       <FilterBar />
-      {page?.partial && <Notice tone="warn">The sandboxes of these hosts are shown in their last known state, because the hosts are not responding: {page.partial.join(', ')}</Notice>}
+      {page?.partial && (
+        <Notice tone="warn">
+          The sandboxes of these hosts are shown in their last known state, because the hosts are not responding: {page.partial.join(', ')}
+        </Notice>
+      )}
       <PagedTable
         label="Sandboxes"
         paged={paged}
@@ -61,7 +70,14 @@ export default function SandboxesPage() {
         selection={canWrite ? selection : undefined}
         empty={empty}
       />
-      {selection.selected.size > 0 && <BulkBar selection={selection} filter={filter} total={page?.total ?? 0} onChoose={(operation) => setBulk({ operation, ids: [...selection.selected] })} />}
+      {selection.selected.size > 0 && (
+        <BulkBar
+          selection={selection}
+          filter={filter}
+          total={page?.total ?? 0}
+          onChoose={(operation) => setBulk({ operation, ids: [...selection.selected] })}
+        />
+      )}
       {bulk && <BulkDialog {...bulk} onSucceeded={selection.deselect} onClose={() => setBulk((open) => (open === bulk ? undefined : open))} />}
       {creating && canWrite && <CreateSandboxDialog template={filter.template_id} onClose={() => setCreating('')} />}
     </>

@@ -34,7 +34,11 @@ export function TimeoutFields({ bind }: { bind: Bind<keyof TimeoutForm> }) {
         <TextField label="Idle timeout (minutes)" type="number" min={0.01} step="any" placeholder="None" {...bind('minutes')} />
         <SelectField label="When it expires" options={outcomes} {...bind('onTimeout')} />
       </div>
-      <Checkbox label="Resume when a request reaches one of its ports" checked={autoResume.value !== ''} onChange={(checked) => autoResume.onChange(checked ? 'yes' : '')} />
+      <Checkbox
+        label="Resume when a request reaches one of its ports"
+        checked={autoResume.value !== ''}
+        onChange={(checked) => autoResume.onChange(checked ? 'yes' : '')}
+      />
     </>
   );
 }

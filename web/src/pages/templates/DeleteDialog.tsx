@@ -15,7 +15,11 @@ const blockers: Record<string, string> = {
 
 const userHref = (id: string) => (id.startsWith('snap-') ? undefined : sandboxHref(id));
 
-function Plan({ plan: { hosts = [], users = [], jobs = [], freed_bytes: freed = 0, blocked_by: blocker } }: { plan: Master['TemplateDeleteAnswer'] }) {
+function Plan({
+  plan: { hosts = [], users = [], jobs = [], freed_bytes: freed = 0, blocked_by: blocker },
+}: {
+  plan: Master['TemplateDeleteAnswer'];
+}) {
   return (
     <>
       {blocker && <Notice tone="warn">{blockers[blocker] ?? `The server would reject the deletion with ${blocker}.`}</Notice>}
@@ -46,7 +50,14 @@ export function DeleteDialog({ template, onClose }: { template: Template; onClos
   });
   return (
     <Dialog title={`Delete ${templateName(template)}?`} onClose={onClose}>
-      <Form submit="Delete" danger action={remove} disabled={!plan.isSuccess || Boolean(plan.data.blocked_by)} onSubmit={() => remove.mutate(undefined, { onSuccess: () => navigate('/templates') })} onCancel={onClose}>
+      <Form
+        submit="Delete"
+        danger
+        action={remove}
+        disabled={!plan.isSuccess || Boolean(plan.data.blocked_by)}
+        onSubmit={() => remove.mutate(undefined, { onSuccess: () => navigate('/templates') })}
+        onCancel={onClose}
+      >
         <p>No more sandboxes can be created from it. This cannot be undone.</p>
         <Async query={plan}>{(loaded) => <Plan plan={loaded} />}</Async>
         {(force || Boolean(plan.data?.jobs?.length)) && <Checkbox label="Cancel the running build" checked={force} onChange={setForce} />}

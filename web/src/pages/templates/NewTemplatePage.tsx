@@ -22,7 +22,12 @@ function Settings({ bind }: { bind: Bind<keyof BuildForm> }) {
   const internet = bind('internet');
   return (
     <Card title="Template">
-      <TextField label="Name" placeholder="my-template" hint="Optional. If another template has this name, the new one takes it over when it is ready." {...bind('alias')} />
+      <TextField
+        label="Name"
+        placeholder="my-template"
+        hint="Optional. If another template has this name, the new one takes it over when it is ready."
+        {...bind('alias')}
+      />
       <div className="fields">
         <TextField label="CPUs" placeholder="Default" hint="Such as 2 or 500m." {...bind('cpu')} />
         <TextField label="Memory" placeholder="Default" hint="Such as 512Mi or 2Gi." {...bind('memory')} />
@@ -30,7 +35,11 @@ function Settings({ bind }: { bind: Bind<keyof BuildForm> }) {
         <TextField label="Exposed ports" placeholder="3000, 8080" {...bind('ports')} />
       </div>
       <TextField label="Start command" placeholder="The image's own" hint="Runs with /bin/sh in each new sandbox." {...bind('command')} />
-      <Checkbox label="Its sandboxes may reach the internet" checked={internet.value !== ''} onChange={(checked) => internet.onChange(checked ? 'yes' : '')} />
+      <Checkbox
+        label="Its sandboxes may reach the internet"
+        checked={internet.value !== ''}
+        onChange={(checked) => internet.onChange(checked ? 'yes' : '')}
+      />
     </Card>
   );
 }
@@ -60,7 +69,11 @@ export default function NewTemplatePage() {
           {source === 'starter' ? (
             <Starters onExtend={extend} />
           ) : (
-            <Form submit={build.isPending && context && source === 'dockerfile' ? 'Uploading' : 'Build'} action={build} onSubmit={() => build.mutate(undefined, { onSuccess: ({ job }) => setParams({ source, job: job?.job_id ?? '' }) })}>
+            <Form
+              submit={build.isPending && context && source === 'dockerfile' ? 'Uploading' : 'Build'}
+              action={build}
+              onSubmit={() => build.mutate(undefined, { onSuccess: ({ job }) => setParams({ source, job: job?.job_id ?? '' }) })}
+            >
               <Card title="Source">
                 {source === 'dockerfile' ? (
                   <DockerfileFields bind={bind} context={context} onContext={setContext} />

@@ -43,9 +43,17 @@ export function RedoDialog({ template, onClose }: { template: Template; onClose:
   const redo = useAction(() => body(master.POST('/cube/template/redo', { body: { ...request, ...credentials(registry) } })), { inline: true });
   return (
     <Dialog title={`Redo ${templateName(template)}?`} onClose={onClose}>
-      <Form submit="Redo" action={redo} disabled={!plan.isSuccess} onSubmit={() => redo.mutate(undefined, { onSuccess: ({ job }) => navigate(jobHref(job?.job_id)) })} onCancel={onClose}>
+      <Form
+        submit="Redo"
+        action={redo}
+        disabled={!plan.isSuccess}
+        onSubmit={() => redo.mutate(undefined, { onSuccess: ({ job }) => navigate(jobHref(job?.job_id)) })}
+        onCancel={onClose}
+      >
         <p>A redo sends the template to its hosts again, and rebuilds its artifact if that is lost.</p>
-        {template.replicas?.some((replica) => replica.status !== 'READY') && <Checkbox label="Only the hosts where it failed" checked={failedOnly} onChange={setFailedOnly} />}
+        {template.replicas?.some((replica) => replica.status !== 'READY') && (
+          <Checkbox label="Only the hosts where it failed" checked={failedOnly} onChange={setFailedOnly} />
+        )}
         <Async query={plan}>{(loaded) => <Plan plan={loaded} />}</Async>
         {plan.data?.rebuild && <RegistryFields bind={bind} />}
       </Form>

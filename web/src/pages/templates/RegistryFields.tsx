@@ -3,7 +3,10 @@ import type { Bind } from '../../lib/useFields';
 
 export const noCredentials = { username: '', password: '' };
 
-export const credentials = ({ username, password }: typeof noCredentials) => ({ registry_username: username || undefined, registry_password: password || undefined });
+export const credentials = ({ username, password }: typeof noCredentials) => ({
+  registry_username: username || undefined,
+  registry_password: password || undefined,
+});
 
 export function RegistryFields({ bind }: { bind: Bind<keyof typeof noCredentials> }) {
   return (

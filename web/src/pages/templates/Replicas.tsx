@@ -20,13 +20,23 @@ export function Replicas({ replicas }: { replicas: Replica[] }) {
     {
       header: 'Error',
       cell: ({ error_message, last_error_phase }) =>
-        error_message ? <span className="wrap">{last_error_phase ? `${humanize(last_error_phase)}: ${error_message}` : error_message}</span> : <span className="muted">–</span>,
+        error_message ? (
+          <span className="wrap">{last_error_phase ? `${humanize(last_error_phase)}: ${error_message}` : error_message}</span>
+        ) : (
+          <span className="muted">–</span>
+        ),
     },
   ];
-  const summary = replicas.length > 0 && <span className="muted">{`${formatNumber(replicas.filter(isReady).length)} of ${formatNumber(replicas.length)} ready`}</span>;
+  const summary = replicas.length > 0 && (
+    <span className="muted">{`${formatNumber(replicas.filter(isReady).length)} of ${formatNumber(replicas.length)} ready`}</span>
+  );
   return (
     <Card title="Replicas" actions={summary} flush>
-      {rows.length === 0 ? <Empty icon="host" title="No host has this template" /> : <Table label="Replicas" columns={columns} rows={rows} rowKey={(replica) => replica.node_id} />}
+      {rows.length === 0 ? (
+        <Empty icon="host" title="No host has this template" />
+      ) : (
+        <Table label="Replicas" columns={columns} rows={rows} rowKey={(replica) => replica.node_id} />
+      )}
       {rows.length < replicas.length && (
         <div className="pager">
           <Button small onClick={() => setShowAll(true)}>

@@ -54,7 +54,11 @@ function Detail({ template }: { template: Template }) {
         </Notice>
       )}
       {template.status === 'CREATING' && <Notice>This template is being built. {log}</Notice>}
-      {pending.length > 0 && <Notice tone="warn">The deletion is waiting for these hosts: {pending.map(({ node_id, reason }) => (reason ? `${node_id} (${reason})` : node_id)).join(', ')}</Notice>}
+      {pending.length > 0 && (
+        <Notice tone="warn">
+          The deletion is waiting for these hosts: {pending.map(({ node_id, reason }) => (reason ? `${node_id} (${reason})` : node_id)).join(', ')}
+        </Notice>
+      )}
       <div className="columns">
         <Card title="Details">
           <Facts
@@ -90,7 +94,8 @@ export default function TemplatePage() {
   const { id } = useParams<{ id: string }>();
   const query = useQuery({
     queryKey: ['template', id],
-    queryFn: async ({ signal }): Promise<Template> => (await body(master.GET('/cube/template', { params: { query: { template_id: id } }, signal }))) as Template,
+    queryFn: async ({ signal }): Promise<Template> =>
+      (await body(master.GET('/cube/template', { params: { query: { template_id: id } }, signal }))) as Template,
   });
   const template = query.data;
   return (

@@ -1,7 +1,21 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { useSession } from '../../api';
-import { Badge, Button, Empty, Id, LinkButton, PagedTable, PageHeader, RelativeTime, SearchField, SelectField, StatusBadge, usePaged, type Column } from '../../components';
+import {
+  Badge,
+  Button,
+  Empty,
+  Id,
+  LinkButton,
+  PagedTable,
+  PageHeader,
+  RelativeTime,
+  SearchField,
+  SelectField,
+  StatusBadge,
+  usePaged,
+  type Column,
+} from '../../components';
 import { formatBytes, formatCpu } from '../../lib/format';
 import { useDebounced, useParam } from '../../lib/hooks';
 import { CreateSandboxDialog } from '../sandboxes/CreateSandboxDialog';
@@ -44,7 +58,12 @@ const columns: Column<Template>[] = [
       </span>
     ),
   },
-  { header: 'Sandbox size', optional: true, cell: ({ resources }) => resources && <span className="muted nowrap">{`${formatCpu(resources.milli_cpu)} · ${formatBytes(resources.mem_bytes)}`}</span> },
+  {
+    header: 'Sandbox size',
+    optional: true,
+    cell: ({ resources }) =>
+      resources && <span className="muted nowrap">{`${formatCpu(resources.milli_cpu)} · ${formatBytes(resources.mem_bytes)}`}</span>,
+  },
   { header: 'Created', optional: true, cell: ({ created_at }) => <RelativeTime at={created_at} /> },
 ];
 
@@ -91,7 +110,13 @@ export default function TemplatesPage() {
         <SearchField label="Search templates" placeholder="Name, ID or image" value={search} onChange={setSearch} />
         <SelectField label="State" hideLabel options={states} value={state} onChange={setState} />
       </div>
-      <PagedTable label="Templates" paged={paged} columns={canWrite ? [...columns, actions] : columns} rowKey={(template) => template.template_id ?? ''} empty={empty} />
+      <PagedTable
+        label="Templates"
+        paged={paged}
+        columns={canWrite ? [...columns, actions] : columns}
+        rowKey={(template) => template.template_id ?? ''}
+        empty={empty}
+      />
       {creatingFrom && <CreateSandboxDialog template={creatingFrom} onClose={() => setCreatingFrom(undefined)} />}
     </>
   );

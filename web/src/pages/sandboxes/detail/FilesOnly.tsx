@@ -5,7 +5,11 @@ export function FilesOnly({ checked, onChange }: { checked: boolean; onChange: (
   return (
     <div>
       <Checkbox label="Files only" checked={checked} onChange={onChange} />
-      <p className="muted small">{checked ? 'The start command runs again on the saved files.' : 'Running programs are saved too, if the driver can, with any secrets in their memory.'}</p>
+      <p className="muted small">
+        {checked
+          ? 'The start command runs again on the saved files.'
+          : 'Running programs are saved too, if the driver can, with any secrets in their memory.'}
+      </p>
     </div>
   );
 }

@@ -11,10 +11,18 @@ function ForkDialog({ sandboxId, onClose }: { sandboxId: string; onClose: () => 
   const [, navigate] = useLocation();
   const [count, setCount] = useState('1');
   const [filesOnly, setFilesOnly] = useState(false);
-  const fork = useAction(async () => createdIds(await body(master.POST('/cube/sandbox/clone', { body: { sandbox_id: sandboxId, count: Number(count), memory: filesOnly ? false : undefined } }))), {
-    inline: true,
-    done: (ids) => `Created ${plural(ids.length, 'fork')}`,
-  });
+  const fork = useAction(
+    async () =>
+      createdIds(
+        await body(
+          master.POST('/cube/sandbox/clone', { body: { sandbox_id: sandboxId, count: Number(count), memory: filesOnly ? false : undefined } }),
+        ),
+      ),
+    {
+      inline: true,
+      done: (ids) => `Created ${plural(ids.length, 'fork')}`,
+    },
+  );
   const show = ([first, second]: string[]) => navigate(first && !second ? sandboxHref(first) : '/sandboxes');
   return (
     <Dialog title="Fork this sandbox" onClose={onClose}>

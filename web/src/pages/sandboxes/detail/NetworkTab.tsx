@@ -12,13 +12,21 @@ function PolicyDialog({ sandbox, onClose }: { sandbox: Sandbox; onClose: () => v
   const [internet, setInternet] = useState(allowInternetAccess);
   const [lists, bind] = useFields({ allow: allowOut.join('\n'), deny: denyOut.join('\n') });
   // An update replaces the whole policy, so it repeats what the form does not edit.
-  const policy = () => ({ cube_network_config: { allowInternetAccess: internet, allowOut: parseList(lists.allow), denyOut: parseList(lists.deny), maskRequestHost } });
+  const policy = () => ({
+    cube_network_config: { allowInternetAccess: internet, allowOut: parseList(lists.allow), denyOut: parseList(lists.deny), maskRequestHost },
+  });
   const save = useUpdate(sandbox.sandbox_id, policy, onClose);
   return (
     <Dialog title="Edit the network policy" onClose={onClose}>
       <Form submit="Save" action={save} onSubmit={() => save.mutate()} onCancel={onClose}>
         <Checkbox label="Allow internet access" checked={internet} onChange={setInternet} />
-        <TextArea label="Allowed destinations" className="mono" placeholder="*.example.com" hint="One domain, IPv4 address or network on each line." {...bind('allow')} />
+        <TextArea
+          label="Allowed destinations"
+          className="mono"
+          placeholder="*.example.com"
+          hint="One domain, IPv4 address or network on each line."
+          {...bind('allow')}
+        />
         <TextArea label="Denied destinations" className="mono" hint="A destination that is in both lists is allowed." {...bind('deny')} />
       </Form>
     </Dialog>

@@ -47,7 +47,13 @@ function PortsDialog({ sandboxId, ports, onClose }: { sandboxId: string; ports: 
   return (
     <Dialog title="Edit ports" onClose={onClose}>
       <Form submit="Save" action={save} onSubmit={() => save.mutate()} onCancel={onClose}>
-        <TextField label="Exposed ports" placeholder="3000, 8080" hint="Only these ports will be reachable. An empty list closes all of them." value={text} onChange={setText} />
+        <TextField
+          label="Exposed ports"
+          placeholder="3000, 8080"
+          hint="Only these ports will be reachable. An empty list closes all of them."
+          value={text}
+          onChange={setText}
+        />
       </Form>
     </Dialog>
   );

@@ -1,7 +1,20 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { body, master, useAction, useSession, type Master } from '../../../api';
-import { Button, confirmAction, Dialog, Empty, Form, Id, PagedTable, RelativeTime, StatusBadge, TextField, usePaged, type Column } from '../../../components';
+import {
+  Button,
+  confirmAction,
+  Dialog,
+  Empty,
+  Form,
+  Id,
+  PagedTable,
+  RelativeTime,
+  StatusBadge,
+  TextField,
+  usePaged,
+  type Column,
+} from '../../../components';
 import { formatBytes } from '../../../lib/format';
 import { hasEnded, isRunning, sandboxHref, type Sandbox } from '../sandbox';
 import { FilesOnly } from './FilesOnly';
@@ -11,11 +24,14 @@ type Snapshot = Master['Snapshot'];
 function SnapshotDialog({ sandboxId, onClose }: { sandboxId: string; onClose: () => void }) {
   const [name, setName] = useState('');
   const [filesOnly, setFilesOnly] = useState(false);
-  const take = useAction(() => body(master.POST('/cube/sandbox/snapshot', { body: { sandbox_id: sandboxId, name: name.trim(), memory: filesOnly ? false : undefined } })), {
-    inline: true,
-    done: 'Snapshot saved',
-    onSuccess: onClose,
-  });
+  const take = useAction(
+    () => body(master.POST('/cube/sandbox/snapshot', { body: { sandbox_id: sandboxId, name: name.trim(), memory: filesOnly ? false : undefined } })),
+    {
+      inline: true,
+      done: 'Snapshot saved',
+      onSuccess: onClose,
+    },
+  );
   return (
     <Dialog title="Take a snapshot" onClose={onClose}>
       <Form submit="Take snapshot" action={take} onSubmit={() => take.mutate()} onCancel={onClose}>
@@ -34,15 +50,34 @@ function RowActions({ snapshot, canRollBack }: { snapshot: Snapshot; canRollBack
   const remove = useAction(() => body(master.DELETE('/cube/snapshot', { body: { snapshot_id } })), { done: 'Snapshot deleted' });
   const name = snapshot.name || snapshot_id;
   const confirmRollBack = async () => {
-    if (await confirmAction({ title: 'Roll back this sandbox?', action: 'Roll back', body: `Everything that changed in it since the snapshot ${name} will be lost.` })) rollBack.mutate();
+    if (
+      await confirmAction({
+        title: 'Roll back this sandbox?',
+        action: 'Roll back',
+        body: `Everything that changed in it since the snapshot ${name} will be lost.`,
+      })
+    )
+      rollBack.mutate();
   };
   const confirmDelete = async () => {
-    if (await confirmAction({ title: 'Delete this snapshot?', action: 'Delete', body: `${name} cannot be recovered. Sandboxes that were created from it are not affected.` })) remove.mutate();
+    if (
+      await confirmAction({
+        title: 'Delete this snapshot?',
+        action: 'Delete',
+        body: `${name} cannot be recovered. Sandboxes that were created from it are not affected.`,
+      })
+    )
+      remove.mutate();
   };
   const ready = snapshot.status === 'READY';
   return (
     <div className="row">
-      <Button small disabled={!ready} busy={create.isPending} onClick={() => create.mutate(undefined, { onSuccess: (created) => navigate(sandboxHref(created.sandbox_id ?? '')) })}>
+      <Button
+        small
+        disabled={!ready}
+        busy={create.isPending}
+        onClick={() => create.mutate(undefined, { onSuccess: (created) => navigate(sandboxHref(created.sandbox_id ?? '')) })}
+      >
         New sandbox
       </Button>
       <Button small disabled={!ready || !canRollBack} busy={rollBack.isPending} onClick={() => void confirmRollBack()}>
@@ -79,7 +114,12 @@ export function SnapshotsTab({ sandboxId, sandbox }: { sandboxId: string; sandbo
   });
   const exists = sandbox !== undefined && !hasEnded(sandbox);
   const running = exists && isRunning(sandbox);
-  const actions: Column<Snapshot> = { header: 'Actions', hideHeader: true, align: 'right', cell: (snapshot) => <RowActions snapshot={snapshot} canRollBack={running} /> };
+  const actions: Column<Snapshot> = {
+    header: 'Actions',
+    hideHeader: true,
+    align: 'right',
+    cell: (snapshot) => <RowActions snapshot={snapshot} canRollBack={running} />,
+  };
   return (
     <>
       <div className="row between">
@@ -90,7 +130,13 @@ export function SnapshotsTab({ sandboxId, sandbox }: { sandboxId: string; sandbo
           </Button>
         )}
       </div>
-      <PagedTable label="Snapshots" paged={paged} columns={canWrite ? [...columns, actions] : columns} rowKey={(snapshot) => snapshot.snapshot_id} empty={<Empty icon="copy" title="No snapshots" />} />
+      <PagedTable
+        label="Snapshots"
+        paged={paged}
+        columns={canWrite ? [...columns, actions] : columns}
+        rowKey={(snapshot) => snapshot.snapshot_id}
+        empty={<Empty icon="copy" title="No snapshots" />}
+      />
       {taking && <SnapshotDialog sandboxId={sandboxId} onClose={() => setTaking(false)} />}
     </>
   );

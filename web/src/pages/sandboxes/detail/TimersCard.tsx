@@ -8,7 +8,11 @@ import { TimeoutFields, timeoutForm, timeoutRequest } from '../TimeoutFields';
 
 function TimersDialog({ sandbox, onClose }: { sandbox: Sandbox; onClose: () => void }) {
   const [fields, bind] = useFields(timeoutForm(sandbox));
-  const save = useAction(() => body(master.POST('/cube/sandbox/timeout', { body: { sandbox_id: sandbox.sandbox_id, ...timeoutRequest(fields) } })), { inline: true, done: 'Timers saved', onSuccess: onClose });
+  const save = useAction(() => body(master.POST('/cube/sandbox/timeout', { body: { sandbox_id: sandbox.sandbox_id, ...timeoutRequest(fields) } })), {
+    inline: true,
+    done: 'Timers saved',
+    onSuccess: onClose,
+  });
   return (
     <Dialog title="Edit timers" onClose={onClose}>
       <Form submit="Save" action={save} onSubmit={() => save.mutate()} onCancel={onClose}>
@@ -36,7 +40,9 @@ function expiry(sandbox: Sandbox) {
 export function TimersCard({ sandbox }: { sandbox: Sandbox }) {
   const { canWrite } = useSession();
   const [editing, setEditing] = useState(false);
-  const refresh = useAction(() => body(master.POST('/cube/sandbox/refresh', { body: { sandbox_id: sandbox.sandbox_id } })), { done: 'Timeout restarted' });
+  const refresh = useAction(() => body(master.POST('/cube/sandbox/refresh', { body: { sandbox_id: sandbox.sandbox_id } })), {
+    done: 'Timeout restarted',
+  });
   const timed = sandbox.timeout > 0;
   const actions = canWrite && !hasEnded(sandbox) && (
     <>

@@ -13,7 +13,14 @@ function Charts({ samples }: { samples: Sample[] }) {
     <>
       <div className="columns">
         <Card title="CPU" actions={<span className="muted small">Limit {formatCpu(now.milli_cpu_limit)}</span>}>
-          <TimeChart label="CPU use over time" times={times} series={[{ label: 'vCPUs in use', values: samples.map(({ cpus }) => cpus ?? null) }]} max={now.milli_cpu_limit / 1000} format={formatCpus} height={130} />
+          <TimeChart
+            label="CPU use over time"
+            times={times}
+            series={[{ label: 'vCPUs in use', values: samples.map(({ cpus }) => cpus ?? null) }]}
+            max={now.milli_cpu_limit / 1000}
+            format={formatCpus}
+            height={130}
+          />
         </Card>
         <Card title="Memory" actions={<span className="muted small">Limit {formatBytes(now.mem_limit_bytes)}</span>}>
           <TimeChart

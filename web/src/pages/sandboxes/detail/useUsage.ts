@@ -17,11 +17,14 @@ export interface Sample {
 function withSample(samples: Sample[], usage: Master['Usage']): Sample[] {
   const time = Date.parse(usage.at) / 1000;
   const last = samples.at(-1);
-  if (!last?.usage) return [{ time, usage }];
+  if (!last?.usage) return [{ time: time - 30 }, { time, usage }]; // one point alone gives the time axis no range
   const interval = time - last.time;
   if (interval < 0.5) return samples;
   const used = usage.cpu_us - last.usage.cpu_us; // negative after a resume
-  const added = interval > maxIntervalSeconds || used < 0 ? [{ time: last.time + interval / 2 }, { time, usage }] : [{ time, usage, cpus: used / 1e6 / interval }];
+  const added =
+    interval > maxIntervalSeconds || used < 0
+      ? [{ time: last.time + interval / 2 }, { time, usage }]
+      : [{ time, usage, cpus: used / 1e6 / interval }];
   return [...samples, ...added].slice(-maxSamples);
 }
 

@@ -14,7 +14,12 @@ function Path({ sandboxId, parts }: { sandboxId: string; parts: string[] }) {
   return (
     <nav className="file-path grow" aria-label="Directory">
       {['/', ...parts].map((part, depth) => (
-        <Link key={depth} href={directoryHref(sandboxId, `/${parts.slice(0, depth).join('/')}`)} aria-label={depth === 0 ? 'Root directory' : undefined} aria-current={depth === parts.length ? 'location' : undefined}>
+        <Link
+          key={depth}
+          href={directoryHref(sandboxId, `/${parts.slice(0, depth).join('/')}`)}
+          aria-label={depth === 0 ? 'Root directory' : undefined}
+          aria-current={depth === parts.length ? 'location' : undefined}
+        >
           {depth === 0 ? <Icon name="folder" /> : visibleName(part)}
         </Link>
       ))}
@@ -65,7 +70,13 @@ function Directory({ sandboxId, parts }: { sandboxId: string; parts: string[] })
       align: 'right',
       cell: (entry) =>
         entry.type !== 'other' && (
-          <a className="button ghost small icon-only" href={downloadUrl(sandboxId, pathOf(entry), entry)} download title="Download" aria-label={`Download ${visibleName(entry.name)}`}>
+          <a
+            className="button ghost small icon-only"
+            href={downloadUrl(sandboxId, pathOf(entry), entry)}
+            download
+            title="Download"
+            aria-label={`Download ${visibleName(entry.name)}`}
+          >
             <Icon name="download" />
           </a>
         ),
@@ -80,7 +91,13 @@ function Directory({ sandboxId, parts }: { sandboxId: string; parts: string[] })
         </Button>
         <UploadButton sandboxId={sandboxId} directory={directory} />
       </div>
-      <PagedTable label="Files" paged={paged} columns={columns} rowKey={(entry) => entry.name} empty={<Empty icon="folder" title="This directory is empty" />} />
+      <PagedTable
+        label="Files"
+        paged={paged}
+        columns={columns}
+        rowKey={(entry) => entry.name}
+        empty={<Empty icon="folder" title="This directory is empty" />}
+      />
       {previewed && <PreviewDialog sandboxId={sandboxId} path={pathOf(previewed)} entry={previewed} onClose={() => setPreviewed(undefined)} />}
     </>
   );

@@ -4,7 +4,13 @@ import { formatBytes } from '../../../lib/format';
 import { downloadUrl, preview, previewBytes, visibleName, type Entry } from './files';
 
 export function PreviewDialog({ sandboxId, path, entry, onClose }: { sandboxId: string; path: string; entry: Entry; onClose: () => void }) {
-  const query = useQuery({ queryKey: ['file', sandboxId, path], queryFn: ({ signal }) => preview(sandboxId, path, signal), refetchInterval: false, refetchOnWindowFocus: false, gcTime: 0 });
+  const query = useQuery({
+    queryKey: ['file', sandboxId, path],
+    queryFn: ({ signal }) => preview(sandboxId, path, signal),
+    refetchInterval: false,
+    refetchOnWindowFocus: false,
+    gcTime: 0,
+  });
   return (
     <Dialog title={visibleName(entry.name)} wide onClose={onClose}>
       <Async query={query}>

@@ -11,7 +11,15 @@ export function UploadButton({ sandboxId, directory }: { sandboxId: string; dire
     setProgress('');
     const replaced = await existing(sandboxId, directory, files);
     const names = replaced.map((file) => visibleName(file.name)).join(', ');
-    if (replaced.length > 0 && !(await confirmAction({ title: `Replace ${plural(replaced.length, 'file')}?`, action: 'Replace', body: `This directory already has ${names}.` }))) return;
+    if (
+      replaced.length > 0 &&
+      !(await confirmAction({
+        title: `Replace ${plural(replaced.length, 'file')}?`,
+        action: 'Replace',
+        body: `This directory already has ${names}.`,
+      }))
+    )
+      return;
     for (const [index, file] of files.entries()) {
       if (files.length > 1) setProgress(` ${index + 1} of ${files.length}`);
       await upload(sandboxId, joinPath(directory, file.name), file);

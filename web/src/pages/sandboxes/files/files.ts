@@ -24,7 +24,12 @@ export async function existing(sandboxId: string, directory: string, files: File
 }
 
 export function upload(sandboxId: string, path: string, file: File) {
-  return apiFetch(filesPath, { method: 'PUT', params: { sandbox_id: sandboxId, path }, headers: { 'Content-Type': 'application/octet-stream' }, body: file });
+  return apiFetch(filesPath, {
+    method: 'PUT',
+    params: { sandbox_id: sandboxId, path },
+    headers: { 'Content-Type': 'application/octet-stream' },
+    body: file,
+  });
 }
 
 /** A directory downloads as a tar archive. */

@@ -6,13 +6,32 @@ import { deleteSandbox, pauseSandbox, resumeSandbox, sandboxHref } from '../sand
 import { TimeoutFields, timeoutForm, timeoutRequest, type TimeoutForm } from '../TimeoutFields';
 import { useBulkRun, type BulkProgress } from './useBulkRun';
 
-const setTimeoutOf = (id: string, form: TimeoutForm) => body(master.POST('/cube/sandbox/timeout', { body: { sandbox_id: id, ...timeoutRequest(form) } }));
+const setTimeoutOf = (id: string, form: TimeoutForm) =>
+  body(master.POST('/cube/sandbox/timeout', { body: { sandbox_id: id, ...timeoutRequest(form) } }));
 
 const operations = {
-  pause: { title: 'Pause', submit: 'Pause', done: 'Paused', run: pauseSandbox, effect: 'They stop running, and keep their state on disk until you resume them.' },
+  pause: {
+    title: 'Pause',
+    submit: 'Pause',
+    done: 'Paused',
+    run: pauseSandbox,
+    effect: 'They stop running, and keep their state on disk until you resume them.',
+  },
   resume: { title: 'Resume', submit: 'Resume', done: 'Resumed', run: resumeSandbox, effect: 'Each needs capacity on the host that stores it.' },
-  timeout: { title: 'Set the timeout of', submit: 'Set timeout', done: 'Updated', run: setTimeoutOf, effect: 'These settings replace their own, and the timeout starts now.' },
-  delete: { title: 'Delete', submit: 'Delete', done: 'Deleted', run: deleteSandbox, effect: 'Their processes and files will be lost. Their snapshots and volumes remain.' },
+  timeout: {
+    title: 'Set the timeout of',
+    submit: 'Set timeout',
+    done: 'Updated',
+    run: setTimeoutOf,
+    effect: 'These settings replace their own, and the timeout starts now.',
+  },
+  delete: {
+    title: 'Delete',
+    submit: 'Delete',
+    done: 'Deleted',
+    run: deleteSandbox,
+    effect: 'Their processes and files will be lost. Their snapshots and volumes remain.',
+  },
 };
 
 export type BulkOperation = keyof typeof operations;

@@ -6,7 +6,8 @@ import { states } from './filter';
 type Option = readonly [value: string, label: string];
 
 /** A link may name a value that the menu does not have. */
-const including = (options: readonly Option[], value: string): readonly Option[] => (options.some(([each]) => each === value) ? options : [...options, [value, value]]);
+const including = (options: readonly Option[], value: string): readonly Option[] =>
+  options.some(([each]) => each === value) ? options : [...options, [value, value]];
 
 /** A filter that other pages set with a link. */
 function LinkedFilter({ name }: { name: string }) {
@@ -30,7 +31,13 @@ export function FilterBar() {
     <div className="toolbar sandbox-filters">
       <SearchField label="Search sandboxes" placeholder="ID, template, host or label" value={search} onChange={setSearch} />
       <SelectField label="State" hideLabel options={including(states, state)} value={state} onChange={setState} />
-      <SelectField label="Template" hideLabel options={including([['', 'All templates'], ...templates], template)} value={template} onChange={setTemplate} />
+      <SelectField
+        label="Template"
+        hideLabel
+        options={including([['', 'All templates'], ...templates], template)}
+        value={template}
+        onChange={setTemplate}
+      />
       <LinkedFilter name="host" />
       <LinkedFilter name="label" />
       <LinkedFilter name="tenant" />

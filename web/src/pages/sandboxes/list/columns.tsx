@@ -1,7 +1,6 @@
 import { useLocation } from 'wouter';
 import { useSession } from '../../../api';
 import { Badge, Button, Id, RelativeTime, StatusBadge, type Column } from '../../../components';
-import { formatBytes, formatCpu } from '../../../lib/format';
 import { TemplateLink } from '../../templates/TemplateLink';
 import { Labels } from '../Labels';
 import { hasEnded, isPaused, isRunning, sandboxHref, type Sandbox } from '../sandbox';
@@ -34,7 +33,6 @@ export const columns: Column<Sandbox>[] = [
     ),
   },
   { header: 'Labels', optional: true, cell: ({ labels }) => <Labels labels={labels} limit={2} /> },
-  { header: 'Size', optional: true, cell: (sandbox) => <span className="muted nowrap">{`${formatCpu(sandbox.milli_cpu)} · ${formatBytes(sandbox.mem_bytes)}`}</span> },
   { header: 'Created', optional: true, cell: ({ created_at }) => <RelativeTime at={created_at} /> },
   { header: 'Expires', optional: true, cell: (sandbox) => <RelativeTime at={isRunning(sandbox) ? sandbox.end_at : undefined} /> },
 ];
@@ -47,7 +45,14 @@ export function RowActions({ sandbox, onDeleted }: { sandbox: Sandbox; onDeleted
   const paused = isPaused(sandbox) || sandbox.status === 'RESUMING';
   return (
     <div className="row row-actions">
-      <Button variant="ghost" small icon="terminal" aria-label="Open a terminal" disabled={!isRunning(sandbox)} onClick={() => navigate(sandboxHref(id, 'terminal'))} />
+      <Button
+        variant="ghost"
+        small
+        icon="terminal"
+        aria-label="Open a terminal"
+        disabled={!isRunning(sandbox)}
+        onClick={() => navigate(sandboxHref(id, 'terminal'))}
+      />
       <Button variant="ghost" small icon={paused ? 'play' : 'pause'} aria-label={paused ? 'Resume' : 'Pause'} {...(paused ? resume : pause)} />
       <Button variant="ghost" small icon="trash" aria-label="Delete" {...remove} />
     </div>

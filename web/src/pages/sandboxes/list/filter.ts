@@ -14,7 +14,14 @@ export const states = [
 export function useFilter() {
   const [params] = useSearchParams();
   const get = (name: string) => params.get(name)?.trim() || undefined;
-  return { q: useDebounced(get('q')), state: get('state'), template_id: get('template'), host_id: get('host'), label: get('label'), tenant: get('tenant') };
+  return {
+    q: useDebounced(get('q')),
+    state: get('state'),
+    template_id: get('template'),
+    host_id: get('host'),
+    label: get('label'),
+    tenant: get('tenant'),
+  };
 }
 
 export type Filter = ReturnType<typeof useFilter>;

@@ -40,7 +40,8 @@ export default function TerminalTab({ sandboxId, visible }: { sandboxId: string;
         <div className="row">
           <span role="status">
             <StatusBadge status={status.state} tone={status.state === 'connected' ? 'ok' : undefined} />{' '}
-            {status.state === 'exited' && (status.signal ? `The shell was killed by ${status.signal}.` : `The shell exited with status ${status.code}.`)}
+            {status.state === 'exited' &&
+              (status.signal ? `The shell was killed by ${status.signal}.` : `The shell exited with status ${status.code}.`)}
           </span>
           {ended && (
             <Button small icon="terminal" onClick={() => setShells(shells + 1)}>

@@ -2,9 +2,13 @@ import type { Terminal } from '@xterm/xterm';
 import { apiUrl, type Fault } from '../../../api';
 import { backoff } from '../../../lib/sleep';
 
-export type Status = { state: 'connecting' | 'connected' | 'reconnecting' } | { state: 'exited'; code: number; signal?: string } | { state: 'failed'; error: Fault };
+export type Status =
+  { state: 'connecting' | 'connected' | 'reconnecting' } | { state: 'exited'; code: number; signal?: string } | { state: 'failed'; error: Fault };
 
-type ServerMessage = { type: 'ready'; terminal: string; resumed: boolean; offset: number } | { type: 'exit'; code: number; signal?: string } | { type: 'error'; error: Fault };
+type ServerMessage =
+  | { type: 'ready'; terminal: string; resumed: boolean; offset: number }
+  | { type: 'exit'; code: number; signal?: string }
+  | { type: 'error'; error: Fault };
 type ClientMessage = { type: 'resize'; columns: number; rows: number } | { type: 'ack'; offset: number } | { type: 'close' };
 
 const maxFrameBytes = 64 * 1024;
@@ -25,7 +29,8 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
   };
   const sendSize = () => send({ type: 'resize', columns: terminal.cols, rows: terminal.rows });
   const sendInput = (bytes: Uint8Array<ArrayBuffer>) => {
-    for (let at = 0; at < bytes.length && socket.readyState === WebSocket.OPEN; at += maxFrameBytes) socket.send(bytes.subarray(at, at + maxFrameBytes));
+    for (let at = 0; at < bytes.length && socket.readyState === WebSocket.OPEN; at += maxFrameBytes)
+      socket.send(bytes.subarray(at, at + maxFrameBytes));
   };
 
   function onControl(message: ServerMessage) {
@@ -47,7 +52,9 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
 
   function open() {
     const resume = shell ? { terminal: shell, offset: received } : {};
-    const current = new WebSocket(apiUrl('/terminal', { sandbox_id: sandboxId, columns: terminal.cols, rows: terminal.rows, ...resume }).replace(/^http/, 'ws'));
+    const current = new WebSocket(
+      apiUrl('/terminal', { sandbox_id: sandboxId, columns: terminal.cols, rows: terminal.rows, ...resume }).replace(/^http/, 'ws'),
+    );
     socket = current;
     current.binaryType = 'arraybuffer';
     current.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {

@@ -29,7 +29,8 @@ export function openScreen(element: HTMLElement, onLeave: () => void) {
   terminal.attachCustomKeyEventHandler((event) => {
     if (event.type !== 'keydown' || !event.ctrlKey) return true;
     if (event.key === '.') onLeave();
-    else if (event.key === 'c' && terminal.hasSelection()) setTimeout(() => terminal.clearSelection()); // after the browser has copied it
+    else if (event.key === 'c' && terminal.hasSelection())
+      setTimeout(() => terminal.clearSelection()); // after the browser has copied it
     else return true;
     return false;
   });

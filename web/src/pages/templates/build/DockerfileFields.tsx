@@ -26,7 +26,16 @@ export function DockerfileFields({ bind, context, onContext }: Props) {
   };
   return (
     <>
-      <TextArea label="Dockerfile" className="mono" required rows={10} wrap="off" placeholder={'FROM python:3.13-slim\nRUN pip install requests'} hint="FROM can name an image or one of your templates." {...bind('dockerfile')} />
+      <TextArea
+        label="Dockerfile"
+        className="mono"
+        required
+        rows={10}
+        wrap="off"
+        placeholder={'FROM python:3.13-slim\nRUN pip install requests'}
+        hint="FROM can name an image or one of your templates."
+        {...bind('dockerfile')}
+      />
       <div className="stack tight">
         <div className="row">
           <Button icon="folder" onClick={() => input.current?.click()}>
@@ -38,7 +47,8 @@ export function DockerfileFields({ bind, context, onContext }: Props) {
           {context && <Button variant="ghost" small icon="close" aria-label="Remove the directory" onClick={() => onContext(undefined)} />}
         </div>
         <p className="muted small">
-          Needed for COPY and ADD. Everything that .dockerignore does not exclude is uploaded. Browsers omit modes, links and empty directories, so every file gets mode 755; <code>paddock tpl build</code> preserves them.
+          Needed for COPY and ADD. Everything that .dockerignore does not exclude is uploaded. Browsers omit modes, links and empty directories, so
+          every file gets mode 755; <code>paddock tpl build</code> preserves them.
         </p>
         <input
           ref={input}
@@ -56,8 +66,18 @@ export function DockerfileFields({ bind, context, onContext }: Props) {
         <summary>Build options</summary>
         <div className="stack details-body">
           <TextField label="Target stage" placeholder="The last stage" {...bind('target')} />
-          <TextArea label="Build arguments" className="mono" rows={2} hint="One NAME=VALUE on each line. They are stored with the build, so do not use them for secrets." {...bind('args')} />
-          <Checkbox label="Run every step, without the cache" checked={noCache.value !== ''} onChange={(checked) => noCache.onChange(checked ? 'yes' : '')} />
+          <TextArea
+            label="Build arguments"
+            className="mono"
+            rows={2}
+            hint="One NAME=VALUE on each line. They are stored with the build, so do not use them for secrets."
+            {...bind('args')}
+          />
+          <Checkbox
+            label="Run every step, without the cache"
+            checked={noCache.value !== ''}
+            onChange={(checked) => noCache.onChange(checked ? 'yes' : '')}
+          />
         </div>
       </details>
     </>

@@ -11,7 +11,10 @@ export function Starters({ onExtend }: { onExtend: (name: string) => void }) {
   const templates = useTemplates({ fresh: true }).data;
   return (
     <>
-      <p className="muted">Starters are built from Debian's packages, without a registry. Run the command on a machine that can reach a Debian mirror. The build then appears under Templates.</p>
+      <p className="muted">
+        Starters are built from Debian's packages, without a registry. Run the command on a machine that can reach a Debian mirror. The build then
+        appears under Templates.
+      </p>
       {starters.map(({ name, contents }) => {
         const built = templates?.find((template) => template.alias === name && isUsable(template));
         return (

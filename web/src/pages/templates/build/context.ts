@@ -21,7 +21,12 @@ export async function readContext(chosen: File[]): Promise<Context> {
   const isIgnored = dockerignore((await (all.get(`${dockerfileName}.dockerignore`) ?? all.get('.dockerignore'))?.text()) ?? '');
   const files = [...all].filter(([path]) => !isIgnored(path)).map(([path, content]) => ({ path, content }));
   files.sort((a, b) => (a.path < b.path ? -1 : 1));
-  return { name: chosen[0]?.webkitRelativePath.split('/')[0] ?? '', files, ignored: all.size - files.length, dockerfile: await all.get(dockerfileName)?.text() };
+  return {
+    name: chosen[0]?.webkitRelativePath.split('/')[0] ?? '',
+    files,
+    ignored: all.size - files.length,
+    dockerfile: await all.get(dockerfileName)?.text(),
+  };
 }
 
 const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');

@@ -1,7 +1,19 @@
 import { useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { body, master, useAction, useSession, type Master } from '../../../api';
-import { Async, Button, Card, confirmAction, ErrorBox, LinkButton, LogView, Notice, PageHeader, StatusBadge, type LogSource } from '../../../components';
+import {
+  Async,
+  Button,
+  Card,
+  confirmAction,
+  ErrorBox,
+  LinkButton,
+  LogView,
+  Notice,
+  PageHeader,
+  StatusBadge,
+  type LogSource,
+} from '../../../components';
 import { formatBytes, plural } from '../../../lib/format';
 import { CreateSandboxDialog } from '../../sandboxes/CreateSandboxDialog';
 import { sourceOf, templateHref } from '../template';
@@ -14,8 +26,10 @@ const wasCanceled = (job: Job) => job.error_code === 'build_cancelled';
 
 function jobLog(id: string): LogSource {
   return async (append, signal) => {
-    for (let after = 0, ended = false; !ended; ) {
-      const page = await body(master.GET('/cube/template/jobs/{job_id}/logs', { params: { path: { job_id: id }, query: { after, wait: 20 } }, signal }));
+    for (let after = 0, ended = false; !ended;) {
+      const page = await body(
+        master.GET('/cube/template/jobs/{job_id}/logs', { params: { path: { job_id: id }, query: { after, wait: 20 } }, signal }),
+      );
       append(page.lines.map(({ at, line }) => `${new Date(at).toLocaleTimeString([], { hourCycle: 'h23' })}  ${line}\n`).join(''));
       ({ next: after, ended } = page);
     }
@@ -23,7 +37,8 @@ function jobLog(id: string): LogSource {
 }
 
 function activity(job: Job): string | undefined {
-  if (job.status === 'PENDING') return job.queue_position ? `Number ${job.queue_position} of ${job.queue_length} in the queue.` : 'Waiting for a builder.';
+  if (job.status === 'PENDING')
+    return job.queue_position ? `Number ${job.queue_position} of ${job.queue_length} in the queue.` : 'Waiting for a builder.';
   if (isActive(job) && job.phase === 'PULLING' && job.pull_total_bytes) {
     return `Pulled ${formatBytes(job.pull_downloaded_bytes ?? 0)} of ${formatBytes(job.pull_total_bytes)}, at ${formatBytes(job.pull_speed_bps ?? 0)}/s.`;
   }
@@ -36,7 +51,14 @@ function Actions({ job, onEdit }: { job: Job; onEdit?: () => void }) {
   const [creating, setCreating] = useState(false);
   const cancel = useAction(() => body(master.POST('/cube/template/jobs/{job_id}/cancel', { params: { path: { job_id: job.job_id } } })));
   const confirmCancel = async () => {
-    if (await confirmAction({ title: 'Stop this build?', action: 'Stop build', body: 'It cannot be continued, but a new build reuses the steps that have finished.' })) cancel.mutate();
+    if (
+      await confirmAction({
+        title: 'Stop this build?',
+        action: 'Stop build',
+        body: 'It cannot be continued, but a new build reuses the steps that have finished.',
+      })
+    )
+      cancel.mutate();
   };
   return (
     <>
@@ -67,7 +89,9 @@ function Progress({ job, warnings }: { job: Job; warnings: string[] }) {
   const summary = activity(job);
   return (
     <>
-      {failed && !wasCanceled(job) && <ErrorBox error={{ code: job.error_code ?? '', message: job.error_message ?? 'The build failed', remedy: job.error_remedy }} />}
+      {failed && !wasCanceled(job) && (
+        <ErrorBox error={{ code: job.error_code ?? '', message: job.error_message ?? 'The build failed', remedy: job.error_remedy }} />
+      )}
       {[...notes].map((note) => (
         <Notice key={note} tone="warn">
           {note}

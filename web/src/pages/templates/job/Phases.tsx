@@ -25,13 +25,19 @@ type State = 'done' | 'running' | 'failed' | 'waiting';
 function steps(job: Job, now: number): { label: string; state: State; ms?: number }[] {
   const started = job.phase_started_ms ?? {};
   const current = job.status === 'READY' ? phases.length : phases.findIndex(({ name }) => name === job.phase);
-  const shown = phases.map((phase, index) => ({ ...phase, index })).filter(({ name, optional, index }) => name in started || index === current || (index > current && !optional));
+  const shown = phases
+    .map((phase, index) => ({ ...phase, index }))
+    .filter(({ name, optional, index }) => name in started || index === current || (index > current && !optional));
   const end = isActive(job) ? now : Date.parse(job.updated_at ?? '');
   return shown.map(({ name, label, index }, position) => {
     if (index > current || (index === current && job.status === 'PENDING')) return { label, state: 'waiting' };
     const start = started[name];
     const finish = index < current ? (started[shown[position + 1]?.name ?? 'READY'] ?? end) : end;
-    return { label, state: index < current ? 'done' : isActive(job) ? 'running' : 'failed', ms: start && finish >= start ? finish - start : undefined };
+    return {
+      label,
+      state: index < current ? 'done' : isActive(job) ? 'running' : 'failed',
+      ms: start && finish >= start ? finish - start : undefined,
+    };
   });
 }
 
