@@ -19,7 +19,7 @@ function Filter({ name, value, onSelect }: { name: string; value: string; onSele
 }
 
 export function Audit() {
-  const { isOperator } = useSession();
+  const { isOperator, tenant: own } = useSession();
   const [location, navigate] = useLocation();
   const [search, setSearch] = useParam('q');
   const [action, setAction] = useParam('action');
@@ -52,14 +52,14 @@ export function Audit() {
       cell: (entry) => {
         const [who = '', address] = entry.actor.split('@');
         return (
-          <>
+          <div className="nowrap">
             <Filter name="actor" value={who} onSelect={setActor} />
             <div className="muted small">{address}</div>
-          </>
+          </div>
         );
       },
     },
-    ...(isOperator ? [{ header: 'Tenant', optional: true, cell: ({ tenant }: Entry) => tenant ?? '–' }] : []),
+    ...(isOperator ? [{ header: 'Tenant', optional: true, cell: ({ tenant }: Entry) => <span className="nowrap">{tenant ?? own}</span> }] : []),
   ];
   const known = actions.some(([value]) => value === action);
   return (

@@ -49,7 +49,7 @@ function Remedy({ decision }: { decision: Decision }) {
       {nearest && (
         <>
           <p>
-            <HostLink id={nearest.host_id} /> comes nearest: the request {nearest.text}.
+            <HostLink id={nearest.host_id} /> comes nearest.
           </p>
           <ol className="funnel" aria-label="The request on the nearest host">
             {amounts.map(([label, name, format]) => {

@@ -15,7 +15,7 @@ function Bar({ all, left, dropped }: { all: number; left: number; dropped: numbe
     ['gone', all - left - dropped],
   ] as const;
   return (
-    <div className={all <= maxCells ? 'funnel-bar cells' : 'funnel-bar'} aria-hidden="true">
+    <div className="funnel-bar" aria-hidden="true">
       {parts.flatMap(([kind, hosts]) =>
         all <= maxCells ? Array.from({ length: hosts }, (_, i) => <i key={`${kind}${i}`} className={kind} />) : hosts > 0 ? [<i key={kind} className={kind} style={{ flexGrow: hosts }} />] : [],
       )}
@@ -60,7 +60,7 @@ export function Funnel({ decision: { considered, dropped, fit }, out = [] }: { d
             </li>
           );
         })}
-        <li className={fit > 0 ? 'fit' : undefined}>
+        <li>
           <b>{dropped.length > 0 ? 'Passed every filter' : 'No filter dropped a host'}</b>
           <span className="funnel-count">{formatNumber(fit)}</span>
           <Bar all={considered} left={fit} dropped={0} />

@@ -4,7 +4,7 @@ import { body, master, type Master } from '../../api';
 import { Async, Badge, Card, Empty, Facts, Id, Meter, Notice, PagedTable, PageHeader, RelativeTime, Stat, StatusBadge, usePaged, type Column } from '../../components';
 import { capitalize, formatBytes, formatCpu, formatNumber, plural } from '../../lib/format';
 import { HostActions } from './HostActions';
-import { HostHealth, Load, OperatorOnly, type Host } from './parts';
+import { HostHealth, OperatorOnly, type Host } from './parts';
 
 const resources = [
   ['CPU allocated', 'milli_cpu', formatCpu],
@@ -55,7 +55,7 @@ function Details({ host }: { host: Host }) {
         <Facts
           items={[
             ['CPU', percent('CPU busy', host.cpu_util)],
-            ['Memory', <Load label="Memory in use" used={usage.mem_load_mb_usage * 2 ** 20} limit={capacity.mem_bytes} format={formatBytes} />],
+            ['Memory', capacity.mem_bytes > 0 && percent('Memory in use', (100 * usage.mem_load_mb_usage * 2 ** 20) / capacity.mem_bytes)],
             ['Storage disk', percent('Storage disk in use', usage.storage_disk_usage_per)],
             ['System disk', percent('System disk in use', usage.sys_disk_usage_per)],
             ['Load average', formatNumber(usage.cpu_load_usage)],

@@ -1,6 +1,6 @@
 import type { Master } from '../../api';
 import { Badge, Card } from '../../components';
-import { plural } from '../../lib/format';
+import { formatNumber, plural } from '../../lib/format';
 import { HostLink } from './parts';
 import { scoreTitle } from './plugins';
 
@@ -71,7 +71,7 @@ export function Scores(scoring: Scoring) {
                   <i className={color(i)} />
                   {scoreTitle(part.plugin)}
                 </th>
-                <td>{Math.round(100 * part.weight)}%</td>
+                <td>{formatNumber(100 * part.weight)}%</td>
                 <td>{points(part.score)}</td>
                 {second && <td>{points(others[i]?.score ?? 0)}</td>}
               </tr>

@@ -18,7 +18,7 @@ const columns: Column<Run>[] = [
         <Link href={`/runs/${run.id}`} className="truncate">
           {titleOf(run)}
         </Link>
-        <span className="muted small truncate">{[shortId(run.id), sourceOf(run), run.ref].filter(Boolean).join(' · ')}</span>
+        <span className="muted small truncate">{[shortId(run.id), sourceOf(run), run.ref !== 'HEAD' && run.ref].filter(Boolean).join(' · ')}</span>
       </div>
     ),
   },
