@@ -13,7 +13,10 @@ const agent = 'script';
 
 before(async () => {
   const dir = mkdtempSync(join(tmpdir(), 'paddock-ui-agent-'));
-  await run('go', ['build', '-trimpath', '-buildvcs=false', '-ldflags', '-s -w', '-o', dir, './test/scriptagent/cmd/scriptagent'], { cwd: root, env: { ...process.env, CGO_ENABLED: '0' } });
+  await run('go', ['build', '-trimpath', '-buildvcs=false', '-ldflags', '-s -w', '-o', dir, './test/scriptagent/cmd/scriptagent'], {
+    cwd: root,
+    env: { ...process.env, CGO_ENABLED: '0' },
+  });
   await cli('agent', 'add', agent, '--dir', dir, '--', 'scriptagent');
   rmSync(dir, { recursive: true });
 });
@@ -59,7 +62,9 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await page.getByRole('link', { name: 'New run' }).click();
   await page
     .getByLabel('Task')
-    .fill('Fix the typo in the footer\nrun sed -i s/Copyrihgt/Copyright/ index.html\nrun rm TODO\nrun test -e TODO\nsay I fixed the typo in `index.html`, and removed the finished item.');
+    .fill(
+      'Fix the typo in the footer\nrun sed -i s/Copyrihgt/Copyright/ index.html\nrun rm TODO\nrun test -e TODO\nsay I fixed the typo in `index.html`, and removed the finished item.',
+    );
   await page.getByLabel('Agent', { exact: true }).selectOption(agent);
   await page.getByLabel('Repository', { exact: true }).fill('git@git.invalid:site');
   await button(page, 'Start run').click();
@@ -144,7 +149,14 @@ spec('a run is followed through a follow-up to its diff and its bundle', async (
   await login((await api('POST', '/cube/key', { tenant: 'default', role: 'read-only' })).key.secret);
   await open(`/runs/${id}`);
   await changes.getByText('index.html').waitFor();
-  assert.equal(await page.getByLabel('Follow-up').or(button(page, 'Delete')).or(page.getByRole('link', { name: 'Git bundle' })).count(), 0);
+  assert.equal(
+    await page
+      .getByLabel('Follow-up')
+      .or(button(page, 'Delete'))
+      .or(page.getByRole('link', { name: 'Git bundle' }))
+      .count(),
+    0,
+  );
 });
 
 spec('a run that fails shows the cause and the remedy', async ({ page, open, check, t }) => {
@@ -166,7 +178,9 @@ spec('the page says what is missing before a first run', async ({ page, open, ch
   await check('runs-setup');
 
   // The shared server has a cloud role, so this part changes what the session says.
-  await page.route('**/ui/api/session', async (route) => route.fulfill({ json: { key_id: key.id, role: 'member', tenant, grants: {}, cloud: false } }));
+  await page.route('**/ui/api/session', async (route) =>
+    route.fulfill({ json: { key_id: key.id, role: 'member', tenant, grants: {}, cloud: false } }),
+  );
   await page.reload();
   await page.getByText('Runs need the cloud role').waitFor();
 });

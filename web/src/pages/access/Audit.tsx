@@ -76,7 +76,13 @@ export function Audit() {
           </Button>
         )}
       </div>
-      <PagedTable label="Audit log" paged={paged} columns={columns} rowKey={({ id }) => id} empty={<Empty icon="search" title={filtered ? 'No entry matches' : 'Nothing is recorded yet'} />} />
+      <PagedTable
+        label="Audit log"
+        paged={paged}
+        columns={columns}
+        rowKey={({ id }) => id}
+        empty={<Empty icon="search" title={filtered ? 'No entry matches' : 'Nothing is recorded yet'} />}
+      />
     </>
   );
 }

@@ -25,8 +25,18 @@ const lifetimes = [
 
 /** Suggestions for the fields that take a tenant's name. */
 export function TenantNames({ id }: { id: string }) {
-  const { data } = useQuery({ queryKey: ['tenant-names'], queryFn: ({ signal }) => body(master.GET('/cube/tenants', { params: { query: { limit: 100 } }, signal })), refetchInterval: false });
-  return <datalist id={id}>{data?.data.map(({ name }) => <option key={name} value={name} />)}</datalist>;
+  const { data } = useQuery({
+    queryKey: ['tenant-names'],
+    queryFn: ({ signal }) => body(master.GET('/cube/tenants', { params: { query: { limit: 100 } }, signal })),
+    refetchInterval: false,
+  });
+  return (
+    <datalist id={id}>
+      {data?.data.map(({ name }) => (
+        <option key={name} value={name} />
+      ))}
+    </datalist>
+  );
 }
 
 /** Creates a key. Its secret exists only in this dialog's state. */
@@ -37,9 +47,17 @@ export function KeyDialog({ tenant: suggested, onClose }: { tenant: string; onCl
   const field = (name: keyof typeof form) => ({ value: form[name], onChange: (value: string) => setForm({ ...form, [name]: value }) });
   const { name, role, user, days } = form;
   const tenant = role === 'operator' ? session.tenant : form.tenant;
-  const create = useAction(() => body(master.POST('/cube/key', { body: { name, role, tenant: tenant.trim(), user: user.trim(), admin: admin && role === 'member', expires_in_seconds: Number(days) * 86400 } })), {
-    inline: true,
-  });
+  const create = useAction(
+    () =>
+      body(
+        master.POST('/cube/key', {
+          body: { name, role, tenant: tenant.trim(), user: user.trim(), admin: admin && role === 'member', expires_in_seconds: Number(days) * 86400 },
+        }),
+      ),
+    {
+      inline: true,
+    },
+  );
   const secret = create.data?.key?.secret;
   if (secret) {
     return (
@@ -63,7 +81,12 @@ export function KeyDialog({ tenant: suggested, onClose }: { tenant: string; onCl
           <TextField label="Tenant" required list="tenants" disabled={role === 'operator'} {...field('tenant')} value={tenant} />
           <SelectField label="Expires" options={lifetimes} {...field('days')} />
         </div>
-        <TextField label="User" placeholder="The key’s ID" hint="Owns the key’s runs and Projects. Name one if they should outlive the key." {...field('user')} />
+        <TextField
+          label="User"
+          placeholder="The key’s ID"
+          hint="Owns the key’s runs and Projects. Name one if they should outlive the key."
+          {...field('user')}
+        />
         {role === 'member' && <Checkbox label="Administrator: may add the tenant’s agents and models" checked={admin} onChange={setAdmin} />}
       </Form>
     </Dialog>

@@ -36,7 +36,12 @@ const columns: Column<Key>[] = [
   { header: 'User', optional: true, cell: ({ id, user }) => <span className="wrap">{user === id ? '–' : user}</span> },
   { header: 'Status', cell: ({ status }) => <StatusBadge status={status} /> },
   { header: 'Created', optional: true, align: 'right', cell: ({ created_at }) => <RelativeTime at={created_at} /> },
-  { header: 'Expires', optional: true, align: 'right', cell: ({ expires_at, revoked_at }) => <RelativeTime at={revoked_at ? undefined : expires_at} /> },
+  {
+    header: 'Expires',
+    optional: true,
+    align: 'right',
+    cell: ({ expires_at, revoked_at }) => <RelativeTime at={revoked_at ? undefined : expires_at} />,
+  },
   { header: 'Actions', hideHeader: true, align: 'right', cell: (key) => key.status === 'ACTIVE' && <Revoke apiKey={key} /> },
 ];
 

@@ -4,14 +4,24 @@ import { Checkbox, Dialog, Form, TextField } from '../../components';
 import { grants, limits } from './quota';
 
 const noQuota: Master['TenantQuota'] = { sandboxes: 0, cpu_millis: 0, memory_bytes: 0, disk_bytes: 0, creates_per_second: 0 };
-const usualGrants: Master['TenantGrants'] = { sandboxes: true, hosts: false, drivers: false, host_mounts: false, capabilities: false, private_networks: false, run_templates: false };
+const usualGrants: Master['TenantGrants'] = {
+  sandboxes: true,
+  hosts: false,
+  drivers: false,
+  host_mounts: false,
+  capabilities: false,
+  private_networks: false,
+  run_templates: false,
+};
 
 /** Creates a tenant, or changes one. It sends only the edited settings, so it undoes nobody else's change. */
 export function TenantDialog({ tenant, onClose }: { tenant?: Master['Tenant']; onClose: () => void }) {
   const [name, setName] = useState(tenant?.name ?? '');
   const [typed, setTyped] = useState<Record<string, string>>({});
   const [granted, setGranted] = useState<Record<string, boolean>>({});
-  const quota = Object.fromEntries(limits.filter((limit) => limit.name in typed).map((limit) => [limit.name, Math.ceil(Number(typed[limit.name]) * limit.unit)]));
+  const quota = Object.fromEntries(
+    limits.filter((limit) => limit.name in typed).map((limit) => [limit.name, Math.ceil(Number(typed[limit.name]) * limit.unit)]),
+  );
   const save = useAction(
     () =>
       tenant
@@ -23,7 +33,16 @@ export function TenantDialog({ tenant, onClose }: { tenant?: Master['Tenant']; o
   return (
     <Dialog title={tenant ? `Edit ${tenant.name}` : 'Create a tenant'} onClose={onClose}>
       <Form submit={tenant ? 'Save' : 'Create tenant'} disabled={!edited} action={save} onSubmit={() => save.mutate()} onCancel={onClose}>
-        {!tenant && <TextField label="Name" required maxLength={63} hint="Lowercase letters, digits and dashes. It cannot be changed." value={name} onChange={setName} />}
+        {!tenant && (
+          <TextField
+            label="Name"
+            required
+            maxLength={63}
+            hint="Lowercase letters, digits and dashes. It cannot be changed."
+            value={name}
+            onChange={setName}
+          />
+        )}
         <fieldset className="settings">
           <legend>Quota</legend>
           <div className="fields">
@@ -45,7 +64,12 @@ export function TenantDialog({ tenant, onClose }: { tenant?: Master['Tenant']; o
         <fieldset className="settings">
           <legend>Grants</legend>
           {grants.map(([grant, allows]) => (
-            <Checkbox key={grant} label={allows} checked={granted[grant] ?? (tenant?.grants ?? usualGrants)[grant]} onChange={(on) => setGranted({ ...granted, [grant]: on })} />
+            <Checkbox
+              key={grant}
+              label={allows}
+              checked={granted[grant] ?? (tenant?.grants ?? usualGrants)[grant]}
+              onChange={(on) => setGranted({ ...granted, [grant]: on })}
+            />
           ))}
         </fieldset>
       </Form>

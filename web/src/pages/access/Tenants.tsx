@@ -43,7 +43,11 @@ export function Tenants() {
     const page = await body(master.GET('/cube/tenants', { params: { query: { cursor, limit } }, signal }));
     return { rows: page.data, next: page.next };
   });
-  const use = useQuery({ queryKey: ['holdings'], queryFn: ({ signal }) => body(master.GET('/cube/usage', { params: { query: emptyRange }, signal })), refetchInterval: 5000 });
+  const use = useQuery({
+    queryKey: ['holdings'],
+    queryFn: ({ signal }) => body(master.GET('/cube/usage', { params: { query: emptyRange }, signal })),
+    refetchInterval: 5000,
+  });
   const current = new Map(use.data?.data.map((row) => [row.tenant, row.current]));
   const columns: Column<Tenant>[] = [
     {

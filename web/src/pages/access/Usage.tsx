@@ -26,7 +26,12 @@ function Holdings({ rows }: { rows: Row[] }) {
         const used = rows.reduce((sum, row) => sum + row.current[name], 0);
         const limit = rows.length === 1 ? (rows[0]?.quota[name] ?? 0) : 0;
         return (
-          <Stat key={name} label={`${label} now`} value={format(used)} note={rows.length > 1 ? 'All tenants' : limit > 0 ? `of a quota of ${format(limit)}` : 'No quota'}>
+          <Stat
+            key={name}
+            label={`${label} now`}
+            value={format(used)}
+            note={rows.length > 1 ? 'All tenants' : limit > 0 ? `of a quota of ${format(limit)}` : 'No quota'}
+          >
             {limit > 0 && <Meter label={`${label} quota`} value={used} max={limit} />}
           </Stat>
         );
@@ -49,10 +54,16 @@ export function Usage() {
       {(rows) => (
         <>
           <Holdings rows={rows} />
-          <Card title={isOperator ? 'Running time by tenant' : 'Running time'} flush actions={<SelectField label="Period" hideLabel options={ranges} value={range} onChange={setRange} />}>
+          <Card
+            title={isOperator ? 'Running time by tenant' : 'Running time'}
+            flush
+            actions={<SelectField label="Period" hideLabel options={ranges} value={range} onChange={setRange} />}
+          >
             <Table label="Usage" columns={columns} rows={rows.toSorted((a, b) => b.cpu_seconds - a.cpu_seconds)} rowKey={(row) => row.tenant} />
           </Card>
-          <p className="muted small">Time counts while a sandbox runs, multiplied by its size and not by its load. “paddock usage” reports any range of dates.</p>
+          <p className="muted small">
+            Time counts while a sandbox runs, multiplied by its size and not by its load. “paddock usage” reports any range of dates.
+          </p>
         </>
       )}
     </Async>

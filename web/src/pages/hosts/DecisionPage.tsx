@@ -51,7 +51,14 @@ export default function DecisionPage() {
         description={description}
         actions={again && <LinkButton href={again}>Where would it go now?</LinkButton>}
       />
-      {attempts.length > 1 && <Segmented label="Attempt" value={String(decision?.attempt)} options={attempts.map((each) => [String(each.attempt), `Attempt ${each.attempt}`])} onChange={setAttempt} />}
+      {attempts.length > 1 && (
+        <Segmented
+          label="Attempt"
+          value={String(decision?.attempt)}
+          options={attempts.map((each) => [String(each.attempt), `Attempt ${each.attempt}`])}
+          onChange={setAttempt}
+        />
+      )}
       <Async query={query} empty={empty}>
         {() => decision && <Explanation decision={decision} parts={decision.parts} runner_up_parts={decision.runner_up_parts} />}
       </Async>

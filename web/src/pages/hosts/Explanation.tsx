@@ -11,7 +11,10 @@ type Decision = Master['Decision'];
 
 function whyChosen(scoring: Scoring): string {
   const { fit, considered, score, runner_up, runner_up_score = 0 } = scoring.decision;
-  if (!runner_up) return considered === 1 ? 'It is the only host, and it passed every filter.' : `It is the only one of ${considered} hosts that passed every filter.`;
+  if (!runner_up)
+    return considered === 1
+      ? 'It is the only host, and it passed every filter.'
+      : `It is the only one of ${considered} hosts that passed every filter.`;
   const fitting = `${fit} of ${plural(considered, 'host')} passed every filter.`;
   if (score === runner_up_score) return `${fitting} It tied with ${runner_up}, and the seed broke the tie.`;
   if (score < runner_up_score) return `${fitting} The profile draws among the best hosts, so it won although ${runner_up} scored higher.`;
@@ -76,7 +79,8 @@ function Remedy({ decision }: { decision: Decision }) {
   );
 }
 
-const term = (list: Master['Requirement'][]) => list.map(({ key, operator, values = [] }) => `${key} ${operator} ${values.join('|')}`.trim()).join(' and ');
+const term = (list: Master['Requirement'][]) =>
+  list.map(({ key, operator, values = [] }) => `${key} ${operator} ${values.join('|')}`.trim()).join(' and ');
 
 function Request({ decision: { request, profile, clipped } }: { decision: Decision }) {
   const { resources, affinity, template_id } = request;
@@ -106,7 +110,9 @@ export function Explanation({ out, ...scoring }: Scoring & { out?: Master['Dropp
   const { decision } = scoring;
   const { host_id, code, reason = '', relaxed, after, considered } = decision;
   const filter = culprit(decision);
-  const [here, full, none] = out ? ['It would run on', 'No host has room', 'No host is eligible'] : ['Placed on', 'No host had room', 'No host was eligible'];
+  const [here, full, none] = out
+    ? ['It would run on', 'No host has room', 'No host is eligible']
+    : ['Placed on', 'No host had room', 'No host was eligible'];
   return (
     <>
       {after && <Notice tone="warn">The previous attempt failed: {after}</Notice>}
@@ -116,12 +122,18 @@ export function Explanation({ out, ...scoring }: Scoring & { out?: Master['Dropp
         </Verdict>
       ) : (
         <Verdict placed={false} title={code === 'no_capacity' ? full : none}>
-          {filter ? `${filter.hosts} of ${plural(considered, 'host')} failed the filter “${filterTitle(filter.plugin)}”${filter.hosts < considered ? ', and the rest failed others' : ''}.` : capitalize(reason)}{' '}
+          {filter
+            ? `${filter.hosts} of ${plural(considered, 'host')} failed the filter “${filterTitle(filter.plugin)}”${filter.hosts < considered ? ', and the rest failed others' : ''}.`
+            : capitalize(reason)}{' '}
           <code>{code}</code>
         </Verdict>
       )}
       {relaxed && <Notice tone="warn">No host passed at first, so the scheduler skipped these filters: {relaxed.join(', ')}.</Notice>}
-      {decision.blind && <Notice tone="warn">Too many hosts stopped reporting at once, so the scheduler used their last known state. Check the network and the database.</Notice>}
+      {decision.blind && (
+        <Notice tone="warn">
+          Too many hosts stopped reporting at once, so the scheduler used their last known state. Check the network and the database.
+        </Notice>
+      )}
       <div className="columns">
         <Funnel decision={decision} out={out} />
         {host_id ? <Scores {...scoring} /> : <Remedy decision={decision} />}

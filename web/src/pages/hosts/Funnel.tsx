@@ -17,7 +17,11 @@ function Bar({ all, left, dropped }: { all: number; left: number; dropped: numbe
   return (
     <div className="funnel-bar" aria-hidden="true">
       {parts.flatMap(([kind, hosts]) =>
-        all <= maxCells ? Array.from({ length: hosts }, (_, i) => <i key={`${kind}${i}`} className={kind} />) : hosts > 0 ? [<i key={kind} className={kind} style={{ flexGrow: hosts }} />] : [],
+        all <= maxCells
+          ? Array.from({ length: hosts }, (_, i) => <i key={`${kind}${i}`} className={kind} />)
+          : hosts > 0
+            ? [<i key={kind} className={kind} style={{ flexGrow: hosts }} />]
+            : [],
       )}
     </div>
   );

@@ -8,18 +8,28 @@ function DrainDialog({ host, onClose }: { host: Host; onClose: () => void }) {
   const [minutes, setMinutes] = useState('30');
   const [force, setForce] = useState(false);
   const seconds = Math.round(Number(minutes) * 60);
-  const drain = useAction(() => master.PUT('/internal/meta/nodes/{node_id}/drain', { params: { path: { node_id: host.node_id } }, body: { deadline_seconds: seconds, force } }), {
-    inline: true,
-    done: `Draining ${host.node_id}`,
-    onSuccess: onClose,
-  });
+  const drain = useAction(
+    () =>
+      master.PUT('/internal/meta/nodes/{node_id}/drain', { params: { path: { node_id: host.node_id } }, body: { deadline_seconds: seconds, force } }),
+    {
+      inline: true,
+      done: `Draining ${host.node_id}`,
+      onSuccess: onClose,
+    },
+  );
   return (
     <Dialog title={`Drain ${host.node_id}?`} onClose={onClose}>
       <Form submit={force ? 'Drain and delete' : 'Drain'} danger={force} action={drain} onSubmit={() => drain.mutate()} onCancel={onClose}>
         <p>The host gets no new sandboxes, and the drain waits for the others to end. It has {plural(host.sandboxes, 'sandbox', 'sandboxes')} now.</p>
         <TextField label="Deadline (minutes)" type="number" min={0} required={force} placeholder="None" value={minutes} onChange={setMinutes} />
         <Checkbox label="Delete the sandboxes that remain at the deadline" checked={force} onChange={setForce} />
-        {force && <Notice tone="warn">{seconds > 0 ? 'Their files and processes will be lost.' : 'This deletes the host’s sandboxes now. Their files and processes will be lost.'}</Notice>}
+        {force && (
+          <Notice tone="warn">
+            {seconds > 0
+              ? 'Their files and processes will be lost.'
+              : 'This deletes the host’s sandboxes now. Their files and processes will be lost.'}
+          </Notice>
+        )}
       </Form>
     </Dialog>
   );

@@ -1,7 +1,23 @@
 import { useQuery } from '@tanstack/react-query';
 import { Link, useParams } from 'wouter';
 import { body, master, type Master } from '../../api';
-import { Async, Badge, Card, Empty, Facts, Id, Meter, Notice, PagedTable, PageHeader, RelativeTime, Stat, StatusBadge, usePaged, type Column } from '../../components';
+import {
+  Async,
+  Badge,
+  Card,
+  Empty,
+  Facts,
+  Id,
+  Meter,
+  Notice,
+  PagedTable,
+  PageHeader,
+  RelativeTime,
+  Stat,
+  StatusBadge,
+  usePaged,
+  type Column,
+} from '../../components';
 import { capitalize, formatBytes, formatCpu, formatNumber, plural } from '../../lib/format';
 import { HostActions } from './HostActions';
 import { HostHealth, OperatorOnly, type Host } from './parts';
@@ -102,17 +118,31 @@ function Sandboxes({ id }: { id: string }) {
   return (
     <>
       <h2>Sandboxes</h2>
-      <PagedTable label="Sandboxes" paged={paged} columns={columns} rowKey={(sandbox) => sandbox.sandbox_id} empty={<Empty icon="sandbox" title="No sandboxes on this host" />} />
+      <PagedTable
+        label="Sandboxes"
+        paged={paged}
+        columns={columns}
+        rowKey={(sandbox) => sandbox.sandbox_id}
+        empty={<Empty icon="sandbox" title="No sandboxes on this host" />}
+      />
     </>
   );
 }
 
 function HostView({ id }: { id: string }) {
-  const query = useQuery({ queryKey: ['host', id], queryFn: ({ signal }) => body(master.GET('/internal/meta/nodes/{node_id}', { params: { path: { node_id: id } }, signal })) });
+  const query = useQuery({
+    queryKey: ['host', id],
+    queryFn: ({ signal }) => body(master.GET('/internal/meta/nodes/{node_id}', { params: { path: { node_id: id } }, signal })),
+  });
   const current = query.isError ? undefined : query.data?.data;
   return (
     <>
-      <PageHeader title={id} crumbs={[{ label: 'Hosts', href: '/hosts' }]} meta={current && <HostHealth host={current} />} actions={current && <HostActions host={current} />} />
+      <PageHeader
+        title={id}
+        crumbs={[{ label: 'Hosts', href: '/hosts' }]}
+        meta={current && <HostHealth host={current} />}
+        actions={current && <HostActions host={current} />}
+      />
       <Async query={query}>
         {({ data: host }) =>
           host && (

@@ -16,8 +16,18 @@ const columns: Column<Host>[] = [
     ),
   },
   { header: 'Health', cell: (host) => <HostHealth host={host} /> },
-  { header: 'CPU allocated', optional: true, cell: ({ allocated, allocatable }) => <Load label="CPU allocated" used={allocated.milli_cpu} limit={allocatable.milli_cpu} format={formatCpu} /> },
-  { header: 'Memory allocated', optional: true, cell: ({ allocated, allocatable }) => <Load label="Memory allocated" used={allocated.mem_bytes} limit={allocatable.mem_bytes} format={formatBytes} /> },
+  {
+    header: 'CPU allocated',
+    optional: true,
+    cell: ({ allocated, allocatable }) => <Load label="CPU allocated" used={allocated.milli_cpu} limit={allocatable.milli_cpu} format={formatCpu} />,
+  },
+  {
+    header: 'Memory allocated',
+    optional: true,
+    cell: ({ allocated, allocatable }) => (
+      <Load label="Memory allocated" used={allocated.mem_bytes} limit={allocatable.mem_bytes} format={formatBytes} />
+    ),
+  },
   { header: 'CPU busy', optional: true, align: 'right', cell: (host) => `${Math.round(host.cpu_util)}%` },
   { header: 'Sandboxes', align: 'right', cell: (host) => formatNumber(host.sandboxes) },
   { header: 'Heartbeat', optional: true, align: 'right', cell: (host) => <RelativeTime at={host.heartbeat_at} /> },
@@ -37,7 +47,9 @@ function Hosts() {
   const [health, setHealth] = useParam('health');
   const q = useDebounced(search.trim());
   const paged = usePaged(['hosts', q, health], async ({ cursor, limit, signal }) => {
-    const page = await body(master.GET('/internal/meta/nodes', { params: { query: { q: q || undefined, health: health || undefined, cursor, limit } }, signal }));
+    const page = await body(
+      master.GET('/internal/meta/nodes', { params: { query: { q: q || undefined, health: health || undefined, cursor, limit } }, signal }),
+    );
     return { rows: page.data, next: page.next, total: page.total };
   });
   const empty =

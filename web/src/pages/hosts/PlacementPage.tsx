@@ -97,7 +97,10 @@ function Failures() {
 export default function PlacementPage() {
   return (
     <OperatorOnly title="Placement">
-      <PageHeader title="Placement" description="Describe a sandbox to see where the scheduler would put it now, and why. Nothing is reserved or created." />
+      <PageHeader
+        title="Placement"
+        description="Describe a sandbox to see where the scheduler would put it now, and why. Nothing is reserved or created."
+      />
       <DryRun />
       <Failures />
     </OperatorOnly>

@@ -28,7 +28,14 @@ function Files({ diff, view }: { diff: Diff; view: ViewType }) {
         const size = file.insertions + file.deletions;
         const fits = size <= left;
         if (fits) left -= size;
-        return <FilePatch key={diff.files.findIndex(({ path }) => path === file.path) === i ? `/${file.path}` : i} file={file} view={view} startsOpen={fits} />;
+        return (
+          <FilePatch
+            key={diff.files.findIndex(({ path }) => path === file.path) === i ? `/${file.path}` : i}
+            file={file}
+            view={view}
+            startsOpen={fits}
+          />
+        );
       })}
       {more > 0 && <p className="file-note muted">{plural(more, 'more file')} changed. “paddock run diff” prints them all.</p>}
     </>
@@ -68,12 +75,15 @@ export function Changes({ run, thread: { transcript, loaded } }: { run: Run; thr
   const live = mayPreview && loaded && isOpen(run) && run.phase === 'running' && baseCommitId !== '';
 
   // Each preview is an exec in the sandbox, so it is taken only when the agent may have changed something.
-  const edits = transcript.items.filter((item) => item.type === 'tool' && item.status === 'completed' && !['read', 'search', 'think', 'fetch'].includes(item.kind));
+  const edits = transcript.items.filter(
+    (item) => item.type === 'tool' && item.status === 'completed' && !['read', 'search', 'think', 'fetch'].includes(item.kind),
+  );
   const moment = useDebounced(`${transcript.turns} ${edits.length} ${edits.at(-1)?.key}`, 600);
   const [previewed, setPreviewed] = useState(moment);
   const query = useQuery({
     queryKey: ['run-diff', run.id, saved ? 'saved' : previewed],
-    queryFn: () => (saved ? body(cloud.GET('/api/v1/tenants/{tenant}/runs/{run}/revision/diff', { params: { path } })) : previewDiff(sandboxId, baseCommitId)),
+    queryFn: () =>
+      saved ? body(cloud.GET('/api/v1/tenants/{tenant}/runs/{run}/revision/diff', { params: { path } })) : previewDiff(sandboxId, baseCommitId),
     enabled: saved || live,
     placeholderData: keepPreviousData,
     refetchInterval: false,
@@ -92,7 +102,13 @@ export function Changes({ run, thread: { transcript, loaded } }: { run: Run; thr
       They appear here as the agent edits files.
     </Empty>
   );
-  const absent = isSettled(run) ? <Empty icon="alert" title="No work was saved" /> : mayPreview ? unchanged : <Empty icon="file" title="The diff appears when the run ends" />;
+  const absent = isSettled(run) ? (
+    <Empty icon="alert" title="No work was saved" />
+  ) : mayPreview ? (
+    unchanged
+  ) : (
+    <Empty icon="file" title="The diff appears when the run ends" />
+  );
   return (
     <section className="card pane" aria-labelledby="changes">
       <div className="card-header">

@@ -47,7 +47,11 @@ export const FilePatch = memo(function FilePatch({ file, view, startsOpen }: { f
   const { path, patch = '', binary } = file;
   const [added, deleted] = [/\nnew file mode/.test(patch), /\ndeleted file mode/.test(patch)];
   const mode = modes[/\nnew (?:mode|file mode(?! 100644)) (\d+)/.exec(patch)?.[1] ?? ''];
-  const note = binary ? 'A binary file.' : patch === '' ? 'This patch is too large to show, or was not recorded. “paddock run diff” prints it.' : !patch.includes('\n@@') && 'No lines changed.';
+  const note = binary
+    ? 'A binary file.'
+    : patch === ''
+      ? 'This patch is too large to show, or was not recorded. “paddock run diff” prints it.'
+      : !patch.includes('\n@@') && 'No lines changed.';
   return (
     <details className="file" open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>

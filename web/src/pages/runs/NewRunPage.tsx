@@ -15,7 +15,8 @@ const badBundle = (message: string, remedy: string) => new ApiError(400, { code:
 
 async function upload(tenant: string, file: File): Promise<string> {
   if (file.size > maxBundle) throw badBundle(`the bundle is larger than ${formatBytes(maxBundle)}`, 'start this run with `paddock run`');
-  if (!/^# v\d git bundle/.test(await file.slice(0, 32).text())) throw badBundle(`the file ${file.name} is not a Git bundle`, 'create one with `git bundle create`');
+  if (!/^# v\d git bundle/.test(await file.slice(0, 32).text()))
+    throw badBundle(`the file ${file.name} is not a Git bundle`, 'create one with `git bundle create`');
   const digest = hex(new Uint8Array(await crypto.subtle.digest('SHA-256', await file.arrayBuffer())));
   const response = await apiFetch(`/cloud/api/v1/tenants/${encodeURIComponent(tenant)}/uploads/${digest}`, { method: 'PUT', body: file });
   return ((await response.json()) as Cloud['Upload']).url;
@@ -26,7 +27,20 @@ const sources = [
   ['bundle', 'Git bundle'],
 ] as const;
 
-const blank = { prompt: '', repository: '', ref: '', credential: '', agent: '', model: '', template: '', cpu: '', memory: '', minutes: '', tokens: '', allowOut: '' };
+const blank = {
+  prompt: '',
+  repository: '',
+  ref: '',
+  credential: '',
+  agent: '',
+  model: '',
+  template: '',
+  cpu: '',
+  memory: '',
+  minutes: '',
+  tokens: '',
+  allowOut: '',
+};
 const scaled = (text: string, unit: number) => (text === '' ? undefined : Math.round(Number(text) * unit));
 
 function RunForm({ registry }: { registry: Registry }) {
@@ -72,10 +86,18 @@ function RunForm({ registry }: { registry: Registry }) {
   return (
     <Form submit="Start run" action={start} onSubmit={() => start.mutate()} onCancel={() => navigate('/runs')}>
       <TextArea label="Task" required rows={6} spellCheck placeholder="What should the agent do?" {...field('prompt')} />
-      {isSecureContext && <Segmented label="Source of the repository" value={source} options={sources} onChange={(next) => next !== source && choose(next)} />}
+      {isSecureContext && (
+        <Segmented label="Source of the repository" value={source} options={sources} onChange={(next) => next !== source && choose(next)} />
+      )}
       <div className="run-source">
         {source === 'url' ? (
-          <TextField label="Repository" required placeholder="https://git.example.com/site.git" hint="The server clones it. For a local clone, upload a bundle or use “paddock run”." {...field('repository')} />
+          <TextField
+            label="Repository"
+            required
+            placeholder="https://git.example.com/site.git"
+            hint="The server clones it. For a local clone, upload a bundle or use “paddock run”."
+            {...field('repository')}
+          />
         ) : (
           <div className="field">
             <label htmlFor="bundle">Bundle</label>
@@ -89,7 +111,13 @@ function RunForm({ registry }: { registry: Registry }) {
       </div>
       <div className="fields">
         <SelectField label="Agent" options={registry.agents.map(({ name }) => [name, name])} {...field('agent')} value={agent?.name ?? ''} />
-        <SelectField label="Model" disabled={!model} options={model ? models.map(({ name, model: id }) => [name, name === id ? name : `${name} (${id})`]) : [['', 'None']]} {...field('model')} value={model?.name ?? ''} />
+        <SelectField
+          label="Model"
+          disabled={!model}
+          options={model ? models.map(({ name, model: id }) => [name, name === id ? name : `${name} (${id})`]) : [['', 'None']]}
+          {...field('model')}
+          value={model?.name ?? ''}
+        />
         <TemplateField placeholder="Default" {...field('template')} />
       </div>
       <Checkbox label="Wait for my follow-up messages after the agent’s turn" checked={keepOpen} onChange={setKeepOpen} />
@@ -102,7 +130,12 @@ function RunForm({ registry }: { registry: Registry }) {
             <TextField label="Timeout (minutes)" type="number" min={1} placeholder="None" {...field('minutes')} />
             <TextField label="Token budget" type="number" min={1} placeholder="The model’s" {...field('tokens')} />
           </div>
-          <TextField label="Allowed destinations" placeholder="proxy.golang.org, *.npmjs.org" hint="The model and the repository need no rule." {...field('allowOut')} />
+          <TextField
+            label="Allowed destinations"
+            placeholder="proxy.golang.org, *.npmjs.org"
+            hint="The model and the repository need no rule."
+            {...field('allowOut')}
+          />
           {source === 'url' && <TextField label="Git credential" placeholder="The one for the repository’s host" {...field('credential')} />}
         </div>
       </details>
@@ -121,7 +154,11 @@ function NewRun() {
   return (
     <div className="stack run-form">
       <PageHeader title="New run" crumbs={[{ label: 'Runs', href: '/runs' }]} />
-      {canWrite ? <Async query={query}>{(registry) => (isReady(registry) ? form(registry) : <Setup registry={registry} />)}</Async> : <Notice>A read-only key cannot start runs.</Notice>}
+      {canWrite ? (
+        <Async query={query}>{(registry) => (isReady(registry) ? form(registry) : <Setup registry={registry} />)}</Async>
+      ) : (
+        <Notice>A read-only key cannot start runs.</Notice>
+      )}
     </div>
   );
 }

@@ -16,13 +16,22 @@ export function RunActions({ run }: { run: Run }) {
 
   const askToEnd = async () => {
     const body = 'This interrupts the agent’s turn and discards queued messages. The work so far is saved.';
-    if (run.threadState === 'idle' || (await confirmAction({ title: 'Finish while the agent works?', body, action: 'Finish', danger: false }))) end.mutate();
+    if (run.threadState === 'idle' || (await confirmAction({ title: 'Finish while the agent works?', body, action: 'Finish', danger: false })))
+      end.mutate();
   };
   const askToCancel = async () => {
-    if (await confirmAction({ title: 'Cancel this run?', body: 'The agent stops, and the work so far is saved.', action: 'Stop the run' })) cancel.mutate();
+    if (await confirmAction({ title: 'Cancel this run?', body: 'The agent stops, and the work so far is saved.', action: 'Stop the run' }))
+      cancel.mutate();
   };
   const askToDelete = async () => {
-    if (await confirmAction({ title: 'Delete this run?', body: 'Its thread and its Revision cannot be restored. Branches that you fetched stay.', action: 'Delete' })) remove.mutate();
+    if (
+      await confirmAction({
+        title: 'Delete this run?',
+        body: 'Its thread and its Revision cannot be restored. Branches that you fetched stay.',
+        action: 'Delete',
+      })
+    )
+      remove.mutate();
   };
 
   if (isSettled(run)) {
@@ -38,7 +47,13 @@ export function RunActions({ run }: { run: Run }) {
         Cancel run
       </Button>
       {run.keepOpen && (
-        <Button variant="primary" icon="check" disabled={!isOpen(run) || run.phase !== 'running'} busy={end.isPending} onClick={() => void askToEnd()}>
+        <Button
+          variant="primary"
+          icon="check"
+          disabled={!isOpen(run) || run.phase !== 'running'}
+          busy={end.isPending}
+          onClick={() => void askToEnd()}
+        >
           Finish and save
         </Button>
       )}

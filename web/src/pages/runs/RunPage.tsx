@@ -31,7 +31,10 @@ function Summary({ run }: { run: Run }) {
     ['Continues', resume && <Link href={`/runs/${resume}`}>{shortId(resume)}</Link>],
     ['Agent', [run.agent ?? run.executorId, run.model].filter(Boolean).join(' · ')],
     ['Tokens', usage.requests > 0 && (tokenBudget ? `${tokens} of ${formatNumber(tokenBudget)}` : tokens)],
-    ['Sandbox', sandboxId && run.phase !== 'done' && (isOperator || grants.sandboxes) && <Id id={sandboxId} short href={`/sandboxes/${sandboxId}`} />],
+    [
+      'Sandbox',
+      sandboxId && run.phase !== 'done' && (isOperator || grants.sandboxes) && <Id id={sandboxId} short href={`/sandboxes/${sandboxId}`} />,
+    ],
     ['Started', <RelativeTime at={run.createdAt} />],
   ];
   return (
@@ -54,7 +57,12 @@ function RunView({ run }: { run: Run }) {
   const title = titleOf(run);
   return (
     <div className="stack run">
-      <PageHeader title={title.length > 70 ? `${title.slice(0, 69)}…` : title} crumbs={crumbs} meta={<RunStatus run={run} />} actions={canWrite && <RunActions run={run} />} />
+      <PageHeader
+        title={title.length > 70 ? `${title.slice(0, 69)}…` : title}
+        crumbs={crumbs}
+        meta={<RunStatus run={run} />}
+        actions={canWrite && <RunActions run={run} />}
+      />
       <Summary run={run} />
       {run.error && <ErrorBox error={run.error} />}
       {run.warning && (

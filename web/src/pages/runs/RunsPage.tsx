@@ -40,7 +40,9 @@ function Runs() {
   const [show, setShow] = useParam('show', 'all');
   const registry = useRegistry().data;
   const paged = usePaged(['runs', show], async ({ cursor, limit, signal }) => {
-    const page = await body(cloud.GET('/api/v1/tenants/{tenant}/runs', { params: { path: { tenant }, query: { show, after: cursor, limit } }, signal }));
+    const page = await body(
+      cloud.GET('/api/v1/tenants/{tenant}/runs', { params: { path: { tenant }, query: { show, after: cursor, limit } }, signal }),
+    );
     return { rows: page.items, next: page.nextCursor };
   });
   const start = canWrite && (

@@ -11,8 +11,8 @@ export function NeedsCloud({ children }: { children: ReactNode }) {
       <PageHeader title="Runs" />
       <div className="card">
         <Empty icon="run" title="Runs need the cloud role">
-          This master knows no Workspace API. Start <code>paddock cloud</code> and <code>paddock controller</code>, and set <code>console.cloud_url</code> on the master.{' '}
-          <code>paddock up</code> does all of this.
+          This master knows no Workspace API. Start <code>paddock cloud</code> and <code>paddock controller</code>, and set{' '}
+          <code>console.cloud_url</code> on the master. <code>paddock up</code> does all of this.
         </Empty>
       </div>
     </>
@@ -27,7 +27,10 @@ export function useRegistry() {
     refetchInterval: 5000,
     queryFn: async ({ signal }) => {
       const request = { params: { path: { tenant }, query: { limit: 100 } }, signal };
-      const [agents, models] = await Promise.all([body(cloud.GET('/api/v1/tenants/{tenant}/agents', request)), body(cloud.GET('/api/v1/tenants/{tenant}/models', request))]);
+      const [agents, models] = await Promise.all([
+        body(cloud.GET('/api/v1/tenants/{tenant}/agents', request)),
+        body(cloud.GET('/api/v1/tenants/{tenant}/models', request)),
+      ]);
       return { agents: agents.items, models: models.items };
     },
   });
@@ -36,19 +39,27 @@ export function useRegistry() {
 export type Registry = NonNullable<ReturnType<typeof useRegistry>['data']>;
 
 /** Whether some agent can run: it needs no model, or one that exists. */
-export const isReady = ({ agents, models }: Registry) => agents.some(({ protocols }) => protocols.length === 0 || models.some(({ protocol }) => protocols.includes(protocol)));
+export const isReady = ({ agents, models }: Registry) =>
+  agents.some(({ protocols }) => protocols.length === 0 || models.some(({ protocol }) => protocols.includes(protocol)));
 
 export function Setup({ registry: { agents, models } }: { registry: Registry }) {
   const { tenant, isOperator } = useSession();
   const flag = isOperator ? '' : ` --tenant ${tenant}`;
   const protocol = agents[0]?.protocols[0] ?? 'openai';
   const steps = [
-    { title: 'Add a model', done: models.length > 0 && agents.length === 0, command: `paddock model add main${flag} --protocol ${protocol} --url URL --model MODEL_ID --key-stdin < key.txt` },
+    {
+      title: 'Add a model',
+      done: models.length > 0 && agents.length === 0,
+      command: `paddock model add main${flag} --protocol ${protocol} --url URL --model MODEL_ID --key-stdin < key.txt`,
+    },
     { title: 'Add an agent', done: agents.length > 0, command: `paddock agent add opencode${flag}` },
   ];
   return (
     <Card title="Set up runs">
-      <p className="muted">A run needs an agent and a model that it supports. An administrator of the tenant adds them once, in a terminal. The model’s key never enters a sandbox.</p>
+      <p className="muted">
+        A run needs an agent and a model that it supports. An administrator of the tenant adds them once, in a terminal. The model’s key never enters
+        a sandbox.
+      </p>
       {steps.map(({ title, done, command }) => (
         <div key={title} className="stack tight">
           <div className="row">

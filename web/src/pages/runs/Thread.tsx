@@ -34,8 +34,17 @@ export function Thread({ run, thread: { transcript, loaded, error } }: { run: Ru
           </Button>
         )}
       </div>
-      <div ref={log} className="pane-body thread" role="log" aria-label="Messages and tool calls" tabIndex={0} onScroll={({ currentTarget: e }) => setFollowing(e.scrollHeight - e.scrollTop - e.clientHeight < 40)}>
-        {transcript.dropped > 0 && <p className="thread-note muted small">{plural(transcript.dropped, 'earlier item')} not shown. “paddock run logs” prints them all.</p>}
+      <div
+        ref={log}
+        className="pane-body thread"
+        role="log"
+        aria-label="Messages and tool calls"
+        tabIndex={0}
+        onScroll={({ currentTarget: e }) => setFollowing(e.scrollHeight - e.scrollTop - e.clientHeight < 40)}
+      >
+        {transcript.dropped > 0 && (
+          <p className="thread-note muted small">{plural(transcript.dropped, 'earlier item')} not shown. “paddock run logs” prints them all.</p>
+        )}
         {transcript.items.map((item) => (
           <ThreadItem key={item.key} item={item} live={!isSettled(run)} busy={transcript.turn !== undefined} />
         ))}

@@ -3,7 +3,15 @@ import { Badge, Icon, RelativeTime, type IconName } from '../../components';
 import { Prose } from './Prose';
 import { isFinished, type Item } from './transcript';
 
-const icons: Record<string, IconName> = { execute: 'terminal', search: 'search', fetch: 'download', delete: 'trash', read: 'file', edit: 'file', move: 'file' };
+const icons: Record<string, IconName> = {
+  execute: 'terminal',
+  search: 'search',
+  fetch: 'download',
+  delete: 'trash',
+  read: 'file',
+  edit: 'file',
+  move: 'file',
+};
 
 function Tool({ tool, live }: { tool: Item & { type: 'tool' }; live: boolean }) {
   const line = (

@@ -38,9 +38,11 @@ export const startRun = (tenant: string, request: Cloud['StartRunRequest']) =>
 /** Whether the run's outcome is known. */
 export const isSettled = (run: Run) => run.phase === 'releasing' || run.phase === 'done';
 /** Whether the agent still takes messages. */
-export const isOpen = (run: Run) => !isSettled(run) && run.phase !== 'delivering' && !run.endReason && run.threadState !== 'ending' && run.threadState !== 'ended';
+export const isOpen = (run: Run) =>
+  !isSettled(run) && run.phase !== 'delivering' && !run.endReason && run.threadState !== 'ending' && run.threadState !== 'ended';
 
 /** A run's ID begins with a timestamp, so its end tells runs apart. */
 export const shortId = (id: string) => id.slice(-8);
 export const titleOf = (run: Run) => run.prompt?.trim().split('\n')[0] || `Run ${shortId(run.id)}`;
-export const sourceOf = ({ repository = '' }: Run) => (repository.startsWith('paddock-upload:') ? 'Uploaded repository' : repository.replace(/^https?:\/\/|\.git$/g, ''));
+export const sourceOf = ({ repository = '' }: Run) =>
+  repository.startsWith('paddock-upload:') ? 'Uploaded repository' : repository.replace(/^https?:\/\/|\.git$/g, '');

@@ -16,7 +16,14 @@ git -c core.quotePath=false diff --no-renames --no-ext-diff --no-textconv --no-c
 
 /** Compares a live run's checkout with its base commit. Like `paddock run shell`, it runs git in the sandbox as the agent's user. */
 export async function previewDiff(sandbox: string, base: string): Promise<Diff> {
-  const request = { sandbox_id: sandbox, command: ['sh', '-c', script, 'sh', base], cwd: '/workspace/repo', user: '1000:1000', envs: { HOME: '/nonexistent' }, timeout_ms: 20_000 };
+  const request = {
+    sandbox_id: sandbox,
+    command: ['sh', '-c', script, 'sh', base],
+    cwd: '/workspace/repo',
+    user: '1000:1000',
+    envs: { HOME: '/nonexistent' },
+    timeout_ms: 20_000,
+  };
   const { response } = await master.POST('/cube/sandbox/exec', { body: request, parseAs: 'stream' });
   let [stdout, stderr] = ['', ''];
   for await (const lines of readLines(response)) {
@@ -25,7 +32,8 @@ export async function previewDiff(sandbox: string, base: string): Promise<Diff> 
       stdout += atob(event.stdout ?? '');
       stderr = (stderr + atob(event.stderr ?? '')).slice(-500);
       if (event.error) throw new ApiError(500, event.error);
-      if (event.exit && event.exit.code !== 0) throw new Error(`git could not read the checkout: ${decode(stderr) || `exit status ${event.exit.code}`}`);
+      if (event.exit && event.exit.code !== 0)
+        throw new Error(`git could not read the checkout: ${decode(stderr) || `exit status ${event.exit.code}`}`);
       if (event.exit || stdout.length >= maxBytes) return summarize(decode(stdout), stdout.length >= maxBytes);
     }
   }
@@ -42,7 +50,8 @@ function summarize(patch: string, cut: boolean): Diff {
     if (line.startsWith('diff --git ')) {
       // Without renames, the header has one path twice. A file that changes its type has two headers.
       const paths = line.slice('diff --git '.length);
-      if (line !== header) files.push({ path: paths.slice((paths.length + 1) / 2).replace(/^("?)b\//, '$1'), insertions: 0, deletions: 0, binary: false, patch: '' });
+      if (line !== header)
+        files.push({ path: paths.slice((paths.length + 1) / 2).replace(/^("?)b\//, '$1'), insertions: 0, deletions: 0, binary: false, patch: '' });
       [header, inHunk] = [line, false];
     }
     const file = files.at(-1);

@@ -96,7 +96,12 @@ function addUpdate(items: Item[], base: Base, turn: string | undefined, update: 
       return;
     case 'plan': {
       const steps = list(update.entries).slice(0, 100).map(fields);
-      const plan: Item = { ...base, type: 'plan', text: '', steps: steps.map((step) => ({ text: text(step.content).slice(0, 500), status: text(step.status) })) };
+      const plan: Item = {
+        ...base,
+        type: 'plan',
+        text: '',
+        steps: steps.map((step) => ({ text: text(step.content).slice(0, 500), status: text(step.status) })),
+      };
       const at = items.findLastIndex((item) => item.type === 'plan' || (item.type === 'user' && item.turn === turn));
       const earlier = items[at];
       if (earlier?.type === 'plan') items[at] = { ...plan, key: earlier.key };
