@@ -44,9 +44,10 @@ type Request struct {
 	Reference string
 	// Local allows the latter two. Who takes references from others leaves it
 	// false.
-	Local bool
-	Blobs source.Blobs // see source.Request
-	Auth  Auth
+	Local    bool
+	Verified bool         // see source.Request; diff ids are still checked
+	Blobs    source.Blobs // see source.Request
+	Auth     Auth
 	// InsecureRegistries are the registries that may be reached by plain HTTP,
 	// as host:port, or host:* for every port of a host.
 	InsecureRegistries []string
@@ -116,7 +117,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 	}
 	im.told = &progress{tell: r.Progress}
 	im.src, err = source.Resolve(ctx, source.Request{
-		Reference: r.Reference, Local: r.Local, Blobs: r.Blobs, Auth: source.Auth(r.Auth), InsecureRegistries: r.InsecureRegistries,
+		Reference: r.Reference, Local: r.Local, Verified: r.Verified, Blobs: r.Blobs, Auth: source.Auth(r.Auth), InsecureRegistries: r.InsecureRegistries,
 		Untrusted: r.Tenant != "", PrivateRegistries: r.TenantRegistries,
 		Platform: r.Platform, Limits: r.Limits.Source, Cache: r.Cache, Registries: r.Registries, Progress: im.told.arrived,
 	})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -85,7 +86,7 @@ func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Bas
 			return err
 		})
 	}
-	return &imagebuild.Base{Key: a.SHA256, Artifact: string(a.ID), Config: config, Layers: []imagebuild.BaseLayer{layer}}, nil
+	return &imagebuild.Base{Key: a.SHA256, Artifact: string(a.ID), Config: config, Layers: []imagebuild.BaseLayer{{Key: a.SHA256, Pull: layer}}}, nil
 }
 
 // templateConfig returns the configuration of a template's image, with the template's own settings
@@ -134,7 +135,7 @@ func (in *stepInputs) image(ctx context.Context, ref string) (*imagebuild.Base, 
 	in.t.say("image %s is %s", ref, im.Digest)
 	base := &imagebuild.Base{Key: strings.Join(im.DiffIDs(), " ")}
 	for i, l := range im.Layers {
-		base.Layers = append(base.Layers, func(ctx context.Context, read func(io.Reader) (string, error)) error {
+		pull := func(ctx context.Context, read func(io.Reader) (string, error)) error {
 			began := time.Now()
 			raw, err := im.Open(ctx, i)
 			if err != nil {
@@ -155,7 +156,8 @@ func (in *stepInputs) image(ctx context.Context, ref string) (*imagebuild.Base, 
 			}
 			in.t.say("  read layer %d of %d of %s: %d bytes in %s", i+1, len(im.Layers), ref, l.Size, time.Since(began).Round(time.Millisecond))
 			return nil
-		})
+		}
+		base.Layers = append(base.Layers, imagebuild.BaseLayer{Key: l.DiffID, Pull: pull})
 	}
 	base.Config, err = imagebuild.ConfigOf(im)
 	return base, err
@@ -176,26 +178,34 @@ func (in *stepInputs) credentialsFor(ref string) source.Auth {
 	return source.Auth{Username: in.req.RegistryUsername, Password: in.req.RegistryPassword}
 }
 
-// stepCache keeps the layers of a tenant's steps among its uploads, under the same quota.
+// stepCache keeps the layers of a tenant's steps and bases among its uploads, under the same quota.
 type stepCache struct {
 	c      *Center
 	tenant string
 }
 
 func (s stepCache) Find(ctx context.Context, key string) (string, error) {
-	u, err := s.c.statUpload(ctx, s.tenant, "step-"+key)
+	u, err := s.c.statUpload(ctx, s.tenant, template.StepPrefix+key)
 	if errors.Is(err, fault.UploadNotFound) {
 		return "", nil
 	}
 	return "sha256:" + u.SHA256, err
 }
 
-func (s stepCache) Open(ctx context.Context, key string) (io.ReadCloser, error) {
-	return s.c.openUpload(ctx, s.tenant, "step-"+key)
+func (s stepCache) Open(ctx context.Context, key string) (*imagebuild.CachedLayer, error) {
+	r, err := s.c.readUpload(ctx, s.tenant, template.StepPrefix+key)
+	if err != nil {
+		return nil, err
+	}
+	l := &imagebuild.CachedLayer{ReadCloser: r, Digest: template.DigestPrefix + r.want}
+	if f, ok := r.ReadCloser.(*os.File); ok {
+		l.Path = f.Name()
+	}
+	return l, nil
 }
 
 func (s stepCache) Keep(ctx context.Context, key string, l imagebuild.Layer) error {
-	return s.c.keepUpload(ctx, s.tenant, "step-"+key, l.Path)
+	return s.c.keepUpload(ctx, s.tenant, template.StepPrefix+key, l.Path)
 }
 
 // pipe streams what write produces to read, and returns when both have.

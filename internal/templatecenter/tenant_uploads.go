@@ -276,6 +276,14 @@ func (c *Center) statUpload(ctx context.Context, tenant, ref string) (template.U
 // openUpload returns the data of a tenant's upload, or fault.UploadNotFound, and restarts its time
 // to live. If the stored data is damaged, the last Read fails with fault.UploadNotFound too.
 func (c *Center) openUpload(ctx context.Context, tenant, ref string) (io.ReadCloser, error) {
+	r, err := c.readUpload(ctx, tenant, ref)
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+func (c *Center) readUpload(ctx context.Context, tenant, ref string) (*verifiedReader, error) {
 	u, err := c.useUpload(ctx, tenant, ref)
 	if err != nil {
 		return nil, err

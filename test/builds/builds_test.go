@@ -12,13 +12,12 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
-// The server builds one job at a time, so the first RUN also shows that a build which waits for the
-// template of build sandboxes does not block it.
 func TestBuilds(t *testing.T) {
 	t.Parallel()
-	r := start(t)
+	r := start(t, cluster.Options{})
 	for _, c := range []struct {
 		name string
 		test func(*testing.T, rig)
@@ -27,16 +26,17 @@ func TestBuilds(t *testing.T) {
 		{"cache", testCache},
 		{"stages", testStages},
 		{"settings", testSettings},
-		{"template as base", testTemplateBase},
 		{"secrets", testSecrets},
 		{"failure", testFailure},
 		{"cancel", testCancel},
 		{"quota", testQuota},
+		{"template as base", testTemplateBase}, // its new image starts the sweep that the deleted tenant needs
 		{"chunks", testChunks},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, r.in(t)) })
 	}
 	r.checkReleased()
+	r.Eventually("the removal of the deleted tenant's images", func() bool { return len(r.images()) == 3 })
 	list, err := r.Master.ListTemplates(t.Context(), client.TemplateQuery{})
 	r.check(err)
 	if i := slices.IndexFunc(list, func(d client.Template) bool { return strings.HasPrefix(d.ImageInfo, "build://sandbox") }); i >= 0 {
@@ -93,7 +93,10 @@ func testCache(t *testing.T, r rig) {
 	if want("unchanged", same, 2, 0); same.ArtifactID != cold.ArtifactID {
 		t.Errorf("an unchanged build made artifact %s, not %s", same.ArtifactID, cold.ArtifactID)
 	}
-	want("last COPY changed", build(r, "1", "2", false), 2, 0)
+	last := build(r, "1", "2", false)
+	if want("last COPY changed", last, 2, 0); strings.Contains(last.log, "read layer") {
+		t.Errorf("the base was pulled again:\n%s", last.log)
+	}
 	want("first COPY changed", build(r, "2", "2", false), 1, 1)
 	want("no cache", build(r, "2", "2", true), 0, 1)
 	// The second RUN with these files is cached, but on top of a result that has been replaced.
@@ -137,11 +140,30 @@ func testSettings(t *testing.T, r rig) {
 	r.expect(r.build(req), "cat /tmp/started; test ! -e /tmp/up", "start\n")
 }
 
-func testTemplateBase(_ *testing.T, r rig) {
-	req := r.request("FROM IMAGE\nENV A=1\nCOPY <<EOF /first\nfirst\nEOF\n")
+// The parent's files are in the sandbox's image, so changes to them are changes to its lower layer.
+func testTemplateBase(t *testing.T, r rig) {
+	req := r.request(`FROM IMAGE
+ENV A=1
+RUN mkdir -p /t/a/b /t/c/d /t/e/f /t/g/h /t/i/j && for d in /t/*/*; do echo 1 >$d/x; touch $d/y; done
+CMD touch /dev/shm/started
+`)
 	req.Alias = "parent"
 	r.build(req)
-	r.expect(r.build(r.request("FROM parent\nRUN echo $A >>/first\n")), "cat /first", "first\n1\n")
+	const steps = `FROM parent
+RUN test ! -e /dev/shm/started && test ! -e /lost+found && rm /t/a/b/x && echo $A >>/t/c/d/x && mv /t/e /t/moved && rm -r /t/g && ln -s i /t/g
+RUN rm /t/g /t/moved/f/y && mkdir -p /t/g/j && chmod 700 /t/i/j/y && echo 2 >>/t/c/d/y && echo 3 >>/t/moved/f/x
+`
+	const show = `cd /t; find . -type f | sort; cat c/d/* moved/f/x; stat -c %a i/j/y`
+	const want = "./a/b/y\n./c/d/x\n./c/d/y\n./i/j/x\n./i/j/y\n./moved/f/x\n1\n1\n2\n1\n3\n700\n"
+	o := r.build(r.request(steps))
+	if r.expect(o, show, want); strings.Contains(o.log, "making an image") {
+		t.Errorf("want the parent's artifact reused:\n%s", o.log)
+	}
+	// A new sandbox extracts the cached layers, with their deletions.
+	o = r.build(r.request(steps + "RUN (" + show + ") >/seen\n"))
+	if r.expect(o, "cat /seen", want); o.cached() != 2 {
+		t.Errorf("want two cached steps:\n%s", o.log)
+	}
 	r.tenant("stranger", client.TenantQuota{}).fail(r.request("FROM template://parent\n"), "template_not_found", "line 1: ")
 }
 
@@ -242,7 +264,12 @@ func testQuota(t *testing.T, r rig) {
 	if _, err := r.api.BuildTemplate(t.Context(), private); err == nil || !strings.Contains(err.Error(), "private_networks") {
 		t.Errorf("a tenant without the grant opened a private network: %v", err)
 	}
-	r.build(req) // the stages need one sandbox at a time
+	o := r.build(req) // the stages need one sandbox at a time
+
+	// The image of its sandboxes does not keep a tenant from being deleted.
+	_, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: o.TemplateID, Sync: true})
+	r.check(err)
+	r.Must("tenant", "delete", "small")
 }
 
 func testChunks(t *testing.T, r rig) {
@@ -265,7 +292,7 @@ func testChunks(t *testing.T, r rig) {
 
 func TestBuildSurvivesCrashes(t *testing.T) {
 	t.Parallel()
-	r := start(t)
+	r := start(t, cluster.Options{})
 	j := r.submit(r.request("FROM IMAGE\nRUN echo first >/first\nRUN echo waiting; until test -e /dev/shm/go; do sleep 0.05; done\n"))
 	r.awaitLine(j, "waiting", 1)
 	r.Spawn("up", "up")
@@ -273,19 +300,9 @@ func TestBuildSurvivesCrashes(t *testing.T) {
 	r.awaitLine(j, "waiting", 2)
 
 	// The builder that took over has replaced the first sandbox. Now it loses its own.
-	only := func() string {
-		list := r.sandboxesOf(j)
-		if len(list) != 1 {
-			t.Fatalf("want one sandbox: %+v", list)
-		}
-		return list[0].SandboxID
-	}
-	r.check(r.api.DeleteSandbox(t.Context(), only()))
+	r.check(r.api.DeleteSandbox(t.Context(), r.onlySandbox(j)))
 	r.awaitLine(j, "waiting", 3)
-	r.check(func() error {
-		_, err := r.api.WriteFile(t.Context(), only(), "/dev/shm/go", strings.NewReader(""))
-		return err
-	}())
+	r.release(j)
 	o := r.succeed(j)
 	if o.cached() != 2 {
 		t.Errorf("want the finished step cached in both later attempts:\n%s", o.log)

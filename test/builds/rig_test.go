@@ -25,8 +25,9 @@ type rig struct {
 	image string
 }
 
-func start(t *testing.T) rig {
-	c := cluster.Start(t, cluster.Options{Env: []string{"PADDOCK_TENANT_REGISTRIES=127.0.0.1:*", "CUBE_TEMPLATE_CENTER_MAX_CONCURRENT_BUILDS=1"}})
+func start(t *testing.T, o cluster.Options) rig {
+	o.Env = append(o.Env, "PADDOCK_TENANT_REGISTRIES=127.0.0.1:*")
+	c := cluster.Start(t, o)
 	image := service.BusyboxImage(t, c.Registry, strings.Fields("cat chmod chown cp env find grep head id ln ls mkdir mv ps rm seq sleep sort stat test touch wc")...)
 	return rig{Cluster: c, t: t, api: c.Master, image: image}
 }
@@ -171,6 +172,30 @@ func (r rig) expect(o outcome, script, want string) {
 func (r rig) sandboxesOf(j *client.Job) []client.Sandbox {
 	r.t.Helper()
 	list, err := r.api.ListSandboxes(r.t.Context(), client.SandboxQuery{Labels: map[string]string{"paddock.build-job": j.JobID}})
+	r.check(err)
+	return list
+}
+
+func (r rig) onlySandbox(j *client.Job) string {
+	r.t.Helper()
+	list := r.sandboxesOf(j)
+	if len(list) != 1 {
+		r.t.Fatalf("want one sandbox: %+v", list)
+	}
+	return list[0].SandboxID
+}
+
+// release ends a command of the job that waits for /dev/shm/go.
+func (r rig) release(j *client.Job) {
+	r.t.Helper()
+	_, err := r.api.WriteFile(r.t.Context(), r.onlySandbox(j), "/dev/shm/go", strings.NewReader(""))
+	r.check(err)
+}
+
+// images returns the templates that build sandboxes start from, of all tenants.
+func (r rig) images() []client.Template {
+	r.t.Helper()
+	list, err := r.Master.ListTemplates(r.t.Context(), client.TemplateQuery{Image: "build://sandbox"})
 	r.check(err)
 	return list
 }

@@ -37,7 +37,7 @@ func TestBuild(t *testing.T) {
 	t.Run("flags", func(t *testing.T) { flags(t, r.For(t)) })
 }
 
-// TestAsBuildah is long because it loads two Debian images into sandboxes.
+// TestAsBuildah is long because both builders unpack two Debian images.
 func TestAsBuildah(t *testing.T) {
 	tier.Long(t)
 	r := rig.New(t, cluster.Options{})
@@ -104,6 +104,17 @@ func describe(t *testing.T, dir string) map[string]string {
 	}
 	for name, target := range hardLinks {
 		all[name] = all[target]
+	}
+	// Every template has /etc and /tmp, and the parents that its archives leave out.
+	imply := func(dir string, mode os.FileMode) {
+		all[dir] = cmp.Or(all[dir], fmt.Sprintf("0:0 %s %.8x", os.ModeDir|mode, sha256.Sum256(nil)))
+	}
+	imply("/etc", 0o755)
+	imply("/tmp", os.ModeSticky|0o777)
+	for _, name := range slices.Collect(maps.Keys(all)) {
+		for dir := path.Dir(name); len(dir) > 1; dir = path.Dir(dir) {
+			imply(dir, 0o755)
+		}
 	}
 	return all
 }

@@ -63,7 +63,7 @@ func (w layerWriter) compare(dir string, before, after *node) error {
 		if n.status == nil {
 			continue
 		}
-		if old == nil || old.status == nil || *old.status != *n.status || w.suspect[n.ino] || w.suspectAll {
+		if !n.sameAs(old) || w.suspect[n.ino] || w.suspectAll {
 			if err := w.add(name, n.status); err != nil {
 				return fmt.Errorf("/%s: %w", name, err)
 			}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -35,6 +37,11 @@ func (n *node) child(name string) *node {
 		return nil
 	}
 	return n.children[name]
+}
+
+// sameAs reports whether a file of the writable layer has the status of old, which may be nil.
+func (n *node) sameAs(old *node) bool {
+	return old != nil && old.status != nil && *old.status == *n.status
 }
 
 // overlay tells the files of the sandbox's image from those of the writable layer above it. gVisor
@@ -92,8 +99,9 @@ func (r *Root) SetNames(list io.Reader) error {
 }
 
 // scan returns the entries of a directory, and watches it for writes. Those that are still the
-// image's are taken from old, which may be nil.
-func (r *Root) scan(dir string, old *node) (map[string]*node, error) {
+// image's are taken from old, which may be nil. If the directory is as it was then, no entry has been
+// added, removed or copied to the writable layer.
+func (r *Root) scan(dir string, old *node, same bool) (map[string]*node, error) {
 	if err := r.writes.watch(r.path(dir), dir); err != nil {
 		return nil, fmt.Errorf("watch /%s: %w", dir, err)
 	}
@@ -103,14 +111,20 @@ func (r *Root) scan(dir string, old *node) (map[string]*node, error) {
 	}
 	f := os.NewFile(uintptr(fd), "/"+dir) //nolint:gosec // a descriptor is not negative
 	defer f.Close()
-	entries, err := f.Readdirnames(-1)
-	if err != nil {
+	var entries []string
+	if same {
+		entries = slices.Collect(maps.Keys(old.children))
+	} else if entries, err = f.Readdirnames(-1); err != nil {
 		return nil, err
 	}
 	children := make(map[string]*node, len(entries))
 	for _, entry := range entries {
-		name := path.Join(dir, entry)
+		name, was := path.Join(dir, entry), old.child(entry)
 		if ofSandbox(name) {
+			continue
+		}
+		if same && was.status == nil {
+			children[entry] = was
 			continue
 		}
 		var st unix.Stat_t
@@ -124,12 +138,12 @@ func (r *Root) scan(dir string, old *node) (map[string]*node, error) {
 		case !r.overlay.inImage(&st):
 			n.status = &status{dev: st.Dev, ino: st.Ino, size: st.Size, mtime: st.Mtim, ctime: st.Ctim, mode: st.Mode, uid: st.Uid, gid: st.Gid, linked: st.Nlink > 1}
 			if kind == unix.S_IFDIR {
-				if n.children, err = r.scan(name, old.child(entry)); err != nil {
+				if n.children, err = r.scan(name, was, r.overlay.known && n.sameAs(was)); err != nil {
 					return nil, err
 				}
 			}
-		case old.child(entry) != nil:
-			n.children = old.child(entry).children
+		case was != nil:
+			n.children = was.children
 		}
 		children[entry] = n
 	}
@@ -138,7 +152,7 @@ func (r *Root) scan(dir string, old *node) (map[string]*node, error) {
 
 // rescan brings the baseline up to date.
 func (r *Root) rescan() error {
-	children, err := r.scan("", r.baseline)
+	children, err := r.scan("", r.baseline, false)
 	if err == nil {
 		r.baseline, r.stale = &node{children: children}, false
 	}

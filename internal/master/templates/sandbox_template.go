@@ -144,16 +144,20 @@ func (svc *Service) sweepSandboxTemplates(ctx context.Context) error {
 
 func surplusSandboxTemplates(ctx context.Context, tx *store.Tx) (surplus []template.ID, _ error) {
 	f := templatedb.Filter{Image: template.BuildSandboxImage, Limit: sweep.BatchSize}
-	failed, err := templatedb.PageOfPending(ctx, tx, f)
+	pending, err := templatedb.PageOfPending(ctx, tx, f)
 	if err != nil {
 		return nil, err
 	}
-	for _, j := range failed { // the build that waits for a job must get its error first
-		if j.ImageRef == f.Image && !j.State.Active() && tx.Now.Sub(j.ChangedAt) > sandboxTemplateSweeps {
+	count, limit := map[string]int{}, map[string]int{} // by tenant
+	for _, j := range pending {
+		switch {
+		case j.ImageRef != f.Image:
+		case j.State.Active():
+			count[j.Tenant]++
+		case tx.Now.Sub(j.ChangedAt) > sandboxTemplateSweeps: // its build has had time to read the error
 			surplus = append(surplus, j.TemplateID)
 		}
 	}
-	room := map[string]int{} // by tenant
 	for more := true; more; {
 		page, err := templatedb.PageOfDefinitions(ctx, tx, f) // newest first
 		if err != nil {
@@ -164,12 +168,12 @@ func surplusSandboxTemplates(ctx context.Context, tx *store.Tx) (surplus []templ
 			if d.ImageRef != f.Image || d.State == template.Deleting {
 				continue
 			}
-			if _, seen := room[d.Tenant]; !seen {
-				if room[d.Tenant], err = sandboxTemplateLimit(ctx, tx, d.Tenant); err != nil {
+			if _, seen := limit[d.Tenant]; !seen {
+				if limit[d.Tenant], err = sandboxTemplateLimit(ctx, tx, d.Tenant); err != nil {
 					return nil, err
 				}
 			}
-			if room[d.Tenant]--; room[d.Tenant] < 0 || tx.Now.Sub(d.CreatedAt) > sandboxTemplateTTL {
+			if count[d.Tenant]++; count[d.Tenant] > limit[d.Tenant] || tx.Now.Sub(d.CreatedAt) > sandboxTemplateTTL {
 				surplus = append(surplus, d.ID)
 			}
 		}

@@ -40,7 +40,7 @@ func (im *Image) Open(ctx context.Context, i int) (io.ReadCloser, error) {
 	}
 	l := im.Layers[i]
 	d := &delivery{Reader: r, Closer: r, ctx: ctx, tell: func(bytes int64, whole bool) { im.told.arrived(i, bytes, whole) }}
-	if im.cache == nil {
+	if im.cache == nil && !im.verified {
 		d.Reader = verify(r, l.Digest, l.Size)
 	}
 	d.name = func(err error) error {

@@ -34,6 +34,8 @@ type Request struct {
 	// Local allows the latter two. Who takes references from others leaves it
 	// false, as they would read this machine's files.
 	Local bool
+	// Verified means that the caller has made the image and checked its layers, so Open does not.
+	Verified bool
 	// Archive, if not nil, is read instead of the FILE of a docker-archive reference. Resolve takes
 	// over closing it.
 	Archive *os.File
@@ -139,10 +141,11 @@ type Image struct {
 	Layers          []Layer
 	CompressedBytes int64 // of all layers
 
-	from  origin
-	cache *blobcache.Cache
-	told  *progress
-	held  held
+	from     origin
+	verified bool
+	cache    *blobcache.Cache
+	told     *progress
+	held     held
 }
 
 // origin is where an image lies.
@@ -170,7 +173,7 @@ func Resolve(ctx context.Context, r Request) (*Image, error) {
 	if err != nil {
 		return nil, naming(r.Reference, err)
 	}
-	im.Reference, im.told = r.Reference, newProgress(r.Progress, len(im.Layers))
+	im.Reference, im.verified, im.told = r.Reference, r.Verified, newProgress(r.Progress, len(im.Layers))
 	return im, nil
 }
 

@@ -35,7 +35,7 @@ const (
 
 // ingest stores an uncompressed tar archive and applies it to t, in one pass.
 func (b *builder) ingest(ctx context.Context, t *tree, r io.Reader, kind archiveKind) (Layer, error) {
-	out, err := b.spool.create(ctx)
+	out, err := b.spool.createFor(ctx, r)
 	if err != nil {
 		return Layer{}, err
 	}

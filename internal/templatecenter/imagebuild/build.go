@@ -35,8 +35,12 @@ type Base struct {
 	Layers   []BaseLayer
 }
 
-// BaseLayer calls read with an uncompressed layer. read returns the layer's digest.
-type BaseLayer func(ctx context.Context, read func(io.Reader) (digest string, err error)) error
+// BaseLayer is a layer of a base.
+type BaseLayer struct {
+	Key string // identifies its contents
+	// Pull calls read with the uncompressed layer. read returns the layer's digest.
+	Pull func(ctx context.Context, read func(io.Reader) (digest string, err error)) error
+}
 
 // Inputs provide what a build refers to.
 type Inputs interface {
@@ -44,12 +48,20 @@ type Inputs interface {
 	OpenUpload(ctx context.Context, ref string) (io.ReadCloser, error)
 }
 
-// Cache holds the layers of earlier steps of the same tenant.
+// Cache holds the layers of the same tenant's earlier steps and bases.
 type Cache interface {
 	// Find returns the digest of the layer with that key, or "".
 	Find(ctx context.Context, key string) (digest string, err error)
-	Open(ctx context.Context, key string) (io.ReadCloser, error)
+	Open(ctx context.Context, key string) (*CachedLayer, error)
 	Keep(ctx context.Context, key string, l Layer) error
+}
+
+// CachedLayer reads a layer of the cache. The last Read fails with fault.UploadNotFound unless the
+// data has the digest.
+type CachedLayer struct {
+	io.ReadCloser
+	Digest string
+	Path   string // of a file with the same data, if this machine has one
 }
 
 // ErrCacheChanged means that a cached layer was replaced, evicted or damaged after the build had
@@ -175,12 +187,7 @@ func (b *builder) source(ctx context.Context, from buildplan.Source) (*stage, er
 	}
 	s := &stage{config: base.Config, key: keyOf(cacheFormat, runtime.GOARCH, base.Key)}
 	for _, layer := range base.Layers {
-		s.pending = append(s.pending, func(ctx context.Context) error {
-			return layer(ctx, func(r io.Reader) (string, error) {
-				l, err := b.addLayer(ctx, s, r, base)
-				return l.Digest, err
-			})
-		})
+		s.pending = append(s.pending, func(ctx context.Context) error { return b.addBaseLayer(ctx, s, base, layer) })
 	}
 	b.bases[from] = s
 	return s, nil

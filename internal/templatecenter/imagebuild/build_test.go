@@ -51,20 +51,20 @@ func gzipped(text string) string {
 
 // world holds a base image, a context and a cache in memory.
 type world struct {
-	layers  []string
-	context string
-	cache   map[string][2]string // digest and data
-	pulls   int
+	layers       []string
+	context      string
+	cache        map[string][2]string // digest and data
+	pulls, opens int
 }
 
 func (w *world) Base(context.Context, buildplan.Source) (*Base, error) {
 	base := &Base{Key: keyOf(w.layers)}
 	for _, l := range w.layers {
-		base.Layers = append(base.Layers, func(_ context.Context, read func(io.Reader) (string, error)) error {
+		base.Layers = append(base.Layers, BaseLayer{Key: l, Pull: func(_ context.Context, read func(io.Reader) (string, error)) error {
 			w.pulls++
 			_, err := read(strings.NewReader(l))
 			return err
-		})
+		}})
 	}
 	return base, nil
 }
@@ -75,8 +75,9 @@ func (w *world) OpenUpload(context.Context, string) (io.ReadCloser, error) {
 
 func (w *world) Find(_ context.Context, key string) (string, error) { return w.cache[key][0], nil }
 
-func (w *world) Open(_ context.Context, key string) (io.ReadCloser, error) {
-	return io.NopCloser(strings.NewReader(w.cache[key][1])), nil
+func (w *world) Open(_ context.Context, key string) (*CachedLayer, error) {
+	w.opens++
+	return &CachedLayer{ReadCloser: io.NopCloser(strings.NewReader(w.cache[key][1]))}, nil
 }
 
 func (w *world) Keep(_ context.Context, key string, l Layer) error {
@@ -201,12 +202,12 @@ func TestACachedCopyPullsNoSource(t *testing.T) {
 	w := &world{layers: []string{archive("tool=t")}}
 	for _, c := range []struct {
 		version string
-		pulls   int
-	}{{"1", 1}, {"1", 1}, {"2", 2}} {
+		opens   int
+	}{{"1", 0}, {"1", 1}, {"2", 2}} { // the second build reads the step's layer, and the third the base
 		w.context = archive("v=" + c.version)
 		got, err := w.build(t, dockerfile, rootfs.Limits{})
-		if want := []string{`tool 7:8 640 "t"`, `v 0:0 640 "` + c.version + `"`}; err != nil || !slices.Equal(got, want) || w.pulls != c.pulls {
-			t.Errorf("got %q (%v) after %d pulls, want %q after %d", got, err, w.pulls, want, c.pulls)
+		if want := []string{`tool 7:8 640 "t"`, `v 0:0 640 "` + c.version + `"`}; err != nil || !slices.Equal(got, want) || w.pulls != 1 || w.opens != c.opens {
+			t.Errorf("got %q (%v) after %d pulls and %d reads of the cache, want %q after 1 and %d", got, err, w.pulls, w.opens, want, c.opens)
 		}
 	}
 	for key, entry := range w.cache {
@@ -237,5 +238,25 @@ func TestOutput(t *testing.T) {
 	o.endStep()
 	if want := []string{"  **** ****", "  { **** }", "  100%", "  bold\ufffd]0;title\ufffd", "  [a line of more than 256 KiB]", "  end"}; !slices.Equal(lines, want) {
 		t.Errorf("got %q, want %q", lines, want)
+	}
+}
+
+func TestSplit(t *testing.T) {
+	t.Parallel()
+	of := func(mib int64, base *Base) *layer { return &layer{Layer: Layer{Size: mib << 20}, base: base} }
+	base := &Base{}
+	for name, c := range map[string]struct {
+		layers []*layer
+		want   int
+	}{
+		"scratch":                {nil, 0},
+		"a small base":           {[]*layer{of(1, base), of(1, base), of(1, nil)}, 2},
+		"a large layer":          {[]*layer{of(1, base), of(1, nil), of(100, nil), of(1, nil)}, 3},
+		"the same on a huge one": {[]*layer{of(2000, base), of(1, nil), of(100, nil)}, 1},
+		"many small files":       {[]*layer{of(1, base), {entries: 10000}}, 2},
+	} {
+		if got, _ := split(c.layers); got != c.want {
+			t.Errorf("%s: the image has %d layers, want %d", name, got, c.want)
+		}
 	}
 }

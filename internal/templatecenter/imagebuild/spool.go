@@ -8,7 +8,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"hash"
+	"io"
 	"os"
+	"path/filepath"
+	"strconv"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/rootfs/tarfile"
@@ -80,9 +83,31 @@ func (s *spool) create(ctx context.Context) (*blob, error) {
 	if err != nil {
 		return nil, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
+	b := s.add(ctx, f)
+	b.out, b.sum = bufio.NewWriterSize(f, bufferSize), sha256.New()
+	return b, nil
+}
+
+// createFor returns a blob for all the data of r. A cached layer on the same disk is linked and not
+// copied, so writes to that blob are only counted.
+func (s *spool) createFor(ctx context.Context, r io.Reader) (*blob, error) {
+	cached, ok := r.(*CachedLayer)
+	name := filepath.Join(s.dir, "cached-"+strconv.Itoa(len(s.open)))
+	if !ok || cached.Path == "" || os.Link(cached.Path, name) != nil {
+		return s.create(ctx)
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
+	}
+	b := s.add(ctx, f)
+	b.digest = cached.Digest
+	return b, nil
+}
+
+func (s *spool) add(ctx context.Context, f *os.File) *blob {
 	s.open = append(s.open, f)
-	check := func(n int64) error { return cmp.Or(ctx.Err(), s.budget.addBytes(n), s.room(ctx)) }
-	return &blob{file: f, out: bufio.NewWriterSize(f, bufferSize), sum: sha256.New(), check: check}, nil
+	return &blob{file: f, check: func(n int64) error { return cmp.Or(ctx.Err(), s.budget.addBytes(n), s.room(ctx)) }}
 }
 
 func (s *spool) close() error {
@@ -96,8 +121,9 @@ func (s *spool) close() error {
 // blob is a file of the spool that is being written.
 type blob struct {
 	file          *os.File
-	out           *bufio.Writer
+	out           *bufio.Writer // nil if the file is complete
 	sum           hash.Hash
+	digest        string
 	size, checked int64
 	check         func(written int64) error
 	err           error
@@ -109,6 +135,9 @@ func (b *blob) Write(p []byte) (int, error) {
 	}
 	if b.err != nil {
 		return 0, b.err
+	}
+	if b.out == nil {
+		return len(p), nil
 	}
 	b.sum.Write(p)
 	if _, err := b.out.Write(p); err != nil {
@@ -125,9 +154,11 @@ func (b *blob) finish() (Layer, error) {
 	if err := b.explain(b.check(b.size - b.checked)); err != nil {
 		return Layer{}, err
 	}
-	if err := b.out.Flush(); err != nil {
-		return Layer{}, fault.Wrap(fault.DiskFull, err, "templatecenter.work_dir")
+	if b.out != nil {
+		if err := b.out.Flush(); err != nil {
+			return Layer{}, fault.Wrap(fault.DiskFull, err, "templatecenter.work_dir")
+		}
+		b.out, b.digest = nil, "sha256:"+hex.EncodeToString(b.sum.Sum(nil))
 	}
-	b.out = nil
-	return Layer{Path: b.file.Name(), Digest: "sha256:" + hex.EncodeToString(b.sum.Sum(nil)), Size: b.size}, nil
+	return Layer{Path: b.file.Name(), Digest: b.digest, Size: b.size}, nil
 }

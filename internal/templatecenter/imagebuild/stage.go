@@ -2,7 +2,6 @@ package imagebuild
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -183,44 +182,6 @@ func (b *builder) store(ctx context.Context, l *layer) error {
 	}
 	l.Layer, err = out.finish()
 	return err
-}
-
-// reuse takes a step's layer from the cache, and reports whether it was there.
-func (b *builder) reuse(ctx context.Context, s *stage, st step, key string) (bool, error) {
-	if s.force {
-		return false, nil
-	}
-	digest, err := b.Cache.Find(ctx, key)
-	if err != nil || digest == "" {
-		return false, err
-	}
-	b.Log("  cached")
-	s.advance(digest)
-	s.later(st, func(ctx context.Context) error {
-		var l Layer
-		r, err := b.Cache.Open(ctx, key)
-		if err == nil {
-			defer r.Close()
-			l, err = b.addLayer(ctx, s, r, nil)
-		}
-		if errors.Is(err, fault.UploadNotFound) || err == nil && l.Digest != digest {
-			return fault.Wrap(fault.BuildFailed, ErrCacheChanged, "step cache")
-		}
-		return err
-	})
-	return true, nil
-}
-
-// advance keys the following steps on a layer's contents and not on the step that made it, because
-// a step that runs again may give another result.
-func (s *stage) advance(digest string) { s.key = keyOf(s.key, "layer", digest) }
-
-// keep caches the layer of a step that has just run.
-func (b *builder) keep(ctx context.Context, s *stage, key string, l Layer) {
-	s.advance(l.Digest)
-	if err := b.Cache.Keep(ctx, key, l); err != nil && ctx.Err() == nil {
-		b.Log("  not cached: " + fault.Describe(err).Message)
-	}
 }
 
 // copyFromContext needs no cache: its layer is as quick to write as a cached one is to read.
