@@ -27,7 +27,7 @@ function Plan({
         items={[
           ['Used by', users.length > 0 && <IdList ids={users} href={userHref} />],
           ['Running builds', jobs.length > 0 && <IdList ids={jobs} href={jobHref} />],
-          ['Hosts', hosts.length > 0 ? <IdList ids={hosts} /> : 'None'],
+          ['Removed from', hosts.length > 0 && <IdList ids={hosts} />],
           ['Space freed', freed > 0 ? formatBytes(freed) : 'None'],
         ]}
       />
