@@ -29,6 +29,7 @@ type options struct {
 	json         bool
 	n, hosts     int
 	each         int
+	clients      int
 	profile      string
 	sqlite, mysq bool
 }
@@ -41,6 +42,7 @@ func main() {
 	flag.IntVar(&o.hosts, "hosts", 100, "hosts")
 	flag.IntVar(&o.each, "each", 300, "creates of each round")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write profiles of the master to files whose names begin so")
+	flag.IntVar(&o.clients, "clients", 0, "measure only with 1, 16 or 64 clients (default: all three)")
 	only := flag.String("only", "", "measure on sqlite or mariadb only")
 	flag.Parse()
 	o.sqlite, o.mysq = *only != "mariadb", *only != "sqlite"
@@ -52,6 +54,8 @@ func main() {
 		err = master(ctx, o.profile)
 	case *role == "hosts":
 		err = hosts(ctx, o.hosts)
+	case o.clients != 0 && !slices.Contains(counts, o.clients):
+		err = fmt.Errorf("-clients %d: use one of %v", o.clients, counts)
 	case o.n < 1 || o.hosts < 1 || o.each < slices.Max(counts) || o.each > 100*o.hosts:
 		err = fmt.Errorf("-n %d -hosts %d -each %d: at least 1, 1 and %d, and at most 100 creates for each host", o.n, o.hosts, o.each, slices.Max(counts))
 	default:
@@ -92,6 +96,9 @@ func on(ctx context.Context, o options, db string, per float64) (figures []bench
 	}
 	defer func() { err = errors.Join(err, r.close()) }()
 	for _, clients := range counts {
+		if o.clients != 0 && o.clients != clients {
+			continue
+		}
 		var s samples
 		for i := range o.n + 1 { // the first warms up and is not counted
 			one, err := r.round(ctx, clients, o.each)
@@ -106,6 +113,9 @@ func on(ctx context.Context, o options, db string, per float64) (figures []bench
 			per = s.commits / float64(len(s.create))
 		}
 		figures = append(figures, s.figures(db, clients, per)...)
+	}
+	if o.clients > 1 {
+		return figures, per, nil
 	}
 	parts, err := r.parts(ctx, db, per)
 	return append(figures, parts...), per, err
@@ -134,6 +144,9 @@ func (s *samples) figures(db string, clients int, per float64) []bench.Figure {
 		{Name: name("p99_ms"), Value: p99(s.create), Unit: "ms", N: n, Note: fmt.Sprintf("median %.1f ms", bench.P50(s.create))},
 		{Name: name("delete_per_s"), Value: median(s.removeRate), Unit: "/s", N: n, Note: fmt.Sprintf("whole deletes; median %.1f ms, p99 %.1f ms", bench.P50(s.remove), p99(s.remove))},
 		{Name: name("plain_commit_per_s"), Value: commits, Unit: "/s", N: len(s.commit), Note: fmt.Sprintf("the peer: commits of one row by as many clients on the same database; median %.1f ms, p99 %.1f ms", bench.P50(s.commit), p99(s.commit))},
+	}
+	if db == "mariadb" && clients == slices.Max(counts) {
+		all = append(all, bench.Figure{Name: "create.per_commit", Value: rate / commits, Unit: "x", N: n, Note: fmt.Sprintf("%.0f whole creates per second over %.0f plain commits, with %d clients on MariaDB", rate, commits, clients)})
 	}
 	if per > 0 {
 		all = append(all, bench.Figure{Name: name("vs_commit"), Value: 100 * rate * per / commits, Unit: "%", N: n, Note: fmt.Sprintf("of the peer's commits per second, as a create makes %.1f commits", per)})

@@ -1,6 +1,6 @@
 // Package store runs transactions on the system's database.
 //
-// Only Update and Attempt write. Statements live here and in the packages
+// Only Update, UpdateShared and Attempt write. Statements live here and in the packages
 // below (templatedb, sandboxdb, workspacedb), each written once in what SQLite and
 // MySQL read alike; what differs between the two is a field of dialect. The clock is
 // the database's, read once in each transaction. This package must never know
@@ -45,6 +45,8 @@ type Store struct {
 	log  *slog.Logger
 	file string        // of SQLite's database; named locks are beside it
 	turn chan struct{} // of those that write, where only one may; nil: all may
+
+	shared sharedQueue
 }
 
 // Open connects, and brings the schema up to date unless it may not. It
@@ -128,6 +130,7 @@ type Tx struct {
 	d     *dialect
 	reads bool // and does nothing else
 	moves []move
+	group *group // nil unless several calls share the transaction
 }
 
 // move is a line of the log that waits for the commit.
@@ -150,6 +153,9 @@ func (tx *Tx) MovedFor(ctx context.Context, kind, id, event, from, to string) {
 
 func (tx *Tx) moved(m move, kind, id, event, from, to string) {
 	if from != to {
+		if m.ctx == nil && tx.group != nil {
+			m.ctx = tx.group.caller
+		}
 		m.attrs = []any{slog.String("kind", kind), slog.String("id", id), slog.String("event", event), slog.String("from", from), slog.String("to", to)}
 		tx.moves = append(tx.moves, m)
 	}
@@ -275,6 +281,10 @@ func (tx *Tx) Exec(ctx context.Context, query string, args ...any) (int64, error
 	if tx.reads { // SQLite would let it
 		return 0, fault.New(fault.Internal, "%s in a View", verb(query))
 	}
+	ctx, err := tx.prepare(ctx)
+	if err != nil {
+		return 0, err
+	}
 	r, err := tx.tx.ExecContext(ctx, query, args...)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", verb(query), err)
@@ -311,6 +321,9 @@ func (tx *Tx) Insert(ctx context.Context, taken error, query string, args ...any
 
 // Row reads one row into dest; ok is false when there is none.
 func (tx *Tx) Row(ctx context.Context, query string, args []any, dest ...any) (ok bool, err error) {
+	if ctx, err = tx.prepare(ctx); err != nil {
+		return false, err
+	}
 	err = tx.tx.QueryRowContext(ctx, query, args...).Scan(dest...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
@@ -353,6 +366,9 @@ func Marks(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), "
 
 // Collect reads all rows of a query.
 func Collect[T any](ctx context.Context, tx *Tx, scan func(Scanner) (T, error), query string, args ...any) (list []T, err error) {
+	if ctx, err = tx.prepare(ctx); err != nil {
+		return nil, err
+	}
 	rows, err := tx.tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", verb(query), err)

@@ -29,9 +29,11 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 	if s.Fingerprint == nil {
 		s.Fingerprint = []byte{}
 	}
-	kept, found, err := tx.submission(ctx, s)
-	if err != nil || found {
-		return kept, err
+	if tx.group == nil { // in a group, the unique key detects a repeat, which then runs alone
+		kept, found, err := tx.submission(ctx, s)
+		if err != nil || found {
+			return kept, err
+		}
 	}
 	answer, err := do()
 	if err != nil {
@@ -51,7 +53,7 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 	}
 	// The same submission may have been committed by another call meanwhile:
 	// run again, this one finds its answer.
-	return answer, tx.Keep(ctx, Answer{s, answer})
+	return answer, tx.InsertRow(ctx, ErrLostRace, insertAnswer, tx.answerArgs(Answer{s, answer})...)
 }
 
 // Answer is what a replay of a submission gets.
@@ -60,15 +62,20 @@ type Answer struct {
 	Body []byte
 }
 
+const insertAnswer = `INSERT INTO submission (holder, id, fingerprint, answer, created_us) VALUES (?, ?, ?, ?, ?)`
+
+func (tx *Tx) answerArgs(a Answer) []any {
+	return []any{[]byte(a.Holder), []byte(a.ID), a.Fingerprint, a.Body, tx.Now.UnixMicro()}
+}
+
 // Keep stores answers, or fails with ErrLostRace if any submission has one.
 func (tx *Tx) Keep(ctx context.Context, answers ...Answer) error {
 	for some := range Batches(answers, func(a Answer) int { return len(a.Body) }) {
 		args := make([]any, 0, 5*len(some))
 		for _, a := range some {
-			args = append(args, []byte(a.Holder), []byte(a.ID), a.Fingerprint, a.Body, tx.Now.UnixMicro())
+			args = append(args, tx.answerArgs(a)...)
 		}
-		query := `INSERT INTO submission (holder, id, fingerprint, answer, created_us) VALUES (?, ?, ?, ?, ?)` +
-			strings.Repeat(`, (?, ?, ?, ?, ?)`, len(some)-1)
+		query := insertAnswer + strings.Repeat(`, (?, ?, ?, ?, ?)`, len(some)-1)
 		if err := tx.Insert(ctx, ErrLostRace, query, args...); err != nil {
 			return err
 		}

@@ -113,7 +113,7 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Fac
 		var f host.Facts
 		var row sandbox.Sandbox
 		var unschedulable string
-		err = svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
+		err = svc.DB.UpdateShared(context.WithValue(ctx, chosenHost{}, c.Decision.Host), func(tx *store.Tx) (err error) {
 			if f, unschedulable, err = recheckHost(ctx, tx, c.Decision.Host); err != nil || unschedulable != "" && !t.request.Force {
 				return err
 			}
@@ -141,15 +141,22 @@ func (svc *Service) reserve(ctx context.Context, p *plan, t *attempts) (host.Fac
 	}
 }
 
+// chosenHost is the context key of the host that a call of UpdateShared will recheck. The calls of a
+// group read their hosts together.
+type chosenHost struct{}
+
 // recheckHost reads a host's row just before the call and returns why it is unschedulable, or "".
 // The scheduler, not this check, judges stale heartbeats.
 func recheckHost(ctx context.Context, tx *store.Tx, id host.ID) (f host.Facts, unschedulable string, err error) {
-	f, err = sandboxdb.GetHost(ctx, tx, id)
+	hosts, err := store.Remember(tx, chosenHost{}, func() (map[host.ID]host.Facts, error) {
+		return sandboxdb.GetHosts(ctx, tx, append(store.GroupValues[host.ID](tx, chosenHost{}), id))
+	})
+	f, found := hosts[id]
 	switch {
-	case errors.Is(err, fault.HostUnknown):
-		return host.Facts{Registration: host.Registration{ID: id}}, "removed", nil
 	case err != nil:
 		return f, "", err
+	case !found:
+		return host.Facts{Registration: host.Registration{ID: id}}, "removed", nil
 	case f.Cordoned:
 		return f, "cordoned", nil
 	case !f.Ready:

@@ -174,7 +174,7 @@ func wrapTimeout(ctx context.Context, limit time.Duration, err error) error {
 func (svc *Service) markRunning(ctx context.Context, p *plan) error {
 	s := &p.row
 	var next sandbox.Sandbox
-	err := svc.DB.Update(ctx, func(tx *store.Tx) (err error) {
+	err := svc.DB.UpdateShared(ctx, func(tx *store.Tx) (err error) {
 		if next, err = sandboxdb.MoveSandbox(ctx, tx, *s, sandbox.OnStarted); err != nil {
 			return err
 		}

@@ -93,6 +93,12 @@ func (p *plan) artifactID() template.ArtifactID {
 	return cmp.Or(p.from.ArtifactID, p.template.ArtifactID)
 }
 
+// templateKey identifies a lookup of a template, whose result depends on who asks.
+type templateKey struct {
+	caller auth.Principal
+	name   string
+}
+
 // read resolves the template and the snapshot, if any.
 func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if p.req.SnapshotID != "" {
@@ -102,7 +108,9 @@ func (p *plan) read(ctx context.Context, tx *store.Tx) (err error) {
 	if name == "" {
 		return fault.New(fault.InvalidInput, "template_id is missing")
 	}
-	p.template, err = masterdb.Template(ctx, tx, name)
+	p.template, err = store.Remember(tx, templateKey{auth.PrincipalOf(ctx), name}, func() (template.Definition, error) {
+		return masterdb.Template(ctx, tx, name)
+	})
 	return err
 }
 

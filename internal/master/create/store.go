@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/template"
 )
 
 // creator is the holder of create submissions.
@@ -33,15 +34,18 @@ func (svc *Service) begin(ctx context.Context, req client.SandboxCreateRequest, 
 	}
 	p := svc.newPlan(ctx, req, svc.Placer.Rules.Load())
 	p.ownWritable = writable
+	update := func(fn func(tx *store.Tx) error) error {
+		return masterdb.RetryConflicts(ctx, func() error { return svc.DB.UpdateShared(ctx, fn) })
+	}
 	if req.RequestID == "" {
-		return p, svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return p.store(ctx, tx) })
+		return p, update(func(tx *store.Tx) error { return p.store(ctx, tx) })
 	}
 	body, err := json.Marshal(req)
 	if err != nil {
 		return p, err
 	}
 	sum := sha256.Sum256(body)
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+	err = update(func(tx *store.Tx) error {
 		return p.storeOnce(ctx, tx, store.Submission{Holder: masterdb.Holder(ctx, creator), ID: req.RequestID, Fingerprint: sum[:]})
 	})
 	return p, err
@@ -69,6 +73,12 @@ func (p *plan) storeOnce(ctx context.Context, tx *store.Tx, sub store.Submission
 	}
 }
 
+// pinKey identifies the reads that creates from the same template and artifact share.
+type pinKey struct {
+	template template.ID
+	artifact template.ArtifactID
+}
+
 // store resolves the template and stores the sandbox, in a transaction that keeps the template from
 // being deleted.
 func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
@@ -79,10 +89,13 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 	if err := p.read(ctx, tx); err != nil {
 		return err
 	}
-	if err := templatedb.Pin(ctx, tx, p.template); err != nil {
-		return err
-	}
-	if p.artifact, err = templatedb.GetArtifact(ctx, tx, p.artifactID()); err != nil {
+	p.artifact, err = store.Remember(tx, pinKey{p.template.ID, p.artifactID()}, func() (template.Artifact, error) {
+		if err := templatedb.Pin(ctx, tx, p.template); err != nil {
+			return template.Artifact{}, err
+		}
+		return templatedb.GetArtifact(ctx, tx, p.artifactID())
+	})
+	if err != nil {
 		return err
 	}
 	if err := p.merge(); err != nil {

@@ -49,8 +49,13 @@ type DB struct {
 // UpdateWithRetry is store.Update for transactions that read, decide and write. After a version
 // conflict it runs fn again.
 func (db *DB) UpdateWithRetry(ctx context.Context, fn func(tx *store.Tx) error) error {
+	return RetryConflicts(ctx, func() error { return db.Update(ctx, fn) })
+}
+
+// RetryConflicts repeats a transaction after version conflicts.
+func RetryConflicts(ctx context.Context, update func() error) error {
 	for try := 1; ; try++ {
-		err := db.Update(ctx, fn)
+		err := update()
 		if try == updateTries || !errors.Is(err, fault.VersionConflict) {
 			return err
 		}

@@ -37,7 +37,7 @@ var errKnown = errors.New("the decision is already stored")
 // AddDecision keeps d. What is kept of an attempt stays: the same again changes
 // nothing.
 func AddDecision(ctx context.Context, tx *store.Tx, d Decision) error {
-	err := tx.Insert(ctx, errKnown, `INSERT INTO decision (sandbox_id, attempt, at_us, kind, host_id, body) VALUES (?, ?, ?, ?, ?, ?)`,
+	err := tx.InsertRow(ctx, errKnown, `INSERT INTO decision (sandbox_id, attempt, at_us, kind, host_id, body) VALUES (?, ?, ?, ?, ?, ?)`,
 		string(d.SandboxID), d.Attempt, d.At.UnixMicro(), string(d.Kind), []byte(d.HostID), d.Body)
 	if errors.Is(err, errKnown) {
 		return nil

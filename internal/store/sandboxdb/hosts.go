@@ -107,6 +107,22 @@ func GetHost(ctx context.Context, tx *store.Tx, id host.ID) (host.Facts, error) 
 	return f, err
 }
 
+// GetHosts returns those of the hosts that exist.
+func GetHosts(ctx context.Context, tx *store.Tx, ids []host.ID) (map[host.ID]host.Facts, error) {
+	keys := make([]any, len(ids))
+	for i, id := range ids {
+		keys[i] = []byte(id)
+	}
+	in, args := store.In(keys)
+	list, err := store.Collect(ctx, tx, scanHost, `SELECT `+hostColumns+` FROM host`+tx.ByKey()+` WHERE id`+in, args...)
+	found := make(map[host.ID]host.Facts, len(list))
+	for _, f := range list {
+		f.Usage.MetadataAt = tx.Now
+		found[f.ID] = f
+	}
+	return found, err
+}
+
 // HoldHost reports whether a host is in the books, and keeps it there to the end
 // of the transaction.
 func HoldHost(ctx context.Context, tx *store.Tx, id host.ID) (bool, error) {

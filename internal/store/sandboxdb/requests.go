@@ -13,8 +13,7 @@ func LinkRequest(ctx context.Context, tx *store.Tx, id sandbox.ID, requestID str
 	if requestID == "" {
 		return nil
 	}
-	_, err := tx.Exec(ctx, `INSERT INTO sandbox_request (sandbox_id, request_id) VALUES (?, ?)`, string(id), []byte(requestID))
-	return err
+	return tx.InsertRow(ctx, store.ErrLostRace, `INSERT INTO sandbox_request (sandbox_id, request_id) VALUES (?, ?)`, string(id), []byte(requestID))
 }
 
 // SandboxesOfRequest returns the sandboxes that a tenant created with a request ID.

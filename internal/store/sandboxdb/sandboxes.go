@@ -46,7 +46,7 @@ func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 	if err != nil {
 		return s, err
 	}
-	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
+	return s, tx.InsertRow(ctx, fault.New(fault.AlreadyExists, "sandbox %s", s.ID),
 		`INSERT INTO sandbox (`+sandboxColumns+`) VALUES (`+store.Marks(30)+`)`,
 		string(s.ID), string(s.TemplateID), []byte(s.HostID), string(s.State), s.Version, s.Resources.MilliCPU, s.Resources.MemBytes, s.Resources.DiskBytes, []byte(s.IP), metadata, s.Request, []byte(s.Reason),
 		micros(s.ExpiresAt), s.CreatedAt.UnixMicro(), s.ChangedAt.UnixMicro(),
@@ -305,11 +305,35 @@ func MoveSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbo
 	if err != nil {
 		return s, err
 	}
-	since, endedPaused := runningSinceAfter(tx, s, to), s.State == sandbox.Paused && to == sandbox.Terminating
-	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET state = ?, version = version + 1, host_id = ?, ip = ?, reason = ?, changed_us = ?, expires_us = ?, generation = ?, driver = ?, snapshot_id = ?, with_memory = ?, kept_bytes = ?, wish = ?, running_since_us = ?, ended_paused = (ended_paused OR ?), create_took_us = create_took_us + ? WHERE id = ? AND state = ? AND version = ?`,
-		string(to), []byte(s.HostID), []byte(s.IP), []byte(fault.Clip(s.Reason, maxReason)), tx.Now.UnixMicro(),
-		micros(s.ExpiresAt), int64(s.Life.Generation), s.Life.Driver, string(s.Life.Snapshot), s.Life.WithMemory, s.Life.KeptBytes, wish, micros(since), endedPaused, createTook(tx, s, on), string(s.ID), string(s.State), s.Version)
-	if err == nil && n == 0 {
+	since := runningSinceAfter(tx, s, to)
+	u := store.RowUpdate{
+		Table: "sandbox", ID: string(s.ID),
+		Set: []store.Column{
+			{Name: "state", Value: string(to)},
+			{Name: "version", Value: s.Version + 1},
+			{Name: "host_id", Value: []byte(s.HostID)},
+			{Name: "ip", Value: []byte(s.IP)},
+			{Name: "reason", Value: []byte(fault.Clip(s.Reason, maxReason))},
+			{Name: "changed_us", Value: tx.Now.UnixMicro()},
+			{Name: "expires_us", Value: micros(s.ExpiresAt)},
+			{Name: "generation", Value: int64(s.Life.Generation)},
+			{Name: "driver", Value: s.Life.Driver},
+			{Name: "snapshot_id", Value: string(s.Life.Snapshot)},
+			{Name: "with_memory", Value: s.Life.WithMemory},
+			{Name: "kept_bytes", Value: s.Life.KeptBytes},
+			{Name: "wish", Value: wish},
+			{Name: "running_since_us", Value: micros(since)},
+		},
+		Where: []store.Column{{Name: "state", Value: string(s.State)}, {Name: "version", Value: s.Version}},
+	}
+	if s.State == sandbox.Paused && to == sandbox.Terminating {
+		u.Set = append(u.Set, store.Column{Name: "ended_paused", Value: true})
+	}
+	if took := createTook(tx, s, on); took != 0 {
+		u.Set = append(u.Set, store.Column{Name: "create_took_us", Value: took})
+	}
+	matched, err := tx.UpdateRow(ctx, u)
+	if err == nil && !matched {
 		err = fault.VersionConflict
 	}
 	if err == nil {

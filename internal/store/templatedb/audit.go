@@ -24,7 +24,7 @@ func AddAudit(ctx context.Context, tx *store.Tx, e template.AuditEntry) error {
 		e.At = tx.Now
 	}
 	cut := func(s string) []byte { return []byte(s[:min(len(s), maxAudited)]) }
-	return tx.Insert(ctx, nil, `INSERT INTO audit (id, at_us, actor, action, subject, request_id, detail, tenant) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
+	return tx.InsertRow(ctx, nil, `INSERT INTO audit (id, at_us, actor, action, subject, request_id, detail, tenant) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
 		id.New("aud-"), e.At.UnixMicro(), cut(e.Actor), e.Action, cut(e.Subject), cut(e.RequestID), detail, []byte(e.Tenant))
 }
 

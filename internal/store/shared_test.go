@@ -1,0 +1,200 @@
+package store_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"testing"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+)
+
+// sharedRig runs the statements of creates on sandboxes that are named by a number.
+type sharedRig struct {
+	*testing.T
+	ctx context.Context
+	s   *store.Store
+}
+
+func (r sharedRig) id(n int) sandbox.ID { return sandbox.ID(fmt.Sprintf("sb-%d", n)) }
+
+func (r sharedRig) add(n int) func(*store.Tx) error {
+	return func(tx *store.Tx) error {
+		_, err := sandboxdb.AddSandbox(r.ctx, tx, sandbox.Sandbox{ID: r.id(n), TemplateID: "tpl-a", Metadata: map[string]string{"n": fmt.Sprint(n)}})
+		return err
+	}
+}
+
+func (r sharedRig) get(n int) (s sandbox.Sandbox, err error) {
+	err = r.s.View(r.ctx, func(tx *store.Tx) (err error) {
+		s, err = sandboxdb.GetSandbox(r.ctx, tx, r.id(n))
+		return err
+	})
+	return s, err
+}
+
+// group runs fns in one transaction, which must commit or not as told.
+func (r sharedRig) group(commits bool, fns ...func(*store.Tx) error) {
+	r.Helper()
+	for try := 1; ; try++ { // on a busy machine, a group can reach its time limit
+		alone, err := store.RunGroup(r.ctx, r.s, fns...)
+		if err == nil && alone != commits {
+			return
+		}
+		if err != nil || !commits || try == 10 {
+			r.Fatalf("alone: %v, error: %v", alone, err)
+		}
+	}
+}
+
+func TestUpdateShared(t *testing.T) {
+	for _, db := range databases {
+		t.Run(db.name, func(t *testing.T) {
+			t.Parallel()
+			s := open(t, db.migrated(t))
+			for name, test := range map[string]func(sharedRig){
+				"merged rows keep their own values":     mergedRowsKeepTheirValues,
+				"a failed group writes nothing":         failedGroupsWriteNothing,
+				"reads see earlier calls":               readsSeeEarlierCalls,
+				"each call gets its own outcome":        callsGetTheirOwnOutcome,
+				"a blocked call does not block another": blockedCallsDoNotBlockOthers,
+			} {
+				t.Run(name, func(t *testing.T) { test(sharedRig{t, auth.WithPrincipal(t.Context(), auth.Operator()), s}) })
+			}
+		})
+	}
+}
+
+func mergedRowsKeepTheirValues(r sharedRig) {
+	const count = 40 // more than one statement takes
+	var adds, moves []func(*store.Tx) error
+	for n := range count {
+		adds = append(adds, r.add(n))
+	}
+	r.group(true, adds...)
+	want := make([]sandbox.Sandbox, count)
+	for n := range count {
+		s, err := r.get(n)
+		if err != nil || s.Metadata["n"] != fmt.Sprint(n) {
+			r.Fatalf("%+v, %v", s, err)
+		}
+		s.HostID, s.Life.WithMemory, s.Life.KeptBytes = host.ID(fmt.Sprintf("h'?\\\xff%d", n)), n%2 == 0, int64(n)<<40
+		if n%3 == 0 {
+			s.Reason, s.Life.Driver = "é?", "runsc"
+		}
+		moves = append(moves, func(tx *store.Tx) (err error) {
+			want[n], err = sandboxdb.MoveSandbox(r.ctx, tx, s, sandbox.OnCharged)
+			return err
+		})
+	}
+	r.group(true, moves...)
+	for n := range count {
+		if got, err := r.get(n); err != nil || !reflect.DeepEqual(got, want[n]) {
+			r.Errorf("got %+v (%v), want %+v", got, err, want[n])
+		}
+	}
+}
+
+func failedGroupsWriteNothing(r sharedRig) {
+	r.group(true, r.add(100))
+	stale, err := r.get(100)
+	if err != nil {
+		r.Fatal(err)
+	}
+	stale.HostID, stale.Version = "h", stale.Version+1
+	for name, bad := range map[string]func(*store.Tx) error{
+		"error":     func(*store.Tx) error { return fault.InvalidInput },
+		"panic":     func(*store.Tx) error { panic("bug") },
+		"taken key": r.add(100),
+		"stale version": func(tx *store.Tx) error {
+			_, err := sandboxdb.MoveSandbox(r.ctx, tx, stale, sandbox.OnCharged)
+			return err
+		},
+		"ignored failure": func(tx *store.Tx) error {
+			err := r.add(100)(tx)
+			_, _ = sandboxdb.GetSandbox(r.ctx, tx, r.id(100)) // sends the row
+			return err
+		},
+	} {
+		r.group(false, r.add(101), bad, r.add(102))
+		for _, n := range []int{101, 102} {
+			if _, err := r.get(n); !errors.Is(err, fault.SandboxNotFound) {
+				r.Errorf("%s: sandbox %d: %v", name, n, err)
+			}
+		}
+	}
+}
+
+func readsSeeEarlierCalls(r sharedRig) {
+	readBy := map[*store.Tx]int{}
+	read := func(tx *store.Tx) error {
+		if _, err := store.Remember(tx, "key", func() (int, error) { readBy[tx]++; return 0, nil }); err != nil {
+			return err
+		}
+		_, err := sandboxdb.GetSandbox(r.ctx, tx, r.id(200))
+		return err
+	}
+	r.group(true, r.add(200), read, read)
+	for _, n := range readBy {
+		if n != 1 {
+			r.Errorf("a remembered read ran %d times", n)
+		}
+	}
+}
+
+// Every request is sent twice, and every fifth is rejected.
+func callsGetTheirOwnOutcome(r sharedRig) {
+	var all sync.WaitGroup
+	for i := range 60 {
+		all.Go(func() {
+			n := 300 + i/2
+			var response []byte
+			err := r.s.UpdateShared(r.ctx, func(tx *store.Tx) (err error) {
+				response, err = tx.Once(r.ctx, store.Submission{Holder: "test", ID: fmt.Sprint(n)}, func() ([]byte, error) {
+					if err := r.add(n)(tx); err != nil || n%5 != 0 {
+						return []byte(r.id(n)), err
+					}
+					return nil, fault.QuotaExceeded
+				})
+				return err
+			})
+			_, missing := r.get(n)
+			if n%5 == 0 && (!errors.Is(err, fault.QuotaExceeded) || missing == nil) || n%5 != 0 && (err != nil || missing != nil || string(response) != string(r.id(n))) {
+				r.Errorf("request %d: response %q, error %v, stored: %v", n, response, err, missing == nil)
+			}
+		})
+	}
+	all.Wait()
+}
+
+func blockedCallsDoNotBlockOthers(r sharedRig) {
+	if r.s.Dialect() == "sqlite" {
+		r.Skip("SQLite has one writer")
+	}
+	running, release, done := make(chan struct{}), make(chan struct{}), make(chan error)
+	go func() {
+		done <- r.s.UpdateShared(r.ctx, func(*store.Tx) error {
+			close(running)
+			<-release
+			return nil
+		})
+	}()
+	<-running
+	canceled, cancel := context.WithCancel(r.ctx)
+	cancel()
+	if err := r.s.UpdateShared(canceled, r.add(400)); !errors.Is(err, context.Canceled) {
+		r.Errorf("a canceled call: %v", err)
+	}
+	err := r.s.UpdateShared(r.ctx, r.add(400))
+	close(release)
+	if err := errors.Join(err, <-done); err != nil {
+		r.Error(err)
+	}
+}
