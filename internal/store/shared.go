@@ -132,6 +132,9 @@ func (s *Store) runGroup(calls []*sharedCall) (err error) {
 			if err := errors.Join(c.ctx.Err(), c.fn(tx)); err != nil {
 				return err
 			}
+			if !limit.Reset(groupTimeout) {
+				return errAlone
+			}
 		}
 		if err := tx.flush(); err != nil {
 			return err
