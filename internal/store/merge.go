@@ -12,10 +12,10 @@ type group struct {
 	ctx        context.Context // of all statements, so that a canceled call does not fail the others
 	caller     context.Context // of the running call
 	calls      []*sharedCall
-	pending    []*pendingRows  // in order of first use
+	pending    []*pendingRows // in order of first use
 	remembered map[any]any
 	reading    bool  // within Remember
-	failed     error // of a flush
+	failed     error // of a flush or a Remember; no statement is sent after it
 }
 
 // pendingRows are unsent writes of the same shape.
@@ -110,10 +110,13 @@ func Remember[K comparable, V any](tx *Tx, key K, read func() (V, error)) (V, er
 	defer func(was bool) { g.reading = was }(g.reading)
 	g.reading = true
 	v, err := read()
-	if err == nil {
-		g.remembered[key] = v
+	if err != nil {
+		// After a deadlock the server has rolled back, and would commit each pending row on its own.
+		g.failed = err
+		return v, err
 	}
-	return v, err
+	g.remembered[key] = v
+	return v, nil
 }
 
 // GroupValues returns the values that the contexts of a group's calls have under key, so that one
@@ -137,7 +140,7 @@ func (tx *Tx) prepare(ctx context.Context) (context.Context, error) {
 	case tx.group == nil:
 		return ctx, nil
 	case tx.group.reading:
-		return tx.group.ctx, nil
+		return tx.group.ctx, tx.group.failed
 	}
 	return tx.group.ctx, tx.flush()
 }
@@ -146,6 +149,9 @@ func (tx *Tx) prepare(ctx context.Context) (context.Context, error) {
 // because the rows may be another call's.
 func (tx *Tx) flush() error {
 	g := tx.group
+	if g.failed != nil {
+		return g.failed
+	}
 	pending := g.pending
 	g.pending = nil
 	for _, p := range pending {
@@ -164,7 +170,7 @@ func (tx *Tx) flush() error {
 			}
 		}
 	}
-	return g.failed
+	return nil
 }
 
 func argBytes(args []any) (n int) {

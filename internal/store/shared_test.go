@@ -117,6 +117,13 @@ func failedGroupsWriteNothing(r sharedRig) {
 			_, err := sandboxdb.MoveSandbox(r.ctx, tx, stale, sandbox.OnCharged)
 			return err
 		},
+		"statement after a failed read": func(tx *store.Tx) error {
+			_, _ = store.Remember(tx, "key", func() (int, error) { return 0, fault.StoreUnavailable })
+			if _, err := sandboxdb.GetSandbox(r.ctx, tx, r.id(101)); err == nil {
+				r.Error("a pending row was sent after a failed read")
+			}
+			return nil
+		},
 		"ignored failure": func(tx *store.Tx) error {
 			err := r.add(100)(tx)
 			_, _ = sandboxdb.GetSandbox(r.ctx, tx, r.id(100)) // sends the row
