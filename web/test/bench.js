@@ -63,7 +63,9 @@ async function list(rounds, id) {
 async function memory() {
   await devtools.send('HeapProfiler.collectGarbage');
   const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo');
-  const sizes = processInfo.filter(({ type }) => type === 'renderer').map(({ id }) => 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${id}/status`, 'utf8'))[1]));
+  const sizes = processInfo
+    .filter(({ type }) => type === 'renderer')
+    .map(({ id }) => 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${id}/status`, 'utf8'))[1]));
   return { resident: Math.max(...sizes), heap: (await devtools.send('Runtime.getHeapUsage')).usedSize };
 }
 
@@ -82,7 +84,10 @@ async function logs(id) {
   await page.goto(`/ui/sandboxes/${id}/logs`);
   const samples = [];
   for (const [half, text] of ['ready', 'end of half 1', 'end of half 2'].entries()) {
-    const start = await fetch(`${origin}/cube/sandbox/files?sandbox_id=${id}&path=/tmp/${half}`, { method: 'PUT', headers: { 'X-API-KEY': process.env.API_KEY } });
+    const start = await fetch(`${origin}/cube/sandbox/files?sandbox_id=${id}&path=/tmp/${half}`, {
+      method: 'PUT',
+      headers: { 'X-API-KEY': process.env.API_KEY },
+    });
     if (!start.ok) throw new Error(await start.text());
     await page.waitForFunction((text) => document.querySelector('[role=log]')?.lastElementChild?.textContent.includes(text), text, { polling: 500 });
     samples.push({ ...(await memory()), received: await page.evaluate(() => window.received) });

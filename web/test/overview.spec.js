@@ -30,7 +30,7 @@ spec(
     const { key } = await newTenant('member', { quota: { memory_bytes: 8 * 2 ** 30 } });
     await login(key.secret);
     await open('/');
-    await stat(page, 'Memory reserved').getByText('of 8 GiB quota').waitFor();
+    await stat(page, 'Memory allocated').getByText('of 8 GiB quota').waitFor();
     await page.getByRole('link', { name: 'Build a template' }).waitFor();
     assert.equal(await stat(page, 'Healthy hosts').count(), 0);
     await check('overview-first-steps');

@@ -9,7 +9,7 @@ const resources = [
   { label: 'Disk', field: 'disk_bytes', format: formatBytes },
 ] as const;
 
-/** What is reserved: of the fleet for an operator, and of the quota for a tenant. */
+/** What is allocated: of the fleet for an operator, and of the quota for a tenant. */
 export function Capacity({ stats }: { stats: Master['Stats'] }) {
   const { fleet, sandboxes } = stats;
   const used = fleet?.allocated ?? stats.used;
@@ -32,7 +32,7 @@ export function Capacity({ stats }: { stats: Master['Stats'] }) {
       {resources.map(({ label, field, format }) => (
         <Stat
           key={field}
-          label={`${label} reserved`}
+          label={`${label} allocated`}
           value={format(used[field])}
           note={limit[field] > 0 ? `of ${format(limit[field])}${fleet ? '' : ' quota'}` : !fleet && 'No quota'}
         >
