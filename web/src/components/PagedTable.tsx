@@ -45,12 +45,14 @@ export type Paged<Row> = ReturnType<typeof usePaged<Row>>;
 /** A list that the server pages, with its loading, empty and error states. */
 export function PagedTable<Row>({ paged, empty, ...table }: Omit<TableProps<Row>, 'rows'> & { paged: Paged<Row>; empty: ReactNode }) {
   const { query, offset, previous, next } = paged;
+  // While another filter loads, the rows are still those of the previous one, so they cannot be selected.
+  const selection = table.selection && query.isPlaceholderData ? { ...table.selection, onChange: () => {} } : table.selection;
   return (
     <div className="card flush" aria-busy={query.isPlaceholderData}>
       <Async query={query} empty={empty} isEmpty={({ rows }) => rows.length === 0 && !previous && !next}>
         {({ rows, total }) => (
           <>
-            <Table {...table} rows={rows} />
+            <Table {...table} selection={selection} rows={rows} />
             <div className="pager">
               <span className="muted">
                 {rows.length === 0 ? 'No rows on this page' : `${formatNumber(offset + 1)}–${formatNumber(offset + rows.length)}`}
