@@ -8,11 +8,12 @@ export type Status =
 type ServerMessage =
   | { type: 'ready'; terminal: string; resumed: boolean; offset: number }
   | { type: 'exit'; code: number; signal?: string }
-  | { type: 'error'; error: Fault };
+  | { type: 'error'; error: Fault & { retryable?: boolean } };
 type ClientMessage = { type: 'resize'; columns: number; rows: number } | { type: 'ack'; offset: number } | { type: 'close' };
 
 const maxFrameBytes = 64 * 1024;
 const ackInterval = 32 * 1024; // bytes; well below the server's window
+const maxRefusals = 15;
 
 /** Connects a terminal to a shell in a sandbox, and reconnects until the shell ends. Returns a function that hangs up. */
 export function connect(terminal: Terminal, sandboxId: string, onStatus: (status: Status) => void): () => void {
@@ -21,6 +22,7 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
   let received = 0;
   let acknowledged = 0;
   let attempt = 0;
+  let refusals = 0;
   let ended = false;
   let retry: number | undefined;
 
@@ -34,6 +36,8 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
   };
 
   function onControl(message: ServerMessage) {
+    // After a restart, the master can be back before the sandbox's host. It closes the socket, which starts another attempt.
+    if (message.type === 'error' && message.error.retryable && attempt > 0 && refusals++ < maxRefusals) return;
     if (message.type !== 'ready') {
       ended = true;
       onStatus(message.type === 'exit' ? { state: 'exited', code: message.code, signal: message.signal } : { state: 'failed', error: message.error });
@@ -45,7 +49,7 @@ export function connect(terminal: Terminal, sandboxId: string, onStatus: (status
     }
     shell = message.terminal;
     received = acknowledged = message.offset;
-    attempt = 0;
+    attempt = refusals = 0;
     sendSize();
     onStatus({ state: 'connected' });
   }
