@@ -147,7 +147,7 @@ func parseTerminalQuery(query url.Values) (size client.TerminalSize, offset int6
 // stays until it is hung up, so that a browser that reconnects learns how the shell ended.
 func (c *Console) startShell(master *client.Client, s session, req client.ExecRequest) (*terminal, error) {
 	ctx, cancel := c.whileValid(c.running, s)
-	t := &terminal{id: rand.Text(), sessionToken: s.token, sandboxID: req.SandboxID, hangUp: cancel, changed: make(chan struct{})}
+	t := &terminal{id: rand.Text(), sessionToken: s.token, key: s.key, sandboxID: req.SandboxID, hangUp: cancel, changed: make(chan struct{})}
 	context.AfterFunc(ctx, func() { t.update(func() { t.closed = true }) })
 	run := func() {
 		exit, err := master.ExecWithStreams(ctx, req, client.ExecStreams{Stdin: t, Stdout: t, Stderr: t, Started: func(pid uint32) { t.update(func() { t.pid = pid }) }})

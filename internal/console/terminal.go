@@ -17,14 +17,15 @@ const (
 	maxPendingInput = 4 << 20
 
 	maxTerminalsPerSession = 32
+	maxTerminalsPerKey     = 128 // or one key's sessions could take every terminal
 	maxTerminals           = 1024
 )
 
 // terminal buffers the input and output of one shell, so that the shell outlives a WebSocket. The
 // shell's exec reads and writes it. Offsets count output bytes from the shell's start.
 type terminal struct {
-	id, sessionToken, sandboxID string
-	hangUp                      context.CancelFunc
+	id, sessionToken, key, sandboxID string
+	hangUp                           context.CancelFunc
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced at every change of the fields below
@@ -168,16 +169,19 @@ type terminalSet struct {
 func (s *terminalSet) add(t *terminal, start func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := 0
+	ofSession, ofKey := 0, 0
 	for _, other := range s.byID {
 		if other.sessionToken == t.sessionToken {
-			own++
+			ofSession++
+		}
+		if other.key == t.key {
+			ofKey++
 		}
 	}
 	switch {
 	case s.closed:
 		return fault.New(fault.PeerUnavailable, "the master is stopping")
-	case own >= maxTerminalsPerSession || len(s.byID) >= maxTerminals:
+	case ofSession >= maxTerminalsPerSession || ofKey >= maxTerminalsPerKey || len(s.byID) >= maxTerminals:
 		return &fault.Error{Code: fault.TooManyRequests, Message: "too many terminals are open", Remedy: "close a terminal, or use `paddock sandbox exec`"}
 	case s.byID == nil:
 		s.byID = map[string]*terminal{}
