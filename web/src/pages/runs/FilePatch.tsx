@@ -3,6 +3,7 @@ import { Decoration, Diff, Hunk, markEdits, parseDiff, tokenize, type ViewType }
 import 'react-diff-view/style/index.css';
 import { Badge, Icon } from '../../components';
 import { formatNumber } from '../../lib/format';
+import { visibleName } from '../sandboxes/files/files';
 import type { FileDiff } from './api';
 
 export function Counts({ insertions, deletions }: { insertions: number; deletions: number }) {
@@ -56,7 +57,7 @@ export const FilePatch = memo(function FilePatch({ file, view, startsOpen }: { f
     <details className="file" open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <Icon name="right" />
-        <code className="grow">{path}</code>
+        <code className="grow">{visibleName(path)}</code>
         {mode && <Badge tone="warn">{mode}</Badge>}
         {added !== deleted && <Badge tone={added ? 'ok' : 'bad'}>{added ? 'Added' : 'Deleted'}</Badge>}
         {!binary && <Counts insertions={file.insertions} deletions={file.deletions} />}
