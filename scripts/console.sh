@@ -47,6 +47,7 @@ build)
 	;;
 types) types ;;
 check)
+	PATH=$TOOLS/node22/bin:$PATH # some of ESLint's packages need Node 20
 	types
 	quiet "Prettier" npm run --silent formatted
 	quiet "tsc" npm run --silent tsc

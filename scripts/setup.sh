@@ -87,6 +87,7 @@ if [ "$level" = bench ]; then # the peers of bench/sandbox
 	ln -sf ../debian/containerd/usr/bin/{containerd,containerd-shim-runc-v2,ctr} "$TOOLS/peers/"
 fi
 
+[ "$level" != bench ] || provide_browser # for bench/console
 [ "$level" = run ] || modules test/e2b e2b
 [ "$level" = run ] || provide_node22 || say "Node 22.19 or newer is missing, so test/e2b and bench/e2b will fail: install it, or micromamba, and run this again"
 [ "$level" != test ] || { has micromamba && "$0" chart; } || { has helm && has tofu; } ||
