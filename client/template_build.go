@@ -11,8 +11,8 @@ type BuildRequest struct {
 	Build     BuildSpec `json:"build" api:"required"`
 	// Secrets are the values of RUN --mount=type=secret, by ID. They are never stored or logged.
 	Secrets map[string][]byte `json:"secrets,omitempty" max:"64"`
-	// The credentials are sent only to Build.Registry, which defaults to that of the first image
-	// that the build pulls. They are never stored or logged.
+	// The credentials are sent only to Build.Registry, which is required unless all FROM lines name
+	// one registry. They are never stored or logged.
 	RegistryUsername string `json:"registry_username,omitempty"`
 	RegistryPassword string `json:"registry_password,omitempty"`
 

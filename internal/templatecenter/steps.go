@@ -53,11 +53,15 @@ func (c *Center) runSteps(ctx context.Context, j claim, req client.FromImageRequ
 }
 
 func (c *Center) trySteps(ctx context.Context, j claim, req client.FromImageRequest, t *teller, dir string) (res stepsResult, err error) {
+	registry, err := credentialRegistry(req)
+	if err != nil {
+		return res, err
+	}
 	spool := filepath.Join(dir, "spool")
 	if err := os.Mkdir(spool, 0o700); err != nil {
 		return res, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
 	}
-	inputs := &stepInputs{c: c, tenant: j.job.Tenant, req: req, t: t}
+	inputs := &stepInputs{c: c, tenant: j.job.Tenant, req: req, t: t, registry: registry}
 	defer func() { err = errors.Join(err, inputs.close(), os.RemoveAll(spool)) }()
 	im, err := imagebuild.Build(ctx, imagebuild.Job{
 		Spec: *req.Build, Secrets: j.hand.secrets, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Dir: spool,

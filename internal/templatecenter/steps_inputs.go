@@ -163,16 +163,38 @@ func (in *stepInputs) image(ctx context.Context, ref string) (*imagebuild.Base, 
 	return base, err
 }
 
+// credentialRegistry returns the registry that a request's credentials are for. It does not guess
+// between several, because a wrong guess would send one registry's password to another.
+func credentialRegistry(req client.FromImageRequest) (string, error) {
+	if req.RegistryUsername == "" || req.Build.Registry != "" {
+		return req.Build.Registry, nil
+	}
+	plan, err := buildplan.Parse(*req.Build)
+	if err != nil {
+		return "", err
+	}
+	var registries []string
+	for _, s := range plan.Stages {
+		if ref, err := name.ParseReference(s.From.Ref); err == nil && (s.From.Kind == buildplan.FromImage || s.From.Kind == buildplan.FromName) {
+			registries = append(registries, ref.Context().RegistryStr())
+		}
+	}
+	if registries = slices.Compact(slices.Sorted(slices.Values(registries))); len(registries) != 1 {
+		return "", &fault.Error{
+			Code: fault.InvalidInput, Message: fmt.Sprintf("the build has registry credentials, and its FROM lines name %d registries", len(registries)),
+			Remedy: "name the registry that the credentials are for with --registry, or build.registry in the API",
+		}
+	}
+	return registries[0], nil
+}
+
 // credentialsFor returns the request's credentials if they are meant for the registry of ref.
 func (in *stepInputs) credentialsFor(ref string) source.Auth {
 	parsed, err := name.ParseReference(ref)
 	if err != nil {
 		return source.Auth{}
 	}
-	if in.registry == "" {
-		in.registry = cmp.Or(in.req.Build.Registry, parsed.Context().RegistryStr())
-	}
-	if meant, err := name.NewRegistry(in.registry); err != nil || meant.RegistryStr() != parsed.Context().RegistryStr() {
+	if meant, err := name.NewRegistry(in.registry); in.registry == "" || err != nil || meant.RegistryStr() != parsed.Context().RegistryStr() {
 		return source.Auth{}
 	}
 	return source.Auth{Username: in.req.RegistryUsername, Password: in.req.RegistryPassword}

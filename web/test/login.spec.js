@@ -50,6 +50,23 @@ spec(
 );
 
 spec(
+  'a link asks before it replaces a session',
+  async ({ page, open, login, cli }) => {
+    const { key } = await newTenant('member');
+    await login(key.secret);
+    await open('/');
+    await heading(page, 'Overview');
+    const proofs = () => page.evaluate(() => JSON.stringify(globalThis.localStorage));
+    const before = await proofs();
+    const [link] = (await cli('ui')).match(/http\S+#token=\S+/);
+    await Promise.all([page.waitForEvent('dialog').then((dialog) => dialog.dismiss()), page.goto(link, { waitUntil: 'commit' })]);
+    await heading(page, 'Overview');
+    assert.equal(await proofs(), before);
+  },
+  { loggedOut: true },
+);
+
+spec(
   'revoking a key ends its session',
   async ({ page, open, login, api }) => {
     const { key } = await newTenant('member');

@@ -61,12 +61,20 @@ export async function logOut() {
   change({ state: 'out' });
 }
 
+/** Anybody can send a link, so it replaces a session only if the user agrees. */
+async function logInByLink(token: string) {
+  if (localStorage.getItem(proofKey)) await check();
+  const current = login.get();
+  const question = 'This link logs you in with the key of whoever created it. Replace your current session?';
+  if (current.state !== 'in' || confirm(question)) await logIn({ token });
+}
+
 /** Uses the one-time link in the address bar, if there is one. */
 function redeemLink(): boolean {
   const token = new URLSearchParams(location.hash.slice(1)).get('token');
   if (!token) return false;
   history.replaceState(null, '', location.pathname + location.search);
-  logIn({ token }).catch((error: unknown) => {
+  logInByLink(token).catch((error: unknown) => {
     change({ state: 'out', error });
     void check(); // an earlier session may still be valid
   });

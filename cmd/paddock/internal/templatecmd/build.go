@@ -58,7 +58,7 @@ The --build-* flags apply to the build, and the other resource and network flags
 	f.StringSliceVar(&b.deny, "build-deny-out", nil, "deny RUN connections to a domain, address or CIDR network")
 	f.StringVar(&b.spec.StartCommand, "start-cmd", "", "shell command that replaces ENTRYPOINT and CMD")
 	f.StringVar(&b.spec.ReadyCommand, "ready-cmd", "", "shell command that replaces HEALTHCHECK; a create returns once it has succeeded")
-	f.StringVar(&b.spec.Registry, "registry", "", "registry that the credentials are for (default: that of the first image pulled)")
+	f.StringVar(&b.spec.Registry, "registry", "", "registry that the credentials are for (required unless all FROM lines name one registry)")
 	f.BoolVar(&b.detach, "detach", false, "return as soon as the job is accepted")
 	return c
 }

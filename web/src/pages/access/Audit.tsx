@@ -29,10 +29,15 @@ export function Audit() {
   const [q, actor, subject] = [useDebounced(search.trim()), useDebounced(actorTyped.trim()), useDebounced(subjectTyped.trim())];
   const filters = Object.fromEntries(Object.entries({ q, action, actor, subject }).filter(([, value]) => value));
   const filtered = Object.keys(filters).length > 0 || range !== '';
-  const paged = usePaged(['audit', filters, range], async ({ cursor, limit, signal }) => {
-    const page = await body(master.GET('/cube/audit', { params: { query: { ...filters, since: startOf(range), cursor, limit } }, signal }));
-    return { rows: page.data, next: page.next_cursor };
-  });
+  const paged = usePaged(
+    ['audit', filters, range],
+    async ({ cursor, limit, signal }) => {
+      const page = await body(master.GET('/cube/audit', { params: { query: { ...filters, since: startOf(range), cursor, limit } }, signal }));
+      return { rows: page.data, next: page.next_cursor };
+    },
+    50,
+    { poll: !q },
+  ); // a text search scans the whole log
   const details = ({ detail = {} }: Entry) => Object.entries(detail).map(([name, value]) => `${name}=${value}`);
   const columns: Column<Entry>[] = [
     { header: 'When', cell: ({ at }) => <RelativeTime at={at} /> },
