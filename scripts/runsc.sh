@@ -65,6 +65,7 @@ edit sys_random.go 's/t.MemoryManager\(\).CopyOutFrom\(t, hostarch.AddrRangeSeqO
 edit sys_process_vm.go 's/processVMCopyIovecs\(t, /&remoteTask, /' 's/^func processVMCopyIovecs\(t/&, remote/' \
 	'/^\tfor len\(readOps.iovecs\) != 0/a if n > 0 && !t.AwaitMemoryWith(remote) { break }'
 edit sys_mmap.go '/resident := bytes.Repeat/d' 's/t.CopyOutBytes\(vec, resident\)/onesInParts(t, vec, mapped\/hostarch.PageSize)/' '/^\t"bytes"/d'
+edit sys_time.go '/^func Nanosleep\(/,/^}/s/Add\(dur\)/Add(t.WithSlack(dur))/'
 edit sys_thread.go 's/task.CPUMask\(\)/task.OnlineCPUMask()/'
 edit sys_sysinfo.go 's/totalUsage := mfUsage .*/totalUsage := mfUsage + t.Kernel().OwnMemory()/' '/memStats, _ :=/d'
 
@@ -78,12 +79,27 @@ add pkg/sentry/fsimpl/kernfs kernfs_limits
 add pkg/sentry/fsimpl/sys sys_limits
 edit sys.go 's/k.ApplicationCores\(\)/k.PresentCPUs()/' 's/fmt.Fprintf\(buf, "0-%d\\n", c.maxCores-1\)/buf.WriteString(cpuList(c.maxCores))/'
 
-add pkg/sentry/platform/systrap systrap_limits
-edit subprocess.go '/^\trequests := make\(chan any\)/a stubCount.Add(1)'
+add pkg/sentry/platform/systrap systrap_limits systrap_patching
+edit subprocess.go '/^\trequests := make\(chan any\)/a stubCount.Add(1)' \
+	'/^\tusertrap \*usertrap.State/a patchable atomic.Int64' \
+	'/^\t\tsp.usertrap = usertrap.New\(\)/a sp.patchable.Store(0)'
+edit systrap.go 's/^\tif needPatch \{/if needPatch \&\& s.worthPatching() {/'
+
+# Trace points are described when a trace session first needs one, not at every start.
+package=gvisor/pkg/sentry/seccheck
+edit config.go '/^func findPointDesc\(/a Initialize()'
+
+mkdir gvisor/aumount
+add aumount umount
+package=gvisor/runsc
+edit main.go '/^import \(/a _ "gvisor.dev/gvisor/aumount"'
 
 add runsc/boot boot_limits
-edit loader.go '/^\tep.tg = l.k.GlobalInit\(\)/a if err := l.applyLimits(); err != nil { return err }'
+edit loader.go '/^\tep.tg = l.k.GlobalInit\(\)/a if err := l.applyLimits(); err != nil { return err }' \
+	'/seccheck.Initialize\(\)/d'
 edit controller.go 's/checkpointVersion != currentVersion/!canRestore(checkpointVersion, currentVersion)/'
+# With the default of 128 reads at once, the loading of memory starves the programs that run meanwhile.
+edit controller.go 's/NewPagesFileFDReaderDefault\((.*)\),$/NewPagesFileFDReader(\1, 256<<10, 4),/'
 
 # A package's version is a further line of --version, so that checkpoints do not depend on it.
 if [ -n "${PACKAGE_VERSION:-}" ]; then
@@ -92,5 +108,21 @@ if [ -n "${PACKAGE_VERSION:-}" ]; then
 fi
 
 go mod edit -replace $module=./gvisor
+
+# Only a program of the target's architecture can compile its filters. Without them, runsc compiles
+# its filters at each start, as it does for options that are left out here.
+if [ "$(go env GOARCH)" = "$(go env GOHOSTARCH)" ]; then
+	package=gvisor/runsc/boot/filter/config
+	edit config_precompiled.go 's/\{netstack, hostNet, hostNetRaw\}/{netstack}/' 's/range nvconf.PopularCapabilitySets\(\)/&[:0]/' 's/\{\w+ProxyYes, /{/'
+	mkdir gvisor/precompile
+	add precompile precompile
+	go build -trimpath -ldflags "-s -w" -o precompile $module/precompile
+	for program in boot fsgofer; do
+		./precompile $program >programs
+		package=gvisor/runsc/$program/filter
+		edit filter_precompiled.go '/programs := make\(/r programs' '/^const PrecompilationDisabledAtBuildTime/s/true/false/'
+	done
+fi
+
 # The version goes into every checkpoint, and tells the cubelet that this build enforces limits.
 go build -trimpath -ldflags "-s -w -X $module/runsc/version.version=paddock-$pin" -o "$1" $module/runsc

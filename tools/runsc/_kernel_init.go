@@ -1,8 +1,25 @@
 // Package kernel is gVisor's. scripts/runsc.sh adds this file to it: a first process that
-// other processes cannot kill or stop.
+// other processes cannot kill or stop, and that does not poll.
 package kernel
 
-import "gvisor.dev/gvisor/pkg/abi/linux"
+import (
+	"time"
+
+	"gvisor.dev/gvisor/pkg/abi/linux"
+)
+
+// The monitor thread of the Go runtime wakes up every goMonitorTick while a program is active.
+// In the guest, that was a third of the system calls of a request.
+const goMonitorTick, initSlack = 20 * time.Microsecond, time.Millisecond
+
+// WithSlack returns how long a sleep of d takes. Those of the guest's monitor thread are made
+// longer, as timer slack does on Linux.
+func (t *Task) WithSlack(d time.Duration) time.Duration {
+	if t.tg == t.k.globalInit && d >= goMonitorTick {
+		return max(d, initSlack)
+	}
+	return d
+}
 
 // initDiscards reports whether t belongs to the sandbox's first process and the
 // signal must be discarded as Linux does: it comes from another process of the
