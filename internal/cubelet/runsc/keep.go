@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -90,6 +91,7 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) erro
 	if err != nil {
 		return errors.Join(err, d.mend(ctx, id))
 	}
+	recordPagesSize(dir)
 	if stay {
 		return nil
 	}
@@ -121,7 +123,8 @@ func (d *Driver) mend(ctx context.Context, id string) error {
 // Restore starts a sandbox as it was kept: see runtime.Checkpointer. It has the
 // name, network, limits and log of s; its files are those that it had.
 func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (runtime.Process, error) {
-	return d.run(ctx, s, "--restore-spec-validation=ignore", "restore", "-detach", "-image-path", dir, "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
+	background := "-background=" + strconv.FormatBool(loadsInBackground(dir))
+	return d.run(ctx, s, "--restore-spec-validation=ignore", "restore", "-detach", background, "-image-path", dir, "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
 }
 
 // Diff writes what a sandbox changed: see runtime.Differ.

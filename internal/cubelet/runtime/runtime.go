@@ -65,7 +65,8 @@ type Checkpointer interface {
 	// ENOSPC or EDQUOT to errors.Is.
 	Checkpoint(ctx context.Context, id, dir string, stay bool) error
 	// Restore starts s as it was when dir was written, as Start does. dir stays
-	// as it is: any number of sandboxes can be started from it.
+	// as it is: any number of sandboxes can be started from it. Memory may still be loading
+	// when Restore returns; dir may be removed then, but not changed.
 	Restore(ctx context.Context, s Sandbox, dir string) (Process, error)
 	// WrittenBy returns the version of the runtime that wrote dir; empty if unknown.
 	WrittenBy(dir string) string
