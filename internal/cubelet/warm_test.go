@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -80,6 +81,9 @@ func TestOneThatWaitedIsAsAnyOther(t *testing.T) {
 				b.WriteString(line)
 			}
 		}
+		// The guest, the start command and this one: the rehearsal has left nothing.
+		processes := regexp.MustCompile(`(?m)^\d+$`).FindAllString(w.exec(id, "probe", "list", "/proc").out, -1)
+		b.WriteString(strings.Repeat("a process\n", len(processes)))
 		b.WriteString(w.exec(id, "probe", "where").out + w.exec(id, "probe", "env").out)
 		return strings.NewReplacer(id, "ID", s.GetIp(), "ADDRESS").Replace(b.String())
 	}

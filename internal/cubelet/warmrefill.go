@@ -20,9 +20,9 @@ const (
 	warmCPUWeight = 10
 	// slowWarmStart is well above the boot time on an idle machine. A longer boot indicates load.
 	slowWarmStart = time.Second
-	// refillDelay postpones a refill until the create has responded, so the two do not compete for
-	// CPU.
-	refillDelay = 20 * time.Millisecond
+	// refillDelay postpones a refill until the create has responded and a short first command has
+	// run, so that they do not compete for CPU.
+	refillDelay = 50 * time.Millisecond
 	// refillRetryDelay is the delay after a failed refill.
 	refillRetryDelay = 10 * time.Second
 	// warmMemReserve is the memory that must remain available after a refill.
@@ -145,7 +145,10 @@ func (c *Cubelet) startWarm(ctx context.Context, e journal.Entry) {
 	err = errors.Join(c.boot(opCtx, w), fail.Point("cubelet.warm.started"))
 	if err == nil {
 		err = w.whileAlive(opCtx, func(ctx context.Context) error {
-			return w.guest.Init(ctx, guestclient.Settings{Interim: e.Hostname})
+			if err := w.guest.Init(ctx, guestclient.Settings{Interim: e.Hostname}); err != nil {
+				return err
+			}
+			return w.guest.Rehearse(ctx, guestPath, "-version")
 		})
 	}
 	w.opMu.Unlock()

@@ -85,6 +85,7 @@ type Guest struct {
 	stopping bool           // guarded by workMu
 
 	name         atomic.Pointer[string] // see hostname
+	warmAddress  string                 // from the interim name until the final one; guarded by settings.mu
 	startCommand startCommand
 	node         nodeProcess
 	builder      builder

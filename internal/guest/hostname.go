@@ -54,25 +54,36 @@ func (g *Guest) rename(name string, final bool) error {
 	}
 	etc := filepath.Join(g.root, "etc")
 	file, hosts := filepath.Join(etc, "hostname"), filepath.Join(etc, "hosts")
-	was, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	was, err := readSmall(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.EFBIG) {
 		return ofFile(file, err)
 	}
-	text, err := os.ReadFile(hosts)
-	if err != nil && !errors.Is(err, os.ErrNotExist) || len(text) > maxHosts {
+	text, err := readSmall(hosts)
+	if errors.Is(err, syscall.EFBIG) {
+		return nil // the user's own list is left alone
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return ofFile(hosts, err)
+	}
+	// A warm sandbox keeps its address when it is claimed, and looking it up takes many system calls.
+	own := g.warmAddress
+	if g.warmAddress = ""; own == "" {
+		own = address()
+	}
+	if !final {
+		g.warmAddress = own
 	}
 	// In place: a runtime may have put them there as mounts.
-	if err := os.WriteFile(hosts, hostsWith(string(text), strings.TrimSpace(string(was)), name, address()), 0o644); err != nil { //nolint:gosec // everybody reads it
+	if err := writeSmall(hosts, hostsWith(string(text), strings.TrimSpace(string(was)), name, own)); err != nil {
 		return ofFile(hosts, err)
 	}
-	return ofFile(file, os.WriteFile(file, []byte(name+"\n"), 0o644)) //nolint:gosec // everybody reads it
+	return ofFile(file, writeSmall(file, []byte(name+"\n")))
 }
 
 // resolveBy tells the sandbox's programs where names are resolved.
 func (g *Guest) resolveBy(text string) error {
 	file := filepath.Join(g.root, "etc", "resolv.conf")
-	return ofFile(file, os.WriteFile(file, []byte(text), 0o644)) //nolint:gosec // everybody reads it
+	return ofFile(file, writeSmall(file, []byte(text)))
 }
 
 // giveUpNaming drops the capability that the name took, on every thread and

@@ -69,6 +69,18 @@ func (g *Client) StartDetached(ctx context.Context, m *envdpb.StartRequest, user
 	return 0, streamError(events.Err())
 }
 
+// Rehearse runs a command to its end and ignores its result, so that the next one finds the guest's
+// code paged in and the runtime's helper processes started. It fails only if ctx ends.
+func (g *Client) Rehearse(ctx context.Context, program string, args ...string) error {
+	events, err := g.Start(ctx, &envdpb.StartRequest{Process: &envdpb.ProcessConfig{Cmd: program, Args: args}, Stdin: new(bool)}, "")
+	if err == nil {
+		for events.Receive() {
+		}
+		_ = events.Close() // the stream has ended
+	}
+	return ctx.Err()
+}
+
 // streamError returns the fault for an event stream that ended early, with err or cleanly.
 func streamError(err error) error {
 	if err != nil {
