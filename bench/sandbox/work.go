@@ -70,7 +70,7 @@ func (p place) time(ctx context.Context, j job) (time.Duration, error) {
 func onHost(name string, prefix ...string) place {
 	return place{name, func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
 		c := exec.CommandContext(ctx, prefix[0], slices.Concat(prefix[1:], args)...)
-		c.Stdout, c.Stderr = stdout, stderr
+		c.Env, c.Stdout, c.Stderr = []string{}, stdout, stderr
 		return c.Run()
 	}}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // The monitor thread of the Go runtime wakes up every goMonitorTick while a program is active.
-// In the guest, that was a third of the system calls of a request.
+// In the guest, that was about a quarter of the system calls of a request.
 const goMonitorTick, initSlack = 20 * time.Microsecond, time.Millisecond
 
 // WithSlack returns how long a sleep of d takes. Those of the guest's monitor thread are made
