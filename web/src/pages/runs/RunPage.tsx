@@ -40,7 +40,7 @@ function Summary({ run }: { run: Run }) {
   return (
     <dl className="run-facts">
       {facts
-        .filter(([, value]) => value)
+        .filter(([, value]) => Boolean(value))
         .map(([name, value]) => (
           <div key={name}>
             <dt className="muted">{name}</dt>
