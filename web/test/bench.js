@@ -19,7 +19,7 @@ async function logIn() {
 async function firstLoad(encoding) {
   const total = { bytes: 0, requests: 0 };
   await devtools.send('Network.enable');
-  await devtools.send('Network.setAcceptedEncodings', { encodings: [encoding] });
+  await page.setExtraHTTPHeaders({ 'Accept-Encoding': encoding });
   devtools.on('Network.loadingFinished', ({ encodedDataLength }) => {
     total.bytes += encodedDataLength;
     total.requests++;
