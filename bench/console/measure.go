@@ -22,7 +22,8 @@ import (
 const shortList = 100
 
 // chatter prints an hour of logs at 100 lines of 100 bytes a second, in two halves. It waits for the
-// file /tmp/N before half N, and pauses after each minute's worth, so that the host drops nothing.
+// file /tmp/N before half N, and pauses after each minute's worth. Much of such a burst is
+// dropped before it reaches the page, so the figure's note says how much arrived.
 const chatter = `echo ready
 for half in 1 2; do
 	until [ -e /tmp/$half ]; do sleep 0.1; done
@@ -86,7 +87,7 @@ func (s *server) logMemory() bench.Figure {
 	s.check(s.Master.DeleteSandbox(s.tb.Context(), created.SandboxID))
 	return bench.Figure{
 		Name: "console.log_memory_growth", Value: at[2].Resident / at[1].Resident, Unit: "x", N: 1,
-		Note: fmt.Sprintf("the tab's memory after an hour's worth of logs (%.0f MB received) over half an hour's: process %.0f, %.0f and %.0f MB from the start on, JavaScript heap %.1f, %.1f and %.1f MB",
+		Note: fmt.Sprintf("the tab's memory after the sandbox printed an hour's worth of logs (%.0f MB of 36 received) over half an hour's: process %.0f, %.0f and %.0f MB from the start on, JavaScript heap %.1f, %.1f and %.1f MB",
 			at[2].Received/1e6, at[0].Resident/1e6, at[1].Resident/1e6, at[2].Resident/1e6, at[0].Heap/1e6, at[1].Heap/1e6, at[2].Heap/1e6),
 	}
 }
