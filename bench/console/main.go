@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -27,9 +28,13 @@ func run() error {
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
 	rounds := flags.Int("n", 21, "loads of each list")
 	stored := flags.Int("stored", 10_000, "sandboxes in the long list; the short one has 100")
+	only := flags.String("only", "", "measure only load, logs or list")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	if *rounds < 1 || *stored < shortList {
 		return fmt.Errorf("-n must be positive, and -stored at least %d", shortList)
+	}
+	if !slices.Contains([]string{"", "load", "logs", "list"}, *only) {
+		return fmt.Errorf("-only %q: use load, logs or list", *only)
 	}
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
@@ -39,9 +44,14 @@ func run() error {
 	var figures []bench.Figure
 	err := cluster.Standalone(ctx, func(tb cluster.TB) {
 		s := newServer(tb)
-		figures = append(figures, s.firstLoad())
-		figures = append(figures, s.logMemory())
-		figures = append(figures, s.listGrowth(*rounds, *stored))
+		measure := func(name string, f func() bench.Figure) {
+			if *only == "" || *only == name {
+				figures = append(figures, f())
+			}
+		}
+		measure("load", s.firstLoad)
+		measure("logs", s.logMemory)
+		measure("list", func() bench.Figure { return s.listGrowth(*rounds, *stored) })
 	})
 	return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
 }

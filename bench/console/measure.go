@@ -22,14 +22,14 @@ import (
 const shortList = 100
 
 // chatter prints an hour of logs at 100 lines of 100 bytes a second, in two halves. It waits for the
-// file /tmp/N before half N, and pauses after each minute's worth. Much of such a burst is
-// dropped before it reaches the page, so the figure's note says how much arrived.
+// file /tmp/N before half N, and takes five minutes, because the guest drops output above
+// 128 KiB a second.
 const chatter = `echo ready
 for half in 1 2; do
 	until [ -e /tmp/$half ]; do sleep 0.1; done
-	for minute in $(seq 30); do
-		seq 6000 | sed "s/.*/$half-$minute & GET \/api\/items?page=& 200, a line of an ordinary server with some padding at the end ...../"
-		sleep 0.3
+	for burst in $(seq 150); do
+		seq 1200 | sed "s/.*/$half-$burst & GET \/api\/items?page=& 200, a line of an ordinary server with some padding at the end ...../"
+		sleep 1
 	done
 	echo "end of half $half"
 done

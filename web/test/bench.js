@@ -89,7 +89,10 @@ async function logs(id) {
       headers: { 'X-API-KEY': process.env.API_KEY },
     });
     if (!start.ok) throw new Error(await start.text());
-    await page.waitForFunction((text) => document.querySelector('[role=log]')?.lastElementChild?.textContent.includes(text), text, { polling: 500 });
+    await page.waitForFunction((text) => document.querySelector('[role=log]')?.lastElementChild?.textContent.includes(text), text, {
+      polling: 500,
+      timeout: 5 * patience,
+    });
     samples.push({ ...(await memory()), received: await page.evaluate(() => window.received) });
   }
   return samples;
