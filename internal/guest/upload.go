@@ -23,6 +23,7 @@ const (
 	maxMetadata  = 16 << 10 // bytes of keys and values of one upload
 	mostUploaded = 10_000   // files of one form
 	drainBytes   = 1 << 30  // of a refused body that are read nevertheless
+	drainStep    = 64 << 10 // that must arrive within each drainTime
 	drainTime    = 10 * time.Second
 )
 
@@ -58,8 +59,14 @@ func (g *Guest) upload(w http.ResponseWriter, r *http.Request) {
 // which ends with such an answer.
 func refuseBody(w http.ResponseWriter, r *http.Request, err error) {
 	w.Header().Set("Connection", "close")
-	if r.Context().Err() == nil && http.NewResponseController(w).SetReadDeadline(time.Now().Add(drainTime)) == nil {
-		_, _ = io.CopyN(io.Discard, r.Body, drainBytes) // what stays unread is the caller's loss
+	for range drainBytes / drainStep {
+		// The context is checked last, so that this deadline cannot undo that of a canceled call.
+		if http.NewResponseController(w).SetReadDeadline(time.Now().Add(drainTime)) != nil || r.Context().Err() != nil {
+			break
+		}
+		if _, err := io.CopyN(io.Discard, r.Body, drainStep); err != nil {
+			break
+		}
 	}
 	httpError(w, err)
 }

@@ -47,6 +47,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{16, `ALTER TABLE snapshot DROP COLUMN tenant`},
 		{17, `DROP INDEX audit_tenant`},
 		{17, `ALTER TABLE audit DROP COLUMN tenant`},
+		{21, `ALTER TABLE sandbox DROP COLUMN create_took_us`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {
