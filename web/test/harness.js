@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { chromium } from 'playwright-core';
+import { isolatedBrowser } from './support/browser.js';
 import { inspect, screenshot, watch, wide } from './support/inspect.js';
 import { clients, control, patience, run, stateFile, until } from './support/paddock.js';
 
@@ -18,8 +19,7 @@ export const unique = (prefix) => `${prefix}-${randomBytes(3).toString('hex')}`;
 
 let launched;
 async function launch() {
-  const executablePath = process.env.CHROMIUM ?? (await run('sh', ['-c', 'command -v chromium'])).trim();
-  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'], timeout: patience });
+  return chromium.launch({ ...(await isolatedBrowser(env.url)), args: ['--disable-gpu', '--disable-quic'], timeout: patience });
 }
 after(async () => (await launched)?.close());
 
