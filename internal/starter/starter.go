@@ -31,12 +31,12 @@ var files embed.FS
 // Starter is a stage of [Dockerfile]. Each builds on the one before it.
 type Starter struct {
 	Name     string
-	Memory   string // the default of its sandboxes
+	Memory   string // of its sandboxes; empty leaves the choice to each create
 	packages []string
 }
 
 var starters = []Starter{
-	{template.StarterBase, "512Mi", []string{
+	{template.StarterBase, "", []string{
 		"ca-certificates", "curl", "git", "iproute2", "netbase", "nodejs", "passwd", "procps", "python3", "python3-pip", "python3-venv", "sudo",
 	}},
 	{template.StarterInterpreter, "1Gi", []string{

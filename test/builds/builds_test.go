@@ -204,7 +204,7 @@ RUN test -z "$TOKEN" && test ! -e /run
 
 func testFailure(t *testing.T, r rig) {
 	req := r.request("FROM IMAGE\nENV A=b\nWORKDIR /work\nRUN seq 1500; echo half >done; printf '\\033[31mlast words\\n' >&2; exit 3\nRUN echo unreached\n")
-	o := r.fail(req, "build_step_failed", "line 4: RUN seq", "status 3", "1500\nlast words")
+	o := r.fail(req, "build_step_failed", "line 4: RUN seq", "status 3", "1500 | last words")
 	if !strings.Contains(o.log, "  1000\n  [481 lines omitted]\n") || len(r.sandboxesOf(o.Job)) != 0 {
 		t.Errorf("want bounded output and no sandbox:\n%s", o.log)
 	}

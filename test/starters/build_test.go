@@ -39,6 +39,12 @@ func TestStarters(t *testing.T) {
 		}
 	})
 	t.Run("base", func(t *testing.T) { checkContents(t, c.For(t), "base") })
+	t.Run("base takes a create's size", func(t *testing.T) {
+		out, _ := shell(t, c, `id=$(paddock sandbox create base --memory 1Gi); paddock sandbox exec $id -- cat /proc/meminfo; paddock sandbox delete $id`)
+		if !regexp.MustCompile(`MemTotal: +1048576 kB`).MatchString(out) {
+			t.Errorf("a sandbox of 1 GiB has:\n%s", out)
+		}
+	})
 	t.Run("E2B build from base", func(t *testing.T) { node(t, c, "template.mjs") })
 	t.Run("code interpreter", func(t *testing.T) {
 		shell(t, c, "paddock tpl starter code-interpreter-v1")

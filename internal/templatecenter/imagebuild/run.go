@@ -81,7 +81,7 @@ func (b *builder) failure(ctx context.Context, s *stage, st step, status int, la
 		}
 	}
 	if len(last) > 0 {
-		message += "; its last output:\n" + fault.ClipEnd(strings.Join(last, "\n"), maxFailureOutput)
+		message += "; its last output: " + fault.ClipEnd(strings.Join(last, " | "), maxFailureOutput)
 	}
 	return &fault.Error{Code: fault.BuildStepFailed, Message: message}
 }

@@ -66,6 +66,7 @@ async function logInByLink(token: string) {
   if (localStorage.getItem(proofKey)) await check();
   const current = login.get();
   const question = 'This link logs you in with the key of whoever created it. Replace your current session?';
+  // eslint-disable-next-line no-restricted-globals -- this runs before the shell, which holds the dialogs
   if (current.state !== 'in' || confirm(question)) await logIn({ token });
 }
 

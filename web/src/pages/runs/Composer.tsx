@@ -38,7 +38,7 @@ export function Composer({ run, onSent }: { run: Run; onSent: () => void }) {
         onKeyDown={(event) => event.key === 'Enter' && (event.ctrlKey || event.metaKey) && submit()}
       />
       <div className="row between">
-        <span className="grow muted small">{resumes ? 'It gets the files, not the thread.' : 'Ctrl+Enter sends.'}</span>
+        <span className="grow muted small">{resumes ? 'The new run gets the files, but not the thread.' : 'Ctrl+Enter sends.'}</span>
         <Button small variant="primary" disabled={!ready} busy={send.isPending} onClick={submit}>
           {resumes ? 'Continue in a new run' : 'Send'}
         </Button>
