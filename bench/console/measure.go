@@ -93,6 +93,9 @@ func (s *server) logMemory() bench.Figure {
 }
 
 func (s *server) listGrowth(rounds, stored int) bench.Figure {
+	first, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{TemplateID: cluster.Template}) // for addPaused
+	s.check(err)
+	s.check(s.Master.DeleteSandbox(s.tb.Context(), first.SandboxID))
 	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
 	s.check(err)
 	defer func() { s.check(db.Close()) }()

@@ -148,7 +148,7 @@ func (s *samples) figures(db string, clients int, per float64) []bench.Figure {
 	if db == "mariadb" && clients == slices.Max(counts) {
 		all = append(all, bench.Figure{Name: "create.per_commit", Value: rate / commits, Unit: "x", N: n, Note: fmt.Sprintf("%.0f whole creates per second over %.0f plain commits, with %d clients on MariaDB", rate, commits, clients)})
 	}
-	if per > 0 {
+	if per > 0 && clients == 1 { // concurrent creates share commits
 		all = append(all, bench.Figure{Name: name("vs_commit"), Value: 100 * rate * per / commits, Unit: "%", N: n, Note: fmt.Sprintf("of the peer's commits per second, as a create makes %.1f commits", per)})
 	}
 	if s.commits > 0 {
