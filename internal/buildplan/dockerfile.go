@@ -136,6 +136,9 @@ func (d *dockerfile) read(node *parser.Node) error {
 			return invalid("the stage on line %d is also named %q", other.node.StartLine, c.Name)
 		}
 		d.stages = append(d.stages, &written{Stage: c, node: node, position: len(d.stages), index: -1})
+		if c.Name != "" {
+			d.plan.StageNames = append(d.plan.StageNames, strings.ToLower(c.Name))
+		}
 		return nil
 	case *instructions.ArgCommand:
 		for _, arg := range c.Args {

@@ -14,6 +14,8 @@ type Plan struct {
 	// Stages holds only the stages that the target needs, each after those that it depends on.
 	// The last is the target.
 	Stages []Stage
+	// StageNames has the names of all stages, in lower case, whether the target needs them or not.
+	StageNames []string
 	// Warnings concern the build as a whole, such as a build argument that nothing uses.
 	Warnings []string
 }

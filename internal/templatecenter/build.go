@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -397,7 +398,11 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, say func(s
 		return done, err
 	}
 	for i, l := range res.Receipt.Layers {
-		say("layer %d of %d, %s: %d bytes pulled, %d bytes and %d entries in its archive", i+1, len(res.Receipt.Layers), l.Digest, l.SizeBytes, l.ArchiveBytes, l.Entries)
+		var compressed string
+		if l.Digest != l.DiffID {
+			compressed = fmt.Sprintf(" (%d compressed)", l.SizeBytes)
+		}
+		say("layer %d of %d, %s: %d entries, %d bytes%s", i+1, len(res.Receipt.Layers), l.Digest, l.Entries, l.ArchiveBytes, compressed)
 	}
 	say("ext4 image: %d entries, %d bytes, sha256 %s", res.Entries, res.SizeBytes, res.SHA256)
 	storing()

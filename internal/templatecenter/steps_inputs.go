@@ -26,6 +26,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/templatecenter/imagebuild"
 )
 
+// maxSuggested is how many templates are searched for the one that a mistyped name meant.
+const maxSuggested = 1000
+
 // stepInputs gives a build the images, templates and uploads that its tenant may read.
 type stepInputs struct {
 	c      *Center
@@ -57,6 +60,20 @@ func (in *stepInputs) Base(ctx context.Context, s buildplan.Source) (*imagebuild
 		}
 	}
 	return in.image(ctx, s.Ref)
+}
+
+func (in *stepInputs) TemplateAliases(ctx context.Context) (aliases []string, err error) {
+	var newest []template.Definition
+	err = in.c.db.View(ctx, func(tx *store.Tx) (err error) {
+		newest, err = templatedb.PageOfDefinitions(ctx, tx, templatedb.Filter{Tenant: &in.tenant, Limit: maxSuggested})
+		return err
+	})
+	for _, d := range newest {
+		if d.Alias != "" {
+			aliases = append(aliases, d.Alias)
+		}
+	}
+	return aliases, err
 }
 
 func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Base, error) {

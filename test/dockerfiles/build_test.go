@@ -143,6 +143,10 @@ func rejected(t *testing.T, r *rig.Rig) {
 	if list := r.Must("tpl", "list"); strings.Contains(list, "rejected") {
 		t.Errorf("a job was submitted:\n%s", list)
 	}
+	got := r.Try("tpl", "build", context(t, "FROM "+r.Registry+"/busybox\nUSER nobdy\n"))
+	if strings.Count(got.Stderr, `line 2: USER "nobdy": the user is not in /etc/passwd`) != 1 || got.Code == 0 {
+		t.Errorf("want the server's error once: %+v", got)
+	}
 }
 
 func flags(t *testing.T, r *rig.Rig) {

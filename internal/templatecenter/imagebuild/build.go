@@ -6,6 +6,7 @@
 package imagebuild
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -45,6 +46,8 @@ type BaseLayer struct {
 // Inputs provide what a build refers to.
 type Inputs interface {
 	Base(ctx context.Context, s buildplan.Source) (*Base, error)
+	// TemplateAliases returns names to suggest for a base that was not found.
+	TemplateAliases(ctx context.Context) ([]string, error)
 	OpenUpload(ctx context.Context, ref string) (io.ReadCloser, error)
 }
 
@@ -100,6 +103,7 @@ type builder struct {
 	contexts map[string]*tree            // by their uploads
 	warnings []string
 
+	stageNames  []string
 	done, total int // steps, including FROM
 }
 
@@ -111,7 +115,7 @@ func Build(ctx context.Context, j Job) (_ *Image, err error) {
 	}
 	j.Limits = j.Limits.Filled()
 	b := &builder{Job: j, bases: map[buildplan.Source]*stage{}, contexts: map[string]*tree{}, output: newOutput(j.Log, j.Secrets)}
-	b.warnings = slices.Clone(plan.Warnings)
+	b.warnings, b.stageNames = slices.Clone(plan.Warnings), plan.StageNames
 	b.budget = &budget{maxEntries: j.Limits.Entries, maxBytes: j.Limits.FileBytes}
 	b.spool = &spool{dir: j.Dir, room: j.Room, budget: b.budget}
 	defer func() { err = errors.Join(err, b.spool.close()) }()
@@ -139,7 +143,7 @@ func (b *builder) evaluate(ctx context.Context, plan *buildplan.Plan, p buildpla
 	if !slices.ContainsFunc(base.Env, func(kv string) bool { return strings.HasPrefix(kv, "PATH=") }) {
 		base.Env = append([]string{defaultPath}, base.Env...)
 	}
-	s, state := &stage{plan: p, parent: parent}, plan.NewState(base)
+	s, state := &stage{plan: p, parent: parent, user: userLine{base.User, cmp.Or(parent.user.where, p.Where)}}, plan.NewState(base)
 	for _, planned := range p.Steps {
 		st := step{Step: planned}
 		if st.Op, err = planned.Eval(state); err == nil {
@@ -151,6 +155,10 @@ func (b *builder) evaluate(ctx context.Context, plan *buildplan.Plan, p buildpla
 		for _, w := range st.Warnings {
 			b.warnings = append(b.warnings, planned.Where+": "+w)
 		}
+		if state.Config.User != s.user.name {
+			s.user = userLine{state.Config.User, planned.Where}
+		}
+		st.user = s.user
 		s.steps = append(s.steps, st)
 	}
 	s.config = state.Config
@@ -182,7 +190,7 @@ func (b *builder) source(ctx context.Context, from buildplan.Source) (*stage, er
 	if from.Kind != buildplan.FromScratch {
 		var err error
 		if base, err = b.Inputs.Base(ctx, from); err != nil {
-			return nil, err
+			return nil, b.explainSource(ctx, from, err)
 		}
 	}
 	s := &stage{config: base.Config, key: keyOf(cacheFormat, runtime.GOARCH, base.Key)}
@@ -233,6 +241,9 @@ func (b *builder) readUpload(ctx context.Context, t *tree, ref string) error {
 
 func (b *builder) result(ctx context.Context, s *stage) (*Image, error) {
 	if err := b.load(ctx, s); err != nil {
+		return nil, err
+	}
+	if err := s.user.check(s.tree); err != nil {
 		return nil, err
 	}
 	layers, err := b.storeAll(ctx, s.layers)

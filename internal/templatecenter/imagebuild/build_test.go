@@ -57,7 +57,18 @@ type world struct {
 	pulls, opens int
 }
 
-func (w *world) Base(context.Context, buildplan.Source) (*Base, error) {
+func (w *world) TemplateAliases(context.Context) ([]string, error) {
+	return []string{"python", "base"}, nil
+}
+
+func (w *world) Base(_ context.Context, s buildplan.Source) (*Base, error) {
+	switch {
+	case s.Ref == "base":
+	case s.Kind == buildplan.FromTemplate:
+		return nil, fault.New(fault.TemplateNotFound, "template %q", s.Ref)
+	default:
+		return nil, fault.New(fault.ImageNotFound, "image %q", s.Ref)
+	}
 	base := &Base{Key: keyOf(w.layers)}
 	for _, l := range w.layers {
 		base.Layers = append(base.Layers, BaseLayer{Key: l, Pull: func(_ context.Context, read func(io.Reader) (string, error)) error {
@@ -181,6 +192,52 @@ func TestCopy(t *testing.T) {
 				t.Errorf("got %s (%v), want %s", got, err, c.want)
 			}
 		})
+	}
+}
+
+func TestUser(t *testing.T) {
+	t.Parallel()
+	for steps, want := range map[string]string{
+		"USER app":                     "",
+		"USER app:staff":               "",
+		"USER 4711:4712":               "",
+		"USER root":                    "",
+		"USER late\nCOPY passwd /etc/": "",
+		"USER typo\nUSER app":          "",
+		"USER typo\nFROM base\nCOPY --from=0 /etc /old": "",
+		"USER app\nRUN true":                            "line 3: a sandbox was requested",
+
+		"USER typo\nENV A=b":              `line 2: USER "typo": the user is not in /etc/passwd`,
+		"USER app:typo":                   `line 2: USER "app:typo": the group is not in /etc/group`,
+		"USER 4711:typo":                  `line 2: USER "4711:typo": the group is not in /etc/group`,
+		"USER typo\nRUN true\nUSER app":   `line 2: USER "typo": the user is not in /etc/passwd`,
+		"USER typo\nWORKDIR /w\nUSER app": `line 2: USER "typo": the user is not in /etc/passwd`,
+		"USER app\nCOPY passwd /etc/":     `line 2: USER "app": the user is not in /etc/passwd`,
+		"USER typo\nFROM first":           `line 2: USER "typo": the user is not in /etc/passwd`,
+	} {
+		w := &world{layers: []string{archive("etc/", "etc/passwd=app:x:10:11::/:/bin/sh\n", "etc/group=staff:x:50:\n")}, context: archive("passwd=late:x:20:21::/:/bin/sh\n")}
+		if _, err := w.build(t, "FROM base AS first\n"+steps+"\n", rootfs.Limits{}); (err == nil) != (want == "") || err != nil && !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", steps, err, want)
+		}
+	}
+}
+
+func TestAMistypedSource(t *testing.T) {
+	t.Parallel()
+	const neither = "is not a stage or a template%s, and pulling it as an image failed: image "
+	for dockerfile, want := range map[string]string{
+		"FROM base AS build\nFROM base\nCOPY --from=biuld / /": `line 3: "biuld" ` + fmt.Sprintf(neither, ` (did you mean the stage "build"?)`),
+		"FROM bsae": `line 1: "bsae" ` + fmt.Sprintf(neither, ` (did you mean the template "base"?)`),
+		"FROM node": `line 1: "node" ` + fmt.Sprintf(neither, ""),
+		"FROM next\nFROM base AS next\nCOPY --from=0 / /": `line 1: "next" is not an earlier stage or a template, and pulling`,
+		"FROM template://pyhton":                          `line 1: no such template (did you mean the template "python"?): template "pyhton"`,
+		"FROM docker://bsae":                              `line 1: image "bsae"`,
+		"FROM library/bsae:1":                             `line 1: image "library/bsae:1"`,
+	} {
+		_, err := new(world).build(t, dockerfile+"\n", rootfs.Limits{})
+		if err == nil || !strings.HasPrefix(err.Error(), want) || fault.Of(err).Class != fault.ClassNotFound {
+			t.Errorf("%q: got %v, want %s", dockerfile, err, want)
+		}
 	}
 }
 

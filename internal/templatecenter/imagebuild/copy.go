@@ -270,14 +270,15 @@ func (t *tree) account(spec string) (uid, gid uint32, err error) {
 }
 
 // mkdir applies a WORKDIR to t.
-func (t *tree) mkdir(op *buildplan.Mkdir) error {
-	at, n, err := t.resolve(op.Path, true)
+func (t *tree) mkdir(dir string, owner userLine) error {
+	at, n, err := t.resolve(dir, true)
 	if err != nil || n != nil && n.isDir() {
 		return err
 	}
-	uid, gid, err := t.account(op.User)
-	if err == nil {
-		_, err = t.makeDirs(at, uid, gid)
+	uid, gid, err := t.account(owner.name)
+	if err != nil {
+		return owner.check(t)
 	}
+	_, err = t.makeDirs(at, uid, gid)
 	return err
 }

@@ -26,6 +26,11 @@ func (b *builder) run(ctx context.Context, s *stage, st step) error {
 	if err := b.load(ctx, s); err != nil {
 		return err
 	}
+	if st.Run.User == st.user.name { // otherwise the step names its own, which the guest checks
+		if err := st.user.check(s.tree); err != nil {
+			return err
+		}
+	}
 	if err := b.sendFiles(ctx, s); err != nil {
 		return err
 	}

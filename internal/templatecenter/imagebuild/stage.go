@@ -16,6 +16,7 @@ type stage struct {
 	parent *stage // nil for an image
 	steps  []step
 	config buildplan.Config // after the last step
+	user   userLine         // likewise
 
 	key     string // identifies the files after the steps so far
 	force   bool   // the cache is ignored from here on
@@ -33,6 +34,7 @@ type stage struct {
 type step struct {
 	buildplan.Step
 	buildplan.Op
+	user    userLine
 	from    *stage  // of a COPY --from
 	sources []match // of any other COPY
 }
@@ -69,7 +71,9 @@ func (b *builder) runStage(ctx context.Context, s *stage) (err error) {
 			err = b.copyFromContext(ctx, s, st)
 		case st.Mkdir != nil:
 			s.key = keyOf(s.key, "mkdir", st.Mkdir)
-			s.later(st, func(context.Context) error { return s.edit(func() error { return s.tree.mkdir(st.Mkdir) }) })
+			s.later(st, func(context.Context) error {
+				return s.edit(func() error { return s.tree.mkdir(st.Mkdir.Path, st.user) })
+			})
 		}
 		if err != nil {
 			return at(st.Where, err)

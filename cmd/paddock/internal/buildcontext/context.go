@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -67,7 +68,11 @@ func Select(ctx context.Context, root *os.Root, ignore []string, needs []buildpl
 		case s.ignored:
 			return nil, fault.New(fault.InvalidInput, "%s: %q is excluded by .dockerignore", need.Where, need.Path)
 		default:
-			return nil, fault.New(fault.InvalidInput, "%s: %q is not in the build context %s", need.Where, need.Path, root.Name())
+			dir, _ := filepath.Abs(root.Name()) // it was just opened
+			return nil, &fault.Error{
+				Code: fault.InvalidInput, Message: fmt.Sprintf("%s: %q is not in the build context", need.Where, need.Path),
+				Remedy: fmt.Sprintf("correct the path, which is relative to the context %q, or name another directory as the context", dir),
+			}
 		}
 	}
 	slices.SortFunc(s.entries, func(a, b entry) int { return strings.Compare(a.name, b.name) })

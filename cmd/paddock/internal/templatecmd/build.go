@@ -169,6 +169,9 @@ func followBuild(ctx context.Context, a *cli.App, api *client.Client, jobID stri
 			return err
 		}
 		for _, l := range log.Lines {
+			if isFailureLine(l) {
+				continue // watchJob returns it as the error
+			}
 			_, _ = io.WriteString(a.Stderr, cli.Escape(l.Line, "\t")+"\n") // the build does not depend on its log
 		}
 		if after = log.Next; log.Ended {
@@ -178,4 +181,9 @@ func followBuild(ctx context.Context, a *cli.App, api *client.Client, jobID stri
 			_ = backoff.Sleep(ctx, pollInterval) // the next poll sees the cancellation
 		}
 	}
+}
+
+// isFailureLine reports whether l is the line in which the master logs a job's error.
+func isFailureLine(l client.JobLogLine) bool {
+	return l.Source == "master" && (strings.HasPrefix(l.Line, "failed in phase ") || strings.HasPrefix(l.Line, "failed: "))
 }
