@@ -4524,6 +4524,10 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/WarmTemplate"
+        deleted_templates:
+          type: array
+          items:
+            type: string
       required:
         - requestID
         - ret

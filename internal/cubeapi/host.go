@@ -128,6 +128,8 @@ type HostStatusAnswer struct {
 	client.Envelope
 	Quota *host.Quota    `json:"quota,omitempty"`
 	Warm  []WarmTemplate `json:"warm,omitempty"` // one for each of keep_warm
+	// DeletedTemplates are those of the request's warm that no create can name any more.
+	DeletedTemplates []string `json:"deleted_templates,omitempty"`
 }
 
 // WarmTemplate is what a host needs to start sandboxes of a template before the first create.

@@ -113,6 +113,7 @@ func (c *Cubelet) heartbeat(ctx context.Context, client *cubeapi.HostClient, reg
 	}
 	if err == nil {
 		c.applyWarmPolicy(ctx, response.Warm, status.Artifacts)
+		c.dropWarmPools(response.DeletedTemplates)
 	}
 	if err == nil && response.Quota != nil {
 		c.updateQuota(ctx, *response.Quota)

@@ -26,6 +26,7 @@ type books struct {
 	revisions  []int64     // of the reports since the last registration
 	tokens     map[string]bool
 	templates  map[string]cubeapi.WarmTemplate // by name
+	deleted    []string                        // templates
 }
 
 func (b *books) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
@@ -50,7 +51,7 @@ func (b *books) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 			warm = append(warm, b.templates[name])
 		}
 		b.revisions = append(b.revisions, b.last.Revision)
-		serve.WriteJSON(rw, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(""), Quota: b.quota, Warm: warm})
+		serve.WriteJSON(rw, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(""), Quota: b.quota, Warm: warm, DeletedTemplates: b.deleted})
 		return
 	default:
 		http.NotFound(rw, r)

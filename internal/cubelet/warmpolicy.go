@@ -46,6 +46,19 @@ func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []cubeapi.WarmTe
 	c.removeStartsLocked(func(k *cachedStart) bool { return !c.starts.allowed[k.template] })
 }
 
+// dropWarmPools ends the pools of deleted templates. RemoveArtifact does that too, but is not called
+// while another template shares the artifact.
+func (c *Cubelet) dropWarmPools(templates []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for s := range c.warm.demand {
+		if slices.Contains(templates, s.template) {
+			delete(c.warm.demand, s)
+			c.wakeWarmPool()
+		}
+	}
+}
+
 // warmShape returns the pool that serves plain creates of t, or why there can be none.
 func (c *Cubelet) warmShape(t cubeapi.WarmTemplate, held []string) (s shape, reason string) {
 	e := journal.Entry{Spec: journal.Spec{TemplateID: t.TemplateID, ArtifactID: t.ArtifactID, Writable: t.WritableBytes, OpenFiles: t.OpenFiles}}

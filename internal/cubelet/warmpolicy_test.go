@@ -36,6 +36,8 @@ func TestThePolicyFillsAPoolWithoutDemand(t *testing.T) {
 	w.awaitWarm(2)
 	b.look(func() { b.templates["box"] = cubeapi.WarmTemplate{Name: "box", Refused: "the alias is gone"} })
 	w.awaitWarm(1) // what demand alone keeps
+	b.look(func() { b.deleted = []string{s.GetTemplateId()} })
+	w.awaitWarm(0)
 	w.cool()
 }
 

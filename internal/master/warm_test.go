@@ -31,3 +31,23 @@ func TestAHostIsToldWhatToKeepWarm(t *testing.T) {
 		t.Errorf("%+v, want %+v and two refusals", got, want)
 	}
 }
+
+// The artifact stays on the host, so nothing else would end the pool.
+func TestAHostIsToldOfWarmTemplatesThatWereDeleted(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sqlite(t))
+	r.start()
+	h := r.host(0, plenty)
+	kept, deleted := r.template(), r.template(func(q *client.FromImageRequest) { q.ExposedPorts = []int{81} })
+	if kept.ArtifactID != deleted.ArtifactID || kept.TemplateID == deleted.TemplateID {
+		t.Fatalf("want two templates with one artifact: %+v, %+v", kept, deleted)
+	}
+	_, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: deleted.TemplateID})
+	must(t, err)
+	h.hush()
+	answer, err := h.tell.Exchange(t.Context(), h.id, cubeapi.HostStatusRequest{Ready: true, Revision: h.next(), Warm: map[string]int{kept.TemplateID: 1, deleted.TemplateID: 2}})
+	must(t, err)
+	if got := answer.DeletedTemplates; len(got) != 1 || got[0] != deleted.TemplateID {
+		t.Errorf("got %q, want %s", got, deleted.TemplateID)
+	}
+}

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -8,11 +9,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
+
+// maxWarmChecked bounds the query for a host's warm templates. A cubelet has no more pools than this.
+const maxWarmChecked = 256
 
 func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.HostRegisterRequest
@@ -51,6 +57,13 @@ func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		warm, err = svc.ResolveWarmTemplates(r.Context(), req.KeepWarm)
 	}
+	var deleted []string
+	if err == nil && len(req.Warm) > 0 {
+		deleted, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
+			names := slices.Sorted(maps.Keys(req.Warm))
+			return templatedb.DeletedAmong(r.Context(), tx, names[:min(len(names), maxWarmChecked)])
+		})
+	}
 	id := host.ID(r.PathValue("node_id"))
 	status := statusOf(req)
 	var desired host.Wish
@@ -71,7 +84,7 @@ func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	svc.Fleet.ObserveHeartbeat(id, status)
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), Quota: &desired.Quota, Warm: warm})
+	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), Quota: &desired.Quota, Warm: warm, DeletedTemplates: deleted})
 }
 
 func statusOf(q cubeapi.HostStatusRequest) host.Status {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,31 @@ func GetDefinition(ctx context.Context, tx *store.Tx, id template.ID) (template.
 		err = NoTemplate(string(id))
 	}
 	return d, err
+}
+
+// DeletedAmong returns those of the IDs, which must not be empty, that belong neither to a template
+// that is staying nor to a job that will make one.
+func DeletedAmong(ctx context.Context, tx *store.Tx, ids []string) (deleted []string, _ error) {
+	args := []any{string(template.Deleting)}
+	for _, id := range ids {
+		args = append(args, id)
+	}
+	scan := func(r store.Scanner) (id string, err error) { return id, r.Scan(&id) }
+	staying, err := store.Collect(ctx, tx, scan, `SELECT id FROM definition WHERE state <> ? AND `+in("id", len(ids)), args...)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		if slices.Contains(staying, id) {
+			continue
+		}
+		if _, active, err := ActiveJob(ctx, tx, template.ID(id)); err != nil {
+			return nil, err
+		} else if !active {
+			deleted = append(deleted, id)
+		}
+	}
+	return deleted, nil
 }
 
 // NoTemplate is the error for a template that is missing or hidden from the caller.
