@@ -106,7 +106,7 @@ func (m *Master) wire(d Deps) (err error) {
 		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
 		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, InsecureOpen: c.Auth.InsecureOpen,
 	})
-	m.builds = &builds.Service{DB: m.db, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
+	m.builds = &builds.Service{DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
 	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
 	m.gc = templates.NewCollector(templates.CollectorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,

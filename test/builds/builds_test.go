@@ -36,7 +36,7 @@ func TestBuilds(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) { c.test(t, r.in(t)) })
 	}
 	r.checkReleased()
-	r.Eventually("the removal of the deleted tenant's images", func() bool { return len(r.images()) == 3 })
+	r.Eventually("the removal of the deleted tenant's images", func() bool { return len(r.images()) == 4 })
 	list, err := r.Master.ListTemplates(t.Context(), client.TemplateQuery{})
 	r.check(err)
 	if i := slices.IndexFunc(list, func(d client.Template) bool { return strings.HasPrefix(d.ImageInfo, "build://sandbox") }); i >= 0 {
@@ -164,7 +164,11 @@ RUN rm /t/g /t/moved/f/y && mkdir -p /t/g/j && chmod 700 /t/i/j/y && echo 2 >>/t
 	if r.expect(o, "cat /seen", want); o.cached() != 2 {
 		t.Errorf("want two cached steps:\n%s", o.log)
 	}
-	r.tenant("stranger", client.TenantQuota{}).fail(r.request("FROM template://parent\n"), "template_not_found", "line 1: ")
+	r.fail(r.request("FROM template://parnet\n"), "template_not_found", `did you mean the template "parent"?`)
+	stranger := r.tenant("stranger", client.TenantQuota{})
+	for _, name := range []string{"parent", "parnet"} {
+		stranger.fail(r.request("FROM template://"+name+"\n"), "template_not_found", "line 1: template ")
+	}
 }
 
 func testSecrets(t *testing.T, r rig) {
@@ -188,6 +192,15 @@ RUN test -z "$TOKEN" && test ! -e /run
 	if again := r.build(req); again.cached() != 3 {
 		t.Errorf("the secret's value changed a cache key:\n%s", again.log)
 	}
+	// The sandbox of a failed step is open to the tenant's members, but without the step's secrets.
+	member := r.tenant("debugger", client.TenantQuota{})
+	req = r.request("FROM IMAGE\nRUN --mount=type=secret,id=token --mount=type=secret,id=token,env=TOKEN sleep 600 & test -s /run/secrets/token && exit 3\n")
+	req.Secrets, req.Build.DebugSeconds = map[string][]byte{"token": []byte(secret)}, 900
+	kept := member.onlySandbox(member.fail(req, "build_step_failed", "status 3").Job)
+	if got := member.sh(kept, "test ! -e /run/secrets; find /dev/shm -type f; env; cat /proc/*/environ || true"); strings.Contains(got, secret) || strings.Contains(got, "/dev/shm/") {
+		t.Errorf("the kept sandbox has the secret: %q", got)
+	}
+	r.check(member.api.DeleteSandbox(t.Context(), kept))
 	// The database, the logs, the cached layers and the artifacts.
 	r.check(filepath.WalkDir(r.Dir, func(name string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {

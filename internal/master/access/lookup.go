@@ -22,6 +22,9 @@ func (svc *Service) runningHost(ctx context.Context, id string) (hostpb.HostServ
 	if s.State != sandbox.Running {
 		return nil, s, lifecycle.StateError(s)
 	}
+	if err := lifecycle.CheckNotBuilding(ctx, s); err != nil {
+		return nil, s, err
+	}
 	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
 	return client, s, err
 }

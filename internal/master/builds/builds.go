@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/create"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
@@ -39,6 +40,7 @@ const (
 // Service serves the routes for build sandboxes.
 type Service struct {
 	DB        *masterdb.DB
+	Failpoint func(name string) error
 	Templates *templates.Service
 	Create    *create.Service
 	Lifecycle *lifecycle.Service
@@ -84,7 +86,7 @@ func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.
 	var owner auth.Principal
 	var earlier []sandbox.ID
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
-		if err := tx.Guard(ctx, lease.Fence{Subject: template.BuildSubject(job), Holder: req.Holder, Epoch: lease.Epoch(req.Epoch)}); err != nil {
+		if err := tx.Guard(ctx, fenceOf(job, req)); err != nil {
 			return err
 		}
 		if j, k, err = activeBuild(ctx, tx, job); err != nil {
@@ -110,13 +112,47 @@ func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.
 	if err != nil {
 		return resp, err
 	}
+	if err := svc.Failpoint("master.build.before_create"); err != nil {
+		return resp, err
+	}
 	network := *cmp.Or(k.Build.Network, &client.NetworkConfig{})
 	network.AllowInternetAccess, network.AllowPublicTraffic = cmp.Or(network.AllowInternetAccess, new(true)), new(false)
 	s, err := svc.Create.CreateForBuild(auth.WithPrincipal(ctx, owner), client.SandboxCreateRequest{
 		TemplateID: string(image), Timeout: new(int64(idleSeconds)), Secure: new(true), Network: &network, Scope: k.DistributionScope,
-		Labels: map[string]string{spec.LabelBuildJob: string(job)}, Containers: []client.Container{{Resources: spec.BuildResources(k.Build)}},
+		Labels: map[string]string{spec.LabelBuildJob: string(job), spec.LabelBuildRunning: "true"}, Containers: []client.Container{{Resources: spec.BuildResources(k.Build)}},
 	}, (req.ExtraBytes+disk+1<<20-1)&^(1<<20-1))
-	return cubeapi.BuildSandboxResponse{SandboxID: string(s.ID), AccessToken: s.Life.AccessToken}, err
+	if err == nil {
+		err = svc.confirm(ctx, job, req, s.ID)
+	}
+	if err != nil {
+		return resp, err
+	}
+	return cubeapi.BuildSandboxResponse{SandboxID: string(s.ID), AccessToken: s.Life.AccessToken}, nil
+}
+
+// confirm deletes a new sandbox if its job has ended or changed builders meanwhile. Whoever did
+// that deleted the job's sandboxes, but may have done so before this one had a row.
+func (svc *Service) confirm(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRequest, id sandbox.ID) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hostconn.CallTimeout)
+	defer cancel()
+	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		if err := tx.Guard(ctx, fenceOf(job, req)); err != nil {
+			return err
+		}
+		if _, err := templatedb.LockJob(ctx, tx, job); err != nil { // waits for a cancel in progress
+			return err
+		}
+		_, _, err := activeBuild(ctx, tx, job)
+		return err
+	})
+	if err != nil {
+		_ = svc.release(ctx, job, cubeapi.BuildSandboxRelease{SandboxID: string(id)}) // the idle timeout remains
+	}
+	return err
+}
+
+func fenceOf(job template.JobID, req cubeapi.BuildSandboxRequest) lease.Fence {
+	return lease.Fence{Subject: template.BuildSubject(job), Holder: req.Holder, Epoch: lease.Epoch(req.Epoch)}
 }
 
 // activeBuild returns a job that is executing its steps, and its request.
@@ -174,6 +210,10 @@ func (svc *Service) release(ctx context.Context, job template.JobID, req cubeapi
 		}
 		_, k, err := activeBuild(ctx, tx, job)
 		if err != nil {
+			return err
+		}
+		delete(s.Metadata, spec.LabelBuildRunning)
+		if s, err = sandboxdb.ChangeSandbox(ctx, tx, s); err != nil {
 			return err
 		}
 		s.Life.Timeout = time.Duration(max(k.Build.DebugSeconds, 1)) * time.Second

@@ -63,7 +63,7 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 	}
 	tenant := svc.DB.TenantNamer(ctx)(s.Tenant)
 	view := sandboxView(s, tenant)
-	if tokens && auth.PrincipalOf(ctx).CanWrite() {
+	if tokens && auth.PrincipalOf(ctx).CanWrite() && CheckNotBuilding(ctx, s) == nil {
 		view = ViewWithTokens(s, tenant)
 	}
 	view.ShmBytes, view.E2B = shm, spec.E2B(s)

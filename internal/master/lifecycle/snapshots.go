@@ -100,6 +100,9 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 	if s.State != sandbox.Running && s.State != sandbox.Paused {
 		return n, StateError(s)
 	}
+	if err := CheckNotBuilding(ctx, s); err != nil {
+		return n, err
+	}
 	if mounts := spec.NamedVolumes(s); len(mounts) > 0 {
 		return n, &fault.Error{
 			Code:    fault.Unsupported,

@@ -67,6 +67,9 @@ func (svc *Service) requestTransition(ctx context.Context, id sandbox.ID, on san
 		if s, err = sandboxdb.GetSandbox(ctx, tx, id); err != nil {
 			return err
 		}
+		if err := CheckNotBuilding(ctx, s); err != nil {
+			return err
+		}
 		_, rejected := sandbox.Machine.Step(s.State, on, fsm.None{})
 		if raced = rejected != nil; raced {
 			return nil

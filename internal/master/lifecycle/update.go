@@ -111,6 +111,9 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 		if !slices.Contains(stable, s.State) && !isTransitional(s.State) {
 			return StateError(s)
 		}
+		if err := CheckNotBuilding(ctx, s); err != nil {
+			return err
+		}
 		if before = s.Life.Network; networkChanged {
 			if err := changeNetwork(&s, req); err != nil {
 				return err

@@ -11,8 +11,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// LabelBuildJob is the label of a build sandbox that names its job.
-const LabelBuildJob = "paddock.build-job"
+// Labels of a build sandbox.
+const (
+	LabelBuildJob     = "paddock.build-job"     // names its job
+	LabelBuildRunning = "paddock.build-running" // "true", until the sandbox is kept for debugging
+)
 
 const (
 	defaultBuildCPU    = "2"

@@ -95,12 +95,13 @@ func submittedDigest(stored []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// EndBuildSandboxes starts to delete the sandboxes of a job, and returns their IDs.
+// EndBuildSandboxes starts to delete the sandboxes of a job, except those kept for debugging, and
+// returns their IDs.
 func (svc *Service) EndBuildSandboxes(ctx context.Context, tx *store.Tx, j template.Job) (ids []sandbox.ID, err error) {
 	if !strings.HasPrefix(j.ImageRef, client.BuildRefPrefix) {
 		return nil, nil
 	}
-	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{Labels: map[string]string{spec.LabelBuildJob: string(j.ID)}})
+	list, err := sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{Labels: map[string]string{spec.LabelBuildJob: string(j.ID), spec.LabelBuildRunning: "true"}})
 	for _, s := range list {
 		if err == nil && s.Tenant == j.Tenant && s.State != sandbox.Terminated {
 			ids, err = append(ids, s.ID), svc.Sandboxes.DeleteTx(ctx, tx, s.ID)

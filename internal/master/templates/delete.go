@@ -74,7 +74,11 @@ func (svc *Service) deleteTemplate(ctx context.Context, req client.TemplateDelet
 	var d deletion
 	apply := func(tx *store.Tx) error {
 		d = deletion{}
-		return d.apply(ctx, tx, req)
+		err := d.apply(ctx, tx, req)
+		if err == nil && !req.DryRun && len(d.jobs) > 0 {
+			_, err = svc.EndBuildSandboxes(ctx, tx, d.jobs[0])
+		}
+		return err
 	}
 	if req.DryRun {
 		err = svc.DB.View(ctx, apply)

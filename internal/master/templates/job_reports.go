@@ -199,6 +199,9 @@ func (svc *Service) reportFailed(ctx context.Context, id template.JobID, rep cub
 		if err := svc.releaseCommitSnapshot(ctx, tx, j); err != nil {
 			return err
 		}
+		if _, err := svc.EndBuildSandboxes(ctx, tx, j); err != nil { // the builder may not have learned of one
+			return err
+		}
 		return logReport(ctx, tx, id, rep, fmt.Sprintf("failed in phase %s: %s", j.Phase, j.Error))
 	})
 	if err == nil {

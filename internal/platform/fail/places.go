@@ -60,6 +60,7 @@ var places = []string{
 	"cubelet.warm.started",
 	"master.batch.after_hosts",
 	"master.batch.after_rows",
+	"master.build.before_create",
 	"master.built.after_commit",
 	"master.clean.after_host",
 	"master.clean.after_hosts",
