@@ -13,12 +13,12 @@ import (
 
 const uploadLinkLife = time.Hour
 
-var filesHashForm = regexp.MustCompile(`^[a-z0-9]{1,128}$`)
+var filesHashForm = regexp.MustCompile(`^[a-z0-9]+$`)
 
 // uploadName returns the name of the upload for a COPY. The hash is only a key: it is not the
 // archive's digest, and the SDK versions compute it differently.
 func uploadName(hash string) (string, error) {
-	if !filesHashForm.MatchString(hash) {
+	if len(hash) > 128 || !filesHashForm.MatchString(hash) {
 		return "", fault.New(fault.InvalidInput, "files hash %.140q: must be 1 to 128 lower-case letters and digits", hash)
 	}
 	return "e2b-" + hash, nil

@@ -15,7 +15,7 @@ import (
 
 const maxForks = 100
 
-var idempotencyKeyForm = regexp.MustCompile(`^[a-z0-9-]{1,255}$`)
+var idempotencyKeyForm = regexp.MustCompile(`^[a-z0-9-]+$`)
 
 type createRequest struct {
 	TemplateID      string            `json:"templateID"`
@@ -108,7 +108,7 @@ func (c *call) requestID() (string, error) {
 	if len(keys) == 0 {
 		return "", nil
 	}
-	if len(keys) > 1 || !idempotencyKeyForm.MatchString(keys[0]) {
+	if len(keys) > 1 || len(keys[0]) > 255 || !idempotencyKeyForm.MatchString(keys[0]) {
 		return "", fault.New(fault.InvalidInput, "Idempotency-Key: must be given once, as 1 to 255 characters of a-z, 0-9 and -")
 	}
 	sum := sha256.Sum256([]byte(keys[0]))

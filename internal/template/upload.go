@@ -30,11 +30,11 @@ const (
 	minUploadCharge = 64 << 10
 )
 
-var uploadRefForm = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|[a-z0-9][a-z0-9_-]{0,159})$`)
+var uploadRefForm = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|[a-z0-9][a-z0-9_-]*)$`)
 
 // CheckUploadRef rejects a reference that a user may not give.
 func CheckUploadRef(ref string) error {
-	if !uploadRefForm.MatchString(ref) || strings.HasPrefix(ref, StepPrefix) {
+	if len(ref) > 160 || !uploadRefForm.MatchString(ref) || strings.HasPrefix(ref, StepPrefix) {
 		return fault.New(fault.InvalidInput, "upload %.200q: must be sha256: and 64 lower-case hex digits, or a name of up to 160 lower-case letters, digits, - and _ that does not start with %q", ref, StepPrefix)
 	}
 	return nil

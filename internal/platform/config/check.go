@@ -194,7 +194,8 @@ func (c *Config) checkProxy(k *checker) {
 	k.between("proxy.max_per_sandbox", p.MaxPerSandbox, 1, 1_000_000)
 }
 
-var cgroupForm = regexp.MustCompile(`^/[\w.:@\\/-]{0,1000}$`)
+// The length is checked separately: compiling {0,1000} would slow the start of every command.
+var cgroupForm = regexp.MustCompile(`^/[\w.:@\\/-]*$`)
 
 func (c *Config) checkCubelet(k *checker) {
 	l := c.Cubelet
@@ -236,7 +237,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.positive("cubelet.start_timeout", l.StartTimeout)
 	k.oneOf("cubelet.on_stop", l.OnStop, "keep", "pause", "kill")
 	k.oneOf("cubelet.runsc_platform", l.RunscPlatform, "systrap", "kvm")
-	k.require(l.CgroupParent == "" || cgroupForm.MatchString(l.CgroupParent) && path.Clean(l.CgroupParent) == l.CgroupParent, "cubelet.cgroup_parent", l.CgroupParent, "must be a cgroup's path as in /proc/self/cgroup, such as /system.slice/paddock-sandboxes.service")
+	k.require(l.CgroupParent == "" || len(l.CgroupParent) <= 1001 && cgroupForm.MatchString(l.CgroupParent) && path.Clean(l.CgroupParent) == l.CgroupParent, "cubelet.cgroup_parent", l.CgroupParent, "must be a cgroup's path as in /proc/self/cgroup, such as /system.slice/paddock-sandboxes.service")
 	k.between("cubelet.capacity_cpu_milli", l.CapacityCPUMilli, 0, 1<<30)
 	k.between("cubelet.capacity_memory_mib", l.CapacityMemoryMiB, 0, 1<<30)
 	k.require(l.AutosaveInterval == 0 || l.AutosaveInterval >= time.Second, "cubelet.autosave_interval", short(l.AutosaveInterval), "must be 0 or at least 1s")

@@ -119,7 +119,7 @@ func incoming(ctx context.Context) context.Context {
 
 // requestID returns given when it is well formed, and otherwise a new id.
 func requestID(given string) string {
-	if requestIDForm.MatchString(given) {
+	if len(given) <= 128 && requestIDForm.MatchString(given) {
 		return given
 	}
 	return id.New("req-")

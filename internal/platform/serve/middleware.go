@@ -22,7 +22,7 @@ import (
 // headerRequestID carries the id that joins the logs of all roles.
 const headerRequestID = "X-Request-Id"
 
-var requestIDForm = regexp.MustCompile(`^[A-Za-z0-9._:-]{1,128}$`)
+var requestIDForm = regexp.MustCompile(`^[A-Za-z0-9._:-]+$`)
 
 // Middleware is what every HTTP face does around its handlers.
 type Middleware struct {
