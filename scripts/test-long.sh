@@ -21,8 +21,9 @@ find_tests() {
 		}' | sort -u
 }
 tests=$(find_tests)
-mapfile -t packages < <(cut -d' ' -f1 <<<"$tests" | uniq)
-go test -trimpath -vet=off -count=1 -timeout 60m -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
+# The slowest packages start first, so that none of them runs alone at the end. go test ignores repeats.
+mapfile -t packages < <(printf '%s\n' ./test/{runs,e2e,builds} ./internal/cubelet{/microvm,} && cut -d' ' -f1 <<<"$tests")
+go test -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 -timeout 60m -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
 
 # go test fuzzes one target at a time.
 for target in FuzzJSON FuzzProto FuzzProtoJSON; do

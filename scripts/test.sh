@@ -18,4 +18,4 @@ uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc,memory}=-race=false -gcfla
 # By default each race-enabled process sleeps for a second when it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 # `make check` runs vet. Many tests mostly wait, so one more package runs than there are CPUs.
-go test -race "${uninstrumented[@]}" -trimpath -vet=off -p $(($(nproc) + 1)) -count=1 -timeout 30m "$@"
+go test -race "${uninstrumented[@]}" -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -p $(($(nproc) + 1)) -count=1 -timeout 30m "$@"
