@@ -35,9 +35,9 @@ func TestRevoke(t *testing.T) {
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, ctx := newRig(t, dsn, patientCreates), t.Context()
 		r.start()
-		apis := r.masters(2)
 		h := r.volumeHost(0)
 		r.template(alias("base"))
+		apis := r.masters(2) // after the host, because a running master sees a new one only at its next refresh
 		refused(t, r.api.DeleteSandboxByRequestID(ctx, ""), fault.InvalidInput)
 
 		// Before the create. The tombstone outlives stored responses.

@@ -17,6 +17,18 @@ export const { api, cli } = clients(env);
 /** A name that no other test uses, even on a server that has run this test before. */
 export const unique = (prefix) => `${prefix}-${randomBytes(3).toString('hex')}`;
 
+// A notification is shown for only a few seconds, which a busy machine can miss, so the page records them.
+function recordNotifications() {
+  window.notifications = new Set();
+  new MutationObserver(() => {
+    for (const toast of document.querySelectorAll('.toasts .toast')) window.notifications.add(toast.textContent);
+  }).observe(document, { childList: true, subtree: true });
+}
+
+/** Waits until the page has shown a notification that contains the text. */
+export const notified = (page, text) =>
+  until(`the notification '${text}'`, () => page.evaluate((part) => [...window.notifications].some((shown) => shown.includes(part)), text));
+
 let launched;
 async function launch() {
   return chromium.launch({ ...(await isolatedBrowser(env.url)), args: ['--disable-gpu', '--disable-quic'], timeout: patience });
@@ -42,6 +54,7 @@ export function spec(name, body, { loggedOut = false } = {}) {
     const context = await browser.newContext({ baseURL: env.url, viewport: wide, colorScheme: 'light', reducedMotion: 'reduce', locale: 'en-US' });
     context.setDefaultTimeout(patience);
     const problems = await watch(context, env.url);
+    await context.addInitScript(recordNotifications);
     const allowed = [];
     let stopped = false;
     const page = await context.newPage();

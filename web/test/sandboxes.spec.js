@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, before } from 'node:test';
-import { api, cli, env, spec, unique, until } from './harness.js';
+import { api, cli, env, notified, spec, unique, until } from './harness.js';
 
 const markup = '<img src=x onerror=document.title=1><b>bold';
 const template = unique('small');
@@ -161,7 +161,7 @@ spec('browse, upload, preview and download files', async ({ page, open, check })
   ]);
   await page.getByRole('dialog').getByText('already has notes.txt.').waitFor();
   await submit(page, 'Replace');
-  await page.getByText('Uploaded 2 files').waitFor();
+  await notified(page, 'Uploaded 2 files');
   assert.equal(await shell(id, 'cat /srv/app/notes.txt'), 'new');
   await button(page, name).waitFor();
   await check('sandbox-files');
@@ -223,7 +223,7 @@ spec('follow logs, pause, resume, snapshot and fork', async ({ page, open, check
   await shell(id, 'echo after >/root/file');
   await button(page, 'Roll back').click();
   await submit(page, 'Roll back');
-  await page.getByText('Rolled back').waitFor();
+  await notified(page, 'Rolled back');
   await button(page, 'Delete snapshot').click();
   await submit(page, 'Delete');
   await page.getByText('No snapshots').waitFor();

@@ -36,8 +36,11 @@ export async function addHosts(t, hosts) {
       allocatable: size,
     });
   }
-  let beat = Promise.all(hosts.map(report));
-  const timer = setInterval(() => (beat = beat.then(() => Promise.all(hosts.map(report)))), 1000);
+  const reportAll = () => Promise.all(hosts.map(report));
+  // A failed heartbeat fails this test, but only after the hosts are removed, so that later tests do not meet them.
+  let failure;
+  let beat = Promise.resolve();
+  const timer = setInterval(() => (beat = beat.then(reportAll).catch((error) => (failure ??= error))), 1000);
   t.after(async () => {
     clearInterval(timer);
     await beat;
@@ -45,6 +48,7 @@ export async function addHosts(t, hosts) {
       await api('PUT', `/internal/meta/nodes/${id}/isolation`);
       await api('DELETE', `/internal/meta/nodes/${id}`);
     }
+    if (failure) throw failure;
   });
-  await beat;
+  await reportAll();
 }
