@@ -19,6 +19,14 @@ var (
 
 // outsideAddress returns an address in text that is not loopback, or "".
 func outsideAddress(text string) string {
+	// Matching is slow under the race detector, and few lines can have an address.
+	var candidates []string
+	for line := range strings.Lines(text) {
+		if mayHaveAddress(line) {
+			candidates = append(candidates, line)
+		}
+	}
+	text = strings.Join(candidates, "")
 	for _, literal := range ipLiteral.FindAllString(text, -1) {
 		if ip, err := netip.ParseAddr(literal); err == nil && !ip.IsLoopback() && !ip.IsUnspecified() {
 			return literal
@@ -30,6 +38,23 @@ func outsideAddress(text string) string {
 		}
 	}
 	return ""
+}
+
+// mayHaveAddress reports whether line has a dot before a digit, or a colon before a slash or a hex digit.
+func mayHaveAddress(line string) bool {
+	for i := range len(line) - 1 {
+		switch next := line[i+1]; line[i] {
+		case '.':
+			if '0' <= next && next <= '9' {
+				return true
+			}
+		case ':':
+			if strings.IndexByte("/0123456789abcdef", next) >= 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func TestOutsideAddress(t *testing.T) {

@@ -44,6 +44,13 @@ func TestBrokenLinksAreReported(t *testing.T) {
 // target file or heading does not exist.
 func brokenLinks(t *testing.T, tree fs.FS) (broken []string) {
 	t.Helper()
+	known := map[string]map[string]bool{}
+	hasAnchor := func(page, anchor string) bool {
+		if known[page] == nil {
+			known[page] = anchors(withoutFences(t, tree, page))
+		}
+		return known[page][anchor]
+	}
 	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -65,7 +72,7 @@ func brokenLinks(t *testing.T, tree fs.FS) (broken []string) {
 				target = path.Join(path.Dir(name), file)
 			}
 			_, err := fs.Stat(tree, target)
-			if err != nil || anchor != "" && path.Ext(target) == ".md" && !anchors(withoutFences(t, tree, target))[anchor] {
+			if err != nil || anchor != "" && path.Ext(target) == ".md" && !hasAnchor(target, anchor) {
 				broken = append(broken, name+": "+m[1])
 			}
 		}

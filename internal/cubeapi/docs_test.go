@@ -26,10 +26,13 @@ func TestTheReferenceNamesEveryPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	paths := map[string]bool{}
+	paths, called := map[string]bool{}, map[string]bool{}
+	for _, m := range regexp.MustCompile("(?:GET|POST|PUT|DELETE) (/[^`? ]*)[`?]").FindAllStringSubmatch(string(doc), -1) {
+		called[m[1]] = true
+	}
 	for _, m := range regexp.MustCompile(`(?m)^\tPath\w+\s+= "([^"]+)"`).FindAllStringSubmatch(string(code), -1) {
 		paths[m[1]] = true
-		if !regexp.MustCompile(`(GET|POST|PUT|DELETE) ` + regexp.QuoteMeta(m[1]) + "[`?]").Match(doc) {
+		if !called[m[1]] {
 			t.Errorf("docs/api.md has no call of %s", m[1])
 		}
 	}

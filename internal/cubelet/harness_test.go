@@ -2,7 +2,6 @@ package cubelet_test
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -199,8 +198,27 @@ func (w *world) serveImage(rw http.ResponseWriter, r *http.Request) {
 		rw.WriteHeader(http.StatusUnauthorized)
 		return
 	}
-	http.ServeContent(rw, r, "image", time.Time{}, bytes.NewReader(template.bytes))
+	f, err := templateFile()
+	if err == nil {
+		f, err = os.Open(fmt.Sprint("/proc/self/fd/", f.Fd())) // with an offset of its own
+	}
+	if err != nil {
+		http.Error(rw, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	defer f.Close()
+	http.ServeContent(rw, r, "image", time.Time{}, f)
 }
+
+// templateFile has the template's bytes. The kernel sends a file without the race detector seeing each byte.
+var templateFile = sync.OnceValues(func() (*os.File, error) {
+	f, err := os.CreateTemp("", "paddock-template-")
+	if err != nil {
+		return nil, err
+	}
+	_, err = f.Write(template.bytes)
+	return f, errors.Join(err, os.Remove(f.Name()))
+})
 
 // open starts the cubelet in this process.
 func (w *world) open() *world {

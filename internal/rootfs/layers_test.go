@@ -17,6 +17,11 @@ import (
 func archive(t testing.TB, entries ...tar.Header) []byte {
 	t.Helper()
 	var b bytes.Buffer
+	size := 1024
+	for _, h := range entries {
+		size += len(h.Gname) + 1024
+	}
+	b.Grow(size) // growing by steps is slow under the race detector
 	w := tar.NewWriter(&b)
 	for _, h := range entries {
 		body := h.Gname

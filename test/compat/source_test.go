@@ -9,8 +9,22 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
+
+var parsed sync.Map // path to *ast.File
+
+func parseOnce(path string) (*ast.File, error) {
+	if file, ok := parsed.Load(path); ok {
+		return file.(*ast.File), nil
+	}
+	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+	if err == nil {
+		parsed.Store(path, file)
+	}
+	return file, err
+}
 
 // inspect visits the syntax of all product code below the directories.
 func inspect(t *testing.T, visit func(ast.Node), dirs ...string) {
@@ -19,7 +33,7 @@ func inspect(t *testing.T, visit func(ast.Node), dirs ...string) {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			file, err := parseOnce(path)
 			if err != nil {
 				return err
 			}

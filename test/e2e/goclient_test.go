@@ -29,8 +29,8 @@ func (c *cluster) runGoExample(image string) {
 	var settings map[string]string
 	check(json.Unmarshal(data, &settings))
 
-	cmd := exec.CommandContext(c.t.Context(), "go", "run", program)
-	cmd.Env = append(os.Environ(), "PADDOCK_ADDRESS="+settings["address"], "PADDOCK_API_KEY="+settings["api_key"], "IMAGE="+image)
+	cmd := exec.CommandContext(c.t.Context(), "go", "run", "-trimpath", program)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "PADDOCK_ADDRESS="+settings["address"], "PADDOCK_API_KEY="+settings["api_key"], "IMAGE="+image)
 	const want = "changed\nexit code 0\noriginal\n"
 	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
 		c.t.Errorf("the Go example printed %q (%v), want %q\n%s", out, err, want, c.logs())

@@ -10,9 +10,11 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
@@ -34,11 +36,11 @@ func GitImage(tb testing.TB, registry string, more ...File) (reference string) {
 // machine's git, bash and common utilities with their libraries, and the given files.
 // Its template builds much faster than a distribution's.
 func PushGitImage(registry string, more ...File) (reference string, err error) {
-	files, err := gitFiles()
-	if err != nil {
-		return "", err
+	build := plainGitImage
+	if len(more) > 0 {
+		build = func() (v1.Image, error) { return buildGitImage(more) }
 	}
-	img, err := buildImage(runtime.GOARCH, append(files, more...))
+	img, err := build()
 	if err != nil {
 		return "", err
 	}
@@ -47,6 +49,16 @@ func PushGitImage(registry string, more ...File) (reference string, err error) {
 		return "", err
 	}
 	return ref.Name(), remote.Write(ref, img)
+}
+
+var plainGitImage = sync.OnceValues(func() (v1.Image, error) { return buildGitImage(nil) })
+
+func buildGitImage(more []File) (v1.Image, error) {
+	files, err := gitFiles()
+	if err != nil {
+		return nil, err
+	}
+	return buildImage(runtime.GOARCH, append(files, more...))
 }
 
 func gitFiles() ([]File, error) {

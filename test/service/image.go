@@ -3,7 +3,9 @@ package service
 import (
 	"archive/tar"
 	"bytes"
+	"fmt"
 	"io"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
@@ -74,9 +76,7 @@ func buildImage(architecture string, files []File) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
-		return io.NopCloser(bytes.NewReader(text)), nil
-	}, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
+	layer, err := compress(text)
 	if err != nil {
 		return nil, err
 	}
@@ -99,8 +99,33 @@ func buildImage(architecture string, files []File) (v1.Image, error) {
 	return mutate.ConfigFile(img, config)
 }
 
+// gzipLayer is a compressed layer that knows the digest of its archive.
+type gzipLayer struct {
+	v1.Layer
+	diffID v1.Hash
+}
+
+func (l gzipLayer) DiffID() (v1.Hash, error) { return l.diffID, nil }
+
+// compress runs gzip, because compress/flate is many times slower under the race detector.
+func compress(archive []byte) (v1.Layer, error) {
+	cmd := exec.Command("gzip", "-1", "--no-name")
+	cmd.Stdin = bytes.NewReader(archive)
+	compressed, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("gzip: %w", err)
+	}
+	diffID, _, err := v1.SHA256(bytes.NewReader(archive))
+	return gzipLayer{static.NewLayer(compressed, types.OCILayer), diffID}, err
+}
+
 func archive(files []File) ([]byte, error) {
 	var b bytes.Buffer
+	size := 0
+	for _, f := range files {
+		size += len(f.Body) + 1024
+	}
+	b.Grow(size + 1024)
 	w := tar.NewWriter(&b)
 	for _, f := range files {
 		h := header(f)

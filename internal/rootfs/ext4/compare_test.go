@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -123,10 +124,14 @@ func stamp(sec, nsec int64) string { return fmt.Sprintf("%d.%09d", sec, nsec) }
 func sum(t testing.TB, r io.Reader) string {
 	t.Helper()
 	h := sha256.New()
-	_, err := io.Copy(h, r)
+	buf := copyBuffers.Get().(*[32 << 10]byte)
+	defer copyBuffers.Put(buf)
+	_, err := io.CopyBuffer(h, struct{ io.Reader }{r}, buf[:]) // a file's WriteTo would allocate its own
 	must(t, err)
 	return fmt.Sprintf("%x", h.Sum(nil)[:12])
 }
+
+var copyBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
 // kernel returns what the kernel says about every entry of an image.
 func kernel(t testing.TB, path string) map[string]view {

@@ -266,8 +266,8 @@ func (f filled) ReadAt(p []byte, off int64) (int, error) {
 	for ; i < len(f.segs) && f.segs[i].Offset < end; i++ {
 		s := f.segs[i]
 		part := p[max(s.Offset-off, 0):min(s.Offset+s.Length-off, int64(len(p)))]
-		for k := range part {
-			part[k] = f.fill(i)
+		for n := copy(part, []byte{f.fill(i)}); n < len(part); n *= 2 {
+			copy(part[n:], part[:n])
 		}
 	}
 	return len(p), nil
