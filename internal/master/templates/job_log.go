@@ -128,8 +128,11 @@ func (svc *Service) serveLogs(w http.ResponseWriter, r *http.Request) {
 	defer timeout.Stop()
 	poll := time.NewTicker(logPollInterval)
 	defer poll.Stop()
+	id := template.JobID(r.PathValue("job_id"))
+	changed, stop := svc.watchers.watch(id)
+	defer stop()
 	for waiting := seconds > 0; ; {
-		resp, err := svc.readLog(r.Context(), template.JobID(r.PathValue("job_id")), after, int(limit))
+		resp, err := svc.readLog(r.Context(), id, after, int(limit))
 		if err != nil {
 			serve.WriteError(w, r, err)
 			return
@@ -147,6 +150,7 @@ func (svc *Service) serveLogs(w http.ResponseWriter, r *http.Request) {
 		case <-timeout.C:
 			waiting = false
 		case <-poll.C:
+		case <-changed:
 		}
 	}
 }

@@ -46,6 +46,7 @@ func (svc *Service) startJob(ctx context.Context, id template.JobID, slots chan 
 		return
 	}
 	svc.Tasks.Go(ctx, func(ctx context.Context) {
+		defer svc.watchers.notify(id)
 		defer func() {
 			svc.mu.Lock()
 			defer svc.mu.Unlock()

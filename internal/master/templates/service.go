@@ -83,6 +83,7 @@ type Service struct {
 	uploadSlots     chan struct{} // limits concurrent uploads of guest agents
 
 	nextSandboxSweep atomic.Int64 // in Unix time; see sweepSandboxTemplates
+	watchers         jobWatchers
 
 	mu          sync.Mutex
 	credentials map[template.JobID]credentials // of builds that no builder has started

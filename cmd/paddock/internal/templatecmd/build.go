@@ -15,9 +15,11 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/buildplan"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
+
+// logWait is the length of a long poll for a build's log.
+const logWait = 10 * time.Second
 
 // buildFlags are the flags of `tpl build`.
 type buildFlags struct {
@@ -157,7 +159,7 @@ func buildArgs(given []string) (map[string]string, error) {
 func followBuild(ctx context.Context, a *cli.App, api *client.Client, jobID string) error {
 	reconnect := reconnector{w: a.Stderr, known: true}
 	for after := int64(0); ; {
-		log, err := api.JobLogs(ctx, jobID, after, 0) // a long poll would notice the end later
+		log, err := api.JobLogs(ctx, jobID, after, logWait)
 		if reconnect.wait(ctx, err) {
 			continue
 		}
@@ -176,9 +178,6 @@ func followBuild(ctx context.Context, a *cli.App, api *client.Client, jobID stri
 		}
 		if after = log.Next; log.Ended {
 			return watchJob(ctx, a, api, jobID)
-		}
-		if len(log.Lines) == 0 {
-			_ = backoff.Sleep(ctx, pollInterval) // the next poll sees the cancellation
 		}
 	}
 }
