@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"os"
 	"sync"
@@ -23,7 +22,7 @@ import (
 
 const (
 	maxManifest = 80 << 20 // as it travels
-	writeback   = 32 << 20 // bytes that are written before the disk is told to begin
+	writeback   = 8 << 20  // bytes that are written before the disk is told to begin
 )
 
 // errUnfit: no chunks will do, but the whole may.
@@ -125,7 +124,7 @@ func (m *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 		group.Go(func() error { return a.prove(bounded) })
 	}
 	group.Go(func() error {
-		if err := a.takeLocal(bounded); err != nil {
+		if err := a.takeLocal(bounded, r.GetManifestSha256() != ""); err != nil {
 			return err
 		}
 		return a.takeRemote(bounded, r)
@@ -193,19 +192,16 @@ func (a *assembly) missing() (n int64) {
 	return n
 }
 
-// place writes a verified chunk everywhere it belongs. copied is how a chunk of
-// another file may come there without its bytes; it may be nil.
-func (a *assembly) place(sum artifact.Sum, b []byte, copied func(to int64) bool) error {
+// place writes a verified chunk everywhere it belongs, through a writer of the assembly's file.
+func (a *assembly) place(sum artifact.Sum, b []byte, to io.WriterAt) error {
 	a.mu.Lock()
 	where := a.at[sum]
 	delete(a.at, sum)
 	a.mu.Unlock()
 	for _, i := range where {
 		off, size := a.span(i)
-		if copied == nil || !copied(off) {
-			if _, err := a.file.WriteAt(b, off); err != nil {
-				return a.diskFault(err)
-			}
+		if _, err := to.WriteAt(b, off); err != nil {
+			return a.diskFault(err)
 		}
 		a.mu.Lock()
 		a.have[i] = true
@@ -298,64 +294,4 @@ func (a *assembly) await(ctx context.Context, i int) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// takeLocal takes what other artifacts of this host have. One that cannot be
-// read, or is not what its manifest says, is passed over.
-func (a *assembly) takeLocal(ctx context.Context) error {
-	ids, err := a.m.List()
-	if err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "artifacts")
-	}
-	for _, id := range ids {
-		if err := a.takeFrom(ctx, id); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (a *assembly) takeFrom(ctx context.Context, id string) error {
-	p, ok := a.m.held(id)
-	b, err := os.ReadFile(a.m.manifest(id))
-	if !ok || err != nil {
-		return nil // fetched whole
-	}
-	man, sums, err := artifact.ReadManifest(b)
-	if err != nil || man.SHA256 != p.SHA256 || man.ChunkBytes != a.chunk {
-		return nil
-	}
-	from, err := os.Open(a.m.Path(id))
-	if err != nil {
-		return nil
-	}
-	defer from.Close()
-	buf := make([]byte, a.chunk)
-	for i, sum := range sums {
-		if !a.wanted(sum) {
-			continue
-		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		off := int64(i) * a.chunk
-		b := buf[:min(a.chunk, p.Size-off)]
-		if _, err := from.ReadAt(b, off); err != nil || sha256.Sum256(b) != sum {
-			a.m.log.WarnContext(ctx, "a local artifact is corrupt or unreadable; skipping its remaining chunks", slog.String("artifact_id", id), slog.Int64("offset", off))
-			return nil
-		}
-		// Where the file system can, the chunk is shared and takes no room.
-		copied := func(to int64) bool {
-			n, err := unix.CopyFileRange(int(from.Fd()), &off, int(a.file.Fd()), &to, len(b), 0)
-			off -= int64(n)
-			return err == nil && n == len(b)
-		}
-		if err := a.place(sum, b, copied); err != nil {
-			return err
-		}
-		a.mu.Lock()
-		a.got.Local += int64(len(b))
-		a.mu.Unlock()
-	}
-	return nil
 }

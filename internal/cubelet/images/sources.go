@@ -260,7 +260,7 @@ func (a *assembly) fetch(ctx context.Context, from source, r *run, buf []byte) (
 		if sum := a.sums[r.next]; sha256.Sum256(b) != sum {
 			return brought, fmt.Errorf("chunk %d of artifact %s: %w", r.next, a.id, errWrong)
 		}
-		if err := a.place(a.sums[r.next], b, nil); err != nil {
+		if err := a.place(a.sums[r.next], b, a.file); err != nil {
 			return brought, fmt.Errorf("%w: %w", errOurs, err)
 		}
 		r.next++

@@ -1,0 +1,45 @@
+// Package directio writes large files past the page cache, which saves a copy and the memory for it.
+package directio
+
+import (
+	"errors"
+	"os"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// Writer writes to a file with O_DIRECT where the file system and the alignment allow that, and
+// otherwise normally. It is safe for concurrent use. Nothing may read the file meanwhile, and the
+// file must still be synced.
+type Writer struct {
+	mu     sync.Mutex // the file system takes one write at a time, and a waiting thread would hold a processor
+	plain  *os.File
+	direct *os.File // may be nil
+}
+
+// NewWriter returns a Writer of f, which must still have its name. Close leaves f open.
+func NewWriter(f *os.File) *Writer {
+	direct, _ := os.OpenFile(f.Name(), os.O_WRONLY|unix.O_DIRECT, 0)
+	return &Writer{plain: f, direct: direct}
+}
+
+// WriteAt is io.WriterAt.
+func (w *Writer) WriteAt(b []byte, off int64) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.direct != nil {
+		if n, err := w.direct.WriteAt(b, off); !errors.Is(err, unix.EINVAL) {
+			return n, err
+		}
+	}
+	return w.plain.WriteAt(b, off)
+}
+
+// Close releases the Writer.
+func (w *Writer) Close() error {
+	if w.direct == nil {
+		return nil
+	}
+	return w.direct.Close()
+}
