@@ -37,6 +37,8 @@ type build struct {
 	digest    string
 	key       string // content key
 	layers    []plainLayer
+	local     []*os.File // the layers, if all are verified and uncompressed files
+	uncached  bool
 	limits    Limits
 	policy    Policy
 	put       injection
@@ -78,7 +80,11 @@ func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
 	}
 	defer b.place.stop()
 	r = &Receipt{Version: ReceiptVersion, Format: Format, Reference: b.reference, Digest: b.digest, ContentKey: b.key, Policy: b.policy.String(), ChunkBytes: ChunkSize}
-	if r.Layers, err = b.lay(ctx); err != nil {
+	lay := b.lay
+	if b.local != nil {
+		lay = b.layFiles
+	}
+	if r.Layers, err = lay(ctx); err != nil {
 		return "", nil, err
 	}
 	put, err := b.place.inject(ctx, b.put)
@@ -92,6 +98,10 @@ func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
 	b.tell(template.PhaseBuildingExt4)
 	if err := b.finish(r); err != nil {
 		return "", nil, err
+	}
+	if len(b.place.deferred) > 0 {
+		file, err = b.assemble(ctx, r)
+		return file, r, err
 	}
 	f = b.place.file
 	return f.Name(), r, b.sum(ctx, f, r)
@@ -130,6 +140,21 @@ func (b *build) lay(ctx context.Context) (out []LayerReceipt, err error) {
 	return out, nil
 }
 
+// layFiles is lay for local layers.
+func (b *build) layFiles(ctx context.Context) (out []LayerReceipt, _ error) {
+	for i, l := range b.layers {
+		n, err := b.place.layFile(ctx, b.local[i], l.size)
+		if err != nil {
+			return nil, layerFault(err, b.reference, i)
+		}
+		if err := fail.Point("rootfs.layer"); err != nil {
+			return nil, err
+		}
+		out = append(out, LayerReceipt{Digest: l.digest, DiffID: l.diffID, SizeBytes: l.size, ArchiveBytes: l.size, Entries: n})
+	}
+	return out, nil
+}
+
 // layerFault says which layer it was.
 func layerFault(err error, reference string, at int) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
@@ -144,6 +169,7 @@ func (b *build) close(ctx context.Context) (compacted bool, err error) {
 	if err := b.place.settle(); err != nil {
 		return false, err
 	}
+	b.place.forgetHidden()
 	dead, live := b.place.gaps()
 	if !gappy(dead, live) {
 		return false, b.place.drop()

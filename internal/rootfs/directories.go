@@ -77,6 +77,6 @@ func (i *injector) opener(name string) func() (io.ReadCloser, error) {
 		if at := n.words[0]; at != 0 {
 			d = *i.data.at(at)
 		}
-		return io.NopCloser(i.w.Reader(i.file, d)), nil
+		return io.NopCloser(i.w.Reader(i.placer, d)), nil
 	}
 }

@@ -146,7 +146,7 @@ func (i *injector) read(n nodeID) ([]byte, error) {
 	if at := i.tree.node(n).words[0]; at != 0 {
 		d = *i.data.at(at)
 	}
-	return io.ReadAll(i.w.Reader(i.file, d))
+	return io.ReadAll(i.w.Reader(i.placer, d))
 }
 
 // size returns the size of a file of the tree.

@@ -21,11 +21,12 @@ const blockSize = 4096
 // placer lays layers over each other and puts their contents where they will
 // stay: in the order of the layers, and of the entries within each.
 type placer struct {
-	tree    *tree
-	data    slab[ext4.Data]
-	starts  []uint32    // number of the first contents of each layer
-	orphans []ext4.Data // contents that an injection replaced
-	stored  int64       // bytes of files
+	tree     *tree
+	data     slab[ext4.Data]
+	starts   []uint32    // number of the first contents of each layer
+	orphans  []ext4.Data // contents that an injection replaced
+	deferred []deferred  // in the order of data
+	stored   int64       // bytes of files
 
 	file *os.File
 	w    *ext4.Writer
@@ -58,15 +59,19 @@ func (p *placer) begin() {
 // returns how many entries there were. Faults are those of tree.apply, of
 // tarfile.Reader and of r; fault.ImageBytes; fault.DiskFull.
 func (p *placer) lay(ctx context.Context, r io.Reader) (entries int64, err error) {
-	p.begin()
 	archive := tarfile.NewReader(r, p.tree.limits.archive())
+	return p.layArchive(ctx, archive, archive)
+}
+
+func (p *placer) layArchive(ctx context.Context, archive *tarfile.Reader, contents io.Reader) (entries int64, err error) {
+	p.begin()
 	for ; ; entries++ {
 		e, err := archive.Next()
 		if err == io.EOF { //nolint:errorlint // a failure that wraps io.EOF is no end
 			return entries, archive.Finish()
 		}
 		if err == nil {
-			err = p.entry(ctx, e, archive.Stored(), archive)
+			err = p.entry(ctx, e, archive.Stored(), contents)
 		}
 		if err != nil {
 			return entries, err
@@ -102,13 +107,12 @@ func (p *placer) contents(n nodeID, e *tarfile.Entry, stored int64, r io.Reader)
 	if err != nil {
 		return err
 	}
-	if err := p.out.Copy(d, r); err != nil {
+	if err := p.fill(d, e, r); err != nil {
 		return err
 	}
 	if d != (ext4.Data{}) {
 		p.tree.node(n).words[0] = p.data.add(d)
 	}
-	p.flush.wrote(p.file, stored)
 	return nil
 }
 

@@ -45,7 +45,10 @@ type Request struct {
 	// Local allows the latter two. Who takes references from others leaves it
 	// false.
 	Local    bool
-	Verified bool         // see source.Request; diff ids are still checked
+	Verified bool // see source.Request; only the diff ids of compressed layers are checked
+	// Uncached writes an image of verified, uncompressed layers past the page cache. It suits one
+	// that nobody will read whole.
+	Uncached bool
 	Blobs    source.Blobs // see source.Request
 	Auth     Auth
 	// InsecureRegistries are the registries that may be reached by plain HTTP,

@@ -6,11 +6,10 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"hash"
 	"io"
 	"strconv"
-	"sync"
-	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // ChunkSize is the size of the pieces of an image that have sums of their own.
@@ -27,87 +26,89 @@ type Sums struct {
 }
 
 const (
-	sumBuffers = 4
+	sumWorkers = 4
 	zeroWord   = "zeros*"
 )
 
-// sumPart is a chunk that two hashers look at.
-type sumPart struct {
-	b    []byte
-	left atomic.Int32
-}
+var zeroChunk [ChunkSize]byte
 
 // SumImage reads an image of size bytes once and returns its sums.
 func SumImage(ctx context.Context, r io.ReaderAt, size int64) (Sums, error) {
-	free := make(chan *sumPart, sumBuffers)
-	for range sumBuffers {
-		free <- &sumPart{b: make([]byte, ChunkSize)}
-	}
-	s := Sums{Size: size}
-	whole := sha256.New()
-	var wait sync.WaitGroup
-	all, pieces := make(chan *sumPart, sumBuffers), make(chan *sumPart, sumBuffers)
-	each := func(from chan *sumPart, do func([]byte)) {
-		defer wait.Done()
-		for p := range from {
-			do(p.b)
-			if p.left.Add(-1) == 0 {
-				free <- p
-			}
-		}
-	}
-	wait.Add(2)
-	go each(all, func(b []byte) { _, _ = whole.Write(b) })
-	c := chunker{h: sha256.New()}
-	go each(pieces, c.add)
-	err := func() error {
-		for off := int64(0); off < size; off += ChunkSize {
-			if err := ctx.Err(); err != nil {
-				return context.Cause(ctx)
-			}
-			p := <-free
-			p.b = p.b[:min(ChunkSize, size-off)]
-			if n, err := r.ReadAt(p.b, off); n < len(p.b) {
-				return errors.Join(err, io.ErrUnexpectedEOF)
-			}
-			p.left.Store(2)
-			all <- p
-			pieces <- p
-		}
-		return nil
-	}()
-	close(all)
-	close(pieces)
-	wait.Wait()
-	c.end()
-	s.SHA256, s.Chunks = hex.EncodeToString(whole.Sum(nil)), c.sums
-	return s, err
+	return copyAndSum(ctx, nil, r, size)
 }
 
-// chunker collects the sums of chunks.
-type chunker struct {
-	h     hash.Hash
+// copyAndSum is SumImage, and also writes the chunks that are not zeros to w, unless that is nil.
+// Workers take the chunks in rotation, and take turns only for the hash of the whole.
+func copyAndSum(ctx context.Context, w io.WriterAt, r io.ReaderAt, size int64) (Sums, error) {
+	whole, list := sha256.New(), chunkList{}
+	turns := make([]chan struct{}, sumWorkers)
+	for i := range turns {
+		turns[i] = make(chan struct{}, 1)
+	}
+	turns[0] <- struct{}{}
+	group, ctx := errgroup.WithContext(ctx)
+	for i := range int64(sumWorkers) {
+		group.Go(func() error {
+			buffer := make([]byte, ChunkSize)
+			for off := i * ChunkSize; off < size; off += sumWorkers * ChunkSize {
+				b := buffer[:min(ChunkSize, size-off)]
+				if n, err := r.ReadAt(b, off); n < len(b) {
+					return errors.Join(err, io.ErrUnexpectedEOF)
+				}
+				sum := chunkSum(b)
+				select {
+				case <-turns[i]:
+				case <-ctx.Done():
+				}
+				if ctx.Err() != nil {
+					return context.Cause(ctx)
+				}
+				_, _ = whole.Write(b)
+				list.add(sum)
+				turns[(i+1)%sumWorkers] <- struct{}{}
+				if w == nil || sum == "" {
+					continue
+				}
+				if _, err := w.WriteAt(b, off); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	err := group.Wait()
+	list.end()
+	return Sums{SHA256: hex.EncodeToString(whole.Sum(nil)), Size: size, Chunks: list.sums}, err
+}
+
+// chunkSum returns the SHA-256 of a chunk in hex, or "" for one of zeros.
+func chunkSum(b []byte) string {
+	if bytes.Equal(b, zeroChunk[:len(b)]) {
+		return ""
+	}
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}
+
+// chunkList collects the sums of chunks.
+type chunkList struct {
 	sums  []string
 	zeros int
 }
 
-var zeroChunk [ChunkSize]byte
-
-func (c *chunker) add(b []byte) {
-	if bytes.Equal(b, zeroChunk[:len(b)]) {
-		c.zeros++
+func (l *chunkList) add(sum string) {
+	if sum == "" {
+		l.zeros++
 		return
 	}
-	c.end()
-	c.h.Reset()
-	_, _ = c.h.Write(b)
-	c.sums = append(c.sums, hex.EncodeToString(c.h.Sum(nil)))
+	l.end()
+	l.sums = append(l.sums, sum)
 }
 
 // end writes the zeros that are waiting.
-func (c *chunker) end() {
-	if c.zeros > 0 {
-		c.sums = append(c.sums, zeroWord+strconv.Itoa(c.zeros))
-		c.zeros = 0
+func (l *chunkList) end() {
+	if l.zeros > 0 {
+		l.sums = append(l.sums, zeroWord+strconv.Itoa(l.zeros))
+		l.zeros = 0
 	}
 }

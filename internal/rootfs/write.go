@@ -69,6 +69,16 @@ func (im *Image) try(ctx context.Context, path string) (Result, error) {
 	if err := fail.Point("rootfs.pull"); err != nil {
 		return Result{}, err
 	}
+	b := im.build()
+	var err error
+	if b.local, err = im.src.Files(ctx); err != nil {
+		return Result{}, err
+	}
+	defer func() {
+		for _, f := range b.local {
+			_ = f.Close() // it was only read
+		}
+	}()
 	ctx, cancel := context.WithCancelCause(ctx)
 	fetched := make(chan struct{})
 	go func() {
@@ -77,7 +87,7 @@ func (im *Image) try(ctx context.Context, path string) (Result, error) {
 			cancel(err)
 		}
 	}()
-	res, err := im.build().write(ctx, im.req.WorkDir, path)
+	res, err := b.write(ctx, im.req.WorkDir, path)
 	if why := context.Cause(ctx); err != nil && why != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
 		err = why
 	}
@@ -92,7 +102,7 @@ func (im *Image) build() *build {
 		reference: im.Reference, digest: im.Digest, key: im.ContentKey(),
 		limits: im.req.Limits.filled(), policy: im.req.Policy.filled(),
 		put:  injection{guestPath: im.req.GuestPath, guestSum: im.guestSum, guestSize: im.guestSize, ca: im.ca, dirs: im.directories(), user: im.Config.User},
-		tell: im.told.enter, room: im.room,
+		tell: im.told.enter, room: im.room, uncached: im.req.Uncached,
 	}
 	for i, l := range im.src.Layers {
 		open := func(ctx context.Context) (plainReader, error) { return im.open(ctx, i) }
@@ -111,6 +121,9 @@ func (im *Image) open(ctx context.Context, i int) (plainReader, error) {
 	raw, err := im.src.Open(ctx, i)
 	if err != nil {
 		return nil, err
+	}
+	if im.src.Layers[i].Compression != source.None {
+		raw = newReadAhead(raw)
 	}
 	plain, err := source.Decompress(raw, im.src.Layers[i].Compression, im.req.Limits.Source)
 	if err != nil {

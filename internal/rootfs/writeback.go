@@ -2,12 +2,13 @@ package rootfs
 
 import (
 	"os"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
 
 // writeback is how many bytes are written before the disk is told to begin.
-const writeback = 32 << 20
+const writeback = 8 << 20
 
 // flusher lets the disk begin with an image while it is still being made, so
 // that little is left to do at the end. It only hints: what it misses, fsync
@@ -45,4 +46,19 @@ func (f *flusher) wrote(file *os.File, n int64) {
 func (f *flusher) stop() {
 	close(f.hint)
 	<-f.ended
+}
+
+// flushedFile tells a flusher of its writes. It is safe for concurrent use.
+type flushedFile struct {
+	mu    sync.Mutex
+	file  *os.File
+	flush *flusher
+}
+
+func (f *flushedFile) WriteAt(b []byte, off int64) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n, err := f.file.WriteAt(b, off)
+	f.flush.wrote(f.file, int64(n))
+	return n, err
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -215,36 +214,6 @@ func (in *stepInputs) credentialsFor(ref string) source.Auth {
 		return source.Auth{}
 	}
 	return source.Auth{Username: in.req.RegistryUsername, Password: in.req.RegistryPassword}
-}
-
-// stepCache keeps the layers of a tenant's steps and bases among its uploads, under the same quota.
-type stepCache struct {
-	c      *Center
-	tenant string
-}
-
-func (s stepCache) Find(ctx context.Context, key string) (string, error) {
-	u, err := s.c.statUpload(ctx, s.tenant, template.StepPrefix+key)
-	if errors.Is(err, fault.UploadNotFound) {
-		return "", nil
-	}
-	return "sha256:" + u.SHA256, err
-}
-
-func (s stepCache) Open(ctx context.Context, key string) (*imagebuild.CachedLayer, error) {
-	r, err := s.c.readUpload(ctx, s.tenant, template.StepPrefix+key)
-	if err != nil {
-		return nil, err
-	}
-	l := &imagebuild.CachedLayer{ReadCloser: r, Digest: template.DigestPrefix + r.want}
-	if f, ok := r.ReadCloser.(*os.File); ok {
-		l.Path = f.Name()
-	}
-	return l, nil
-}
-
-func (s stepCache) Keep(ctx context.Context, key string, l imagebuild.Layer) error {
-	return s.c.keepUpload(ctx, s.tenant, template.StepPrefix+key, l.Path)
 }
 
 // pipe streams what write produces to read, and returns when both have.

@@ -313,14 +313,19 @@ type verifiedReader struct {
 	left     int64
 	want     string
 	mismatch func() error
+	matched  func() // may be nil
 }
 
 func (r *verifiedReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	r.hash.Write(p[:n])
 	r.left -= int64(n)
-	if (r.left <= 0 || errors.Is(err, io.EOF)) && hex.EncodeToString(r.hash.Sum(nil)) != r.want {
+	switch {
+	case r.left > 0 && !errors.Is(err, io.EOF):
+	case hex.EncodeToString(r.hash.Sum(nil)) != r.want:
 		return 0, r.mismatch()
+	case r.matched != nil:
+		r.matched()
 	}
 	return n, err
 }

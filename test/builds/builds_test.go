@@ -24,6 +24,7 @@ func TestBuilds(t *testing.T) {
 	}{
 		{"files", testFiles},
 		{"cache", testCache},
+		{"damaged cache", testDamagedCache},
 		{"stages", testStages},
 		{"settings", testSettings},
 		{"secrets", testSecrets},
@@ -104,6 +105,31 @@ func testCache(t *testing.T, r rig) {
 	want("after no cache", mixed, 1, 1)
 	r.expect(mixed, `test "$(cat /one /first)" = "$(cat /two)"`, "")
 	want("another tenant", build(r.tenant("other", client.TenantQuota{}), "1", "1", false), 0, 1)
+}
+
+// A layer that was verified a moment ago is not hashed again, unless its file has changed.
+func testDamagedCache(t *testing.T, r rig) {
+	const text = "content of a cached layer"
+	build := func(last string) outcome {
+		return r.build(r.request("FROM IMAGE AS a\nCOPY <<EOF /f\n" + text + "\nEOF\nFROM IMAGE\nCOPY --from=a /f /\nWORKDIR /" + last + "\n"))
+	}
+	build("stored")
+	build("verified")
+	damaged := 0
+	r.check(filepath.WalkDir(r.DataDir, func(name string, e fs.DirEntry, err error) error {
+		if err != nil || !strings.HasPrefix(e.Name(), "upload-") {
+			return nil //nolint:nilerr // files come and go
+		}
+		if data, _ := os.ReadFile(name); bytes.Contains(data, []byte(text)) {
+			damaged++
+			return os.WriteFile(name, bytes.Replace(data, []byte("content"), []byte("damaged"), 1), 0o600)
+		}
+		return nil
+	}))
+	o := build("damaged")
+	if r.expect(o, "cat /f", text+"\n"); damaged != 1 || !strings.Contains(o.log, "starting over") {
+		t.Errorf("want one damaged layer, not %d, and a second attempt:\n%s", damaged, o.log)
+	}
 }
 
 func testStages(t *testing.T, r rig) {

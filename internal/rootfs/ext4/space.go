@@ -40,16 +40,17 @@ type sparseMap struct {
 
 // contents is the state of every Data. Streams read it while Allot adds to it.
 type contents struct {
-	next    uint32 // first block that is not allotted
-	last    uint32 // number of Data made
-	claimed bits32 // has an inode
-	dropped bits32
-	done    bits32 // written in full
-	sparse  map[uint32]*sparseMap
-	zeros   map[uint32][]run // runs of zero blocks, of ElideZeros
-	parts   map[uint32]int64 // bytes written by WriteAt
-	maps    int64            // memory of sparse
-	free    []run
+	next     uint32 // first block that is not allotted
+	last     uint32 // number of Data made
+	claimed  bits32 // has an inode
+	dropped  bits32
+	deferred bits32 // done, but not in the file
+	done     bits32 // written in full
+	sparse   map[uint32]*sparseMap
+	zeros    map[uint32][]run // runs of zero blocks, of ElideZeros
+	parts    map[uint32]int64 // bytes written by WriteAt
+	maps     int64            // memory of sparse
+	free     []run
 }
 
 // Memory that maps of holes may take. It counts what was dropped too, so that
@@ -139,6 +140,15 @@ func (c *contents) release(at, n uint32) {
 	}
 }
 
+// Defer counts d as complete although nothing is written for it. The caller puts its contents at
+// d.Offset in a copy of the finished image.
+func (w *Writer) Defer(d Data) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.data.done.set(d.id)
+	w.data.deferred.set(d.id)
+}
+
 // Drop gives up contents that no inode will have. Their blocks are free space
 // of the image, all zero. It must not run beside a Stream that writes d.
 func (w *Writer) Drop(d Data) error {
@@ -150,8 +160,10 @@ func (w *Writer) Drop(d Data) error {
 	if d.id > w.data.last || w.data.claimed.has(d.id) || w.data.dropped.has(d.id) {
 		return fault.New(fault.Internal, "contents are dropped twice, or after an inode took them")
 	}
-	if err := w.zero(int64(d.start)*blockSize, int64(d.blocks)*blockSize); err != nil {
-		return err
+	if !w.data.deferred.has(d.id) {
+		if err := w.zero(int64(d.start)*blockSize, int64(d.blocks)*blockSize); err != nil {
+			return err
+		}
 	}
 	w.data.dropped.set(d.id)
 	w.data.release(d.start, d.blocks)

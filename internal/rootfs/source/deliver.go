@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -50,6 +51,34 @@ func (im *Image) Open(ctx context.Context, i int) (io.ReadCloser, error) {
 		return im.naming(i, err)
 	}
 	return d, nil
+}
+
+// Files opens the layers if the caller has verified them and all are uncompressed files. Otherwise
+// it returns nil. The caller closes them.
+func (im *Image) Files(ctx context.Context) (files []*os.File, err error) {
+	if !im.verified || im.cache != nil || slices.ContainsFunc(im.Layers, func(l Layer) bool { return l.Compression != None || l.Digest != l.DiffID }) {
+		return nil, nil
+	}
+	for i, l := range im.Layers {
+		r, err := im.from.blob(ctx, l.Digest, l.Size)
+		if f, ok := r.(*os.File); ok {
+			files = append(files, f)
+			continue
+		}
+		if err != nil {
+			err = im.naming(i, err)
+		} else {
+			err = r.Close()
+		}
+		for _, f := range files {
+			err = errors.Join(err, f.Close())
+		}
+		return nil, err
+	}
+	for i, l := range im.Layers {
+		im.told.arrived(i, l.Size, true)
+	}
+	return files, nil
 }
 
 func (im *Image) open(ctx context.Context, i int) (io.ReadCloser, error) {

@@ -41,9 +41,10 @@ func (b *builder) ingest(ctx context.Context, t *tree, r io.Reader, kind archive
 	}
 	limits := b.Limits.Archive()
 	limits.AbsoluteNames = limits.AbsoluteNames || kind == plainArchive
-	// The tee is above the buffer, so out's size is the position in the archive.
-	in := io.TeeReader(bufio.NewReaderSize(r, bufferSize), out)
-	archive := tarfile.NewReader(in, limits)
+	archive := tarfile.NewReaderAt(out.file, out.size, limits)
+	if !out.verified {
+		archive = tarfile.NewReader(io.TeeReader(bufio.NewReaderSize(r, bufferSize), out), limits)
+	}
 	t.layer++
 	for {
 		e, err := archive.Next()
@@ -53,7 +54,7 @@ func (b *builder) ingest(ctx context.Context, t *tree, r io.Reader, kind archive
 		if err != nil {
 			return Layer{}, out.explain(err)
 		}
-		if err := t.apply(e, out.file, out.size, kind); err != nil {
+		if err := t.apply(e, out.file, archive.Offset(), kind); err != nil {
 			return Layer{}, fmt.Errorf("entry %.200q: %w", e.Name, err)
 		}
 	}

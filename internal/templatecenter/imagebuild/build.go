@@ -63,8 +63,9 @@ type Cache interface {
 // data has the digest.
 type CachedLayer struct {
 	io.ReadCloser
-	Digest string
-	Path   string // of a file with the same data, if this machine has one
+	Digest   string
+	Path     string // of a file with the same data, if this machine has one
+	Verified bool   // that file is known to have the digest, so it need not be read
 }
 
 // ErrCacheChanged means that a cached layer was replaced, evicted or damaged after the build had

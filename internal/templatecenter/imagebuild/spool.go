@@ -102,6 +102,13 @@ func (s *spool) createFor(ctx context.Context, r io.Reader) (*blob, error) {
 	}
 	b := s.add(ctx, f)
 	b.digest = cached.Digest
+	if cached.Verified {
+		info, err := f.Stat()
+		if err != nil {
+			return nil, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
+		}
+		b.size, b.verified = info.Size(), true
+	}
 	return b, nil
 }
 
@@ -124,6 +131,7 @@ type blob struct {
 	out           *bufio.Writer // nil if the file is complete
 	sum           hash.Hash
 	digest        string
+	verified      bool // the file has digest and size already, so nothing is written
 	size, checked int64
 	check         func(written int64) error
 	err           error

@@ -1,0 +1,70 @@
+package rootfs_test
+
+import (
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/rootfs"
+)
+
+// localRequest returns a request for a layout of uncompressed layers.
+func localRequest(t *testing.T, layers ...[]byte) rootfs.Request {
+	t.Helper()
+	var bare []v1.Layer
+	for _, l := range layers {
+		bare = append(bare, bareOf(l))
+	}
+	dir := filepath.Join(t.TempDir(), "layout")
+	if _, err := layout.Write(dir, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: imageOf(t, runtime.GOARCH, bare...)})); err != nil {
+		t.Fatal(err)
+	}
+	r := request(t, "oci:"+dir)
+	r.Local = true
+	return r
+}
+
+func TestDeferredContentsGiveTheSameImage(t *testing.T) {
+	stacks := goldenStacks(t)
+	for name, layers := range map[string]func(*testing.T) [][]byte{
+		"stack":     func(*testing.T) [][]byte { return stacks["stack"] },
+		"compacted": func(*testing.T) [][]byte { return stacks["gaps"] },
+		"files that are read back, hidden, empty or zeros": func(t *testing.T) [][]byte {
+			return [][]byte{
+				archive(t, file("etc/passwd", "nobody:x:7:8::/:\n"), file("etc/ssl/certs/ca-certificates.crt", "old\n"), file("empty", ""),
+					file("hidden", noise(3*rootfs.ChunkSize)), file("zeros", strings.Repeat("\x00", 3*rootfs.ChunkSize)), file("across", noise(rootfs.ChunkSize+5))),
+				archive(t, file(".wh.hidden", ""), hardlink("twin", "across"), file("across", "new")),
+			}
+		},
+		"sparse": func(t *testing.T) [][]byte {
+			return [][]byte{archive(t, file("a", "a")), sparse(t, "holes", map[int64]string{5: "x", 3 << 20: "y"}), archive(t, file("b", "b"))}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := localRequest(t, layers(t)...)
+			r.EgressCA = pemFile(t)
+			want := receiptText(t, mustWrite(t, r))
+			for _, r.Uncached = range []bool{false, true} {
+				r.Verified, r.WorkDir = true, t.TempDir()
+				if got := receiptText(t, mustWrite(t, r)); got != want {
+					t.Errorf("uncached %t: got the receipt\n%s\nwant\n%s", r.Uncached, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestADeferredFileMustBeWhole(t *testing.T) {
+	r := localRequest(t, archive(t, file("a", noise(10_000)))[:5000])
+	r.Verified = true
+	if _, _, err := write(t, t.Context(), r); err == nil || fault.Of(err) != fault.LayerArchive || len(left(t, r.WorkDir)) > 0 {
+		t.Errorf("got %v, and %v was left", err, left(t, r.WorkDir))
+	}
+}
