@@ -38,6 +38,7 @@ type build struct {
 	key       string // content key
 	layers    []plainLayer
 	local     []*os.File // the layers, if all are verified and uncompressed files
+	known     *KnownChunks
 	uncached  bool
 	limits    Limits
 	policy    Policy
@@ -143,7 +144,7 @@ func (b *build) lay(ctx context.Context) (out []LayerReceipt, err error) {
 // layFiles is lay for local layers.
 func (b *build) layFiles(ctx context.Context) (out []LayerReceipt, _ error) {
 	for i, l := range b.layers {
-		n, err := b.place.layFile(ctx, b.local[i], l.size)
+		n, err := b.place.layFile(ctx, &localLayer{b.local[i], l.diffID}, l.size)
 		if err != nil {
 			return nil, layerFault(err, b.reference, i)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"slices"
 	"sort"
@@ -21,23 +22,29 @@ import (
 // their headers alone give the layout, and the contents are deferred. The placer's file then holds
 // only metadata and injected files, and one pass reads, hashes and writes the image in order.
 
+// localLayer is a layer whose contents can be deferred.
+type localLayer struct {
+	file   *os.File
+	diffID string
+}
+
 // deferred are contents that are still in their layer.
 type deferred struct {
 	data   uint32 // index in placer.data
-	layer  *os.File
+	layer  *localLayer
 	offset int64
 }
 
 // layFile is lay for a layer whose contents can be deferred.
-func (p *placer) layFile(ctx context.Context, layer *os.File, size int64) (entries int64, err error) {
-	archive := tarfile.NewReaderAt(layer, size, p.tree.limits.archive())
+func (p *placer) layFile(ctx context.Context, layer *localLayer, size int64) (entries int64, err error) {
+	archive := tarfile.NewReaderAt(layer.file, size, p.tree.limits.archive())
 	return p.layArchive(ctx, archive, inLayer{archive, layer})
 }
 
 // inLayer is the source of the current entry's contents in a layer that is a file.
 type inLayer struct {
 	*tarfile.Reader
-	file *os.File
+	layer *localLayer
 }
 
 // fill gives d its contents, now or later. It is the next of p.data.
@@ -48,7 +55,7 @@ func (p *placer) fill(d ext4.Data, e *tarfile.Entry, r io.Reader) error {
 		return p.out.Copy(d, r)
 	}
 	p.w.Defer(d)
-	p.deferred = append(p.deferred, deferred{data: max(1, p.data.end()), layer: from.file, offset: from.Offset()})
+	p.deferred = append(p.deferred, deferred{data: max(1, p.data.end()), layer: from.layer, offset: from.Offset()})
 	return nil
 }
 
@@ -60,32 +67,51 @@ func (p *placer) forgetHidden() {
 	}
 }
 
+// deferredPart says that the image's bytes from start to stop lie in a layer, at from.
+type deferredPart struct {
+	layer             *localLayer
+	from, start, stop int64
+}
+
+// deferredIn returns the deferred contents between two offsets of the image, in order.
+func (p *placer) deferredIn(off, end int64) iter.Seq[deferredPart] {
+	return func(yield func(deferredPart) bool) {
+		first := sort.Search(len(p.deferred), func(i int) bool {
+			d := p.data.at(p.deferred[i].data)
+			return d.Offset()+d.Size() > off
+		})
+		for _, one := range p.deferred[first:] {
+			d := p.data.at(one.data)
+			start, stop := max(off, d.Offset()), min(end, d.Offset()+d.Size())
+			if start >= end || !yield(deferredPart{one.layer, one.offset + start - d.Offset(), start, stop}) {
+				return
+			}
+		}
+	}
+}
+
+// hasWritten reports whether the placer's file may have more than a hole between two offsets.
+func (p *placer) hasWritten(off, end int64) bool {
+	data, err := unix.Seek(int(p.file.Fd()), off, unix.SEEK_DATA)
+	return !errors.Is(err, unix.ENXIO) && (err != nil || data < end)
+}
+
 // ReadAt reads the image with its deferred contents. Beyond what was written, it reads zeros.
 func (p *placer) ReadAt(b []byte, off int64) (int, error) {
 	end := off + int64(len(b))
-	filled := off // b is valid up to here, apart from deferred contents
-	// Reading a hole would fill the page cache with zeros.
-	if data, err := unix.Seek(int(p.file.Fd()), off, unix.SEEK_DATA); !errors.Is(err, unix.ENXIO) && (err != nil || data < end) {
+	filled := off               // b is valid up to here, apart from deferred contents
+	if p.hasWritten(off, end) { // reading a hole would fill the page cache with zeros
 		n, err := p.file.ReadAt(b, off)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return 0, err
 		}
 		filled += int64(n)
 	}
-	first := sort.Search(len(p.deferred), func(i int) bool {
-		d := p.data.at(p.deferred[i].data)
-		return d.Offset()+d.Size() > off
-	})
-	for _, from := range p.deferred[first:] {
-		d := p.data.at(from.data)
-		start, stop := max(off, d.Offset()), min(end, d.Offset()+d.Size())
-		if start >= end {
-			break
-		}
-		clear(b[min(filled, start)-off : start-off])
-		filled = max(filled, stop)
-		if _, err := from.layer.ReadAt(b[start-off:stop-off], from.offset+start-d.Offset()); err != nil {
-			return 0, fmt.Errorf("read the layer %s: %v", from.layer.Name(), err) //nolint:errorlint // io.EOF is not the image's end
+	for part := range p.deferredIn(off, end) {
+		clear(b[min(filled, part.start)-off : part.start-off])
+		filled = max(filled, part.stop)
+		if _, err := part.layer.file.ReadAt(b[part.start-off:part.stop-off], part.from); err != nil {
+			return 0, fmt.Errorf("read layer %s: %v", part.layer.diffID, err) //nolint:errorlint // io.EOF is not the image's end
 		}
 	}
 	clear(b[filled-off:])
@@ -107,7 +133,7 @@ func (b *build) assemble(ctx context.Context, r *Receipt) (file string, err erro
 		defer direct.Close() //nolint:errcheck // Sync reports what its writes lost
 		to = direct
 	}
-	s, err := copyAndSum(ctx, to, b.place, r.SizeBytes)
+	s, err := copyAndSum(ctx, to, b.place, r.SizeBytes, func(chunk []byte, off int64) string { return b.known.sum(b.place, chunk, off) })
 	if err == nil {
 		err = f.Sync()
 	}

@@ -32,7 +32,8 @@ func localRequest(t *testing.T, layers ...[]byte) rootfs.Request {
 }
 
 func TestDeferredContentsGiveTheSameImage(t *testing.T) {
-	stacks := goldenStacks(t)
+	stacks, known := goldenStacks(t), new(rootfs.KnownChunks) // shared, so a wrong match would show
+	pair := archive(t, file("a", "1"), file("b", "2"))
 	for name, layers := range map[string]func(*testing.T) [][]byte{
 		"stack":     func(*testing.T) [][]byte { return stacks["stack"] },
 		"compacted": func(*testing.T) [][]byte { return stacks["gaps"] },
@@ -43,6 +44,9 @@ func TestDeferredContentsGiveTheSameImage(t *testing.T) {
 				archive(t, file(".wh.hidden", ""), hardlink("twin", "across"), file("across", "new")),
 			}
 		},
+		"one layer, in which other files are hidden": func(t *testing.T) [][]byte { return [][]byte{pair, archive(t, file(".wh.a", ""))} },
+		"the same layer, whole":                      func(*testing.T) [][]byte { return [][]byte{pair} },
+		"another layer with the same sizes":          func(t *testing.T) [][]byte { return [][]byte{archive(t, file("a", "3"), file("b", "4"))} },
 		"sparse": func(t *testing.T) [][]byte {
 			return [][]byte{archive(t, file("a", "a")), sparse(t, "holes", map[int64]string{5: "x", 3 << 20: "y"}), archive(t, file("b", "b"))}
 		},
@@ -52,7 +56,7 @@ func TestDeferredContentsGiveTheSameImage(t *testing.T) {
 			r.EgressCA = pemFile(t)
 			want := receiptText(t, mustWrite(t, r))
 			for _, r.Uncached = range []bool{false, true} {
-				r.Verified, r.WorkDir = true, t.TempDir()
+				r.Verified, r.KnownChunks, r.WorkDir = true, known, t.TempDir()
 				if got := receiptText(t, mustWrite(t, r)); got != want {
 					t.Errorf("uncached %t: got the receipt\n%s\nwant\n%s", r.Uncached, got, want)
 				}

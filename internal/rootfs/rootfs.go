@@ -48,9 +48,10 @@ type Request struct {
 	Verified bool // see source.Request; only the diff ids of compressed layers are checked
 	// Uncached writes an image of verified, uncompressed layers past the page cache. It suits one
 	// that nobody will read whole.
-	Uncached bool
-	Blobs    source.Blobs // see source.Request
-	Auth     Auth
+	Uncached    bool
+	KnownChunks *KnownChunks // for such an image; may be nil
+	Blobs       source.Blobs // see source.Request
+	Auth        Auth
 	// InsecureRegistries are the registries that may be reached by plain HTTP,
 	// as host:port, or host:* for every port of a host.
 	InsecureRegistries []string

@@ -34,12 +34,12 @@ var zeroChunk [ChunkSize]byte
 
 // SumImage reads an image of size bytes once and returns its sums.
 func SumImage(ctx context.Context, r io.ReaderAt, size int64) (Sums, error) {
-	return copyAndSum(ctx, nil, r, size)
+	return copyAndSum(ctx, nil, r, size, func(b []byte, _ int64) string { return chunkSum(b) })
 }
 
 // copyAndSum is SumImage, and also writes the chunks that are not zeros to w, unless that is nil.
 // Workers take the chunks in rotation, and take turns only for the hash of the whole.
-func copyAndSum(ctx context.Context, w io.WriterAt, r io.ReaderAt, size int64) (Sums, error) {
+func copyAndSum(ctx context.Context, w io.WriterAt, r io.ReaderAt, size int64, sumOf func(chunk []byte, off int64) string) (Sums, error) {
 	whole, list := sha256.New(), chunkList{}
 	turns := make([]chan struct{}, sumWorkers)
 	for i := range turns {
@@ -55,7 +55,7 @@ func copyAndSum(ctx context.Context, w io.WriterAt, r io.ReaderAt, size int64) (
 				if n, err := r.ReadAt(b, off); n < len(b) {
 					return errors.Join(err, io.ErrUnexpectedEOF)
 				}
-				sum := chunkSum(b)
+				sum := sumOf(b, off)
 				select {
 				case <-turns[i]:
 				case <-ctx.Done():

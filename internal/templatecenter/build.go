@@ -251,7 +251,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
 		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Verified: req.Build != nil, Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
 		// Hosts usually have a build's base, and fetch only a few chunks.
-		Uncached:           req.Build != nil && c.keep.Backend() == "dir",
+		Uncached: req.Build != nil && c.keep.Backend() == "dir", KnownChunks: &c.chunks,
 		Auth:               rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
 		InsecureRegistries: c.cfg.TemplateCenter.InsecureRegistries, GuestPath: guest, WorkDir: c.cfg.TemplateCenter.WorkDir,
 		EgressCA: ca, Cache: c.cache, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Policy: rootfs.PolicyOf(c.cfg.TemplateCenter.ImagePolicy),

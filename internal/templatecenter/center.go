@@ -90,6 +90,7 @@ type Center struct {
 	health  health
 
 	registries *source.Registries
+	chunks     rootfs.KnownChunks
 	verified   verifiedFiles
 	measuring  chan struct{} // limits the exports that hash their image
 
