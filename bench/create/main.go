@@ -146,7 +146,7 @@ func (s *samples) figures(db string, clients int, per float64) []bench.Figure {
 		{Name: name("plain_commit_per_s"), Value: commits, Unit: "/s", N: len(s.commit), Note: fmt.Sprintf("the peer: commits of one row by as many clients on the same database; median %.1f ms, p99 %.1f ms", bench.P50(s.commit), p99(s.commit))},
 	}
 	if db == "mariadb" && clients == slices.Max(counts) {
-		all = append(all, bench.Figure{Name: "create.per_commit", Value: rate / commits, Unit: "x", N: n, Note: fmt.Sprintf("%.0f whole creates per second over %.0f plain commits, with %d clients on MariaDB", rate, commits, clients)})
+		all = append(all, bench.Figure{Name: "create.per_commit", Value: rate / commits, Unit: "x", N: n, Note: fmt.Sprintf("%.0f whole creates per second over %.0f plain commits, with %d clients on MariaDB; bound: at least 0.3", rate, commits, clients)})
 	}
 	if per > 0 && clients == 1 { // concurrent creates share commits
 		all = append(all, bench.Figure{Name: name("vs_commit"), Value: 100 * rate * per / commits, Unit: "%", N: n, Note: fmt.Sprintf("of the peer's commits per second, as a create makes %.1f commits", per)})

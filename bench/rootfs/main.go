@@ -210,7 +210,7 @@ func (s *samples) figures(p picture) []bench.Figure {
 	return append(list,
 		bench.Figure{
 			Name: "rootfs.vs_bound." + p.name, Value: build / bound, Unit: "x", N: n,
-			Note: fmt.Sprintf("p50 of ours (%s) over p50 of decompressing all layers with the same decoder and parallelism while as many bytes are written in order, and fsync (%s); target at most 1.3", spread(s.build), spread(s.bound)),
+			Note: fmt.Sprintf("p50 of ours (%s) over p50 of decompressing all layers with the same decoder and parallelism while as many bytes are written in order, and fsync (%s); bound 1.3", spread(s.build), spread(s.bound)),
 		},
 		bench.Figure{Name: "rootfs.peak_mb." + p.name, Value: float64(peak) * 1024 / 1e6, Unit: "MB", N: n, Note: "largest VmHWM of a process that only builds"},
 		bench.Figure{Name: "rootfs.size_overhead." + p.name, Value: float64(last.Size) / float64(last.BlockBytes), Unit: "x", N: 1, Note: fmt.Sprintf("image bytes (%d) over bytes of files in whole blocks (%d)", last.Size, last.BlockBytes)},

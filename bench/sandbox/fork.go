@@ -53,7 +53,7 @@ func measureClone(ctx context.Context, r *rig) error {
 	if _, err := r.fork(ctx, model, r.clones, &wall); err != nil {
 		return err
 	}
-	r.median(fmt.Sprintf("sandbox.clone_%d_wall_ms", r.clones), wall, "one call, snapshot included, until all are usable; "+r.driver)
+	r.median(fmt.Sprintf("sandbox.clone_%d_wall_ms", r.clones), wall, "one call, snapshot included, without a first command; "+r.driver)
 	return nil
 }
 
@@ -104,9 +104,12 @@ func measureResume(ctx context.Context, r *rig) error {
 	if err := r.exec(ctx, ids[0], "/bin/sh", "-c", holdGiB); err != nil {
 		return err
 	}
-	full := func() bool {
+	var last int64
+	loaded := func() bool { // its memory has stopped growing
 		used, err := r.memory(ctx, ids[0])
-		return err == nil && used >= 1<<30
+		grown := used - last
+		last = used
+		return err == nil && used >= 1<<30 && max(grown, -grown) < 1<<20
 	}
 	var resume, pause [2]samples
 	for range r.fewRounds() {
@@ -126,10 +129,10 @@ func measureResume(ctx context.Context, r *rig) error {
 				return err
 			}
 			// A restore may go on in the background. The next sample must not pay for it.
-			if err := r.await(ctx, "1 GiB in use", full); err != nil {
-				return err
+			last = 0
+			if err := poll(ctx, 500*time.Millisecond, loaded); err != nil {
+				return fmt.Errorf("waiting for 1 GiB in use: %w", err)
 			}
-			time.Sleep(time.Second)
 		}
 	}
 	r.ratio("sandbox.resume_large_vs_small", resume[0], resume[1], "resume and /bin/true with 1 GiB in use, over an idle sandbox; bound 1.5")
