@@ -52,7 +52,15 @@ package=gvisor/pkg/sentry
 edit state/state.go '/^\t\tk.Unpause\(\)/i kernel.DropGarbage()'
 edit control/fs.go '/ts.TarUpperLayer\(/i defer kernel.DropGarbage()'
 
-add pkg/sentry/pgalloc pgalloc_limits
+add pkg/sentry/pgalloc pgalloc_limits pgalloc_prefetch
+edit save_restore.go \
+	'/^\t\t\t\tapfl.priority.PushBack\(aplFileRange/a wakeLoader()' \
+	'/^\t\t\/\/ Prioritize reading pages with waiters/i delayed := prefetchDelayed.Load()' \
+	's/^\t\tif apfl.canEnqueue\(\) /&\&\& !delayed /' \
+	'/^\t\tif apfl.qavail == maxParallel /a if delayed { <-loaderWake; continue }'
+
+add pkg/sentry/time time_calibration
+edit sampler.go '/^\t\toverhead: defaultOverheadCycles,/a samples: earlySamples(c),'
 
 add pkg/sentry/mm mm_limits
 edit address_space.go '/PlatformEffectCommit &&/s/\(1<<30\)/maxPrecommit/'
@@ -79,11 +87,13 @@ add pkg/sentry/fsimpl/kernfs kernfs_limits
 add pkg/sentry/fsimpl/sys sys_limits
 edit sys.go 's/k.ApplicationCores\(\)/k.PresentCPUs()/' 's/fmt.Fprintf\(buf, "0-%d\\n", c.maxCores-1\)/buf.WriteString(cpuList(c.maxCores))/'
 
-add pkg/sentry/platform/systrap systrap_limits systrap_patching
+add pkg/sentry/platform/systrap systrap_limits systrap_patching systrap_onecore
+edit metrics.go 's/return s.sentryFastPathEnabled.Load\(\)/& \&\& !oneCore.Load()/' 's/return s.stubFastPathEnabled.Load\(\)/& \&\& !oneCore.Load()/' \
+	'/^func \(s \*fastPathState\) recordActivity\(/a if oneCore.Load() { return }'
 edit subprocess.go '/^\trequests := make\(chan any\)/a stubCount.Add(1)' \
 	'/^\tusertrap \*usertrap.State/a patchable atomic.Int64' \
 	'/^\t\tsp.usertrap = usertrap.New\(\)/a sp.patchable.Store(0)'
-edit systrap.go 's/^\tif needPatch \{/if needPatch \&\& s.worthPatching() {/'
+edit systrap.go 's/^\tif needPatch \{/if needPatch \&\& s.worthPatching() {/' '/^\tmbCh := hostmm.Probe\(/i trapCPUID()'
 
 # Trace points are described when a trace session first needs one, not at every start.
 package=gvisor/pkg/sentry/seccheck
@@ -98,6 +108,7 @@ add runsc/boot boot_limits
 edit loader.go '/^\tep.tg = l.k.GlobalInit\(\)/a if err := l.applyLimits(); err != nil { return err }' \
 	'/seccheck.Initialize\(\)/d'
 edit controller.go 's/checkpointVersion != currentVersion/!canRestore(checkpointVersion, currentVersion)/'
+edit controller.go '/^\tcm.restorer = &restorer\{/i o.delayPrefetch()'
 # With the default of 128 reads at once, the loading of memory starves the programs that run meanwhile.
 edit controller.go 's/NewPagesFileFDReaderDefault\((.*)\),$/NewPagesFileFDReader(\1, 256<<10, 4),/'
 

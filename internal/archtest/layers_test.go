@@ -12,7 +12,7 @@ import (
 var layers = map[string][][]string{
 	"internal/cubelet": {
 		{"child", "durable", "runtime", "guestclient"},
-		{"cgroup", "images", "layer", "mount", "network", "readiness", "sandboxlog", "savedstate"},
+		{"cgroup", "images", "layer", "mount", "network", "pinning", "readiness", "sandboxlog", "savedstate"},
 		{"sysstat", "volume"},
 		{"hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},

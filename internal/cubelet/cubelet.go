@@ -27,6 +27,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/pinning"
 	"github.com/paddock-dev/paddock/internal/cubelet/rootdir"
 	"github.com/paddock-dev/paddock/internal/cubelet/sysstat"
 	"github.com/paddock-dev/paddock/internal/cubelet/volume"
@@ -73,6 +74,7 @@ type Cubelet struct {
 	mounts  *mount.Table
 	roots   rootdir.Mounts
 	cgroups *cgroup.Parent
+	cores   pinning.Balancer
 	nets    *network.Pool
 	journal journal.Journal
 	images  *images.Store
@@ -206,6 +208,7 @@ func (c *Cubelet) Run(ctx context.Context) error {
 	c.wg.Go(func() { c.housekeep(ctx) })
 	c.wg.Go(func() { c.autosaveLoop(ctx) })
 	c.wg.Go(func() { c.refillWarm(ctx) })
+	c.wg.Go(func() { c.cores.Run(ctx, c.log) })
 	c.wg.Go(func() { c.nets.KeepSpares(ctx, c.cfg.Cubelet.NetworkPool) })
 	c.guardNetworks(ctx)
 	c.heartbeatLoop(ctx)

@@ -107,6 +107,7 @@ func (c *Cubelet) release(ctx context.Context, s *Instance) error {
 	s.opMu.Lock()
 	defer s.opMu.Unlock()
 	s.guest.Close()
+	c.cores.Forget(s.box.ID)
 	// Kill the processes first: they use the other resources.
 	if k, ok := s.driver.(runtime.Killer); ok {
 		if err := k.Kill(ctx, s.box.ID); err != nil {

@@ -112,3 +112,10 @@ func (c *Cubelet) HideKernel(id string) (restore func()) {
 		s.status.Kernel = kernel
 	}
 }
+
+// KernelPID returns the process that is the kernel of a sandbox.
+func (c *Cubelet) KernelPID(id string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sandboxes[id].status.Kernel.PID
+}

@@ -29,7 +29,7 @@ func (s size) of(r *hostpb.CreateSandboxRequest) *hostpb.CreateSandboxRequest {
 	return r
 }
 
-// mustSee checks what programs in a runsc sandbox learn of their machine.
+// mustSee checks what programs in a runsc sandbox learn of their machine, and which cores run them.
 func (w *world) mustSee(what, id string, s size) {
 	w.t.Helper()
 	cpus, online := min(int(s.milliCPU+999)/1000, runtime.NumCPU()), "0"
@@ -40,6 +40,14 @@ func (w *world) mustSee(what, id string, s size) {
 		s.mem, s.shm, cpus, online, min(max(2, cpus), runtime.NumCPU()))
 	if got := w.exec(id, "probe", "size"); got.out != want {
 		w.t.Errorf("%s sandbox: %+v, want %s", what, got, want)
+	}
+	if got := w.exec(id, "probe", "cat", "/proc/sys/kernel/hostname"); got.out != id+"\n" {
+		w.t.Errorf("%s sandbox %s has the hostname %+v", what, id, got)
+	}
+	if s.milliCPU <= 1000 {
+		w.mustUseCores(what, id, 1)
+	} else {
+		w.mustUseCores(what, id, runtime.NumCPU())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
@@ -157,6 +158,9 @@ func (c *Cubelet) adopt(ctx context.Context, s *Instance) bool {
 	}
 	if err := savedstate.Prune(c.boxDir(s), ""); err != nil {
 		c.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+	}
+	if _, ok := s.driver.(runtime.Pinnable); ok {
+		c.logPinFailure(ctx, s, c.cores.Adopt(s.box.ID, s.group, e.Kernel.PID))
 	}
 	s.mounted, s.steps = true, e.Steps
 	if s.steps == nil {

@@ -137,6 +137,7 @@ func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
 	if err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s", s.id)
 	}
+	c.pin(ctx, s)
 	if err := point(ctx, "cubelet.create.runtime"); err != nil {
 		return err
 	}

@@ -57,6 +57,11 @@ func (c *Cubelet) configureWarm(ctx context.Context, s *Instance, kernel runtime
 	})
 	parts.Go(func() error {
 		return c.timed(s, "cgroup", func() error {
+			if !s.box.OneCore {
+				if err := c.cores.Unpin(s.box.ID); err != nil {
+					return err
+				}
+			}
 			return errors.Join(s.group.LimitMemory(s.cgroupMemory()), s.group.Weigh(100), s.resize(ctx))
 		})
 	})

@@ -126,7 +126,7 @@ func (c *Cubelet) startWarm(ctx context.Context, e journal.Entry) {
 	}
 	e.Network = nw
 	w := c.newInstance(e)
-	w.box.Unnamed, w.reserved = true, false
+	w.box.Unnamed, w.box.OneCore, w.reserved = true, c.canPin(e.Driver), false
 	opCtx, cancel := context.WithTimeout(ctx, c.cfg.Cubelet.StartTimeout)
 	defer cancel()
 	opCtx, abort := context.WithCancelCause(opCtx)

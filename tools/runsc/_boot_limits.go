@@ -11,6 +11,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/sentry/fsimpl/tmpfs"
 	"gvisor.dev/gvisor/pkg/sentry/kernel"
+	"gvisor.dev/gvisor/pkg/sentry/pgalloc"
 )
 
 // limitsAnnotation holds kernel.Limits as JSON.
@@ -36,15 +37,29 @@ func (l *Loader) applyLimits() error {
 	return l.k.SetLimits(limits)
 }
 
-// SetLimits changes the limits of a running sandbox.
-func (cm *containerManager) SetLimits(limits *kernel.Limits, _ *struct{}) error {
-	return cm.l.k.SetLimits(*limits)
+// ClaimArgs is what a warm sandbox gets from the create that claims it.
+type ClaimArgs struct {
+	Limits   kernel.Limits
+	Hostname string
+}
+
+// Claim changes the limits and the hostname of a running sandbox. As with a name from the
+// bundle, a later restore replaces this one.
+func (cm *containerManager) Claim(args *ClaimArgs, _ *struct{}) error {
+	cm.l.k.RootUTSNamespace().RestoreSpecValues(args.Hostname, cm.l.root.spec.Domainname)
+	return cm.l.k.SetLimits(args.Limits)
 }
 
 // LimitEvents reports what the limits have caused.
 func (cm *containerManager) LimitEvents(_ *struct{}, events *kernel.LimitEvents) error {
 	*events = kernel.ReadLimitEvents()
 	return nil
+}
+
+func (o *RestoreOpts) delayPrefetch() {
+	if o.Background {
+		pgalloc.DelayPrefetch()
+	}
 }
 
 // canRestore reports whether a checkpoint has the format of this build. Builds of one

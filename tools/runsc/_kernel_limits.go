@@ -22,6 +22,8 @@ type Limits struct {
 	CPUs      uint
 	Processes int
 	ShmBytes  uint64
+	// OneCore means that the host runs all threads of the sandbox on the same core.
+	OneCore bool
 }
 
 type appliedLimits struct {
@@ -41,6 +43,9 @@ func (k *Kernel) SetLimits(l Limits) error {
 		usage.MinimumTotalMemoryBytes, usage.MaximumTotalMemoryBytes = l.MemBytes, l.MemBytes
 	}
 	sandboxLimits.Store(&appliedLimits{l, k})
+	if p, ok := k.Platform.(interface{ UseOneCore(bool) }); ok {
+		p.UseOneCore(l.OneCore)
+	}
 	ctx := k.SupervisorContext()
 	for _, fs := range k.vfs.GetFilesystems() {
 		if sysfs, ok := fs.Impl().(interface{ RefreshCPUs(context.Context) }); ok {

@@ -204,6 +204,10 @@ func (g *Group) joined() []string {
 // tree returns a folder of the kernel's and those below it, which a runtime may
 // have made, the folder itself last.
 func tree(folder string) (list []string, err error) {
+	// A folder has two links and one for each subfolder. Counting them is much cheaper than a listing.
+	if s := (unix.Stat_t{}); unix.Stat(folder, &s) == nil && s.Nlink == 2 {
+		return []string{folder}, nil
+	}
 	entries, err := os.ReadDir(folder)
 	if err != nil && !gone(err) {
 		return nil, err

@@ -18,21 +18,43 @@ type Usage struct {
 
 // Usage reads what the group uses.
 func (g *Group) Usage() Usage {
-	u := Usage{MemBytes: g.memoryUsed(), OOMKills: int64(g.OOMKills()), Processes: g.number("pids", "pids.current")}
+	return Usage{CPUMicros: g.CPUMicros(), MemBytes: g.memoryUsed(), OOMKills: int64(g.OOMKills()), Processes: g.number("pids", "pids.current")}
+}
+
+// CPUMicros returns the CPU time that the group has used.
+func (g *Group) CPUMicros() (micros int64) {
 	if g.v2 {
-		u.CPUMicros = g.stat("cpu", "usage_usec ")
-		return u
+		return g.stat("cpu", "usage_usec ")
 	}
 	if n := g.number("cpu", "cpuacct.usage"); n > 0 { // in nanoseconds
-		u.CPUMicros = n / 1000
-	} else if pids, err := g.Processes(); err == nil {
-		// The time is counted in a hierarchy of its own, where the group is not:
-		// its processes tell.
-		for _, pid := range pids {
-			u.CPUMicros += processMicros(pid)
+		return n / 1000
+	}
+	// The time is counted in a hierarchy that the group is not in, so its processes are summed.
+	pids, _ := g.Processes() // none if they cannot be listed
+	for _, pid := range pids {
+		micros += processMicros(pid)
+	}
+	return micros
+}
+
+// Threads returns the ids of the threads that Command started, and of their descendants, unless
+// a runtime has moved them into a group below.
+func (g *Group) Threads() (ids []int, err error) {
+	file := "tasks"
+	if g.v2 {
+		file = "cgroup.threads"
+	}
+	b, err := os.ReadFile(filepath.Join(g.joined()[0], file))
+	if gone(err) {
+		return nil, nil
+	}
+	for word := range strings.FieldsSeq(string(b)) {
+		// A thread of another PID namespace is listed as 0, which system calls take for their caller.
+		if id, err := strconv.Atoi(word); err == nil && id > 0 {
+			ids = append(ids, id)
 		}
 	}
-	return u
+	return ids, err
 }
 
 func (g *Group) memoryUsed() int64 {

@@ -22,6 +22,7 @@ import (
 var (
 	_ runtime.Resizer    = (*Driver)(nil)
 	_ runtime.Supervisor = (*Driver)(nil)
+	_ runtime.Pinnable   = (*Driver)(nil)
 )
 
 const (
@@ -43,7 +44,16 @@ func patched(binary string) bool {
 
 // encodeLimits returns the limits of s as the sandbox's kernel reads them.
 func encodeLimits(s runtime.Sandbox) json.RawMessage {
-	return fmt.Appendf(nil, `{"MemBytes":%d,"CPUs":%d,"Processes":%d,"ShmBytes":%d}`, s.MemBytes, s.CPUs(), s.PIDs/hostTasks, s.Shm())
+	cpus := s.CPUs()
+	if s.Unnamed {
+		cpus = 1 // else the guest would start a scheduler thread for each core of the host
+	}
+	return fmt.Appendf(nil, `{"MemBytes":%d,"CPUs":%d,"Processes":%d,"ShmBytes":%d,"OneCore":%t}`, s.MemBytes, cpus, s.PIDs/hostTasks, s.Shm(), s.OneCore)
+}
+
+// FasterOnOneCore implements runtime.Pinnable. A stock build would poll on that core.
+func (d *Driver) FasterOnOneCore() bool {
+	return d.patched && cmp.Or(d.Platform, "systrap") == "systrap"
 }
 
 // Headroom covers what is allocated before the OOM killer has reacted, and what the
@@ -60,11 +70,12 @@ func (d *Driver) Headroom(memBytes int64) int64 {
 // on top: see runtime.Supervisor.
 func (d *Driver) SaveHeadroom(memBytes int64) int64 { return 256<<20 + 4*memBytes }
 
-// Resize changes the limits inside a sandbox: see runtime.Resizer.
+// Resize changes the limits inside a sandbox: see runtime.Resizer. It also sets the hostname, which
+// spares the guest a capability that it would have to drop on each of its threads.
 func (d *Driver) Resize(ctx context.Context, s runtime.Sandbox) error {
 	switch {
 	case d.patched:
-		return d.call(ctx, s.ID, "SetLimits", encodeLimits(s), &struct{}{})
+		return d.call(ctx, s.ID, "Claim", map[string]any{"Limits": encodeLimits(s), "Hostname": s.Hostname}, &struct{}{})
 	case s.Shm() != runtime.DefaultShmBytes:
 		return fmt.Errorf("%s cannot resize /dev/shm: %w", d.binary, errors.ErrUnsupported)
 	}

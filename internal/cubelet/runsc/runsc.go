@@ -161,7 +161,7 @@ const openFiles = 1 << 20
 func (d *Driver) spec(s runtime.Sandbox) *specs.Spec {
 	files := cmp.Or(s.OpenFiles, openFiles)
 	may := capabilities(s.Privileges.Capabilities)
-	if s.Unnamed { // gVisor gives the first program nothing beyond the bounding set
+	if s.Unnamed && !d.patched { // gVisor gives the first program nothing beyond the bounding set
 		list := append(slices.Clone(may.Bounding), naming)
 		may = &specs.LinuxCapabilities{Bounding: list, Effective: list, Permitted: list}
 	}

@@ -22,6 +22,12 @@ type Resizer interface {
 	Resize(ctx context.Context, s Sandbox) error
 }
 
+// Pinnable is a driver whose sandboxes may run faster with all their threads on one core.
+type Pinnable interface {
+	// FasterOnOneCore reports whether they do, if started or resized with Sandbox.OneCore.
+	FasterOnOneCore() bool
+}
+
 // Supervisor is a driver whose sandboxes would end as a whole at the limits of their
 // cgroup, and which therefore enforces lower ones itself.
 type Supervisor interface {

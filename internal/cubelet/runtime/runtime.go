@@ -98,8 +98,8 @@ type Sandbox struct {
 	OpenFiles     uint64 // the limit of each process; 0: the driver's own
 	Privileges    Privileges
 
-	// Unnamed: its first program is to give it its hostname later, and is trusted
-	// to give up the right to before it starts another.
+	// Unnamed means that the hostname is set later: by Resizer.Resize if the driver can, or else by
+	// the first program, which is trusted to drop that right before it starts another.
 	Unnamed bool
 
 	Mounts []Mount // of the host, as its operator allows
@@ -112,6 +112,8 @@ type Sandbox struct {
 	// Supervisor.
 	MemBytes, MilliCPU, PIDs int64
 	ShmBytes                 int64 // size of /dev/shm; 0: DefaultShmBytes
+	// OneCore tells a Pinnable driver that the caller keeps the sandbox on one core.
+	OneCore bool
 
 	// Join returns a command that runs inside the sandbox's limits from its
 	// first instruction.

@@ -99,6 +99,7 @@ func Default() Config {
 			DefaultDriver:     host.DriverRunsc,
 			Runc:              "runc",
 			RunscPlatform:     "systrap",
+			PinSmallSandboxes: true,
 			Subnet:            "10.231.0.0/16",
 			NetworkPool:       8,
 			ResolvConf:        "/etc/resolv.conf",

@@ -1,0 +1,46 @@
+package cubelet_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// mustUseCores checks how many cores each thread of a sandbox's kernel and of its stubs may use.
+func (w *world) mustUseCores(what, id string, want int) {
+	w.t.Helper()
+	checked := 0
+	for pids := []string{strconv.Itoa(w.cube.KernelPID(id))}; len(pids) > 0; pids = pids[1:] {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%s/task/*", pids[0]))
+		for _, thread := range threads {
+			children, _ := os.ReadFile(thread + "/children")
+			pids = append(pids, strings.Fields(string(children))...)
+			tid, _ := strconv.Atoi(filepath.Base(thread))
+			var cores unix.CPUSet
+			if unix.SchedGetaffinity(tid, &cores) != nil {
+				continue // it has ended
+			}
+			if checked++; cores.Count() != want {
+				w.t.Errorf("%s sandbox: %s may use %d cores, want %d", what, thread, cores.Count(), want)
+				return
+			}
+		}
+	}
+	if checked == 0 {
+		w.t.Errorf("%s sandbox has no threads", what)
+	}
+}
+
+func TestPinningCanBeTurnedOff(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.cfg.Cubelet.PinSmallSandboxes = false
+	id := w.open().hold().create(size{500, 96, 8}.of(request())).GetSandboxId()
+	w.mustUseCores("a small", id, runtime.NumCPU())
+}
