@@ -26,7 +26,7 @@ type Sums struct {
 }
 
 const (
-	sumWorkers = 4
+	sumWorkers = 8 // enough to keep the disk busy while others hash
 	zeroWord   = "zeros*"
 )
 

@@ -21,7 +21,7 @@ import (
 )
 
 // localAtOnce is how many chunks of other artifacts are verified and copied at once.
-const localAtOnce = 4
+const localAtOnce = 8
 
 // takeLocal takes what other artifacts of this host have. One that cannot be
 // read, or is not what its manifest says, is passed over.

@@ -4,7 +4,6 @@ package directio
 import (
 	"errors"
 	"os"
-	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -13,7 +12,6 @@ import (
 // otherwise normally. It is safe for concurrent use. Nothing may read the file meanwhile, and the
 // file must still be synced.
 type Writer struct {
-	mu     sync.Mutex // the file system takes one write at a time, and a waiting thread would hold a processor
 	plain  *os.File
 	direct *os.File // may be nil
 }
@@ -26,8 +24,6 @@ func NewWriter(f *os.File) *Writer {
 
 // WriteAt is io.WriterAt.
 func (w *Writer) WriteAt(b []byte, off int64) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	if w.direct != nil {
 		if n, err := w.direct.WriteAt(b, off); !errors.Is(err, unix.EINVAL) {
 			return n, err
