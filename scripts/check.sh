@@ -3,6 +3,9 @@
 . "$(dirname "$0")/lib.sh"
 cd "$ROOT"
 PATH=$TOOLS/node_modules/.bin:$PATH
+# The flags of `make build`, so that the linters find its packages in the build cache.
+GOFLAGS="$(go env GOFLAGS) -trimpath"
+export CGO_ENABLED=0 GOFLAGS
 
 formatted() {
 	local out
@@ -29,22 +32,25 @@ interpreter() (
 # vulnerable DATABASE: govulncheck exits with 3 if it has findings. Those in the
 # standard library are ignored, because only a newer toolchain fixes them.
 vulnerable() {
-	local out
-	out=$(govulncheck -db "file://$1" ./... 2>&1) && return
-	[ $? = 3 ] || { echo "$out"; return 1; }
-	if echo "$out" | grep '^    Module: ' | grep -qv 'stdlib'; then echo "$out"; return 1; fi
+	local out scan
+	# The call graph takes over a minute, and matters only if a vulnerable package is imported.
+	for scan in package symbol; do
+		out=$(govulncheck -db "file://$1" -scan $scan ./... 2>&1) && return
+		[ $? = 3 ] || break
+		grep -qP '^ +Module: (?!stdlib)' <<<"$out" || return 0
+	done
+	echo "$out"
+	return 1
 }
 
 quiet "format" formatted
 quiet "Python" interpreter
-quiet "vet" go vet ./...
 quiet "generated code" generated
 quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb
-quiet "released surface" env CGO_ENABLED=0 go test -trimpath -count=1 ./test/compat
+quiet "released surface" go test -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 ./test/compat
 quiet "modules" tidy
 "$ROOT/scripts/console.sh" check
-quiet "golangci-lint" golangci-lint run ./...
-quiet "staticcheck" staticcheck ./...
+quiet "golangci-lint" golangci-lint run ./... # includes vet and staticcheck
 if db=$("$ROOT/scripts/vulndb.sh"); then
 	quiet "govulncheck" vulnerable "$db"
 else

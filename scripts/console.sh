@@ -49,9 +49,10 @@ types) types ;;
 check)
 	PATH=$TOOLS/node22/bin:$PATH # some of ESLint's packages need Node 20
 	types
-	quiet "Prettier" npm run --silent formatted
-	quiet "tsc" npm run --silent tsc
-	quiet "ESLint" npm run --silent lint
+	mapfile -t inputs < <(find . -mindepth 1 -maxdepth 1 ! -name .tmp ! -name node_modules)
+	for script in formatted tsc lint; do
+		when_changed $script . "${inputs[@]}" ../api
+	done
 	;;
 *) die "usage: console.sh modules|build|types|check" ;;
 esac

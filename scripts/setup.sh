@@ -105,7 +105,6 @@ fi
 if [ "$level" = check ]; then
 	if has micromamba; then provide_python_checks; else say "micromamba is missing, so the Python checks of make check will fail: install it, and run this again"; fi
 	tool tools github.com/golangci/golangci-lint/v2/cmd/golangci-lint "$TOOLS/bin/golangci-lint"
-	tool tools honnef.co/go/tools/cmd/staticcheck "$TOOLS/bin/staticcheck"
 	tool tools golang.org/x/vuln/cmd/govulncheck "$TOOLS/bin/govulncheck"
 	tool tools mvdan.cc/gofumpt "$TOOLS/bin/gofumpt"
 	tool tools google.golang.org/protobuf/cmd/protoc-gen-go "$TOOLS/bin/protoc-gen-go"
