@@ -6,7 +6,7 @@
 isolate_tests "$@"
 
 # The slowest packages start first, so that none of them runs alone at the end.
-[ $# -gt 0 ] || set -- ./internal/master ./internal/cubelet ./test/e2e ./internal/{templatecenter,core,store} ./...
+[ $# -gt 0 ] || set -- ./internal/master ./internal/cubelet ./test/e2e ./internal/{templatecenter,core,store} ./test/runs ./...
 
 # SQLite and its libc are C translated to Go. They work on memory outside the Go heap,
 # which the detector ignores, yet instrumenting them costs most of a database test's time.
