@@ -74,6 +74,9 @@ func TestGroupBoundsAndHoldsItsProcesses(t *testing.T) {
 	if !slices.Contains(pids, c.Process.Pid) || slices.Contains(pids, os.Getpid()) {
 		t.Errorf("processes %v, started %d", pids, c.Process.Pid)
 	}
+	if threads, err := g.Threads(); err != nil || !slices.Equal(slices.Sorted(slices.Values(threads)), slices.Sorted(slices.Values(pids))) {
+		t.Errorf("threads %v, %v; want %v", threads, err, pids)
+	}
 	if ids, err := p.List(); err != nil || len(ids) != 1 || ids[0] != "one" {
 		t.Errorf("list %v, %v", ids, err)
 	}
