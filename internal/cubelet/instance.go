@@ -139,7 +139,7 @@ func (c *Cubelet) runtimeSandbox(e journal.Entry, group *cgroup.Group) runtime.S
 		Args: []string{guestPath}, Env: env,
 		Log: filepath.Join(dir, "log"), Files: c.rootFiles(e), Join: group.Command, OpenFiles: e.OpenFiles,
 		Image: c.images.Path(e.ArtifactID), MemBytes: e.Resources.MemBytes, MilliCPU: e.Resources.MilliCPU, PIDs: maxPIDs, ShmBytes: e.Shm,
-		OneCore: c.runsOnOneCore(e),
+		OneCore: c.canPin(e.Driver) && fitsOneCore(e),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -44,11 +46,31 @@ func (w *world) mustSee(what, id string, s size) {
 	if got := w.exec(id, "probe", "cat", "/proc/sys/kernel/hostname"); got.out != id+"\n" {
 		w.t.Errorf("%s sandbox %s has the hostname %+v", what, id, got)
 	}
+	if got := w.guestCPUs(id); got != cpus {
+		w.t.Errorf("the guest of %s sandbox reports %d CPUs, want %d", what, got, cpus)
+	}
 	if s.milliCPU <= 1000 {
 		w.mustUseCores(what, id, 1)
 	} else {
 		w.mustUseCores(what, id, runtime.NumCPU())
 	}
+}
+
+func (w *world) guestCPUs(id string) int {
+	w.t.Helper()
+	s, err := w.get(id)
+	check(w.t, err)
+	r, err := http.NewRequestWithContext(w.ctx(), http.MethodGet, fmt.Sprintf("http://%s:%d/metrics", s.GetIp(), guestclient.GuestPort), nil)
+	check(w.t, err)
+	r.Close = true // a later sandbox may have the same address
+	response, err := http.DefaultClient.Do(r)
+	check(w.t, err)
+	defer response.Body.Close()
+	var usage struct {
+		CPUs int `json:"cpu_count"`
+	}
+	check(w.t, json.NewDecoder(response.Body).Decode(&usage))
+	return usage.CPUs
 }
 
 var mediumSize = size{2000, 192, 100}

@@ -14,9 +14,9 @@ func (c *Cubelet) canPin(driver string) bool {
 	return ok && c.cfg.Cubelet.PinSmallSandboxes && d.FasterOnOneCore()
 }
 
-// runsOnOneCore reports whether the sandbox of e is pinned: one core is enough for its CPU limit.
-func (c *Cubelet) runsOnOneCore(e journal.Entry) bool {
-	return c.canPin(e.Driver) && e.Resources.MilliCPU > 0 && e.Resources.MilliCPU <= 1000
+// fitsOneCore reports whether one core is enough for the CPU limit of e.
+func fitsOneCore(e journal.Entry) bool {
+	return e.Resources.MilliCPU > 0 && e.Resources.MilliCPU <= 1000
 }
 
 // pin keeps a sandbox that has just started on one core. If that fails, it is only slower.

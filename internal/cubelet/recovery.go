@@ -159,7 +159,7 @@ func (c *Cubelet) adopt(ctx context.Context, s *Instance) bool {
 	if err := savedstate.Prune(c.boxDir(s), ""); err != nil {
 		c.log.WarnContext(ctx, "failed to remove old saved state; the next transition will retry", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
-	if _, ok := s.driver.(runtime.Pinnable); ok {
+	if _, ok := s.driver.(runtime.Pinnable); ok && fitsOneCore(e) {
 		c.logPinFailure(ctx, s, c.cores.Adopt(s.box.ID, s.group, e.Kernel.PID))
 	}
 	s.mounted, s.steps = true, e.Steps

@@ -51,7 +51,7 @@ func (g *Guest) metrics(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (m *meter) read() usage {
-	u := usage{Time: time.Now().Unix(), CPUCount: runtime.NumCPU(), CPUUsedPct: m.cpuShare()}
+	u := usage{Time: time.Now().Unix(), CPUCount: cpuCount(), CPUUsedPct: m.cpuShare()}
 	u.MemTotal, u.MemUsed, u.MemCache = m.memory()
 	u.MemTotalMB, u.MemUsedMB = u.MemTotal>>20, u.MemUsed>>20
 	var st unix.Statfs_t
@@ -60,6 +60,15 @@ func (m *meter) read() usage {
 		u.DiskTotal, u.DiskUsed = st.Blocks*size, (st.Blocks-st.Bfree)*size
 	}
 	return u
+}
+
+// cpuCount asks the kernel each time, because a warm sandbox gets its CPUs after the guest has started.
+func cpuCount() int {
+	var set unix.CPUSet
+	if unix.SchedGetaffinity(0, &set) != nil {
+		return runtime.NumCPU()
+	}
+	return set.Count()
 }
 
 // cpuShare is the CPU used since the last call, in percent of all CPUs.
@@ -74,7 +83,7 @@ func (m *meter) cpuShare() float64 {
 	}
 	now, used := time.Now(), m.cpuUsed()
 	// Processes that end take their time with them, where time is summed.
-	share := 100 * float64(max(0, used-m.used)) / float64(now.Sub(m.at)) / float64(runtime.NumCPU())
+	share := 100 * float64(max(0, used-m.used)) / float64(now.Sub(m.at)) / float64(cpuCount())
 	m.at, m.used = now, used
 	return math.Round(min(share, 100)*100) / 100
 }

@@ -25,7 +25,10 @@ func sampleOnce(c ClockID) []sample {
 
 // earlySamples returns the samples that a new sampler of c starts with.
 func earlySamples(c ClockID) []sample {
-	if time.Since(startTime) < minCalibration {
+	now := time.Now()
+	elapsed := now.Sub(startTime)
+	step := now.Round(0).Sub(startTime.Round(0)) - elapsed // of the host's wall clock
+	if elapsed < minCalibration || step.Abs() > elapsed/1000 {
 		return nil
 	}
 	return append([]sample(nil), startSamples[c]...)

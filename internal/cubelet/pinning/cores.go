@@ -44,7 +44,7 @@ func setAffinity(g Group, cores *unix.CPUSet) error {
 			break
 		}
 	}
-	return nil
+	return nil // by now, new threads descend from changed ones
 }
 
 // ticks are the times of one core in /proc/stat.

@@ -61,7 +61,7 @@ func (b *Balancer) Pin(id string, g Group, pid int) error {
 	return b.add(id, m)
 }
 
-// Adopt takes over a sandbox if an earlier process has pinned it.
+// Adopt takes over a sandbox if an earlier process has pinned it. It may use the cores of this process.
 func (b *Balancer) Adopt(id string, g Group, pid int) error {
 	var current unix.CPUSet
 	m := &member{group: g}
@@ -161,11 +161,25 @@ func (b *Balancer) balance(load map[int]float64, now time.Time) (err error) {
 		m.sampledAt, m.micros = now, micros
 	}
 	for _, move := range planMoves(watched, load) {
+		err = errors.Join(err, b.move(move.member, move.core))
+	}
+	return err
+}
+
+// move records a move that succeeded. A core that the kernel refuses is not tried again.
+func (b *Balancer) move(m *member, core int) error {
+	err := m.moveTo(core)
+	if errors.Is(err, unix.EINVAL) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if !m.released { // Unpin may be reading it
+			m.allowed.Clear(core)
+		}
+	}
+	if err == nil {
 		b.mu.Lock()
-		move.member.core = move.core
-		b.mu.Unlock()
-		move.member.sampledAt = time.Time{}
-		err = errors.Join(err, move.member.moveTo(move.core))
+		defer b.mu.Unlock()
+		m.core = core
 	}
 	return err
 }

@@ -34,6 +34,7 @@ func TestMoves(t *testing.T) {
 		{"other programs have all cores", map[int]float64{0: 1, 1: 1}, []on{{0, 0.5}}, nil},
 		{"full cores are evened out", map[int]float64{0: 1, 1: 1}, []on{{0, 0.2}, {0, 0.2}, {0, 0.2}, {0, 0.2}, {0, 0.2}, {1, 1}}, []int{1, 1}},
 		{"as even as can be", map[int]float64{0: 1, 1: 1}, []on{{0, 0.5}, {0, 0.5}, {1, 1}}, nil},
+		{"a core that is not full has unknown sandboxes", map[int]float64{0: 1, 1: 0.5}, []on{{0, 0.5}, {0, 0.5}}, nil},
 		{"the idle core is not allowed", map[int]float64{0: 1, 3: 0}, []on{{0, 0.5}, {0, 0.5}}, nil},
 	} {
 		var all []occupant
@@ -136,6 +137,14 @@ func TestThreadsFollowTheirSandbox(t *testing.T) {
 	must(first.Pin("a", s, s.pids[0]))
 	if !moves(&first) {
 		t.Error("the sandbox stayed on a full core")
+	}
+	// A core that is gone is tried once, and the sandbox is still known to be where it was.
+	const missing = 1000
+	m, at := first.members["a"], s.cores(t)[0]
+	m.allowed.Set(missing)
+	s.micros += 500_000
+	if err := first.balance(map[int]float64{at: 1, missing: 0}, m.sampledAt.Add(time.Second)); err == nil || m.core != at || m.allowed.IsSet(missing) {
+		t.Errorf("a move to a missing core: %v; the sandbox is said to be on core %d, not %d", err, m.core, at)
 	}
 	if first.Forget("a"); moves(&first) {
 		t.Error("a forgotten sandbox was moved")

@@ -42,7 +42,7 @@ func firstCore(cores []int, load map[int]float64, counts map[int]int) int {
 func planMoves(all []occupant, measured map[int]float64) (moves []occupant) {
 	all = slices.DeleteFunc(slices.Clone(all), func(o occupant) bool { return o.use < activeUse })
 	slices.SortFunc(all, func(a, b occupant) int { return cmp.Compare(a.use, b.use) })
-	load, active := maps.Clone(measured), map[int]int{}
+	load, active, relieved := maps.Clone(measured), map[int]int{}, map[int]bool{}
 	for _, o := range all {
 		active[o.core]++
 	}
@@ -51,17 +51,19 @@ func planMoves(all []occupant, measured map[int]float64) (moves []occupant) {
 			_, online := load[core]
 			return !online || core == o.core
 		})
-		if len(others) == 0 {
+		if len(others) == 0 || relieved[o.core] && active[o.core] == 1 {
 			continue
 		}
 		to := slices.MinFunc(others, func(a, b int) int {
 			return cmp.Or(cmp.Compare(min(load[a], fullLoad), min(load[b], fullLoad)), active[a]-active[b])
 		})
-		if load[to]+minGain > load[o.core]-o.use && active[to]+2 > active[o.core] {
+		lessWork := load[to]+minGain <= load[o.core]-o.use
+		fewer := measured[to] >= fullLoad && active[to]+2 <= active[o.core] // only full cores have known occupants
+		if !lessWork && !fewer {
 			continue
 		}
-		// It may have been waiting, so it is assumed to fill its new core.
-		load[o.core], load[to] = load[o.core]-o.use, 1
+		// They may all have been waiting, so both cores are assumed to be full afterwards.
+		load[to], relieved[o.core] = 1, true
 		active[o.core]--
 		active[to]++
 		moves = append(moves, occupant{member: o.member, core: to})
