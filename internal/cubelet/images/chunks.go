@@ -132,6 +132,9 @@ func (m *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	if err := group.Wait(); err != nil {
 		return a.got, err
 	}
+	if n := a.missing(); n > 0 { // with a manifest, nothing else would notice a hole
+		return a.got, fault.New(fault.DataDirUnusable, "artifact %s: %d bytes were not written", id, n)
+	}
 	if err := f.Sync(); err != nil {
 		return a.got, fault.Wrap(fault.DiskFull, err, "artifact %s", id)
 	}

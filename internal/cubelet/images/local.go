@@ -78,26 +78,29 @@ func (a *assembly) takeFrom(ctx context.Context, id string, to io.WriterAt) erro
 		}
 	}
 	var next atomic.Int64
+	var damage atomic.Pointer[error] // kept apart from the group's error, which must not hide a failed write
 	group, ctx := errgroup.WithContext(ctx)
 	for range min(localAtOnce, len(wanted)) {
 		group.Go(func() error {
 			buf := make([]byte, a.chunk)
-			for n := next.Add(1); n <= int64(len(wanted)); n = next.Add(1) {
+			for n := next.Add(1); n <= int64(len(wanted)) && damage.Load() == nil; n = next.Add(1) {
 				if err := ctx.Err(); err != nil {
 					return err
 				}
 				i := wanted[n-1]
 				off := int64(i) * a.chunk
-				if err := a.takeChunk(localChunk{from, off, a.file, to}, buf[:min(a.chunk, p.Size-off)], sums[i]); err != nil {
+				if err := a.takeChunk(localChunk{from, off, a.file, to}, buf[:min(a.chunk, p.Size-off)], sums[i]); errors.Is(err, errWrong) {
+					damage.Store(&err)
+				} else if err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}
-	if err = group.Wait(); errors.Is(err, errWrong) {
-		a.m.log.WarnContext(ctx, "a local artifact is corrupt or unreadable; skipping its remaining chunks", slog.String("artifact_id", id), slog.String("error", err.Error()))
-		return nil
+	err = group.Wait()
+	if wrong := damage.Load(); wrong != nil {
+		a.m.log.WarnContext(ctx, "a local artifact is corrupt or unreadable; skipping its remaining chunks", slog.String("artifact_id", id), slog.String("error", (*wrong).Error()))
 	}
 	return err
 }
