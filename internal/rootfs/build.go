@@ -39,6 +39,7 @@ type build struct {
 	layers    []plainLayer
 	local     []*os.File // the layers, if all are verified and uncompressed files
 	known     *KnownChunks
+	tenant    string
 	uncached  bool
 	limits    Limits
 	policy    Policy

@@ -133,7 +133,7 @@ func (b *build) assemble(ctx context.Context, r *Receipt) (file string, err erro
 		defer direct.Close() //nolint:errcheck // Sync reports what its writes lost
 		to = direct
 	}
-	s, err := copyAndSum(ctx, to, b.place, r.SizeBytes, func(chunk []byte, off int64) string { return b.known.sum(b.place, chunk, off) })
+	s, err := copyAndSum(ctx, to, b.place, r.SizeBytes, func(chunk []byte, off int64) string { return b.known.sum(b.tenant, b.place, chunk, off) })
 	if err == nil {
 		err = f.Sync()
 	}

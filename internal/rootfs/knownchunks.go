@@ -3,6 +3,7 @@ package rootfs
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"sync"
 )
 
@@ -17,14 +18,15 @@ type KnownChunks struct {
 	sums map[[sha256.Size]byte]string // by recipe
 }
 
-// sum is chunkSum for the chunk b at off in p's image. k may be nil.
-func (k *KnownChunks) sum(p *placer, b []byte, off int64) string {
+// sum is chunkSum for the chunk b at off in p's image. k may be nil. Tenants share no sums, so
+// that one's damaged copy of a layer cannot affect another's image.
+func (k *KnownChunks) sum(tenant string, p *placer, b []byte, off int64) string {
 	end := off + int64(len(b))
 	if k == nil || p.hasWritten(off, end) {
 		return chunkSum(b)
 	}
 	// The recipe says which bytes of which layers lie where. All others are zeros.
-	recipe := binary.AppendVarint(nil, end-off)
+	recipe := fmt.Appendf(nil, "%q %d ", tenant, end-off)
 	for part := range p.deferredIn(off, end) {
 		recipe = append(recipe, part.layer.diffID...)
 		for _, n := range []int64{part.from, part.start - off, part.stop - off} {

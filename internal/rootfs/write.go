@@ -102,7 +102,7 @@ func (im *Image) build() *build {
 		reference: im.Reference, digest: im.Digest, key: im.ContentKey(),
 		limits: im.req.Limits.filled(), policy: im.req.Policy.filled(),
 		put:  injection{guestPath: im.req.GuestPath, guestSum: im.guestSum, guestSize: im.guestSize, ca: im.ca, dirs: im.directories(), user: im.Config.User},
-		tell: im.told.enter, room: im.room, uncached: im.req.Uncached, known: im.req.KnownChunks,
+		tell: im.told.enter, room: im.room, uncached: im.req.Uncached, known: im.req.KnownChunks, tenant: im.req.Tenant,
 	}
 	for i, l := range im.src.Layers {
 		open := func(ctx context.Context) (plainReader, error) { return im.open(ctx, i) }
