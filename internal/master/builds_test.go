@@ -152,6 +152,8 @@ func TestMembersCannotEnterTheSandboxOfARunningBuild(t *testing.T) {
 		"clone":    errOf(u.CloneSandbox(ctx, client.CloneRequest{SandboxID: id})),
 		"commit":   errOf(u.Commit(ctx, client.CommitRequest{SandboxID: id})),
 		"pause":    errOf(u.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})),
+		"timeout":  errOf(u.SetSandboxTimeout(ctx, client.TimeoutRequest{SandboxID: id, Timeout: -1})),
+		"refresh":  errOf(u.RefreshSandbox(ctx, client.RefreshRequest{SandboxID: id, Duration: -1})),
 		"update":   errOf(u.UpdateSandbox(ctx, client.SandboxUpdateRequest{SandboxID: id, Labels: &map[string]string{}})),
 	} {
 		if err == nil || fault.Of(err) != fault.PermissionDenied {

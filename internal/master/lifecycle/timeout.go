@@ -68,6 +68,9 @@ func (svc *Service) updateTimeout(ctx context.Context, id sandbox.ID, change fun
 		if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
 			return StateError(s)
 		}
+		if err := CheckNotBuilding(ctx, s); err != nil {
+			return err
+		}
 		if err := change(tx, &s); err != nil {
 			return err
 		}
