@@ -35,7 +35,7 @@ up: build ## Run all roles in one process until Ctrl-C
 	@bin/paddock up
 
 test-short: ## Run the tests that need no root and no services [PKG=./dir/...]
-	@CGO_ENABLED=0 go test -short -trimpath -vet=off -toolexec "'$(CURDIR)/scripts/link-cache.sh'" $(or $(PKG),./...)
+	@CGO_ENABLED=0 go test -short -trimpath -vet=off -count=1 -toolexec "'$(CURDIR)/scripts/link-cache.sh'" $(or $(PKG),./...)
 
 test: build ## Run the unit and integration tests with the race detector [PKG=./dir/...]
 	@scripts/setup.sh test
