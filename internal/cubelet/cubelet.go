@@ -16,6 +16,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	goruntime "runtime"
 	"sync"
 	"time"
 
@@ -80,6 +81,7 @@ type Cubelet struct {
 	images  *images.Store
 	volumes volume.Store
 	metrics metrics
+	gate    startGate
 
 	baseCtx      context.Context // parent of background work; canceled at shutdown
 	cancelBase   context.CancelFunc
@@ -121,6 +123,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		journal:      journal.Journal{Dir: filepath.Join(dir, "sandboxes")},
 		volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
 		metrics:      newMetrics(d.Metrics),
+		gate:         newStartGate(startsPerCore*goruntime.NumCPU(), maxStartTurn),
 		heartbeatNow: make(chan struct{}, 1), reported: make(chan struct{}),
 		sandboxes: map[string]*Instance{},
 		warm:      newWarmPool(), transitions: map[string]*transition{}, snapshots: map[string]*snapshot{},

@@ -127,7 +127,12 @@ func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
 			return err
 		}
 	}
-	err := c.timed(s, "runtime", func() error {
+	leave, err := c.gate.enter(ctx)
+	if err != nil {
+		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s: waiting for other sandboxes to start", s.id)
+	}
+	defer leave()
+	err = c.timed(s, "runtime", func() error {
 		p, err := c.launch(ctx, s)
 		c.mu.Lock()
 		s.status.Kernel = p

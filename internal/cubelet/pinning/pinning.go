@@ -24,6 +24,9 @@ import (
 // the cubelets of one machine do not move their sandboxes in step.
 const interval = 200 * time.Millisecond
 
+// A pass over many sandboxes is followed by a longer rest, which bounds the CPU time of balancing.
+const restFactor, maxRest = 30, 5 * time.Second
+
 // Group is the threads of one sandbox.
 type Group interface {
 	Threads() ([]int, error)
@@ -129,14 +132,15 @@ func (m *member) moveTo(core int) error {
 // Run balances the cores until ctx ends.
 func (b *Balancer) Run(ctx context.Context, log *slog.Logger) {
 	var cores coreSampler
-	failing := false
-	for backoff.Sleep(ctx, interval+rand.N(interval/2)) == nil { //nolint:gosec // jitter
+	failing, took := false, time.Duration(0)
+	for backoff.Sleep(ctx, interval+rand.N(interval/2)+min(restFactor*took, maxRest)) == nil { //nolint:gosec // jitter
+		began := time.Now()
 		load, err := cores.sample()
 		err = errors.Join(err, b.balance(load, time.Now()))
 		if err != nil && !failing {
 			log.WarnContext(ctx, "failed to balance pinned sandboxes", slog.String("error", err.Error()))
 		}
-		failing = err != nil
+		failing, took = err != nil, time.Since(began)
 	}
 }
 
