@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -60,8 +59,13 @@ func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
 	var deleted []string
 	if err == nil && len(req.Warm) > 0 {
 		deleted, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
-			names := slices.Sorted(maps.Keys(req.Warm))
-			return templatedb.DeletedAmong(r.Context(), tx, names[:min(len(names), maxWarmChecked)])
+			var names []string
+			for name := range req.Warm {
+				if names = append(names, name); len(names) == maxWarmChecked {
+					break
+				}
+			}
+			return templatedb.DeletedAmong(r.Context(), tx, names)
 		})
 	}
 	id := host.ID(r.PathValue("node_id"))
