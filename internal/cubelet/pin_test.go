@@ -15,25 +15,25 @@ import (
 // mustUseCores checks how many cores each thread of a sandbox's kernel and of its stubs may use.
 func (w *world) mustUseCores(what, id string, want int) {
 	w.t.Helper()
-	checked := 0
+	checked := map[string]bool{} // by process
 	for pids := []string{strconv.Itoa(w.cube.KernelPID(id))}; len(pids) > 0; pids = pids[1:] {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%s/task/*", pids[0]))
 		for _, thread := range threads {
-			children, _ := os.ReadFile(thread + "/children")
+			children, _ := os.ReadFile(thread + "/children") // the thread may have ended
 			pids = append(pids, strings.Fields(string(children))...)
 			tid, _ := strconv.Atoi(filepath.Base(thread))
 			var cores unix.CPUSet
 			if unix.SchedGetaffinity(tid, &cores) != nil {
 				continue // it has ended
 			}
-			if checked++; cores.Count() != want {
+			if checked[pids[0]] = true; cores.Count() != want {
 				w.t.Errorf("%s sandbox: %s may use %d cores, want %d", what, thread, cores.Count(), want)
 				return
 			}
 		}
 	}
-	if checked == 0 {
-		w.t.Errorf("%s sandbox has no threads", what)
+	if len(checked) < 2 {
+		w.t.Errorf("%s sandbox: found %d processes, want its kernel and stubs", what, len(checked))
 	}
 }
 

@@ -1,8 +1,12 @@
 package rootfs_test
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,6 +66,27 @@ func TestDeferredContentsGiveTheSameImage(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestADamagedLayerDoesNotAffectAnotherTenant(t *testing.T) {
+	layer, known := archive(t, file("a", noise(4*rootfs.ChunkSize))), new(rootfs.KnownChunks)
+	damaged := localRequest(t, layer)
+	blob := filepath.Join(strings.TrimPrefix(damaged.Reference, "oci:"), "blobs", "sha256", fmt.Sprintf("%x", sha256.Sum256(layer)))
+	changed := slices.Clone(layer)
+	changed[len(changed)/2]++
+	if err := os.WriteFile(blob, changed, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	damaged.Verified, damaged.Tenant, damaged.KnownChunks = true, "one", known
+	mustWrite(t, damaged)
+
+	r := localRequest(t, layer)
+	r.Verified, r.Tenant = true, "other"
+	want := receiptText(t, mustWrite(t, r))
+	r.KnownChunks, r.WorkDir = known, t.TempDir()
+	if got := receiptText(t, mustWrite(t, r)); got != want {
+		t.Errorf("got the receipt\n%s\nwant\n%s", got, want)
 	}
 }
 

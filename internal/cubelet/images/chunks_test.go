@@ -8,7 +8,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -77,6 +80,36 @@ func TestADamagedImageIsNoSource(t *testing.T) {
 	_, err = h.ensure(newOrigin(t, two).wanted(otherID))
 	check(t, err)
 	h.has(otherID, two)
+}
+
+// slowlyFullDisk fails each write. In a synctest bubble, it does so after all other work has ended.
+type slowlyFullDisk struct{ written atomic.Bool }
+
+func (d *slowlyFullDisk) WriteAt([]byte, int64) (int, error) {
+	d.written.Store(true)
+	<-time.After(time.Second)
+	return 0, unix.ENOSPC
+}
+
+func TestADamagedChunkDoesNotHideAFailedWrite(t *testing.T) {
+	h := newHolder(t, t.TempDir())
+	_, err := h.ensure(newOrigin(t, picture(1, 40)).wanted(id))
+	check(t, err)
+	f, err := os.OpenFile(h.Path(id), os.O_WRONLY, 0)
+	check(t, err)
+	_, err = f.WriteAt([]byte("rust"), 7*chunk) // read while the chunks before it are being written
+	check(t, errors.Join(err, f.Close()))
+	synctest.Test(t, func(t *testing.T) {
+		var disk slowlyFullDisk
+		for range 100 { // the damage may be found before any write
+			if err = h.CopyChunks(t.Context(), id, &disk); disk.written.Load() {
+				break
+			}
+		}
+		if !errors.Is(err, fault.DiskFull) {
+			t.Errorf("got %v, want disk_full", err)
+		}
+	})
 }
 
 // A manifest is a plan and no proof. One that will do for nothing costs time

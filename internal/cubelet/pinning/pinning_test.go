@@ -107,7 +107,7 @@ func (s *sleeper) cores(t *testing.T) []int {
 
 func TestThreadsFollowTheirSandbox(t *testing.T) {
 	if runtime.NumCPU() < 2 {
-		t.Skip("needs two cores")
+		t.Fatal("this test needs two cores")
 	}
 	must := func(err error) {
 		t.Helper()

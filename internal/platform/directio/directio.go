@@ -18,7 +18,7 @@ type Writer struct {
 
 // NewWriter returns a Writer of f, which must still have its name. Close leaves f open.
 func NewWriter(f *os.File) *Writer {
-	direct, _ := os.OpenFile(f.Name(), os.O_WRONLY|unix.O_DIRECT, 0)
+	direct, _ := os.OpenFile(f.Name(), os.O_WRONLY|unix.O_DIRECT, 0) // nil on failure, so all writes are normal
 	return &Writer{plain: f, direct: direct}
 }
 

@@ -68,7 +68,10 @@ func Select(ctx context.Context, root *os.Root, ignore []string, needs []buildpl
 		case s.ignored:
 			return nil, fault.New(fault.InvalidInput, "%s: %q is excluded by .dockerignore", need.Where, need.Path)
 		default:
-			dir, _ := filepath.Abs(root.Name()) // it was just opened
+			dir, err := filepath.Abs(root.Name())
+			if err != nil {
+				dir = root.Name()
+			}
 			return nil, &fault.Error{
 				Code: fault.InvalidInput, Message: fmt.Sprintf("%s: %q is not in the build context", need.Where, need.Path),
 				Remedy: fmt.Sprintf("correct the path, which is relative to the context %q, or name another directory as the context", dir),
