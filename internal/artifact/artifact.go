@@ -13,13 +13,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Info is what is known of a key without reading it.
@@ -28,7 +28,7 @@ type Info struct {
 	Modified time.Time
 }
 
-var keyForm = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
+var keyForm = lazyregexp.New(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
 // checkKey refuses what could be a path or another's temporary file.
 func checkKey(key string) error {

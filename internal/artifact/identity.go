@@ -7,19 +7,19 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
 
 // identityFile names a directory for ever, wherever it is mounted: no key does.
 const identityFile = ".store-id"
 
-var identityForm = regexp.MustCompile(`^store-[0-9a-z]{8,64}$`)
+var identityForm = lazyregexp.New(`^store-[0-9a-z]{8,64}$`)
 
 // name gives a directory its identity, unless it has one.
 func (d *Dir) name() error {

@@ -5,10 +5,10 @@ import (
 	_ "embed"
 	"fmt"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Steps in E2B's format follow E2B's rules: they run as this user unless one says otherwise, in
@@ -23,7 +23,7 @@ var (
 	//go:embed adduser.sh
 	addUserScript string
 
-	userName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
+	userName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
 )
 
 // stepTypes has the number of arguments and the effect of each type of step.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"regexp"
 	"strings"
 	"unicode"
 
 	pb "github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/nodelink"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/supportpb"
@@ -28,7 +28,7 @@ func describe(err error) failure {
 	return failure{Code: d.Code, Message: printable(strings.Replace(err.Error(), ": "+d.Code, "", 1)), Remedy: printable(d.Remedy)}
 }
 
-var codeForm = regexp.MustCompile(`^[a-z][a-z0-9_]{0,63}$`)
+var codeForm = lazyregexp.New(`^[a-z][a-z0-9_]{0,63}$`)
 
 // nodeFailure bounds an error that a Node sent.
 func nodeFailure(e *nodelink.Error) failure {

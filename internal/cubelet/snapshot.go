@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // snapshot is saved state that new sandboxes can start from and its sandbox can roll back to. It
@@ -47,7 +47,7 @@ type snapshot struct {
 	err     error         // why the save failed
 }
 
-var snapshotIDPattern = regexp.MustCompile(`^snap-[0-9a-f]{24}$`)
+var snapshotIDPattern = lazyregexp.New(`^snap-[0-9a-f]{24}$`)
 
 func (c *Cubelet) snapshotPath(id string) string { return filepath.Join(c.dir, "snapshots", id) }
 

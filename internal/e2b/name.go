@@ -2,18 +2,18 @@ package e2b
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
 const defaultTag = "default"
 
 var (
-	nameForm       = regexp.MustCompile(`^([a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
-	snapshotIDForm = regexp.MustCompile(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
+	nameForm       = lazyregexp.New(`^([a-z0-9_-]{1,64}/)?([a-z0-9_-]{1,64})(?::([a-z0-9_.-]{1,63}))?$`)
+	snapshotIDForm = lazyregexp.New(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
 )
 
 // name is E2B's reference to a template or a snapshot: [NAMESPACE/]BASE[:TAG]. The namespace is

@@ -1,8 +1,9 @@
 package sandbox
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Domain is a name in an egress policy, in lower case and without a final dot:
@@ -14,7 +15,7 @@ const maxDomain = 253 // characters, by RFC 1035
 
 // domainName has a last label that begins with a letter, so that a mistyped
 // address is not taken for a name.
-var domainName = regexp.MustCompile(`^(\*\.)?([A-Za-z0-9_-]{1,63}\.)*[A-Za-z][A-Za-z0-9_-]{0,62}$`)
+var domainName = lazyregexp.New(`^(\*\.)?([A-Za-z0-9_-]{1,63}\.)*[A-Za-z][A-Za-z0-9_-]{0,62}$`)
 
 // ParseDomain reads a name or wildcard in any case, with or without a final
 // dot. International names must be in their xn-- form.

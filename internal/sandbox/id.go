@@ -1,13 +1,13 @@
 package sandbox
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
-var idForm = regexp.MustCompile(`^i[0-9a-f]{24}$`)
+var idForm = lazyregexp.New(`^i[0-9a-f]{24}$`)
 
 // CheckID refuses what can be no sandbox's id: ids become parts of paths and
 // names, and the runtime matches them by prefix, so all have one length.

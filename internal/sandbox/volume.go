@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/fsm"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Limits of volumes.
@@ -115,8 +115,8 @@ func (v Volume) CheckMountable() error {
 }
 
 var (
-	volumeNameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
-	volumeIDForm   = regexp.MustCompile(`^` + VolumePrefix + `[0-9a-f]{24}$`)
+	volumeNameForm = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+	volumeIDForm   = lazyregexp.New(`^` + VolumePrefix + `[0-9a-f]{24}$`)
 )
 
 // CheckVolumeName validates a name that a user gives.

@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Rules are everything that a cluster may set of how its sandboxes are placed:
@@ -110,7 +111,7 @@ func (c *ExternalConfig) check(bad func(format string, args ...any)) {
 	}
 }
 
-var scorerName = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+var scorerName = lazyregexp.New(`^[a-z0-9_-]{1,64}$`)
 
 // ParseRules reads a document of rules. What it leaves out is as DefaultRules
 // says, or as ClusterConfig does after base: cluster. It returns warnings of

@@ -7,10 +7,10 @@
 package template
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Each id is its own type, so that one cannot stand for another.
@@ -32,9 +32,9 @@ const (
 )
 
 var (
-	aliasForm = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,63}$`)
-	tagForm   = regexp.MustCompile(`^[a-z0-9_.-]{1,63}$`)
-	idForm    = regexp.MustCompile(`^[a-z]{2,8}-[a-z0-9-]{1,64}$`)
+	aliasForm = lazyregexp.New(`^[a-z0-9][a-z0-9-]{0,63}$`)
+	tagForm   = lazyregexp.New(`^[a-z0-9_.-]{1,63}$`)
+	idForm    = lazyregexp.New(`^[a-z]{2,8}-[a-z0-9-]{1,64}$`)
 )
 
 // CheckAlias refuses what cannot be an alias: reserved

@@ -3,12 +3,12 @@ package template
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Upload is data that a tenant keeps in the artifact store as the input of builds.
@@ -30,7 +30,7 @@ const (
 	minUploadCharge = 64 << 10
 )
 
-var uploadRefForm = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|[a-z0-9][a-z0-9_-]*)$`)
+var uploadRefForm = lazyregexp.New(`^(sha256:[0-9a-f]{64}|[a-z0-9][a-z0-9_-]*)$`)
 
 // CheckUploadRef rejects a reference that a user may not give.
 func CheckUploadRef(ref string) error {

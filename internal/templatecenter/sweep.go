@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"regexp"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -50,7 +50,7 @@ func (c *Center) sweep(ctx context.Context) {
 			c.abortUploads(ctx))
 	})
 	if err != nil && !errors.Is(err, context.Canceled) {
-		c.log.WarnContext(ctx, "sweep", slog.String("error", err.Error()))
+		c.log.WarnContext(ctx, "sweep failed", slog.String("error", err.Error()))
 	}
 }
 
@@ -156,7 +156,7 @@ func (c *Center) finishDeletes(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-var objectForm = regexp.MustCompile(`^(rfs-[0-9a-f]{24})\.(ext4|receipt\.json)$`)
+var objectForm = lazyregexp.New(`^(rfs-[0-9a-f]{24})\.(ext4|receipt\.json)$`)
 
 // removeOrphans removes bytes and receipts that no row names: their builder
 // ended between storing and telling.

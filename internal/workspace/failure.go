@@ -3,11 +3,11 @@ package workspace
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Failure explains to users what went wrong with a Workspace or a run.
@@ -23,7 +23,7 @@ type FailureReport struct {
 	LostSandbox SandboxID // that the Substrate confirms is gone
 }
 
-var codeForm = regexp.MustCompile(`^[a-z][a-z0-9_]{0,63}$`)
+var codeForm = lazyregexp.New(`^[a-z][a-z0-9_]{0,63}$`)
 
 // failure returns the report's text, bounded and without control characters: it may come from a sandbox.
 func (k FailureReport) failure() *Failure {

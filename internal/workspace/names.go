@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Ids that Cloud makes. All are UUIDs.
@@ -54,11 +55,11 @@ const maxText = 4096
 
 var (
 	uuidForm   = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
-	commitForm = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
-	sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	slugForm   = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
+	commitForm = lazyregexp.New(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+	sha256Form = lazyregexp.New(`^[0-9a-f]{64}$`)
+	slugForm   = lazyregexp.New(`^[a-z0-9][a-z0-9-]{0,62}$`)
 	secretForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
-	pluginForm = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}/[a-z0-9][a-z0-9._-]{0,63}$`)
+	pluginForm = lazyregexp.New(`^[a-z0-9][a-z0-9._-]{0,63}/[a-z0-9][a-z0-9._-]{0,63}$`)
 )
 
 // IsUUID reports whether id has the form of the ids that Cloud makes.

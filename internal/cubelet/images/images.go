@@ -17,7 +17,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/durable"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -44,7 +44,7 @@ const (
 	partKept        = 24 * time.Hour // chunks that nobody asks for again
 )
 
-var shaForm = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var shaForm = lazyregexp.New(`^[0-9a-f]{64}$`)
 
 // Options are what a Store goes by.
 type Options struct {

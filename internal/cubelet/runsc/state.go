@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // What the runtime keeps in its root for a sandbox.
@@ -221,7 +221,7 @@ func arguments(pid int) []string {
 	return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
 }
 
-var idIn = regexp.MustCompile(`(?:^|[/=])(i[0-9a-f]{24})(?:/|$)`)
+var idIn = lazyregexp.New(`(?:^|[/=])(i[0-9a-f]{24})(?:/|$)`)
 
 // sandboxOf returns whose process has these arguments. Every process that is
 // started for a sandbox is the runtime's, names the root, and names the sandbox

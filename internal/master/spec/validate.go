@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -15,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -183,7 +183,7 @@ func CheckSandboxID(id string) error {
 	return sandbox.CheckID(id)
 }
 
-var snapshotForm = regexp.MustCompile(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
+var snapshotForm = lazyregexp.New(`^` + sandbox.SnapshotPrefix + `[0-9a-f]{24}$`)
 
 // CheckSnapshotID validates the form of a snapshot ID.
 func CheckSnapshotID(id string) error {

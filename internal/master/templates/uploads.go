@@ -3,12 +3,12 @@ package templates
 import (
 	"context"
 	"net/http"
-	"regexp"
 	"slices"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -65,7 +65,7 @@ func (svc *Service) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, r, client.UploadLimitsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Limits: limits}, err)
 }
 
-var uploadedImageForm = regexp.MustCompile(`^` + client.UploadRefPrefix + `[\w./:-]{1,200}@(sha256:[0-9a-f]{64})$`)
+var uploadedImageForm = lazyregexp.New(`^` + client.UploadRefPrefix + `[\w./:-]{1,200}@(sha256:[0-9a-f]{64})$`)
 
 // checkUploadedImage validates a request whose image starts with client.UploadRefPrefix.
 func checkUploadedImage(r *client.FromImageRequest) error {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 const (
@@ -44,7 +45,7 @@ const (
 var (
 	identityForm = regexp.MustCompile(`^spiffe://[a-z0-9._-]+(/[A-Za-z0-9._-]+)+$`)
 	hostForm     = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
-	holderForm   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,49}$`) // with its prefix, the 64 bytes that X.509 allows
+	holderForm   = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,49}$`) // with its prefix, the 64 bytes that X.509 allows
 )
 
 // ValidIdentity reports whether s is the SPIFFE ID of a workload.

@@ -10,11 +10,11 @@ import (
 	"crypto/x509/pkix"
 	"encoding/hex"
 	"encoding/pem"
-	"regexp"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
@@ -22,8 +22,8 @@ import (
 const tokenPrefix = "pdj1."
 
 var (
-	tokenForm  = regexp.MustCompile(`^pdj1\.[0-9a-f]{32}\.([0-9a-f]{64})$`)
-	hostIDForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+	tokenForm  = lazyregexp.New(`^pdj1\.[0-9a-f]{32}\.([0-9a-f]{64})$`)
+	hostIDForm = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 )
 
 // Digest returns the SHA-256 of b in hex.

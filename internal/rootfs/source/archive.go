@@ -12,13 +12,13 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 const (
@@ -291,7 +291,7 @@ func (s saved) tagged(tag string) bool {
 	return false
 }
 
-var namedByDigest = regexp.MustCompile(`^(?:blobs/sha256/|sha256:)?([0-9a-f]{64})(?:\.json)?$`)
+var namedByDigest = lazyregexp.New(`^(?:blobs/sha256/|sha256:)?([0-9a-f]{64})(?:\.json)?$`)
 
 func (a *archive) take(ctx context.Context, s saved, want platform) (*Image, error) {
 	raw, err := a.read(s.config, a.limits.Config)

@@ -5,16 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // maxPrerequisites keeps a bundle from making the client look up or fetch commits without end.
 const maxPrerequisites = 256
 
-var commitID = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+var commitID = lazyregexp.New(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
 // Revision is the work of a run: the commits from Base to Final.
 type Revision struct {

@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Export saves a template at a local reference, which must not exist yet. After a failure, nothing
@@ -95,7 +95,7 @@ func download(ctx context.Context, a *cli.App, api *client.Client, template, nam
 	return fault.Wrap(fault.PeerUnavailable, err, "download the image of template %s", template)
 }
 
-var layoutFile = regexp.MustCompile(`^(oci-layout|index\.json|blobs/sha256/[0-9a-f]{64})$`)
+var layoutFile = lazyregexp.New(`^(oci-layout|index\.json|blobs/sha256/[0-9a-f]{64})$`)
 
 // unpack creates an OCI layout from the files of an archive that belong to one.
 func unpack(r io.Reader, dir string) error {

@@ -4,7 +4,6 @@ package mcpcmd
 import (
 	"crypto/rand"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
@@ -13,13 +12,14 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/mcpserver"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 )
 
 const maxOutputKiB = 1024
 
-var sessionForm = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+var sessionForm = lazyregexp.New(`^[A-Za-z0-9._-]{1,64}$`)
 
 // Command returns `paddock mcp`.
 func Command(a *cli.App) *cobra.Command {

@@ -5,7 +5,6 @@ package runcmd
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/lazyregexp"
 )
 
 // Command returns `paddock run`.
@@ -60,7 +60,7 @@ func onEachRun(a *cli.App, do func(context.Context, session, workspaces.Run) err
 const idLength = 36
 
 // idPart matches a run's ID, or enough of it to be deliberate.
-var idPart = regexp.MustCompile(`^[0-9a-f-]{4,36}$`)
+var idPart = lazyregexp.New(`^[0-9a-f-]{4,36}$`)
 
 // findRun returns the run whose ID is name, or the only one whose ID begins or ends with it. IDs
 // begin with a timestamp, so their ends differ more.
