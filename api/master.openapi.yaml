@@ -727,7 +727,7 @@ paths:
             type: boolean
         - name: inspect
           in: query
-          description: "false: the stored state only, without asking the host"
+          description: "false: the stored state only, without querying the host"
           required: false
           schema:
             type: boolean

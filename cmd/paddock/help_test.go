@@ -87,8 +87,8 @@ var commonCommands = []string{
 	"sandbox pause", "sandbox resume", "sandbox timeout", "sandbox update", "sandbox snapshot", "sandbox rollback", "sandbox clone", "sandbox commit",
 	"run", "run list", "run info", "run logs", "run send", "run wait", "run end", "run cancel", "run diff", "run fetch", "run shell",
 	"agent add", "model add", "credential add",
-	"snapshot list", "snapshot delete", "tpl create-from-image", "tpl list", "tpl info", "tpl logs", "tpl delete",
-	"host list", "host info", "host cordon", "host uncordon", "host drain", "host label", "host quota",
+	"snapshot list", "snapshot delete", "tpl create-from-image", "tpl list", "tpl info", "tpl logs", "tpl status", "tpl watch", "tpl cancel", "tpl delete",
+	"host list", "host info", "host cordon", "host uncordon", "host drain", "host label", "host quota", "host remove",
 }
 
 func TestCommonCommandsHaveExamples(t *testing.T) {

@@ -103,7 +103,7 @@ func (c Caller) Do(ctx context.Context, method, path string, body io.Reader, con
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&failure); err != nil || failure.Error == nil {
 		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // how net/http refuses plain text
-			err = &fault.Error{Code: fault.PeerUnavailable, Message: c.Peer + " at " + c.Base + " refused plain HTTP", Remedy: "use https:// in its address"}
+			err = &fault.Error{Code: fault.PeerUnavailable, Message: c.Peer + " at " + c.Base + " rejected plain HTTP", Remedy: "use https:// in its address"}
 			return nil, &StatusError{resp.StatusCode, err}
 		}
 		err = fault.New(fault.PeerUnavailable, "%s at %s returned HTTP %d without a Paddock error body; check that the address belongs to a %s", c.Peer, c.Base, resp.StatusCode, c.Peer)

@@ -131,7 +131,7 @@ func (s *server) certificate(ctx context.Context) (*x509.Certificate, error) {
 func (s *server) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
 	_, err := s.certificate(ctx)
 	if err != nil {
-		s.Log.InfoContext(ctx, "call", slog.String("method", fmt.Sprintf("%.128s", call.FullMethodName)), logs.Err(err))
+		s.Log.InfoContext(ctx, "rejected a control call", slog.String("method", fmt.Sprintf("%.128s", call.FullMethodName)), logs.Err(err))
 	}
 	return ctx, toStatus(err)
 }

@@ -33,7 +33,7 @@ const (
 	MaxExecLine      = 4 << 20
 )
 
-// FakeCreateAnswer is a dry run in the form of older tools. Without a host, ret
+// FakeCreateAnswer is a dry run in CubeSandbox's form. Without a host, ret
 // says why, and so does the status.
 type FakeCreateAnswer struct {
 	client.Envelope

@@ -34,7 +34,7 @@ func (c *Cubelet) requestTransitionLocked(id string, phase journal.Phase, genera
 	current := s.status.Generation
 	t = c.transitions[id]
 	switch {
-	case generation < current:
+	case generation < current: // a stale generation
 		return s, nil, false, fault.New(fault.StaleGeneration, "sandbox %s: requested generation %d is older than generation %d on the host", id, generation, current)
 	case t != nil && t.generation == generation && t.phase == phase:
 		return s, t, false, nil // a retry joins the transition

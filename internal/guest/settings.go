@@ -197,7 +197,7 @@ func (g *Guest) correct(now time.Time) {
 		return
 	}
 	if err := g.setClock(now); err != nil {
-		g.log.Warn("the clock could not be set", slog.String("error", err.Error()))
+		g.log.Warn("failed to set the clock", slog.String("error", err.Error()))
 	}
 }
 

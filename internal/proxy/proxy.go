@@ -224,7 +224,7 @@ func (p *Proxy) unreachable(ctx context.Context, t target, route cubeapi.Route, 
 	case errors.Is(err, fault.SandboxGone):
 		return &refusal{http.StatusGone, "The sandbox has ended", 0, fault.SandboxGone}
 	case err != nil:
-		p.log.WarnContext(ctx, "no route", slog.String("sandbox_id", t.id), slog.String("error", err.Error()))
+		p.log.WarnContext(ctx, "failed to look up a sandbox's route", slog.String("sandbox_id", t.id), slog.String("error", err.Error()))
 		return &refusal{http.StatusServiceUnavailable, "The sandbox cannot be reached now", soon, fault.Of(err)}
 	}
 	if no := notRunning(route); no != nil {

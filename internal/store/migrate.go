@@ -118,7 +118,7 @@ func (s *Store) applySteps(ctx context.Context) error {
 		return fault.Wrap(fault.StoreUnavailable, err, "schema migration")
 	}
 	for _, r := range done {
-		s.log.InfoContext(ctx, "schema step applied", slog.String("step", path.Base(r.Source.Path)), slog.Duration("took", r.Duration))
+		s.log.InfoContext(ctx, "applied a schema migration", slog.String("step", path.Base(r.Source.Path)), slog.Duration("took", r.Duration))
 	}
 	for _, m := range stepsOf(s.d.name) {
 		if _, err := s.db.ExecContext(ctx, `INSERT INTO schema_step (name, sum) SELECT ?, ? WHERE NOT EXISTS (SELECT 1 FROM schema_step WHERE name = ?)`, m.name, m.sum, m.name); err != nil {

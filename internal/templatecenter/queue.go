@@ -123,7 +123,7 @@ func (q *queue) run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if err := q.round(ctx); err != nil && ctx.Err() == nil {
-			q.c.log.WarnContext(ctx, "queue", slog.String("error", err.Error()))
+			q.c.log.WarnContext(ctx, "failed to process the build queue", slog.String("error", err.Error()))
 		}
 		select {
 		case <-ctx.Done():

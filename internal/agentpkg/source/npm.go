@@ -115,7 +115,7 @@ func get(ctx context.Context, from *url.URL, token string, to io.Writer) error {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("the registry answered with status %d", response.StatusCode)
+		return fmt.Errorf("the registry returned status %d", response.StatusCode)
 	}
 	const step = 16 << 10
 	for range agentpkg.MaxSize / step {

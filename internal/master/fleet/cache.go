@@ -69,7 +69,7 @@ func FromStore(db *store.Store, staleAfter time.Duration) ListFunc {
 	}
 }
 
-// NewCache returns an empty Cache. A host that has missed its heartbeats for staleAfter is
+// NewCache returns an empty Cache. A host that has missed its heartbeats for staleAfter (the heartbeat timeout) is
 // treated as unhealthy; see host.HealthOf.
 func NewCache(list ListFunc, staleAfter time.Duration) *Cache {
 	return &Cache{list: list, Ledger: scheduler.NewLedger(), staleAfter: staleAfter, age: min(viewAge, staleAfter/4), refreshing: make(chan struct{}, 1)}

@@ -20,7 +20,7 @@ func (svc *Service) Routes() []httpapi.Route {
 			Handler:   svc.serveList,
 		},
 		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxInfo, Tag: "sandboxes", Summary: "Get a sandbox.", Params: []openapi.Param{httpapi.Required("sandbox_id"), {Name: "tokens", What: "true: include its tokens, unless the key is read-only", Type: "boolean"}, {Name: "inspect", What: "false: the stored state only, without asking the host", Type: "boolean"}}, Out: openapi.JSON(client.SandboxResponse{}), Security: httpapi.AuthAPIKey},
+			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathSandboxInfo, Tag: "sandboxes", Summary: "Get a sandbox.", Params: []openapi.Param{httpapi.Required("sandbox_id"), {Name: "tokens", What: "true: include its tokens, unless the key is read-only", Type: "boolean"}, {Name: "inspect", What: "false: the stored state only, without querying the host", Type: "boolean"}}, Out: openapi.JSON(client.SandboxResponse{}), Security: httpapi.AuthAPIKey},
 			Access:    httpapi.Read,
 			Handler:   svc.serveInfo,
 		},

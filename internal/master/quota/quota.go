@@ -87,7 +87,7 @@ func Open(ctx context.Context, tx *store.Tx, tenant string) (a *Account, err err
 	return a, err
 }
 
-// Take adds d to the account, or changes nothing and returns fault.QuotaExceeded. The caller stores
+// Take adds d to the account, or changes nothing and returns fault.QuotaExceeded ("quota exceeded"). The caller stores
 // the rows that d stands for in the same transaction.
 func (a *Account) Take(d Demand) error {
 	count := func(n int64) string { return strconv.FormatInt(n, 10) }

@@ -160,7 +160,7 @@ func (svc *Service) sizeWarnings(ctx context.Context, stored []byte) (list []str
 		return sandboxdb.ListHosts(ctx, tx)
 	})
 	if err != nil { // a missing warning must not fail the request
-		svc.Log.WarnContext(ctx, "template sizes were not compared with the hosts", slog.String("error", err.Error()))
+		svc.Log.WarnContext(ctx, "failed to compare the template's sizes with host capacity", slog.String("error", err.Error()))
 	}
 	hosts = slices.DeleteFunc(hosts, func(f host.Facts) bool {
 		return !selects(k.FromImageRequest, f) || len(k.DistributionScope) == 0 && !f.Offers(k.Driver)

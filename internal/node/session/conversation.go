@@ -133,7 +133,7 @@ func (c *conversation) streamClosed() *failure {
 	case c.endReason() != "":
 		return nil
 	case c.agentSession == "":
-		return startFailure("the agent exited before it answered %s", c.awaiting)
+		return startFailure("the agent exited before it responded to %s", c.awaiting)
 	case c.awaiting == "":
 		return fail(detailStreamClosed, fault.AgentExited, "the agent exited between turns").withOutput()
 	}
@@ -142,7 +142,7 @@ func (c *conversation) streamClosed() *failure {
 
 func (c *conversation) timedOut() *failure {
 	if !c.cancelled {
-		return startFailure("the agent did not answer %s within %s", c.awaiting, c.config.Limits.Start)
+		return startFailure("the agent did not respond to %s within %s", c.awaiting, c.config.Limits.Start)
 	}
 	f := fail(detailCancelIgnored, fault.AgentUnresponsive, "the agent did not stop within %s of being canceled, and was killed", c.config.Limits.Cancel)
 	f.reason = c.endReason()
@@ -204,7 +204,7 @@ func (c *conversation) response(m message) {
 	case method == methodInitialize:
 		c.request(methodNew, object{"cwd": c.config.Dir, "mcpServers": []object{}})
 	case result.SessionID == "" || len(result.SessionID) > maxID:
-		c.failed = startFailure("the agent answered %s without a valid sessionId", method)
+		c.failed = startFailure("the agent's response to %s has no valid sessionId", method)
 	default:
 		c.agentSession = result.SessionID
 		c.history.meta(c.agentSession)

@@ -111,13 +111,13 @@ func TestPermissionsAreGrantedByKindUntilCancel(t *testing.T) {
 func TestStartFailures(t *testing.T) {
 	t.Parallel()
 	for want, act := range map[string]func(*peer){
-		"exited before it answered initialize (exit status 127); its stderr ends with: no libssl": func(p *peer) {
+		"exited before it responded to initialize (exit status 127); its stderr ends with: no libssl": func(p *peer) {
 			_, _ = p.stderr.WriteString("no libssl\n")
 			p.exit(errors.New("exit status 127"))
 		},
 		`speaks ACP version "2"`:           func(p *peer) { p.reply(p.expect("initialize"), `"result":{"protocolVersion":2}`) },
 		"rejected initialize: Parse error": func(p *peer) { p.send(`{"id":null,"error":{"code":-32700,"message":"Parse error"}}`) },
-		"without a valid sessionId": func(p *peer) {
+		"has no valid sessionId": func(p *peer) {
 			p.reply(p.expect("initialize"), `"result":{"protocolVersion":1}`)
 			p.reply(p.expect("session/new"), `"result":null`)
 		},
@@ -131,7 +131,7 @@ func TestStartFailures(t *testing.T) {
 		contains(t, p.ends("agent_failed", "agent_start_failed", "agent_start_failed"), want)
 	}
 	p := start(t, session.Config{Limits: session.Limits{Start: time.Millisecond}})
-	contains(t, p.ends("agent_failed", "agent_start_failed", "agent_start_failed"), "did not answer initialize")
+	contains(t, p.ends("agent_failed", "agent_start_failed", "agent_start_failed"), "did not respond to initialize")
 
 	r := session.New(session.Config{Start: func(_, _, _ *os.File) (session.Process, error) { return nil, syscall.ENOEXEC }}).Run(t.Context())
 	contains(t, fmt.Sprint(r.Reason, r.Error), "agent_failed", "agent_start_failed", "exec format error")

@@ -95,7 +95,7 @@ type S3 struct {
 	Prefix     string        `yaml:"artifact_prefix" env:"CUBE_S3_ARTIFACT_PREFIX" doc:"prefix of every object key"`
 
 	SessionToken Secret `yaml:"session_token" env:"CUBE_S3_SESSION_TOKEN" doc:"session token, if access_key and secret_key are temporary"`
-	InstanceRole bool   `yaml:"instance_role" env:"CUBE_S3_INSTANCE_ROLE" doc:"ask the EC2 instance metadata service for credentials if no other source has any"`
+	InstanceRole bool   `yaml:"instance_role" env:"CUBE_S3_INSTANCE_ROLE" doc:"query the EC2 instance metadata service for credentials if no other source has any"`
 }
 
 // Master is the control plane.

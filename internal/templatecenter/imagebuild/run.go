@@ -80,7 +80,7 @@ func (b *builder) failure(ctx context.Context, s *stage, st step, status int, la
 	if b.Spec.DebugSeconds > 0 {
 		// Without the step's secrets.
 		if id, err := s.sandbox.Keep(ctx, buildlink.Command{Env: st.Run.Env, Dir: st.Run.Dir, User: st.Run.User}); err != nil {
-			b.Log("  the sandbox could not be kept: " + fault.Describe(err).Message)
+			b.Log("  failed to keep the sandbox for debugging: " + fault.Describe(err).Message)
 		} else {
 			message += fmt.Sprintf("; sandbox %s is kept for debugging until it has been idle for %d s", id, b.Spec.DebugSeconds)
 		}

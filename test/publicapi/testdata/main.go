@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 
 	"github.com/paddock-dev/paddock/client"
+	_ "github.com/paddock-dev/paddock/client/workspaces"
 	"github.com/paddock-dev/paddock/control/controlclient"
 	"github.com/paddock-dev/paddock/control/controlpb"
 )

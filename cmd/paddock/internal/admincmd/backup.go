@@ -59,7 +59,7 @@ func RestoreCommand(a *cli.App) *cobra.Command {
 		Use: "restore FILE", Short: "Restore a backup into an empty data directory", Args: cli.Args(1, 1),
 		Long: `Restore an archive of "paddock backup" into a data directory that is missing or empty. It may be
 on another machine and at another path. The saved settings, adjusted to that path, are written to
-restored/paddock.yaml in it. A damaged archive is refused, and a failure leaves nothing behind.
+restored/paddock.yaml in it. A damaged archive is rejected, and a failure leaves nothing behind.
 
 Stop the installation that was backed up before you start the restored one: they share a host id
 and all secrets.`,

@@ -11,6 +11,8 @@ func removeCommand(a *cli.App) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "remove HOST...", Aliases: []string{"rm"}, Short: "Deregister hosts", Args: cli.Args(1, -1),
+		Example: `  paddock host remove host-b
+  paddock host remove host-c --force`,
 		Long: `Deregister hosts. A host must be cordoned and empty (see "paddock host drain").
 
 --force removes any host that has stopped reporting, so stop its cubelet first. Its sandboxes

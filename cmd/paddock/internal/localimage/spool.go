@@ -90,5 +90,5 @@ func notAnArchive(what, why string) error {
 }
 
 func noSpool(err error) error {
-	return &fault.Error{Code: fault.DiskFull, Message: "keep the archive in a temporary file", Cause: err, Remedy: "set TMPDIR to a writable directory with room for the image"}
+	return &fault.Error{Code: fault.DiskFull, Message: "keep the archive in a temporary file", Cause: err, Remedy: "set TMPDIR to a writable directory with enough space for the image"}
 }

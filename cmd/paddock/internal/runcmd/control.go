@@ -69,7 +69,7 @@ func waitCommand(a *cli.App) *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use: "wait RUN...", Short: "Wait until runs have delivered their work", Args: cli.Args(1, -1),
-		Long: `Wait until each run is over and its Revision is delivered, and print a summary. The exit status is 0
+		Long: `Wait until each run has ended and its Revision is delivered, and print a summary. The exit status is 0
 only if all of them completed. A run that failed, timed out or was cancelled still saves its work.`,
 		Example: `  paddock run wait $id && paddock run fetch $id --branch fix
   paddock run wait --idle $id && paddock run end $id`,
@@ -182,7 +182,7 @@ func cancelCommand(a *cli.App) *cobra.Command {
 func (s session) reportStopping(run workspaces.Run) error {
 	return s.showItem(run, func(io.Writer) {
 		if run.Settled() {
-			cli.Printf(s.Stderr, "run %s is over: %s\n", run.ID, run.Status)
+			cli.Printf(s.Stderr, "run %s has ended: %s\n", run.ID, run.Status)
 		} else {
 			cli.Printf(s.Stderr, "run %[1]s is ending; `paddock run wait %[1]s` returns when its work is saved\n", run.ID)
 		}

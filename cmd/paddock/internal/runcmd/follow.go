@@ -55,7 +55,7 @@ func (f *follower) printEntry(e workspaces.Entry) error {
 func (f *follower) follow(ctx context.Context, after int64, visit func(workspaces.Entry) bool) error {
 	defer f.transcript.endMessage()
 	slow := time.AfterFunc(slowStart, func() {
-		f.screen.statusf("%sStill preparing the sandbox; a large repository takes time, and a run also waits for a controller and for room on a host\n", f.transcript.label)
+		f.screen.statusf("%sStill preparing the sandbox; a large repository takes time, and a run also waits for a controller and for capacity on a host\n", f.transcript.label)
 	})
 	defer slow.Stop()
 	for event, err := range f.api.Follow(ctx, f.run.ID, after) {

@@ -132,7 +132,7 @@ func logsCommand(a *cli.App) *cobra.Command {
 	var follow, verbose bool
 	c := &cobra.Command{
 		Use: "logs RUN", Short: "Show a run's messages and tool calls", Args: cli.Args(1, 1),
-		Long: `Show a run's thread. With -f, follow it until the run is over, also across restarts of the server,
+		Long: `Show a run's thread. With -f, follow it until the run ends, also across restarts of the server,
 and then print the summary. The exit status does not depend on the run's outcome; see "paddock run wait".
 With -o json, each entry is printed on one line.`,
 		Example: `  paddock run logs -f $id
@@ -154,7 +154,7 @@ With -o json, each entry is printed on one line.`,
 			return err
 		}),
 	}
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries until the run is over")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries until the run ends")
 	addVerboseFlag(c, &verbose)
 	return c
 }

@@ -131,7 +131,7 @@ func printSchedule(w io.Writer, a client.ScheduleResponse) {
 	}
 	printDecision(w, d)
 	if len(a.BreakersOpen) > 0 {
-		cli.Printf(w, "kept away:\t%s, circuit breaker open\n", strings.Join(a.BreakersOpen, ", "))
+		cli.Printf(w, "excluded:\t%s, circuit breaker open\n", strings.Join(a.BreakersOpen, ", "))
 	}
 	if len(a.Hosts) > 0 {
 		fmt.Fprint(w, "\nSCORE\t\tHOST\n")
@@ -173,7 +173,7 @@ func printMore(w io.Writer, n int) {
 // hosts each plugin left.
 func printDecision(w io.Writer, d client.Decision) {
 	r := d.Request
-	cli.Printf(w, "asked for:\t%s, of template %s\n", formatResources(r.Resources), cli.OrDash(r.TemplateID))
+	cli.Printf(w, "requested:\t%s, of template %s\n", formatResources(r.Resources), cli.OrDash(r.TemplateID))
 	where := []string{}
 	if r.InstanceType != "" {
 		where = append(where, "hosts that serve "+r.InstanceType)
@@ -200,7 +200,7 @@ func printDecision(w io.Writer, d client.Decision) {
 	}
 	cli.Printf(w, "how:\t%s\n", how)
 	if len(d.Truncated) > 0 {
-		cli.Printf(w, "not kept:\t%s, which was too long\n", strings.Join(d.Truncated, ", "))
+		cli.Printf(w, "omitted:\t%s (too long to store)\n", strings.Join(d.Truncated, ", "))
 	}
 	cli.Printf(w, "\n\tHOSTS\tLEFT\nconsidered\t\t%d\n", d.Considered)
 	left := d.Considered

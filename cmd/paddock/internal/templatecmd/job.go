@@ -21,7 +21,7 @@ const pollInterval = 150 * time.Millisecond
 
 func jobCommand(a *cli.App, use, short string, follow bool) *cobra.Command {
 	var jobID string
-	c := &cobra.Command{Use: use + " [JOB]", Short: short, Args: cli.Args(0, 1), RunE: func(c *cobra.Command, args []string) error {
+	c := &cobra.Command{Use: use + " [JOB]", Short: short, Example: "  paddock tpl " + use + " $job", Args: cli.Args(0, 1), RunE: func(c *cobra.Command, args []string) error {
 		if len(args) == 1 && jobID == "" {
 			jobID = args[0]
 		}
@@ -157,7 +157,7 @@ func phaseSeconds(j *client.Job) []phaseTime {
 }
 
 func cancelCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "cancel JOB", Short: "Cancel an unfinished job and discard its work", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
+	return &cobra.Command{Use: "cancel JOB", Short: "Cancel an unfinished job and discard its work", Example: "  paddock tpl cancel $job", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
 		return a.WithClient(func(api *client.Client) error {
 			j, err := api.CancelJob(c.Context(), args[0])
 			if err != nil {

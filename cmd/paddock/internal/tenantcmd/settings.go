@@ -68,7 +68,7 @@ func allGrants() string { return formatGrants(client.TenantGrants(auth.AllGrants
 func (s *settingFlags) addTo(c *cobra.Command) {
 	f := c.Flags()
 	f.StringSliceVar(&s.grant, "grant", nil, "grants to give: "+strings.ReplaceAll(allGrants(), ",", ", "))
-	f.StringSliceVar(&s.revoke, "revoke", nil, "grants to take away")
+	f.StringSliceVar(&s.revoke, "revoke", nil, "grants to revoke")
 	for _, l := range limits {
 		f.String(l.flag, "", "quota: "+l.help+"; 0 means no limit")
 	}
