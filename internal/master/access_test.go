@@ -22,6 +22,7 @@ import (
 )
 
 func TestGuestTokenByRequestAndSetting(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty, func(c *config.Config) { c.Auth.OpenGuests = "true" })
 	proxy := cubeapi.NewHostClient(r.front.URL, hostToken)
 	needsKey := func(id string) bool {
@@ -60,6 +61,7 @@ func TestGuestTokenByRequestAndSetting(t *testing.T) {
 }
 
 func TestSandboxAccessIsAudited(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _, id := one(t, dsn)
 		_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"echo", "secret"}, Envs: map[string]string{"A": "secret"}, User: "app"}, io.Discard, io.Discard)
@@ -87,6 +89,7 @@ func TestSandboxAccessIsAudited(t *testing.T) {
 
 // The sweep never runs here, so only the info request can notice what the host reports.
 func TestInfoShowsWhatTheHostReportsNow(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	r.m.stop()
 	idle, err := master.New(master.Deps{Config: r.cfg, Store: r.db, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
@@ -120,6 +123,7 @@ func TestInfoShowsWhatTheHostReportsNow(t *testing.T) {
 }
 
 func TestCreateSetsPortsAndShm(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	request := func(shm string, ports ...int32) client.SandboxCreateRequest {
 		return client.SandboxCreateRequest{TemplateID: "base", Ports: ports, Containers: []client.Container{{Resources: &client.ResourceSpec{Shm: shm}}}}
@@ -144,12 +148,14 @@ func TestCreateSetsPortsAndShm(t *testing.T) {
 }
 
 func TestAnExecTooLargeForAHostIsInvalid(t *testing.T) {
+	t.Parallel()
 	r, _, id := one(t, sqlite(t))
 	_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"echo", strings.Repeat("x", 5<<20)}}, io.Discard, io.Discard)
 	refused(t, err, fault.InvalidInput)
 }
 
 func TestAStoppingMasterWritesItsPendingAuditEntries(t *testing.T) {
+	t.Parallel()
 	r, _, id := one(t, sqlite(t))
 	_, err := r.api.Exec(t.Context(), client.ExecRequest{SandboxID: id, Command: []string{"echo"}}, io.Discard, io.Discard)
 	must(t, err)

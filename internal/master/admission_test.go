@@ -66,6 +66,7 @@ func (c *crowd) send(tenant, kind string, n int) {
 // One tenant sends fifty times what can be done, another one now and then: until
 // one of the second's is let through, no more of the first's are than its share.
 func TestABurstHoldsUpNobodyElse(t *testing.T) {
+	t.Parallel()
 	const room, burst = 4, 200
 	c := newCrowd(t, newGate(t, func(c *scheduler.QueueConfig) { c.InFlight = room }))
 	c.send("burst", "", room+burst)
@@ -95,6 +96,7 @@ func TestABurstHoldsUpNobodyElse(t *testing.T) {
 
 // The types of a master take turns, whoever waits for them.
 func TestInstanceTypesTakeTurns(t *testing.T) {
+	t.Parallel()
 	c := newCrowd(t, newGate(t, func(c *scheduler.QueueConfig) { c.InFlight = 1 }))
 	c.send("a", "x", 1)
 	<-c.entered
@@ -115,6 +117,7 @@ func TestInstanceTypesTakeTurns(t *testing.T) {
 }
 
 func TestWhoMayNotWaitIsToldWhenToComeAgain(t *testing.T) {
+	t.Parallel()
 	g := newGate(t, func(c *scheduler.QueueConfig) { c.InFlight, c.PerTenant, c.Total = 1, 1, 2 })
 	leave, err := g.Enter(t.Context(), "a", "", 1)
 	must(t, err)
@@ -178,6 +181,7 @@ func metricsOf(t *testing.T, reg *prometheus.Registry) string {
 
 // Many at once are let through together and pay together.
 func TestABatchPaysAsMany(t *testing.T) {
+	t.Parallel()
 	g := newGate(t, func(c *scheduler.QueueConfig) { c.InFlight = 4 })
 	leave, err := g.Enter(t.Context(), "a", "", 10) // more than there is room for at all
 	must(t, err)
@@ -208,6 +212,7 @@ func TestABatchPaysAsMany(t *testing.T) {
 
 // More room wakes those who wait.
 func TestMoreRoomWakes(t *testing.T) {
+	t.Parallel()
 	g := newGate(t, func(c *scheduler.QueueConfig) { c.InFlight = 1 })
 	c := newCrowd(t, g)
 	c.send("a", "", 10)
@@ -230,6 +235,7 @@ func TestMoreRoomWakes(t *testing.T) {
 // Whoever comes, waits, goes away or is too late: never more than the bound are
 // through, and nobody is lost.
 func TestAGateUnderAnyLoad(t *testing.T) {
+	t.Parallel()
 	const room = 5
 	g := newGate(t, func(c *scheduler.QueueConfig) {
 		c.InFlight, c.PerTenant, c.Total, c.Service = room, 20, 60, time.Millisecond
@@ -271,6 +277,7 @@ func TestAGateUnderAnyLoad(t *testing.T) {
 // Types take turns, so made-up ones must share one line: else their sender has
 // most of the turns, and the room for all who wait.
 func TestMadeUpTypesAreOneLine(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty, patient)
 	must(t, r.m.Look(t.Context()))
 	for kind, want := range map[string]string{"cubebox": "cubebox", "made-up": "", "": ""} {

@@ -41,6 +41,7 @@ func actions(list []client.AuditEntry) string {
 // Whoever changes something by hand is noted with the change itself; what is
 // refused, or what the system does, is not.
 func TestWhatUsersChangeIsNoted(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		d, err := r.api.GetTemplate(t.Context(), "base")
@@ -93,6 +94,7 @@ func TestWhatUsersChangeIsNoted(t *testing.T) {
 }
 
 func TestTheAuditLogIsForgotten(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.AuditKept = time.Hour })
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
@@ -112,6 +114,7 @@ func TestTheAuditLogIsForgotten(t *testing.T) {
 
 // A registry's password is in no row, no file of the database and no log.
 func TestCredentialsAreKeptNowhere(t *testing.T) {
+	t.Parallel()
 	dsn := sqlite(t)
 	r := newRig(t, dsn)
 	r.start()

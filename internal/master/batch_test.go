@@ -42,6 +42,7 @@ func many(n int, mode string) client.SandboxBatchRequest {
 }
 
 func TestABatch(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, roomFor(5), patient)
 		// More than there is: all or none.
@@ -81,6 +82,7 @@ func TestABatch(t *testing.T) {
 
 // One of a batch fails for good: the others go too, or stay.
 func TestABatchOfWhichOneFails(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty, patient)
 	r.strict()
 	q := func(mode string) client.SandboxBatchRequest {
@@ -119,6 +121,7 @@ func TestABatchOfWhichOneFails(t *testing.T) {
 // What one host does not make, another does, also in a batch; and hosts that
 // were shut since they were chosen are not called.
 func TestABatchGoesToOtherHosts(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 3, plenty, patient)
 		r.strict()
@@ -142,6 +145,7 @@ func TestABatchGoesToOtherHosts(t *testing.T) {
 // Three hosts are in one zone and one in the other: what is free alone would
 // send most to the three.
 func TestABatchKeepsApart(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 4, plenty, patient)
 	r.inZones(hosts, func(h *fakeHost) string { return map[bool]string{true: "two", false: "one"}[h == hosts[3]] })
 	q := many(8, client.BatchAll)
@@ -155,6 +159,7 @@ func TestABatchKeepsApart(t *testing.T) {
 }
 
 func TestABatchSurvivesACrash(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"master.batch.after_rows", "master.batch.after_hosts"} {
 		t.Run(step, func(t *testing.T) {
 			r, hosts := ready(t, sqlite(t), 2, plenty, patient)
@@ -183,6 +188,7 @@ func TestABatchSurvivesACrash(t *testing.T) {
 }
 
 func TestBadBatchesAreRefused(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	named := many(0, "")
 	named.Requests = []client.SandboxCreateRequest{{TemplateID: "base", RequestID: "x"}}
@@ -200,6 +206,7 @@ func TestBadBatchesAreRefused(t *testing.T) {
 
 // What is kept with a sandbox and shown has bounds.
 func TestACreateKeepsWithinBounds(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	words := map[string]string{}
 	for i := range 65 {
@@ -223,6 +230,7 @@ func TestACreateKeepsWithinBounds(t *testing.T) {
 
 // Where sandboxes are stands in Redis while they live, whenever that is there.
 func TestRoutesFollowTheRows(t *testing.T) {
+	t.Parallel()
 	addr := service.Redis(t)
 	conn := redis.NewClient(&redis.Options{Addr: addr})
 	defer conn.Close()
@@ -278,6 +286,7 @@ func (key beforeWrite) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 // The sweep has read a row, and the sandbox ends before it has written: the address
 // may soon be another's.
 func TestASweepBringsNoRouteBack(t *testing.T) {
+	t.Parallel()
 	addr := service.Redis(t)
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	defer client.Close()
@@ -306,6 +315,7 @@ func TestASweepBringsNoRouteBack(t *testing.T) {
 
 // A Redis that is away stops nobody.
 func TestWithoutRedisNothingBreaks(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty, func(c *config.Config) { c.Redis.Addr = "127.0.0.1:1" })
 	a, err := r.create("base")
 	must(t, err)
@@ -318,6 +328,7 @@ func TestWithoutRedisNothingBreaks(t *testing.T) {
 // A batch of which nothing came to be counts for nothing: the same request
 // tries again once there is room, and all who send it get the same.
 func TestABatchThatFoundNoHostMayBeSentAgain(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, roomFor(4), patient)
 	fill, err := r.api.CreateSandboxes(t.Context(), many(4, client.BatchAll))
 	must(t, err)

@@ -17,6 +17,7 @@ import (
 // for ever, the job ends within its bound. The bounds are short here; that of a
 // state is the longest of those that its row in docs/failures.md names.
 func TestAJobEndsWhoeverIsDead(t *testing.T) {
+	t.Parallel()
 	tier.Integration(t)
 	type stand func(t *testing.T, r *rig) string
 	private := func(q *client.FromImageRequest) { q.RegistryUsername, q.RegistryPassword = "u", "p" }
@@ -101,7 +102,7 @@ func TestAJobEndsWhoeverIsDead(t *testing.T) {
 // While a template centre is up somewhere, a public job that the one at the
 // master's address does not take waits for its turn; when none is, it ends.
 func TestAJobWaitsWhileACentreIsUp(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn, func(c *config.Config) { c.TemplateCenter.PendingStaleAfter = time.Second })
 		r.start()

@@ -25,6 +25,7 @@ func waiting(t *testing.T) (*rig, cubeapi.TCBuildRequest) {
 }
 
 func TestForgedReportsChangeNothing(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	good := r.center.built(q)
 	changed := func(change func(*cubeapi.JobReport)) cubeapi.JobReport {
@@ -96,6 +97,7 @@ func post(t *testing.T, url, header, token, body string) (int, string) {
 }
 
 func TestTheCallbackFailsClosed(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	url := r.front.URL + strings.Replace(cubeapi.PathJobStatus, "{job_id}", q.JobID, 1)
 	for name, c := range map[string]struct {
@@ -128,6 +130,7 @@ func TestTheCallbackFailsClosed(t *testing.T) {
 }
 
 func TestAnUnsetTokenAdmitsNobody(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Auth.CallbackToken, c.Auth.HostToken, c.Auth.APIKey = "", "", "" })
 	r.start()
 	for path, header := range map[string]string{
@@ -145,6 +148,7 @@ func TestAnUnsetTokenAdmitsNobody(t *testing.T) {
 }
 
 func TestAWrongAPIKeyIsRefusedEverywhere(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	api := client.New(r.front.URL, "e2b_wrong")
@@ -161,6 +165,7 @@ func TestAWrongAPIKeyIsRefusedEverywhere(t *testing.T) {
 }
 
 func TestBuiltMayBeToldAgain(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	good := r.center.built(q)
 	for range 3 {
@@ -181,6 +186,7 @@ func TestBuiltMayBeToldAgain(t *testing.T) {
 }
 
 func TestAnEndedJobKeepsItsOutcome(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	running := cubeapi.JobReport{Status: "RUNNING", Phase: "UNPACKING", Progress: 20}
 	failed := cubeapi.JobReport{Status: "FAILED", ErrorMessage: "no such image", ErrorCode: "image_not_found"}
@@ -223,6 +229,7 @@ func TestAnEndedJobKeepsItsOutcome(t *testing.T) {
 
 // Reports may overtake each other: neither progress nor phase goes back.
 func TestLateReportsTurnNothingBack(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	for _, rep := range []cubeapi.JobReport{
 		{Status: "RUNNING", Phase: "BUILDING_EXT4", Progress: 40, SourceImageDigest: "sha256:" + sum([]byte("x"))},
@@ -244,6 +251,7 @@ func TestLateReportsTurnNothingBack(t *testing.T) {
 }
 
 func TestLongWordsAreBounded(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	must(t, r.center.report.Job(t.Context(), q.JobID, cubeapi.JobReport{Status: "FAILED", ErrorMessage: strings.Repeat("w", 500_000)}))
 	j, err := r.api.GetJob(t.Context(), q.JobID)
@@ -255,6 +263,7 @@ func TestLongWordsAreBounded(t *testing.T) {
 
 // The centre is away for good in the middle of a build.
 func TestABuildThatNobodyReportsOnEnds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) {
 		c.TemplateCenter.RunningStaleAfter, c.TemplateCenter.ReconcileInterval = 100e6, 100e6
 	})

@@ -101,6 +101,7 @@ func (r *rig) artifactGone(id string) {
 
 // A job can be cancelled wherever it stands, and nothing of it is left.
 func TestAJobIsCancelledInEachState(t *testing.T) {
+	t.Parallel()
 	for name, stand := range map[string]func(t *testing.T, r *rig) *client.Job{
 		"queued": func(_ *testing.T, r *rig) *client.Job {
 			j, _ := r.submitIdle(alias("gone"))
@@ -164,6 +165,7 @@ func TestAJobIsCancelledInEachState(t *testing.T) {
 
 // A job that is built and waits for its turn to be distributed never is.
 func TestABuiltJobIsCancelled(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -187,6 +189,7 @@ func TestABuiltJobIsCancelled(t *testing.T) {
 
 // What a host took although its job was cancelled meanwhile is taken from it.
 func TestBytesThatCameTooLateAreTakenAway(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -206,6 +209,7 @@ func TestBytesThatCameTooLateAreTakenAway(t *testing.T) {
 }
 
 func TestWhatCannotBeCancelled(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -231,6 +235,7 @@ func TestWhatCannotBeCancelled(t *testing.T) {
 // After "no space left" a job of the public system stays PENDING for ever,
 // cannot be cancelled and cannot be deleted (issue 66 there).
 func TestAJobThatNobodyBuildsIsCancelledAndDeleted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.DiskFull, "work directory") })
@@ -249,6 +254,7 @@ func TestAJobThatNobodyBuildsIsCancelledAndDeleted(t *testing.T) {
 // Only the builder that has a job may report on it: one that was taken for dead
 // and comes back changes nothing, whatever it says.
 func TestASupersededBuilderIsRefused(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -306,6 +312,7 @@ func TestASupersededBuilderIsRefused(t *testing.T) {
 }
 
 func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -346,6 +353,7 @@ func TestAJobSaysWhereItStandsInTheQueue(t *testing.T) {
 // Whoever ends a job is not starved by those who write that it goes on, also when
 // their commits are so slow that one is always under way.
 func TestTheEndOfAJobIsNotStarved(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(*rig, *client.Job) error{
 		"cancel": func(r *rig, j *client.Job) error {
 			_, err := r.api.CancelJob(r.t.Context(), j.JobID)

@@ -12,6 +12,7 @@ import (
 // A template is made of what a sandbox has on disk, and is as its template in
 // all else. What was kept for the build goes with its end.
 func TestATemplateIsMadeOfASandbox(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h := lively(t, dsn)
 		id := r.live()
@@ -60,6 +61,7 @@ func TestATemplateIsMadeOfASandbox(t *testing.T) {
 // A user's own snapshot stays when a template was made of it, and nobody names a
 // snapshot as an image otherwise.
 func TestATemplateIsMadeOfASnapshot(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	k := r.snapshot(r.live())
 	j, err := r.api.Commit(t.Context(), client.CommitRequest{SnapshotID: k.SnapshotID})

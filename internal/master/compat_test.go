@@ -15,6 +15,7 @@ import (
 // The template centre answers how far templates are behind; the master looks at
 // the caller's key, keeps it, and speaks for itself.
 func TestCompatIsHandedOn(t *testing.T) {
+	t.Parallel()
 	var seen []http.Header
 	centre := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		seen = append(seen, r.Header)

@@ -19,6 +19,7 @@ func in(key string, values ...string) []client.LabelRequirement {
 }
 
 func TestWhereARequestWantsToBe(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 4, plenty)
 	r.inZones(hosts, zoned)
 	on := func(q client.SandboxCreateRequest) map[string]int {
@@ -61,6 +62,7 @@ func TestWhereARequestWantsToBe(t *testing.T) {
 }
 
 func TestWhatIsScarceCanBeAskedFor(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	ask := func(a client.Affinity) (client.ScheduleResponse, error) {
 		return r.api.ScheduleDryRun(t.Context(), client.SandboxCreateRequest{TemplateID: "base", Affinity: &a}, client.ScheduleQuery{})
@@ -85,6 +87,7 @@ func TestWhatIsScarceCanBeAskedFor(t *testing.T) {
 }
 
 func TestBadWishesAreRefused(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	bad := func(a client.Affinity) client.SandboxCreateRequest {
 		return client.SandboxCreateRequest{TemplateID: "base", Affinity: &a}
@@ -115,6 +118,7 @@ func TestBadWishesAreRefused(t *testing.T) {
 
 // What a request and its template say of one thing, and which of them counts.
 func TestHowATemplateIsMerged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)

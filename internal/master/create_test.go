@@ -72,6 +72,7 @@ func total(hosts []*fakeHost) (n int) {
 }
 
 func TestATemplateBecomesASandbox(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		a, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{
@@ -112,6 +113,7 @@ func TestATemplateBecomesASandbox(t *testing.T) {
 }
 
 func TestCreateRefuses(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	pending, err := r.api.CreateTemplateFromImage(t.Context(), image())
@@ -153,6 +155,7 @@ func TestCreateRefuses(t *testing.T) {
 }
 
 func TestAFullHostSendsToAnother(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	// Whichever is asked first says that it is full.
 	var first atomic.Bool
@@ -177,6 +180,7 @@ func TestAFullHostSendsToAnother(t *testing.T) {
 }
 
 func TestAFullFleetIsToldWithCounts(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, roomFor(1))
 	for range 2 {
 		_, err := r.create("base")
@@ -205,6 +209,7 @@ func TestAFullFleetIsToldWithCounts(t *testing.T) {
 }
 
 func TestAHostThatIsAwaySendsToAnother(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
 		hosts[0].away()
@@ -237,6 +242,7 @@ func TestAHostThatIsAwaySendsToAnother(t *testing.T) {
 // The host makes it and the reply is lost: a caller that tries again must not
 // get a second one, nor leave the first behind.
 func TestALostReplyLeavesOneSandboxOrNone(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{1, 2} {
 		t.Run(map[int]string{1: "one host", 2: "another host"}[n], func(t *testing.T) {
 			r, hosts := ready(t, sqlite(t), n, plenty)
@@ -273,6 +279,7 @@ func TestALostReplyLeavesOneSandboxOrNone(t *testing.T) {
 
 // The connection breaks while the host makes it.
 func TestABrokenConnectionLeavesNothing(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	r.strict()
 	h := hosts[0]
@@ -290,6 +297,7 @@ func TestABrokenConnectionLeavesNothing(t *testing.T) {
 }
 
 func TestACallerThatGoesAwayLeavesNothing(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		r.strict()
@@ -321,6 +329,7 @@ func TestACallerThatGoesAwayLeavesNothing(t *testing.T) {
 }
 
 func TestABrokenImageIsNotTriedOnEveryHost(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 4, plenty)
 	for _, h := range hosts {
 		h.set(func(h *fakeHost) {
@@ -348,7 +357,7 @@ func TestABrokenImageIsNotTriedOnEveryHost(t *testing.T) {
 
 // A host that hangs does not use up the time in which another can make it.
 func TestAHostThatHangsIsLeft(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	var first atomic.Bool
 	for _, h := range hosts {
@@ -371,6 +380,7 @@ func TestAHostThatHangsIsLeft(t *testing.T) {
 
 // Creates at once, by one master and by two, never take more than there is.
 func TestConcurrentCreatesNeverOversell(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, roomFor(5), patient)
 		other := newFace(t)
@@ -417,6 +427,7 @@ func TestConcurrentCreatesNeverOversell(t *testing.T) {
 // One master alone places without any refusal by a host: the ledger knows what
 // no report shows yet.
 func TestTheLedgerKnowsWhatNoReportShows(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, roomFor(5), patient)
 	for _, h := range hosts {
 		h.hush()
@@ -442,6 +453,7 @@ func TestTheLedgerKnowsWhatNoReportShows(t *testing.T) {
 // One host that does not report: the master refuses by itself what it gave
 // away already, by its ledger and what the host said meanwhile, and asks nobody.
 func TestTheLedgerRefusesWithoutTheHost(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, roomFor(3), patient)
 	hosts[0].hush()
 	for i := range 6 {
@@ -458,7 +470,7 @@ func TestTheLedgerRefusesWithoutTheHost(t *testing.T) {
 }
 
 func TestADeleteWinsOverACreate(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		r.strict()
@@ -515,7 +527,7 @@ func TestASlowCreateIsLeftAlone(t *testing.T) {
 // A master that ends in the middle of a create leaves a row and perhaps a
 // sandbox; the next one ends both, long before the create's time would be up.
 func TestACreateSurvivesACrashAtEachStep(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	for _, step := range []string{"master.create.after_row", "master.create.after_charge", "master.create.after_host"} {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {

@@ -45,6 +45,7 @@ func (w *watch) on(h *fakeHost) {
 // The first host fetches from the store; the others are told who has it, and no
 // more of them begin than there are to ask.
 func TestHostsTakeArtifactsFromEachOther(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(func(p *running) { p.SpreadWait(time.Hour) })
 	var w watch
@@ -77,6 +78,7 @@ func TestHostsTakeArtifactsFromEachOther(t *testing.T) {
 
 // A host that joins later is told of those that had it before.
 func TestLateHostsAreToldOfHolders(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	late := r.host(2, plenty)
 	r.template(alias("again"), func(q *client.FromImageRequest) { q.DistributionScope = []string{string(late.id)} })
@@ -92,6 +94,7 @@ func TestLateHostsAreToldOfHolders(t *testing.T) {
 // One host that hangs holds the others up for a while and no longer; one that
 // fails at once not at all.
 func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.DistributeTimeout = time.Hour })
 	r.start()
 	first, free := make(chan struct{}, 4), make(chan struct{})
@@ -131,6 +134,7 @@ func TestAHangingHostDoesNotHoldUpTheRest(t *testing.T) {
 // Where hosts download from is what the configuration says, whatever name a
 // request came by.
 func TestDownloadsComeFromTheConfiguredAddress(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)

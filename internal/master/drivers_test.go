@@ -11,6 +11,7 @@ import (
 // The request's driver wins over the template's, and only a host that offers it
 // is asked, however much emptier the others are.
 func TestASandboxGoesToAHostWithItsDriver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	plain := r.host(0, plenty)

@@ -61,6 +61,7 @@ func (r *rig) form(parts ...[2]string) (int, string) {
 }
 
 func TestATemplateWithAnAgentOfItsOwn(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn, func(c *config.Config) { c.Master.HealRebuild = false })
 		r.start()
@@ -102,6 +103,7 @@ func TestATemplateWithAnAgentOfItsOwn(t *testing.T) {
 }
 
 func TestABadFormIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.TemplateCenter.MaxEnvdMiB = 1 })
 	r.start()
 	request := [2]string{"request", `{"source_image_ref": "registry.local/base:1"}`}

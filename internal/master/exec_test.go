@@ -16,6 +16,7 @@ import (
 )
 
 func TestExec(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	run := func(q client.ExecRequest) (client.ExecExit, string, string, error) {
 		if q.SandboxID == "" {
@@ -79,6 +80,7 @@ func TestExec(t *testing.T) {
 // What is written comes back before more is written: input and output flow at
 // once, for longer than any buffer.
 func TestExecIsAConversation(t *testing.T) {
+	t.Parallel()
 	r, _, id := one(t, sqlite(t))
 	in, give := io.Pipe()
 	hear, out := io.Pipe()
@@ -107,6 +109,7 @@ func TestExecIsAConversation(t *testing.T) {
 // A command that ends does not wait for the end of its input, nor does a
 // refusal; and input that breaks off ends the call of the host.
 func TestInputThatStaysOpen(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	with := func(in io.Reader, q client.ExecRequest, api *client.Client) (client.ExecExit, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second) // before the server gives up on a silent body
@@ -142,6 +145,7 @@ func TestInputThatStaysOpen(t *testing.T) {
 }
 
 func TestABodyWithoutALineIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	for _, body := range []string{"", "\n", "no json\n", `{"command":["cat"]}`} {
@@ -159,6 +163,7 @@ func TestABodyWithoutALineIsRefused(t *testing.T) {
 }
 
 func TestSignal(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	ended := make(chan client.ExecExit, 1)
 	started := make(chan uint32, 1)

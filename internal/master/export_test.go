@@ -19,7 +19,7 @@ import (
 )
 
 // Quicken makes everything that waits wait less, so that tests need not.
-func (m *Master) Quicken() {
+func (m *Master) Quicken(outboxPoll time.Duration) {
 	m.cleaner.Timings.DeleteRetryAfter = time.Second
 	m.create.Timings.CloneSnapshotTTL = time.Hour
 	m.create.Timings.Heartbeat = 100 * time.Millisecond
@@ -34,7 +34,7 @@ func (m *Master) Quicken() {
 	m.lifecycle.Timings.PauseMinBackoff = 50 * time.Millisecond
 	m.lifecycle.Timings.TerminatedRetention = time.Hour
 	m.lifecycle.Timings.TransitionStaleAfter = 500 * time.Millisecond
-	m.outbox.Timings.PollInterval = 200 * time.Millisecond
+	m.outbox.Timings.PollInterval = outboxPoll
 	m.pruner.Timings.FailedRetention = time.Hour
 	m.pruner.Timings.TerminatedRetention = time.Hour
 	m.reconciler.Timings.OrphanGrace = 200 * time.Millisecond

@@ -208,7 +208,7 @@ func (h *fakeHost) beat(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(loopInterval):
 		}
 	}
 }

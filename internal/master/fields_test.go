@@ -56,6 +56,7 @@ func overrides(fields string) string { return `"container_overrides": {` + field
 
 // Each field is honoured or refused with a code; what is refused leaves nothing.
 func TestNoFieldIsIgnored(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -135,6 +136,7 @@ func TestNoFieldIsIgnored(t *testing.T) {
 // Hosts that are up may only be about to say so, and where there is none nobody
 // can tell.
 func TestAKindOfHostMayComeLater(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	n := 0
 	kind := func(q *client.FromImageRequest) { // of another template each time
@@ -160,6 +162,7 @@ func TestAKindOfHostMayComeLater(t *testing.T) {
 // What a template and a request say of the network, the resolver, the limits and
 // the user comes to the host.
 func TestFieldsReachTheHost(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -236,6 +239,7 @@ func whole(artifact, more string) string {
 // A template of an artifact that is there: without a build, and with everything
 // that a built one has.
 func TestATemplateOfAnArtifact(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
 		base, err := r.api.GetTemplate(t.Context(), "base")
@@ -278,6 +282,7 @@ func TestATemplateOfAnArtifact(t *testing.T) {
 }
 
 func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	base, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
@@ -340,6 +345,7 @@ func TestATemplateOfAnArtifactIsRefused(t *testing.T) {
 
 // A master that ends behind the commit: the next one brings it to its end.
 func TestATemplateOfAnArtifactOutlivesItsMaster(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	base, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestConnectionsAreForwarded(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	f, err := r.api.DialPort(t.Context(), id, 8080)
 	must(t, err)
@@ -73,6 +74,7 @@ func TestConnectionsAreForwarded(t *testing.T) {
 // Whoever uses a sandbox through the master moves its end on, for as long as
 // the use lasts.
 func TestUsesMoveTheEndOn(t *testing.T) {
+	t.Parallel()
 	r, _ := lively(t, sqlite(t))
 	short := int64(2)
 	for name, use := range map[string]func(ctx context.Context, id string){
@@ -110,6 +112,7 @@ func TestUsesMoveTheEndOn(t *testing.T) {
 // A sandbox that is not public has both tokens, says so to proxies by their
 // sums, and so do those that begin as it is.
 func TestTrafficTokensAreMade(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	no := false
 	reach := &client.NetworkConfig{AllowPublicTraffic: &no, MaskRequestHost: "app.example:${PORT}"}
@@ -147,6 +150,7 @@ func TestTrafficTokensAreMade(t *testing.T) {
 
 // No list means every port, so the list with the guest's port alone must not become empty.
 func TestClosingAllPortsDoesNotOpenThem(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	_, err := r.api.UpdateSandbox(t.Context(), client.SandboxUpdateRequest{SandboxID: id, Ports: &[]int32{}})

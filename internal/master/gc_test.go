@@ -52,6 +52,7 @@ const longAgo = 30 * 24 * time.Hour
 func byHand(p *running) { p.CollectEvery(24 * time.Hour) }
 
 func TestWhatNobodyNeedsIsCollected(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		r.crash()
@@ -95,6 +96,7 @@ func TestWhatNobodyNeedsIsCollected(t *testing.T) {
 
 // The older go first, and what is referred to hides nothing behind it.
 func TestTheOldestGoesFirst(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	var want []string
 	for i := range 3 {
@@ -115,6 +117,7 @@ func TestTheOldestGoesFirst(t *testing.T) {
 // What a build is just finding, or has just found, is never taken: while its
 // lock is held, and when it is referred to between the choice and the act.
 func TestCollectingDoesNotRaceWithABuild(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -183,6 +186,7 @@ func (p *running) notCollected() { p.CollectedNow() }
 // Rows of what is gone go too: outcomes that hosts wrote after a delete, and
 // placements of artifacts that have no row.
 func TestOrphanRowsGo(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty, func(c *config.Config) { c.Master.HostStaleAfter = time.Minute })
 		stray := template.ArtifactIDOf(sum([]byte("of no row")))

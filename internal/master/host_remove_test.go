@@ -20,7 +20,7 @@ import (
 // An operator takes a host that will not return out of the books: what waited
 // for it ends. Should it return after all, it is a new host with nothing.
 func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, ending := one(t, dsn)
 		running, err := r.create("base")
@@ -68,6 +68,7 @@ func TestAHostThatDoesNotReturnIsRemoved(t *testing.T) {
 // A cordoned host gets nothing new and keeps what it has, until it is let in
 // again. Neither a report nor a new registration does that.
 func TestACordonedHostGetsNothingNew(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		_, err := r.api.CordonHost(t.Context(), "nobody")
@@ -98,7 +99,7 @@ func TestACordonedHostGetsNothingNew(t *testing.T) {
 // The message that ends a sandbox was given up; its host returns and has it
 // still.
 func TestASandboxWhoseDeleteWasGivenUpIsRemoved(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		h.away()
@@ -114,6 +115,7 @@ func TestASandboxWhoseDeleteWasGivenUpIsRemoved(t *testing.T) {
 
 // An artifact that nothing needs any more waits for no interval.
 func TestASweepCanBeAskedFor(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.SweepInterval = time.Hour })
 	r.start()
 	r.host(0, plenty).set(func(h *fakeHost) { h.ensure = broken })
@@ -127,7 +129,7 @@ func TestASweepCanBeAskedFor(t *testing.T) {
 
 // A host that holds up one part of a sweep holds up no other.
 func TestASweepIsNotHeldUp(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r, h, id := one(t, sqlite(t), func(c *config.Config) { c.Master.HostStaleAfter = time.Hour })
 	var asked atomic.Int64
 	h.set(func(h *fakeHost) {
@@ -154,6 +156,7 @@ func TestASweepIsNotHeldUp(t *testing.T) {
 
 // A delete that waits for a host asks it once a sweep.
 func TestASweepCleansOnce(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	h := hosts[0]
 	h.set(func(h *fakeHost) { h.removal = func() error { return fault.New(fault.DataDirUnusable, "disk") } })
@@ -168,6 +171,7 @@ func TestASweepCleansOnce(t *testing.T) {
 // A replica that an earlier try began, on a host that is no target any more,
 // does not stay pending.
 func TestReplicasOfAnEarlierTryAreEnded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	crash, reached := crashAt("master.resume.after_host")
 	r.start(crash)

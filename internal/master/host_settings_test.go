@@ -31,6 +31,7 @@ func (r *rig) hostNow(h *fakeHost) *client.Host {
 // Labels of operators stand over the host's own, and outlive what it says of
 // itself.
 func TestOperatorsLabelHosts(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -85,6 +86,7 @@ func TestOperatorsLabelHosts(t *testing.T) {
 // A quota is set by who has seen the one before, told to its host, and shown
 // until the host follows.
 func TestQuotasAreComparedAndSet(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -154,6 +156,7 @@ func TestQuotasAreComparedAndSet(t *testing.T) {
 }
 
 func TestAHostIsDrainedByForce(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		d, err := r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{DeadlineSeconds: 3600, Force: true})
@@ -200,6 +203,7 @@ func TestAHostIsDrainedByForce(t *testing.T) {
 
 // Without force nothing is ended, whatever the deadline.
 func TestADrainWithoutForceWaits(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	_, err := r.api.DrainHost(t.Context(), string(h.id), client.HostDrainRequest{DeadlineSeconds: 1})
 	must(t, err)
@@ -229,6 +233,7 @@ func TestADrainWithoutForceWaits(t *testing.T) {
 
 // Without force only a host goes that is cordoned and empty.
 func TestAnEmptyHostIsRemoved(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		name := string(h.id)
@@ -271,6 +276,7 @@ func TestAnEmptyHostIsRemoved(t *testing.T) {
 
 // What one master is told of a host, the others see within an interval.
 func TestEveryMasterSeesAHostAlike(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty)
 		h := hosts[0]
@@ -317,6 +323,7 @@ func TestEveryMasterSeesAHostAlike(t *testing.T) {
 }
 
 func TestWhatHostsSayIsChecked(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -386,6 +393,7 @@ func tellRaw(t *testing.T, r *rig, path, body string) {
 
 // A host is called where it says that it is.
 func TestAHostIsCalledAtItsPort(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	h.server.Stop()
 	h.hush()
@@ -406,6 +414,7 @@ func TestAHostIsCalledAtItsPort(t *testing.T) {
 // The clock of a host is compared with no other: it says how long ago it
 // measured.
 func TestMeasuresAreDatedByTheDatabase(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -423,6 +432,7 @@ func TestMeasuresAreDatedByTheDatabase(t *testing.T) {
 // A host that makes as many at once as it may is no broken one: another is
 // asked, and when all are so it is no room.
 func TestABusyHostIsPassedBy(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	busy := func(h *fakeHost) {
 		h.set(func(h *fakeHost) {

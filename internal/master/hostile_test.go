@@ -33,7 +33,7 @@ func quietMaster(t *testing.T) (*master.Master, *client.Job) {
 	first.stop()
 	m, err := master.New(master.Deps{Config: r.cfg, Store: r.open(), Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	must(t, err)
-	m.Quicken()
+	m.Quicken(loopInterval)
 	return m, job
 }
 
@@ -58,6 +58,7 @@ type duplexRecorder struct{ *httptest.ResponseRecorder }
 func (duplexRecorder) EnableFullDuplex() error { return nil }
 
 func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
+	t.Parallel()
 	tier.Slice(t)
 	m, job := quietMaster(t)
 	valid := map[string]string{
@@ -94,6 +95,7 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 }
 
 func TestLargestRequestsStayWithinTheMemoryBound(t *testing.T) {
+	t.Parallel()
 	tier.Integration(t)
 	m, job := quietMaster(t)
 	entries := strings.Repeat("{},", 339_999) + "{}"

@@ -26,6 +26,7 @@ func (d deadlineSpy) SetReadDeadline(at time.Time) error {
 
 // A shell must outlast a minute without a key press, and a download a minute without a request.
 func TestOnlyAnAcceptedStreamMayBeIdle(t *testing.T) {
+	t.Parallel()
 	r, _, id := one(t, sqlite(t))
 	spied := func(key string) (*client.Client, *atomic.Bool) {
 		front, deadline := newFace(t), new(atomic.Bool)

@@ -29,6 +29,7 @@ func full(context.Context) error { return fault.New(fault.InsufficientCapacity, 
 
 // A host without room for a trial holds up no host that has room.
 func TestAFullHostHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), patient, func(c *config.Config) {
 		c.Master.DistributeTimeout, c.Master.DistributeWorkers = 10*time.Minute, 1
 	})
@@ -59,6 +60,7 @@ func TestAFullHostHoldsUpNoOther(t *testing.T) {
 
 // Repair leaves a host that has no room to the next round.
 func TestRepairDoesNotWaitForRoom(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), patient, func(c *config.Config) { c.Master.DistributeTimeout = 10 * time.Minute })
 	r.start(repairing)
 	a := r.host(0, plenty)
@@ -79,6 +81,7 @@ func TestRepairDoesNotWaitForRoom(t *testing.T) {
 
 // A host that is removed while it fetches gets no row.
 func TestATrialOnARemovedHostLeavesNoRow(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), patient)
 	r.start()
 	h := r.host(0, plenty)
@@ -109,6 +112,7 @@ func TestATrialOnARemovedHostLeavesNoRow(t *testing.T) {
 
 // Bytes that come to a host as the job is cancelled are noted, and taken away.
 func TestBytesOfACancelledTrialAreNoted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), patient)
 	var redo atomic.Pointer[string]
 	var once sync.Once
@@ -150,6 +154,7 @@ func TestBytesOfACancelledTrialAreNoted(t *testing.T) {
 
 // A repeated request is answered with its job, however much waits.
 func TestARepeatedAgentIsNotRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.TemplateCenter.MaxEnvdMiB = 1 })
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.idle = true })
@@ -197,6 +202,7 @@ func answered(t *testing.T, from *bufio.Reader) (int, string) {
 
 // Uploads of agents are bounded in number, and in time.
 func TestUploadsOfAgentsAreBounded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(func(p *running) { p.AgentPace(time.Millisecond, 10*time.Minute) })
 	for range template.GuestsHeld {
@@ -215,7 +221,7 @@ func TestUploadsOfAgentsAreBounded(t *testing.T) {
 
 // A repeated create waits for the first as long as its probe may take.
 func TestARepeatedCreateWaitsForTheProbe(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.CreateTimeout = 4 * time.Second })
 	r.start(func(p *running) { p.Patient() })
 	h := r.host(0, plenty)
@@ -267,6 +273,7 @@ func TestARepeatedCreateWaitsForTheProbe(t *testing.T) {
 // The numbers of lines go on when the old ones are forgotten, and a log that was
 // cut takes lines again.
 func TestForgottenLinesLeaveTheirNumbers(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()

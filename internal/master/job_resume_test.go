@@ -18,6 +18,7 @@ func broken(context.Context) error { return fault.New(fault.DiskFull, "artifact"
 // What becomes of the template, of its job and of each replica depends on how
 // many of its hosts took it: all, some or none.
 func TestTheMatrixOfOutcomes(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -96,6 +97,7 @@ func nothingLeft(t *testing.T, r *rig, j *client.Job, alias string) {
 // A master that ends at any step of a resume leaves a job that the next one
 // brings to its end, with one template and one replica on each host.
 func TestAResumeSurvivesACrashAtEachStep(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{
 		"master.built.after_commit", "master.resume.after_targets", "master.resume.after_host", "master.resume.after_distribute", "master.resume.after_publish",
 	} {
@@ -128,6 +130,7 @@ func TestAResumeSurvivesACrashAtEachStep(t *testing.T) {
 // After a start hosts need a while to report: a job that was built before is
 // not failed because nobody is known to be healthy yet.
 func TestAStartWaitsForItsHosts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	crash, reached := crashAt("master.built.after_commit")
 	r.start(crash)
@@ -156,6 +159,7 @@ func TestAStartWaitsForItsHosts(t *testing.T) {
 // Two masters on one database: a job is distributed by one of them at a time,
 // and either may end it.
 func TestTwoMastersShareTheJobs(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -185,6 +189,7 @@ func TestTwoMastersShareTheJobs(t *testing.T) {
 
 // A stop does not wait for a host, and the next start goes on.
 func TestAStopBreaksOffADistribution(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.DistributeTimeout = time.Hour })
 	m := r.start()
 	h := r.host(0, plenty)

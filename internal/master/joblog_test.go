@@ -53,6 +53,7 @@ func says(t *testing.T, lines []string, words ...string) {
 }
 
 func TestTheLogTellsTheStoryOfAJob(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -74,6 +75,7 @@ func TestTheLogTellsTheStoryOfAJob(t *testing.T) {
 // What a builder says comes with its reports, and in their transaction; a
 // failure is told with its cause.
 func TestWhatABuilderSaysIsKept(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	j, _ := r.submitIdle()
@@ -97,6 +99,7 @@ func TestWhatABuilderSaysIsKept(t *testing.T) {
 }
 
 func TestALongLogIsCut(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -119,6 +122,7 @@ func TestALongLogIsCut(t *testing.T) {
 
 // Whoever follows a log gets each line when it comes, and learns of the end.
 func TestALogIsFollowed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -186,6 +190,7 @@ func TestALogIsFollowed(t *testing.T) {
 }
 
 func TestLogsRefuse(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	j, _ := r.submitIdle()
@@ -210,6 +215,7 @@ func TestLogsRefuse(t *testing.T) {
 // The answer to a report may be lost: what it said is not said twice, and what is
 // new of the next one is not lost. Another builder begins to count anew.
 func TestARepeatedReportDoublesNoLines(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	j, _ := r.submitIdle()
@@ -243,6 +249,7 @@ func TestARepeatedReportDoublesNoLines(t *testing.T) {
 // Lines go after a month, those of jobs that last too, and the log says so. A
 // builder whose clock is far off does not have its lines removed at once.
 func TestOldLinesAreForgotten(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	j, _ := r.submitIdle()

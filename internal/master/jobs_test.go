@@ -19,6 +19,7 @@ import (
 )
 
 func TestAnImageBecomesATemplate(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -78,6 +79,7 @@ func grows(t *testing.T, r *rig, id string) {
 }
 
 func TestTheDownloadIsHandedOn(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -121,6 +123,7 @@ func TestTheDownloadIsHandedOn(t *testing.T) {
 }
 
 func TestTheReceiptIsHandedOn(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -147,6 +150,7 @@ func TestTheReceiptIsHandedOn(t *testing.T) {
 }
 
 func TestOneRequestIsOneJob(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -181,6 +185,7 @@ func TestOneRequestIsOneJob(t *testing.T) {
 }
 
 func TestSubmitRefuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -249,6 +254,7 @@ func TestSubmitRefuses(t *testing.T) {
 }
 
 func TestACentreThatIsAwayIsAskedAgain(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -264,7 +270,7 @@ func TestACentreThatIsAwayIsAskedAgain(t *testing.T) {
 }
 
 func TestAJobEndsWhenTheCentreStaysAway(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.front.hide()
@@ -284,6 +290,7 @@ func TestAJobEndsWhenTheCentreStaysAway(t *testing.T) {
 }
 
 func TestARefusalOfTheCentreEndsTheJob(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.InvalidInput, "build of this") })
@@ -302,6 +309,7 @@ func TestARefusalOfTheCentreEndsTheJob(t *testing.T) {
 // The centre takes the job and its answer is lost: it is handed over again and
 // built once.
 func TestALostAnswerOfTheCentreBuildsOnce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -314,6 +322,7 @@ func TestALostAnswerOfTheCentreBuildsOnce(t *testing.T) {
 // The answer is lost only after the build: the job has gone on, and is not
 // failed because the centre knows it no more.
 func TestAJobThatWentOnIsNotFailed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -325,6 +334,7 @@ func TestAJobThatWentOnIsNotFailed(t *testing.T) {
 
 // The master ends between the commit of a job and its message's delivery.
 func TestAJobSurvivesACrashAfterItsCommit(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"master.submit.after_commit", "master.dispatch.after_call"} {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
@@ -350,6 +360,7 @@ func TestAJobSurvivesACrashAfterItsCommit(t *testing.T) {
 
 // The centre is restarted while a job waits for its turn there.
 func TestAForgottenJobIsHandedOverAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -367,6 +378,7 @@ func TestAForgottenJobIsHandedOverAgain(t *testing.T) {
 }
 
 func TestCredentialsAreNeverStored(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -397,6 +409,7 @@ func TestCredentialsAreNeverStored(t *testing.T) {
 
 // A private image's job whose master ended cannot be handed over again.
 func TestAPrivateJobEndsWithItsCredentials(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.center.front.hide()
 	r.start()

@@ -27,6 +27,7 @@ func (r *rig) issueKey(q client.KeyCreateRequest) (*client.Key, *client.Client) 
 }
 
 func TestKeysEndOnEveryMaster(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, ctx := newRig(t, dsn), t.Context()
 		r.start()
@@ -93,6 +94,7 @@ func TestKeysEndOnEveryMaster(t *testing.T) {
 }
 
 func TestRevocationEndsAForward(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	impatient := newFace(t)
 	impatient.show(watched(t, r.process(func(m *running) { m.RecheckKeysEvery(10 * time.Millisecond) })))
@@ -114,6 +116,7 @@ func TestRevocationEndsAForward(t *testing.T) {
 }
 
 func TestTenantSettings(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, ctx := newRig(t, dsn), t.Context()
 		r.start()
@@ -163,6 +166,7 @@ func TestTenantSettings(t *testing.T) {
 }
 
 func TestBadTenantAndKeyRequests(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	_, err := r.api.CreateTenant(t.Context(), client.TenantCreateRequest{Name: "acme"})
@@ -204,6 +208,7 @@ func TestBadTenantAndKeyRequests(t *testing.T) {
 }
 
 func TestIssuedKeysKeepTheirRoleOnAnOpenMaster(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Auth.InsecureOpen = true })
 	r.start()
 	r.api = client.New(r.front.URL, "")
@@ -214,6 +219,7 @@ func TestIssuedKeysKeepTheirRoleOnAnOpenMaster(t *testing.T) {
 
 // A guest without a token relies on this check alone.
 func TestTheProxyCannotAdmitAReadOnlyKey(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	k, _ := r.issueKey(client.KeyCreateRequest{Tenant: "default", Role: client.RoleReadOnly})
 	_, err := h.tell.GuestToken(t.Context(), id, k.Secret)

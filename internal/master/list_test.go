@@ -66,6 +66,7 @@ func names(list []client.Template) []string {
 }
 
 func TestTheListComesInPages(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.fill(25, 12)
@@ -105,6 +106,7 @@ func TestTheListComesInPages(t *testing.T) {
 }
 
 func TestTheListIsNarrowed(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.fill(25, 12)
@@ -142,6 +144,7 @@ func TestTheListIsNarrowed(t *testing.T) {
 }
 
 func TestABadPageIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	for _, query := range []string{"limit=0", "limit=1001", "limit=x", "cursor=x", "cursor=e30", "status=GOOD", "image=" + strings.Repeat("x", 2000)} {
@@ -159,6 +162,7 @@ func TestABadPageIsRefused(t *testing.T) {
 // Many move one alias by way of two masters: it is always one template's, and
 // each call moves it or is refused with a conflict.
 func TestAnAliasHasOneHolder(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := ready(t, dsn, 1, plenty)
 		other := newFace(t)
@@ -199,6 +203,7 @@ func TestAnAliasHasOneHolder(t *testing.T) {
 
 // The rules of an alias, each with its answer.
 func TestTheRulesOfAnAlias(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)

@@ -38,6 +38,7 @@ func (c *fakeCenter) moved() int {
 }
 
 func TestAMoveChangesTheRowOnce(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -78,6 +79,7 @@ func TestAMoveChangesTheRowOnce(t *testing.T) {
 
 // While bytes are being moved, whoever asks gets that job, at whichever master.
 func TestTwoMastersHaveOneMove(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -129,6 +131,7 @@ func withDir(dir string) func(*config.Config) {
 // Bytes on the master's own disk are uploaded, and the file goes afterwards:
 // whether the template centre calls them gone, or another store's.
 func TestAMoveUploadsWhatIsOnTheMastersDisk(t *testing.T) {
+	t.Parallel()
 	t.Run("gone", func(t *testing.T) { moveUploads(t, false) })
 	t.Run("elsewhere", func(t *testing.T) { moveUploads(t, true) })
 }
@@ -175,6 +178,7 @@ func moveUploads(t *testing.T, elsewhere bool) {
 // Bytes that are nowhere are told as such, with what to do; nothing else
 // changes.
 func TestAMoveOfLostBytesSaysWhatToDo(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	r := newRig(t, sqlite(t), withDir(dir))
 	r.start()
@@ -203,6 +207,7 @@ func TestAMoveOfLostBytesSaysWhatToDo(t *testing.T) {
 // A template centre that is away is waited for; one that is away for good ends
 // the job within its bound, and nothing is changed.
 func TestAMoveWaitsForItsTemplateCentre(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(func(p *running) { p.MoveQuiet(time.Hour) })
 	r.host(0, plenty)
@@ -233,6 +238,7 @@ func TestAMoveWaitsForItsTemplateCentre(t *testing.T) {
 // A move whose every try is long, and fails as one that may be tried again,
 // ends too: each try is a sign of life.
 func TestAMoveThatNeverSucceedsEnds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(func(p *running) { p.MoveQuiet(10 * time.Second); p.MoveWithin(time.Second) })
 	r.host(0, plenty)
@@ -251,6 +257,7 @@ func TestAMoveThatNeverSucceedsEnds(t *testing.T) {
 // A master that ends at any step of a move leaves a job that the next one ends,
 // with one copy of the bytes.
 func TestAMoveSurvivesACrashAtEachStep(t *testing.T) {
+	t.Parallel()
 	for _, own := range []bool{false, true} {
 		for _, step := range []string{"master.migrate.after_commit", "master.migrate.after_move", "master.migrate.after_row", "master.migrate.aside"} {
 			if step == "master.migrate.aside" && !own {
@@ -296,6 +303,7 @@ func TestAMoveSurvivesACrashAtEachStep(t *testing.T) {
 // An artifact that is built again while its bytes are moved keeps what it is
 // then.
 func TestAMoveComparesWhatItMoved(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)

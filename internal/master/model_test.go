@@ -49,6 +49,7 @@ func (w *world) take(rng *rand.Rand) string {
 // room for, a request makes one sandbox or none, what callers were told lives,
 // and at the end rows and hosts agree.
 func TestSeveralMastersAgainstTheModel(t *testing.T) {
+	t.Parallel()
 	const seed, masters, workers, steps = 20261130, 3, 6, 14
 	r, hosts := ready(t, sqlite(t), 3, roomFor(4), patient)
 	var faces [masters]*face

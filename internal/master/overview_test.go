@@ -20,6 +20,7 @@ type overviewRig struct {
 }
 
 func TestOverviewAndSearch(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := sharedRig(t, dsn)
 		r.host(1, plenty)

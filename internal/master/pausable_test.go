@@ -8,6 +8,7 @@ import (
 )
 
 func TestPauseOnTimeoutNeedsADriverThatPauses(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	h.set(func(h *fakeHost) { h.drivers = []string{"runsc", "microvm"} })
 	must(t, h.register(t.Context()))

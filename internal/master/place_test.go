@@ -46,6 +46,7 @@ func neverMore(t *testing.T, hosts []*fakeHost) {
 
 // A thousand at once, and one host that has room for seven.
 func TestAThousandCreatesForSevenPlaces(t *testing.T) {
+	t.Parallel()
 	tier.Integration(t)
 	r, hosts := ready(t, sqlite(t), 1, roomFor(7), patient)
 	var made, full atomic.Int64
@@ -71,6 +72,7 @@ func TestAThousandCreatesForSevenPlaces(t *testing.T) {
 }
 
 func TestFiveMastersNeverOversell(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, roomFor(5), patient)
 		var made, full atomic.Int64
@@ -100,6 +102,7 @@ func TestFiveMastersNeverOversell(t *testing.T) {
 
 // What a full disk says of its host holds for the rest of the request.
 func TestAHostThatFailedIsNotChosenAgain(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 3, plenty)
 	for _, h := range hosts {
 		h.set(func(h *fakeHost) {
@@ -117,6 +120,7 @@ func TestAHostThatFailedIsNotChosenAgain(t *testing.T) {
 
 // A code of class reuse stays on its host, which knows the sandbox by its id.
 func TestACodeOfClassReuseStaysOnItsHost(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	r.m.Retry(func(c *scheduler.RetryConfig) { c.Reuse = []int{fault.RuntimeFailed.RetCode()} })
 	var asked atomic.Int64
@@ -142,6 +146,7 @@ func TestACodeOfClassReuseStaysOnItsHost(t *testing.T) {
 
 // Every host is cordoned after the view was read: none is called.
 func TestTheGateBeforeTheCall(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 3, plenty)
 		r.crash()
@@ -177,6 +182,7 @@ func TestTheGateBeforeTheCall(t *testing.T) {
 
 // Reports that say that nothing is used make nobody sell what is not there.
 func TestReportsOfNothingOversellNothing(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, roomFor(3), patient)
 	hosts[0].set(func(h *fakeHost) {
 		h.report = func(q *cubeapi.HostStatusRequest) { q.Allocated, q.Sandboxes = host.Resources{}, 0 }
@@ -198,6 +204,7 @@ func TestReportsOfNothingOversellNothing(t *testing.T) {
 
 // A host that cannot be reached proves nothing about what it has.
 func TestADeleteIsNoSuccessBeforeTheHostSaysSo(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	h.away()
 	refused(t, r.api.DeleteSandbox(t.Context(), id), fault.HostUnreachable)
@@ -209,6 +216,7 @@ func TestADeleteIsNoSuccessBeforeTheHostSaysSo(t *testing.T) {
 }
 
 func TestADirectHost(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	debug := map[string]string{client.AnnotationDebug: "TRUE"}
 	force := map[string]string{client.AnnotationDebug: "true", client.AnnotationForce: "true"}
@@ -253,6 +261,7 @@ func TestADirectHost(t *testing.T) {
 
 // What kept hosts out stands in the refusal, and when to come again in its head.
 func TestARefusalSaysWhatKeptHostsOut(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 2, roomFor(1))
 	q, err := http.NewRequestWithContext(t.Context(), http.MethodPost, r.front.URL+cubeapi.PathSandbox, strings.NewReader(`{"template_id":"base","containers":[{"resources":{"cpu":"3"}}]}`))
 	must(t, err)

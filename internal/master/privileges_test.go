@@ -14,6 +14,7 @@ import (
 // What a template says of privileges counts; directories of the host are those
 // of both. The host decides, and its word reaches the caller.
 func TestPrivilegesReachTheHost(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	r.template(alias("strict"), func(q *client.FromImageRequest) {
 		q.Overrides = &client.ContainerOverride{

@@ -16,6 +16,7 @@ import (
 // One job works on a template at a time, whichever master was asked: the same
 // request gets the same job, another is refused.
 func TestTwoMastersHaveOneRedo(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn, func(c *config.Config) { c.Master.DistributeTimeout = time.Minute })
 		r.start()
@@ -83,6 +84,7 @@ func TestTwoMastersHaveOneRedo(t *testing.T) {
 // A master that ends in the middle of a redo leaves a job that the next one
 // brings to its end.
 func TestARedoSurvivesACrashAtEachStep(t *testing.T) {
+	t.Parallel()
 	for _, lost := range []bool{false, true} {
 		for _, step := range []string{"master.redo.after_commit", "master.resume.after_targets", "master.resume.after_host", "master.resume.after_distribute", "master.resume.after_publish"} {
 			t.Run(fmt.Sprintf("%s lost %t", step, lost), func(t *testing.T) {
@@ -114,6 +116,7 @@ func TestARedoSurvivesACrashAtEachStep(t *testing.T) {
 
 // A request that reaches two masters at once is one job.
 func TestTwoMastersHaveOneCreate(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -155,6 +158,7 @@ func TestTwoMastersHaveOneCreate(t *testing.T) {
 // What becomes of job and template, by how many hosts take it again and how
 // many had it before.
 func TestTheMatrixOfRedos(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name           string
 		had, take      [2]bool // hosts that hold it before the redo; hosts that take it

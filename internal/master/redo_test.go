@@ -75,6 +75,7 @@ func (r *rig) shown(id string) client.Template {
 // A host that had lost the bytes, and said so, is chosen as soon as a redo has
 // brought them back: its next report may be a while.
 func TestWhatARedoBroughtIsUsedAtOnce(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	h := hosts[0]
 	h.hush()
@@ -96,6 +97,7 @@ func TestWhatARedoBroughtIsUsedAtOnce(t *testing.T) {
 
 // A redo uses the bytes that are there, and asks no builder.
 func TestARedoReusesReadyBytes(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -185,6 +187,7 @@ func (r *rig) reports(h *fakeHost, artifact string) (n int) {
 // What is being built, or removed, or not described in full, is never reused:
 // it would be half an image.
 func TestARedoNeverReusesWhatIsNotReady(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -228,6 +231,7 @@ func TestARedoNeverReusesWhatIsNotReady(t *testing.T) {
 
 // Bytes of another size are not the artifact's, and are built again.
 func TestARedoLooksAtTheSizeBeforeItReuses(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -246,6 +250,7 @@ func TestARedoLooksAtTheSizeBeforeItReuses(t *testing.T) {
 // Bytes of the right size that hosts find corrupt are read by the template
 // centre, and an artifact that is not what its row says is no more reused.
 func TestBytesThatHostsFindCorruptAreBuiltAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -267,6 +272,7 @@ func TestBytesThatHostsFindCorruptAreBuiltAgain(t *testing.T) {
 
 // Whatever refuses a redo does so before anything is touched.
 func TestARedoRefusesBeforeItTouchesAnything(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -362,6 +368,7 @@ func (r *rig) everything() string {
 
 // A redo that fails on every host ends, and leaves what was good as it was.
 func TestARedoThatFailsEverywhereKeepsWhatWasGood(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -405,6 +412,7 @@ func TestARedoThatFailsEverywhereKeepsWhatWasGood(t *testing.T) {
 // A template that never came to be is brought to its end by a redo, with the
 // alias that its create asked for.
 func TestARedoEndsACreateThatFailed(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -432,6 +440,7 @@ func TestARedoEndsACreateThatFailed(t *testing.T) {
 // The alias is the operator's since the template exists: a redo gives back none
 // that was taken away or moved.
 func TestARedoResurrectsNoAlias(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -467,6 +476,7 @@ func TestARedoResurrectsNoAlias(t *testing.T) {
 // Bytes that the store has lost are built again from the very image; other
 // bytes than before (a new guest) come to every host that had the old ones.
 func TestARedoBuildsLostBytesAgain(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()

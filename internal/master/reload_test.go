@@ -80,6 +80,7 @@ const (
 )
 
 func TestABadFileOfRulesStopsTheStart(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rules.yaml")
 	if _, err := startRuled(t, path); !errors.Is(err, fault.BadConfig) || !strings.Contains(err.Error(), "master.scheduler_config") {
 		t.Errorf("a file that is not there: %v", err)
@@ -99,6 +100,7 @@ func TestABadFileOfRulesStopsTheStart(t *testing.T) {
 // A good change is taken, a bad one is told once and changes nothing, and what
 // is only half written is not taken for a change.
 func TestTheLastGoodRulesHold(t *testing.T) {
+	t.Parallel()
 	r := newRuled(t, pickHighest)
 	first := r.show()
 	if !first.Valid || first.Path != r.path || !strings.Contains(first.Rules, "least_select_name: highest") || first.Hash == "" {
@@ -159,6 +161,7 @@ func TestTheLastGoodRulesHold(t *testing.T) {
 // What is no file keeps nobody waiting, and an emptied file is no wish for the
 // defaults.
 func TestWhatIsNoFileOfRulesChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRuled(t, pickHighest)
 	first := r.show()
 	for want, put := range map[string]func() error{
@@ -179,6 +182,7 @@ func TestWhatIsNoFileOfRulesChangesNothing(t *testing.T) {
 
 // What rules have learned outlives them.
 func TestARulesChangeForgetsNobody(t *testing.T) {
+	t.Parallel()
 	r := newRuled(t, "scheduler: {breaker: {min_calls: 2, pause: 1h, max_pause: 1h}}\ncubelet_conf: {retry_burst: 10, retry_share: 0}\n")
 	if n := r.Fail("host-a", 4); n != 4 || !r.Out("host-a") {
 		t.Fatalf("%d retries, out %v", n, r.Out("host-a"))
@@ -212,6 +216,7 @@ func TestARulesChangeForgetsNobody(t *testing.T) {
 
 // A master that runs finds a change by itself.
 func TestAMasterLooksByItself(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rules.yaml")
 	must(t, os.WriteFile(path, []byte(pickHighest), 0o600))
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Master.SchedulerConfig = path })
@@ -240,6 +245,7 @@ func fleetOf(n int) *scheduler.View {
 // Scores that are asked for decide, as far as they may; without them, or with a
 // scorer that fails, the choice is what it would have been.
 func TestExternalScoresDecideAsFarAsTheyMay(t *testing.T) {
+	t.Parallel()
 	var favourite atomic.Value
 	var asked atomic.Int64
 	favourite.Store("h004")

@@ -35,6 +35,7 @@ func (r *rig) becomes(id, status string) client.Template {
 // A template that only some hosts took becomes READY when the others do, with
 // bytes and rows, and without anybody's request.
 func TestAPartlyReadyTemplateIsRepaired(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start(repairing)
@@ -64,6 +65,7 @@ func TestAPartlyReadyTemplateIsRepaired(t *testing.T) {
 
 // A template that failed on every host comes back with its hosts.
 func TestAFailedTemplateIsRepaired(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -82,6 +84,7 @@ func TestAFailedTemplateIsRepaired(t *testing.T) {
 // A host that joins later gets the templates that are meant for it, and no
 // others; a cordoned one gets none until it is let in.
 func TestAHostThatJoinsLaterIsServed(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start(repairing)
@@ -112,6 +115,7 @@ func TestAHostThatJoinsLaterIsServed(t *testing.T) {
 
 // After a host lost its disk the templates come back to it.
 func TestAHostThatLostItsBytesIsServedAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(repairing)
 	h := r.host(0, plenty)
@@ -123,6 +127,7 @@ func TestAHostThatLostItsBytesIsServedAgain(t *testing.T) {
 
 // A host that fails again and again is asked ever less often, and says why.
 func TestABadHostIsBackedOff(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(func(p *running) { p.Repair(often); p.RepairPause(often, time.Hour) })
 	r.host(0, plenty)
@@ -151,6 +156,7 @@ func TestABadHostIsBackedOff(t *testing.T) {
 
 // A template whose last bad host was removed is READY: nothing lacks any more.
 func TestATemplateIsWhatItsReplicasMakeOfIt(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(repairing)
 	r.host(0, plenty)
@@ -168,6 +174,7 @@ func TestATemplateIsWhatItsReplicasMakeOfIt(t *testing.T) {
 // What is brought to a host while it is removed from the books leaves no replica
 // of it: the template would lack it for ever.
 func TestARemovedHostHasNoReplica(t *testing.T) {
+	t.Parallel()
 	for name, came := range map[string]error{"it came": nil, "it failed": fault.New(fault.DataDirUnusable, "disk")} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
@@ -207,6 +214,7 @@ func TestARemovedHostHasNoReplica(t *testing.T) {
 // A repair does not resurrect what is deleted under it, and a delete finds what
 // a repair placed.
 func TestADeleteWinsOverARepair(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start(repairing)
@@ -247,6 +255,7 @@ func TestADeleteWinsOverARepair(t *testing.T) {
 // A repair that a host holds up says nothing of a template that is gone
 // meanwhile: neither a line of its job nor a replica.
 func TestARepairLeavesNoRowOfADeletedTemplate(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start(func(p *running) { repairing(p); p.CollectEvery(time.Hour); p.CollectedNow() })
@@ -290,6 +299,7 @@ func TestARepairLeavesNoRowOfADeletedTemplate(t *testing.T) {
 // A ready row whose bytes are gone is noticed, and the bytes are built again
 // from the very image.
 func TestAReadyArtifactWithoutBytesHeals(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start(repairing)
@@ -321,6 +331,7 @@ func TestAReadyArtifactWithoutBytesHeals(t *testing.T) {
 // What cannot be built again by itself says so, and goes on serving from the
 // hosts that hold it.
 func TestLostBytesThatCannotBeBuiltAreTold(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		config func(*config.Config)
 		image  func(*client.FromImageRequest)
@@ -349,6 +360,7 @@ func TestLostBytesThatCannotBeBuiltAreTold(t *testing.T) {
 // An artifact of which nothing can be told keeps no other from being looked at,
 // nor lost ones from being built again.
 func TestWhatCannotBeToldHidesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(repairing)
 	r.host(0, plenty)
@@ -368,6 +380,7 @@ func TestWhatCannotBeToldHidesNothing(t *testing.T) {
 
 // A template centre, or a store, that does not answer proves nothing.
 func TestWhatCannotBeToldChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(repairing)
 	h := r.host(0, plenty)
@@ -397,6 +410,7 @@ func TestWhatCannotBeToldChangesNothing(t *testing.T) {
 // A built job is resumed from its rows, also when its bytes are in S3: no file
 // is looked for.
 func TestABuiltJobWithBytesInS3IsResumed(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		crash, reached := crashAt("master.built.after_commit")

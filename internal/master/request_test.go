@@ -51,6 +51,7 @@ const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 
 // What follows a commit stays within the trace of its request.
 func TestMessagesKeepTheirTrace(t *testing.T) {
+	t.Parallel()
 	flush, err := telemetry.Setup(t.Context(), config.Telemetry{}, "test")
 	must(t, err)
 	defer func() { must(t, flush(context.Background())) }()
@@ -76,6 +77,7 @@ func TestMessagesKeepTheirTrace(t *testing.T) {
 }
 
 func TestNoPasswordIsQuoted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	for _, ref := range []string{"user:secret@registry.local/base:1", "https://user:secret@registry.local/base:1", "https://secret@registry.local/UPPER"} {
@@ -99,6 +101,7 @@ func TestNoPasswordIsQuoted(t *testing.T) {
 }
 
 func TestASandboxHasItsTime(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, stays := one(t, dsn)
 		ask := func(seconds int64) (client.SandboxResponse, error) {
@@ -126,6 +129,7 @@ func TestASandboxHasItsTime(t *testing.T) {
 }
 
 func TestAnInstanceTypeIsHeard(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	_, err := r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "base", InstanceType: "other"})
 	refused(t, err, fault.NoHost)
@@ -135,6 +139,7 @@ func TestAnInstanceTypeIsHeard(t *testing.T) {
 
 // The same request again makes no second sandbox.
 func TestOneRequestIsOneSandbox(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 1, plenty, patient)
 		q := client.SandboxCreateRequest{RequestID: "req-one", TemplateID: "base", Labels: map[string]string{"a": "1"}}
@@ -170,6 +175,7 @@ func TestOneRequestIsOneSandbox(t *testing.T) {
 
 // A request that failed left nothing: sent again, it is the first.
 func TestARequestThatFailedCanBeSentAgain(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	q := client.SandboxCreateRequest{RequestID: "req-one", TemplateID: "base"}
 	hosts[0].set(func(h *fakeHost) {
@@ -190,6 +196,7 @@ func TestARequestThatFailedCanBeSentAgain(t *testing.T) {
 // What the board says is shown before the report comes, and a board that is
 // away is no failure.
 func TestAJobShowsTheBoard(t *testing.T) {
+	t.Parallel()
 	addr := service.Redis(t)
 	r := newRig(t, sqlite(t), func(c *config.Config) { c.Redis.Addr = addr })
 	r.center.set(func(c *fakeCenter) { c.idle = true })
@@ -214,6 +221,7 @@ func TestAJobShowsTheBoard(t *testing.T) {
 // Failed jobs of which no template came, and messages that were given up, are
 // counted and then forgotten.
 func TestWhatFailedIsForgotten(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.center.set(func(c *fakeCenter) { c.refuse = fault.New(fault.InvalidInput, "no") })
@@ -247,6 +255,7 @@ func TestWhatFailedIsForgotten(t *testing.T) {
 // Tries on a template that failed are forgotten once a later one was made, so
 // that repairs which fail for ever do not fill the books; its newest stays.
 func TestFailedTriesAreForgotten(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(func(p *running) { p.KeepFailed(time.Millisecond) })
 	r.host(0, plenty)

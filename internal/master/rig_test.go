@@ -1,6 +1,7 @@
 package master_test
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -44,6 +45,14 @@ const (
 func fallBehind() { <-time.After(lag) }
 
 var lag, _ = time.ParseDuration(os.Getenv("TEST_LAG")) // none if it is not set
+
+// loopInterval is the period of a rig's sweeps, outbox polls and heartbeats. They cost more CPU
+// time than most tests' own work, so they are no more frequent than this.
+var loopInterval = cmp.Or(lag, 300*time.Millisecond)
+
+// Closing an httptest.Server closes the default transport's idle connections, and that can break
+// a request of a parallel test.
+func init() { http.DefaultClient.Transport = &http.Transport{} }
 
 // face is an address that outlives the process behind it.
 type face struct {
@@ -137,7 +146,7 @@ func newRig(t *testing.T, dsn string, change ...func(*config.Config)) *rig {
 	c.Auth = config.Auth{APIKey: apiKey, CallbackToken: callbackToken, HostToken: hostToken}
 	c.Master.Addr, c.Master.DownloadBaseURL, c.Master.TemplateCenterAddr = r.front.URL, r.front.URL, r.center.front.URL
 	c.Master.CreateTimeout, c.Master.DistributeTimeout = 6*time.Second, 6*time.Second
-	c.Master.SweepInterval, c.Master.BuiltStaleAfter = 100*time.Millisecond, 300*time.Millisecond
+	c.Master.SweepInterval, c.Master.BuiltStaleAfter = loopInterval, 300*time.Millisecond
 	c.Master.HostStaleAfter = 30 * time.Second // a loaded machine makes nobody sick
 	for _, f := range change {
 		f(&c)
@@ -173,7 +182,7 @@ func (r *rig) process(change ...func(*running)) *running {
 	var err error
 	p.Master, err = master.New(master.Deps{Config: r.cfg, Store: p.db, Log: slog.New(slog.NewTextHandler(io.MultiWriter(r.said, testLog{r.t}), &slog.HandlerOptions{Level: slog.LevelDebug})), Metrics: prometheus.NewRegistry()})
 	must(r.t, err)
-	p.Quicken()
+	p.Quicken(loopInterval)
 	for _, f := range change {
 		f(p)
 	}
@@ -247,7 +256,7 @@ func refused(t *testing.T, err error, code *fault.Code) {
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	late := time.After(time.Minute)
-	for poll := backoff.New(5*time.Millisecond, 40*time.Millisecond); !holds(); {
+	for poll := backoff.New(15*time.Millisecond, 120*time.Millisecond); !holds(); {
 		select {
 		case <-late:
 			t.Fatalf("it never came to be: %s", what)

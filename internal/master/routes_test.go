@@ -126,6 +126,7 @@ var contract = []string{
 }
 
 func TestTheRoutesAreTheContract(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	var have []string
 	for _, one := range r.start().Routes() {
@@ -155,6 +156,7 @@ func TestTheRoutesAreTheContract(t *testing.T) {
 }
 
 func TestTheDocumentIsThatOfTheRoutes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	m := r.start()
 	text, err := m.Document()
@@ -214,6 +216,7 @@ func call(t *testing.T, r *rig, route string, header http.Header) (int, string) 
 // Every call that is not open refuses whoever has no secret, or another's, and
 // refuses everybody when there is no secret to compare with.
 func TestEveryCallFailsClosed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	unset := newRig(t, sqlite(t), func(c *config.Config) { c.Auth = config.Auth{} })
 	unset.start()
@@ -244,6 +247,7 @@ func TestEveryCallFailsClosed(t *testing.T) {
 
 // A parameter that the document says must be there is asked for.
 func TestWhatIsRequiredIsAskedFor(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	for _, one := range r.start().Routes() {
 		if one.Security != "apiKey" || len(one.Required) == 0 {

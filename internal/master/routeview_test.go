@@ -12,6 +12,7 @@ import (
 // A proxy is told where a sandbox is in each state, hears of each change, also
 // of those that another master made, and wakes what traffic may wake.
 func TestProxiesHearOfRoutes(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()

@@ -61,6 +61,7 @@ func (r *rig) state(id string) sandbox.State {
 }
 
 func TestSandboxesAreListed(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	second, err := r.create("base")
 	must(t, err)
@@ -92,6 +93,7 @@ func TestSandboxesAreListed(t *testing.T) {
 }
 
 func TestWhatIsNotThereIsNotFound(t *testing.T) {
+	t.Parallel()
 	r, _, id := one(t, sqlite(t))
 	refused(t, r.api.DeleteSandbox(t.Context(), "i000000000000000000000000"), fault.SandboxNotFound)
 	refused(t, r.api.DeleteSandbox(t.Context(), ""), fault.InvalidInput)
@@ -117,7 +119,7 @@ func TestWhatIsNotThereIsNotFound(t *testing.T) {
 
 // "Cannot tell" is never "gone".
 func TestADeleteOfAHostThatIsAwayGoesOnBehind(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		h.away()
@@ -134,7 +136,7 @@ func TestADeleteOfAHostThatIsAwayGoesOnBehind(t *testing.T) {
 }
 
 func TestADeleteSurvivesACrash(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, id := one(t, dsn)
 		r.crash()
@@ -151,6 +153,7 @@ func TestADeleteSurvivesACrash(t *testing.T) {
 }
 
 func TestRowsFollowTheHosts(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, h, lost := one(t, dsn)
 		a, err := r.create("base")
@@ -176,6 +179,7 @@ func TestRowsFollowTheHosts(t *testing.T) {
 }
 
 func TestSandboxesInNoBookAreRemoved(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	h.set(func(h *fakeHost) { h.boxes["istranger"] = &hostpb.Sandbox{SandboxId: "istranger"} })
 	eventually(t, "the stranger goes", func() bool { return len(h.live()) == 1 })
@@ -189,6 +193,7 @@ func TestSandboxesInNoBookAreRemoved(t *testing.T) {
 }
 
 func TestRowsOfTheEndedAreForgotten(t *testing.T) {
+	t.Parallel()
 	r, _, id := one(t, sqlite(t))
 	must(t, r.api.DeleteSandbox(t.Context(), id))
 	r.crash()
@@ -197,6 +202,7 @@ func TestRowsOfTheEndedAreForgotten(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	for name, data := range map[string]string{"/tmp/a": "hello", "/tmp/empty": "", "/tmp/large": strings.Repeat("x", 1<<20+7)} {
 		n, err := r.api.WriteFile(t.Context(), id, name, strings.NewReader(data))
@@ -229,6 +235,7 @@ func TestFiles(t *testing.T) {
 
 // A caller that ends its sending early, and still waits for the answer.
 func TestAShortUploadIsNotStored(t *testing.T) {
+	t.Parallel()
 	r, h, id := one(t, sqlite(t))
 	c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", r.front.Listener.Addr().String())
 	must(t, err)
@@ -253,6 +260,7 @@ type brokenReader struct{}
 func (brokenReader) Read([]byte) (int, error) { return 0, errors.New("the disk broke") }
 
 func TestHostsAreSeen(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -294,6 +302,7 @@ func TestHostsAreSeen(t *testing.T) {
 // A host that starts again may be another than the one that was ready: it is
 // not chosen before it says so.
 func TestAHostThatRegistersAgainIsNotReadyYet(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	h := hosts[0]
 	h.hush()
@@ -316,6 +325,7 @@ func TestAHostThatRegistersAgainIsNotReadyYet(t *testing.T) {
 
 // What a host says of another peer is not the host being away.
 func TestAHostsOwnWordKeepsItsCode(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	hosts[0].set(func(h *fakeHost) {
 		h.create = func(context.Context) error { return fault.New(fault.PeerUnavailable, "download") }
@@ -340,6 +350,7 @@ func TestAHostsOwnWordKeepsItsCode(t *testing.T) {
 }
 
 func TestHealthNeedsNoDatabase(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	m := r.start()
 	must(t, m.db.Close())

@@ -46,6 +46,7 @@ func reasons(d client.Decision) client.Decision {
 }
 
 func TestADryRunIsTheDecisionOfACreate(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := ready(t, dsn, 3, plenty)
 		chosen := map[string]bool{}
@@ -87,6 +88,7 @@ func TestADryRunIsTheDecisionOfACreate(t *testing.T) {
 
 // The other way round: what a dry run says is what the next create does.
 func TestTheNextCreateDoesWhatTheDryRunSaid(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 2, plenty)
 	bigger := plenty
 	bigger.MilliCPU, bigger.MemBytes = 2*plenty.MilliCPU, 2*plenty.MemBytes
@@ -111,6 +113,7 @@ func TestTheNextCreateDoesWhatTheDryRunSaid(t *testing.T) {
 }
 
 func TestADryRunLeavesNothing(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, roomFor(1))
 	for range 10 {
 		_, err := r.api.ScheduleDryRun(t.Context(), base, client.ScheduleQuery{})
@@ -132,6 +135,7 @@ func TestADryRunLeavesNothing(t *testing.T) {
 }
 
 func TestADryRunSaysWhyNoHostFits(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 2, roomFor(2))
 	big := base
 	big.Containers = []client.Container{{Resources: &client.ResourceSpec{CPU: "1", Mem: "1536Mi"}}}
@@ -207,6 +211,7 @@ func TestADryRunSaysWhyNoHostFits(t *testing.T) {
 }
 
 func TestOlderToolsAskForAFakeCreate(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, roomFor(1))
 	ask := func(body string) (int, map[string]any) {
 		status, text := post(t, r.front.URL+cubeapi.PathFakeCreate, cubeapi.HeaderAPIKey, apiKey, body)
@@ -226,6 +231,7 @@ func TestOlderToolsAskForAFakeCreate(t *testing.T) {
 }
 
 func TestEachAttemptIsRemembered(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty, patient)
 		for _, h := range hosts[:1] {
@@ -267,6 +273,7 @@ func TestEachAttemptIsRemembered(t *testing.T) {
 }
 
 func TestWhatIsKeptOfADecisionIsBounded(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("x", 300)
 	var d client.Decision
 	var term []client.LabelRequirement
@@ -294,6 +301,7 @@ func TestWhatIsKeptOfADecisionIsBounded(t *testing.T) {
 // What a master remembers is a trace, and its hosts are a fleet, that a
 // simulation replays.
 func TestWhatWasDoneCanBeSimulated(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 2, roomFor(2), patient)
 	var made []string
 	for range 4 {

@@ -23,6 +23,7 @@ func (r *rig) snapshot(id string) *client.Snapshot {
 // Snapshots are kept beside their sandbox, outlive it, make others, and are
 // where it can go back to.
 func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -85,7 +86,7 @@ func TestSnapshotsAreKeptAndBegunWith(t *testing.T) {
 // An answer that is lost, a master that ends and a request that comes again make
 // one snapshot.
 func TestASnapshotIsMadeOnce(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	lost := once(errLostAnswer)
@@ -128,6 +129,7 @@ func TestASnapshotIsMadeOnce(t *testing.T) {
 // What a host refuses has failed, and says why; what it lost is told of as lost;
 // what is in no book is removed; a delete reaches a host that was away.
 func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.set(func(h *fakeHost) {
@@ -163,6 +165,7 @@ func TestSnapshotsAreHeldAgainstTheirHost(t *testing.T) {
 
 // Clones begin as their sandbox is, all or none, and leave no snapshot.
 func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.note(id, "now")
@@ -204,6 +207,7 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 
 // Snapshots whose time is up go by themselves, and with a host that is removed.
 func TestSnapshotsEnd(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	r.m.stop()
@@ -238,6 +242,7 @@ func TestSnapshotsEnd(t *testing.T) {
 // Many callers at once see one order of lives: nothing is lost, and the row and
 // the host agree in the end.
 func TestManyCallersOfOneLife(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -276,6 +281,7 @@ func TestManyCallersOfOneLife(t *testing.T) {
 
 // What an update took from a sandbox, its clones and theirs do not get back.
 func TestClonesHaveTheUpdatedNetwork(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	yes, no := true, false
 	open := &client.NetworkConfig{AllowInternetAccess: &yes}

@@ -14,6 +14,7 @@ import (
 // I1 (spec section 3.7): of one template spec one job is active, whichever
 // master is asked, also when it is built and not yet distributed.
 func TestOneActiveJobPerSpec(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -105,6 +106,7 @@ func TestOneActiveJobPerSpec(t *testing.T) {
 
 // A request that joined a job whose template was deleted since is a new one.
 func TestARequestOutlivesTheJobItJoined(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -130,6 +132,7 @@ func TestARequestOutlivesTheJobItJoined(t *testing.T) {
 // The next version of a template takes its alias when it is ready; of two that
 // are made, the one that was asked for last has it, whichever ends first.
 func TestTheLastToAskHasTheAlias(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()

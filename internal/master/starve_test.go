@@ -16,6 +16,7 @@ import (
 // Jobs that cannot go on yet, since hosts may still come, hide none behind them:
 // more than a round of the sweep takes are in front.
 func TestJobsThatWaitHoldUpNone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	r.host(0, plenty)
@@ -66,6 +67,7 @@ func TestJobsThatWaitHoldUpNone(t *testing.T) {
 // Public jobs that wait their turn hide no private one behind them: only the
 // master can hand over its credentials again.
 func TestPublicJobsThatWaitHideNoPrivateOne(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.center.set(func(c *fakeCenter) { c.idle = true })
 	r.update(func(ctx context.Context, tx *store.Tx) error {

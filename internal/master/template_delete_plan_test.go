@@ -44,6 +44,7 @@ func (r *rig) gone(id, artifact string) {
 // rest when the host is back or when an operator says that it is gone
 // (reports 1621, 822).
 func TestADeadHostBlocksNoDelete(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(r *rig, h *fakeHost){
 		"it returns": func(_ *rig, h *fakeHost) { h.back(); h.speak() },
 		"it is removed": func(r *rig, h *fakeHost) {
@@ -89,6 +90,7 @@ func TestADeadHostBlocksNoDelete(t *testing.T) {
 
 // A host refuses while a sandbox still maps the file: it is asked again.
 func TestAHostThatStillUsesTheBytesIsAskedAgain(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
@@ -109,6 +111,7 @@ func TestAHostThatStillUsesTheBytesIsAskedAgain(t *testing.T) {
 
 // A job that is stuck does not make a template undeletable (reports 66, 275).
 func TestForceEndsAStuckJob(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	_, err := r.api.DeleteTemplateWithOptions(t.Context(), client.TemplateDeleteRequest{TemplateID: q.TemplateID})
 	refused(t, err, fault.AttemptInProgress)
@@ -125,6 +128,7 @@ func TestForceEndsAStuckJob(t *testing.T) {
 // A delete by force while the bytes are being brought to a host leaves nothing,
 // whatever the host does afterwards.
 func TestForceEndsADistribution(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -182,6 +186,7 @@ func (r *rig) raw(body string) (int, client.TemplateDeleteResponse) {
 // Who is in the way is named, in words and as a list; force takes nothing from
 // users (report 1621).
 func TestARefusedDeleteNamesItsUsers(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	var boxes []string
 	for range 3 {
@@ -207,6 +212,7 @@ func TestARefusedDeleteNamesItsUsers(t *testing.T) {
 }
 
 func TestADryRunOfADeleteChangesNothing(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 2, plenty)
 	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
@@ -235,6 +241,7 @@ func TestADryRunOfADeleteChangesNothing(t *testing.T) {
 // Deletes that cannot go on, because their host is away, hold up none behind
 // them: more than one round of a sweep takes are in front.
 func TestDeletesThatWaitHoldUpNone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	const many = 150
 	dead := host.ID("host-dead")
@@ -305,7 +312,7 @@ func addDeleting(ctx context.Context, tx *store.Tx, i int) (template.ArtifactID,
 
 // A caller that has waited enough is answered although a host has not.
 func TestADeleteAnswersThoughAHostHangs(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
@@ -330,6 +337,7 @@ func TestADeleteAnswersThoughAHostHangs(t *testing.T) {
 // A delete by force that ends a redo lets what that has built go too, although
 // nobody lives who would.
 func TestForceTakesWhatARedoHasBuilt(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn, func(c *config.Config) { c.Master.BuiltStaleAfter = time.Hour })
 		var alone atomic.Bool

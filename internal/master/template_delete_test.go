@@ -32,6 +32,7 @@ func noRows(t *testing.T, r *rig, j *client.Job) {
 }
 
 func TestADeletedTemplateLeavesNothing(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
 		d, err := r.api.GetTemplate(t.Context(), "base")
@@ -52,6 +53,7 @@ func TestADeletedTemplateLeavesNothing(t *testing.T) {
 }
 
 func TestATemplateInUseIsNotDeleted(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := ready(t, dsn, 1, plenty)
 		a, err := r.create("base")
@@ -74,6 +76,7 @@ func TestATemplateInUseIsNotDeleted(t *testing.T) {
 }
 
 func TestATemplateThatIsBeingMadeIsNotDeleted(t *testing.T) {
+	t.Parallel()
 	r, q := waiting(t)
 	refused(t, r.api.DeleteTemplate(t.Context(), q.TemplateID), fault.AttemptInProgress)
 	must(t, r.center.report.Job(t.Context(), q.JobID, cubeapi.JobReport{Status: "FAILED", ErrorMessage: "it broke"}))
@@ -86,6 +89,7 @@ func TestATemplateThatIsBeingMadeIsNotDeleted(t *testing.T) {
 
 // Two templates of equal bytes: the bytes stay until the last one goes.
 func TestSharedBytesStayForTheLast(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	second := r.template(alias("second"))
 	must(t, r.api.DeleteTemplate(t.Context(), "base"))
@@ -102,6 +106,7 @@ func TestSharedBytesStayForTheLast(t *testing.T) {
 // A host that is away leaves the template DELETING: out of use at once, gone
 // when the host is back.
 func TestADeleteWaitsForItsHosts(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, hosts := ready(t, dsn, 2, plenty)
 		d, err := r.api.GetTemplate(t.Context(), "base")
@@ -132,6 +137,7 @@ func TestADeleteWaitsForItsHosts(t *testing.T) {
 
 // The template centre fails to let bytes go: it is asked again.
 func TestBytesThatStayAreAskedForAgain(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	r.center.set(func(c *fakeCenter) { c.keep = fault.New(fault.StoreUnavailable, "artifact store") })
 	must(t, r.api.DeleteTemplate(t.Context(), "base"))
@@ -142,6 +148,7 @@ func TestBytesThatStayAreAskedForAgain(t *testing.T) {
 
 // The message that lets bytes go was given up: the sweep begins again.
 func TestAnArtifactThatStaysDeletingIsTakenUp(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	d, err := r.api.GetTemplate(t.Context(), "base")
 	must(t, err)
@@ -157,6 +164,7 @@ func TestAnArtifactThatStaysDeletingIsTakenUp(t *testing.T) {
 }
 
 func TestADeleteSurvivesACrashAtEachStep(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"master.delete.after_commit", "master.clean.after_host", "master.clean.after_hosts", "master.clean.after_release"} {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
@@ -185,6 +193,7 @@ func TestADeleteSurvivesACrashAtEachStep(t *testing.T) {
 // A delete and creates at once: either the delete is refused, or no sandbox
 // came to be.
 func TestADeleteAndCreatesAgree(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := ready(t, dsn, 1, plenty, patient)
 		var group sync.WaitGroup
@@ -221,6 +230,7 @@ func TestADeleteAndCreatesAgree(t *testing.T) {
 
 // A crash between a host and its row leaves bytes that no row knows.
 func TestStrayArtifactsAreRemoved(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	stray := string(template.ArtifactIDOf(sum([]byte("stray"))))
 	hosts[0].set(func(h *fakeHost) { h.artifacts[stray] = true })
@@ -233,6 +243,7 @@ func TestStrayArtifactsAreRemoved(t *testing.T) {
 }
 
 func TestAnAliasMoves(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, plenty)
 	second := r.template(alias("second"))
 	d, err := r.api.SetTemplateAlias(t.Context(), second.TemplateID, "base")

@@ -103,6 +103,7 @@ func mustBeHidden(t *testing.T, b builder, j *client.Job) {
 }
 
 func TestTemplatesBelongToTenants(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := lively(t, dsn)
 		ctx, acme, beta := t.Context(), r.builder("acme"), r.builder("beta")
@@ -156,6 +157,7 @@ func TestTemplatesBelongToTenants(t *testing.T) {
 }
 
 func TestASharedTemplate(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r, _ := lively(t, dsn)
 		ctx, acme, beta := t.Context(), r.builder("acme"), r.builder("beta")
@@ -200,6 +202,7 @@ func TestASharedTemplate(t *testing.T) {
 }
 
 func TestBuildsNeedGrants(t *testing.T) {
+	t.Parallel()
 	r, _ := lively(t, sqlite(t))
 	ctx, acme := t.Context(), r.builder("acme")
 	own := acme.build("app")

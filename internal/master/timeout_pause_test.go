@@ -14,6 +14,7 @@ import (
 )
 
 func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 2 })
 	for _, c := range []struct {
 		name     string
@@ -57,6 +58,7 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 }
 
 func TestARequestedPauseThatFailsOnlySaysSo(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
 	id := r.live()
 	h.set(func(h *fakeHost) {
@@ -69,6 +71,7 @@ func TestARequestedPauseThatFailsOnlySaysSo(t *testing.T) {
 }
 
 func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
+	t.Parallel()
 	const failures = 4
 	// If the host has heard of the attempt, the sweep makes the next; if not, the outbox repeats it.
 	for name, heard := range map[string]bool{"the answer is lost": true, "the request is lost": false} {

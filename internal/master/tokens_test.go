@@ -27,6 +27,7 @@ func (r *rig) keyOf(a template.Artifact, use string) auth.TicketKey {
 // Every hand-out carries tickets of its own, which are over soon after the time
 // that a host has; the row's token is on no wire.
 func TestEveryHandOutCarriesShortLivedTokens(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	q := hosts[0].asked(t)
 	a := r.artifact(q.GetArtifactId())
@@ -49,6 +50,7 @@ func TestEveryHandOutCarriesShortLivedTokens(t *testing.T) {
 // A host whose token is over gets another, in the same round; one that always
 // says so is not asked for ever.
 func TestAHostWhoseTokenIsOverGetsAnother(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	hosts := []*fakeHost{r.host(0, plenty), r.host(1, plenty)}
@@ -84,6 +86,7 @@ func TestAHostWhoseTokenIsOverGetsAnother(t *testing.T) {
 
 // A user gets a token when one is asked for, and only then.
 func TestAUserGetsALink(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	id := hosts[0].asked(t).GetArtifactId()
 	a := r.artifact(id)
@@ -118,6 +121,7 @@ func TestAUserGetsALink(t *testing.T) {
 // Word of a job is signed for that job and for minutes; the roles' own secret
 // still stands, as in the public system.
 func TestReportsCarryShortLivedTokens(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	j, _ := r.submitIdle()

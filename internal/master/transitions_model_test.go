@@ -34,6 +34,7 @@ func lifeSeeds(t *testing.T, n int) (seeds []uint64) {
 // that nobody deleted, none is left that somebody did, and each remembers what
 // was its own.
 func TestLivesAgainstTheModel(t *testing.T) {
+	t.Parallel()
 	for _, seed := range lifeSeeds(t, tier.Size(1, 2, 20)) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) { livesModel(t, dsn, seed) })

@@ -71,6 +71,7 @@ var errLostAnswer = fault.New(fault.HostUnreachable, "the answer was lost")
 // Stuck 39: a resume right after a pause does something; so does one while the
 // pause is under way.
 func TestAResumeRightAfterAPauseResumes(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.note(id, "kept")
@@ -98,6 +99,7 @@ func TestAResumeRightAfterAPauseResumes(t *testing.T) {
 // Stuck 40, 43: what is asked again is answered, not done again; each answer may
 // be lost.
 func TestPauseAndResumeAreAnsweredAgain(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	for range 3 {
@@ -123,6 +125,7 @@ func TestPauseAndResumeAreAnsweredAgain(t *testing.T) {
 // Stuck 41, 42: a sandbox can be deleted in every state, and one that cannot be
 // resumed can still be.
 func TestADeleteWinsInEveryState(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	paused := r.live()
 	must(t, r.pause(paused))
@@ -181,7 +184,7 @@ func TestADeleteWinsInEveryState(t *testing.T) {
 // Stuck 44, 46: a master that ends in the middle, at any step, is no matter: the
 // next one goes on; and what nobody tells of any more is taken up.
 func TestALifeGoesOnAfterTheMaster(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	for _, step := range []string{"master.life.after_commit", "master.life.after_host"} {
 		t.Run(step, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, dsn string) {
@@ -219,6 +222,7 @@ func TestALifeGoesOnAfterTheMaster(t *testing.T) {
 // Stuck 47, 48: a host that is away ends nothing: its sandboxes wait for it, and
 // say so.
 func TestASilentHostSettlesNothing(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.LifeTimeout = 500 * time.Millisecond })
 	id := r.live()
 	must(t, r.pause(id))
@@ -239,6 +243,7 @@ func TestASilentHostSettlesNothing(t *testing.T) {
 // Stuck 49, 50, 51: timeouts are enforced: kill or pause as told; a use puts them
 // off; a sandbox that its user paused waits for ever.
 func TestTimeoutsDoWhatTheySay(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	user := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "kill" })
 	must(t, r.pause(user))
@@ -295,6 +300,7 @@ func TestTimeoutsDoWhatTheySay(t *testing.T) {
 // Stuck 52, 53: labels, timeout, tokens and network outlive a pause, and lists
 // tell the truth.
 func TestWhatASandboxIsOutlivesItsPause(t *testing.T) {
+	t.Parallel()
 	r, _ := lively(t, sqlite(t))
 	yes := true
 	id := r.live(func(q *client.SandboxCreateRequest) {
@@ -336,6 +342,7 @@ func TestWhatASandboxIsOutlivesItsPause(t *testing.T) {
 
 // Stuck 54, 55: one that died, running or kept, is not shown as alive.
 func TestWhatDiedIsNotShownAsAlive(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	dead, oom, lost := r.live(), r.live(), r.live()
 	must(t, r.pause(lost))
@@ -356,6 +363,7 @@ func TestWhatDiedIsNotShownAsAlive(t *testing.T) {
 // A pause that its host refuses leaves the sandbox running, one that the driver
 // cannot do with memory is done without, unless the memory is asked for.
 func TestAPauseThatCannotKeepMemory(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	h.set(func(h *fakeHost) { h.life.noMemory = true })
@@ -379,6 +387,7 @@ func TestAPauseThatCannotKeepMemory(t *testing.T) {
 // What is paused takes disk alone of its host, and a host that is full by then
 // says so: the sandbox stays kept.
 func TestAPausedSandboxLeavesItsRoom(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, host.Resources{MilliCPU: 1000, MemBytes: 1 << 30, DiskBytes: 1 << 40, Slots: 10})
@@ -403,6 +412,7 @@ func TestAPausedSandboxLeavesItsRoom(t *testing.T) {
 // A change of the network reaches the host in the end, whatever happens to the
 // call or to the master.
 func TestANetworkChangeReachesTheHost(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	id := r.live()
 	revision := func() (n int64) {
@@ -447,6 +457,7 @@ func TestANetworkChangeReachesTheHost(t *testing.T) {
 }
 
 func TestLogsAndUsageComeFromTheHost(t *testing.T) {
+	t.Parallel()
 	r, _ := lively(t, sqlite(t))
 	id := r.live()
 	var text strings.Builder

@@ -47,6 +47,7 @@ func (h *fakeHost) creates() (trials, others []*hostpb.CreateSandboxRequest) {
 }
 
 func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -124,6 +125,7 @@ func TestATemplateWithAProbeIsTriedOnEachHost(t *testing.T) {
 }
 
 func TestTheMatrixOfTrials(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		r := newRig(t, dsn)
 		r.start()
@@ -166,6 +168,7 @@ func TestTheMatrixOfTrials(t *testing.T) {
 
 // A host that is full just now says nothing about the template.
 func TestATrialWaitsForRoom(t *testing.T) {
+	t.Parallel()
 	r, hosts := ready(t, sqlite(t), 1, roomFor(1), patient, func(c *config.Config) { c.Master.DistributeTimeout = time.Minute })
 	h := hosts[0]
 	s, err := r.create("base")
@@ -183,6 +186,7 @@ func TestATrialWaitsForRoom(t *testing.T) {
 }
 
 func TestATrialThatFindsNoRoomFailsItsReplica(t *testing.T) {
+	t.Parallel()
 	r, _ := ready(t, sqlite(t), 1, roomFor(1), patient, func(c *config.Config) { c.Master.DistributeTimeout = time.Second })
 	_, err := r.create("base")
 	must(t, err)
@@ -196,6 +200,7 @@ func TestATrialThatFindsNoRoomFailsItsReplica(t *testing.T) {
 // The master is killed in the midst of a trial: the next one finds what it left,
 // and the job comes to its end.
 func TestCrashInATrial(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {
 		for _, step := range []string{"master.trial.begun", "master.trial.made"} {
 			t.Run(step, func(t *testing.T) {
@@ -230,6 +235,7 @@ func TestCrashInATrial(t *testing.T) {
 // A trial sandbox whose master and whose job are gone is removed by the sweep,
 // later than other strangers: somebody may be at it.
 func TestALeftTrialIsSwept(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	h := r.host(0, plenty)
@@ -250,6 +256,7 @@ func TestALeftTrialIsSwept(t *testing.T) {
 }
 
 func TestACancelledTrialLeavesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t), patient)
 	r.start()
 	h := r.host(0, plenty)
@@ -279,6 +286,7 @@ func TestACancelledTrialLeavesNothing(t *testing.T) {
 // A redo of a template whose hosts have its bytes only repeats the trial; one
 // that fails there is not ready any more, and repair tries it again.
 func TestRedoRepeatsTheTrial(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start(repairing)
 	h := r.host(0, plenty)
@@ -303,6 +311,7 @@ func TestRedoRepeatsTheTrial(t *testing.T) {
 }
 
 func TestABadProbeIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sqlite(t))
 	r.start()
 	for name, p := range map[string]client.Probe{

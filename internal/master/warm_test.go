@@ -9,6 +9,7 @@ import (
 
 // A pool is of use only if it was started with what a create will ask for.
 func TestAHostIsToldWhatToKeepWarm(t *testing.T) {
+	t.Parallel()
 	r, h := lively(t, sqlite(t))
 	r.template(alias("strict"), func(q *client.FromImageRequest) {
 		q.Overrides = &client.ContainerOverride{Security: &client.SecurityContext{NoNewPrivs: true}}
