@@ -212,14 +212,14 @@ func TestRefusedDownloads(t *testing.T) {
 		})
 	}
 	// None of it stands in the way of the right one.
-	w.hold()
+	w.download()
 }
 
 // An artifact whose bytes changed under its id is fetched again; who runs from
 // the old ones goes on.
 func TestNewVersionOfAnArtifact(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t).open().hold()
+	w := newWorld(t).open().download()
 	s := w.create(request())
 	changed := bytes.Clone(template.bytes)
 	changed[len(changed)-1]++

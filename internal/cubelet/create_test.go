@@ -152,7 +152,7 @@ func TestDeleteWinsOverACreate(t *testing.T) {
 // leaves nothing.
 func TestBrokenTemplateIsUndone(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t).open().hold()
+	w := newWorld(t).open().download()
 	check(t, os.Truncate(w.path("images", artifactID+".ext4"), 4096))
 	_, err := w.host.CreateSandbox(w.ctx(), request())
 	if !errors.Is(fromGRPC(err), fault.RuntimeFailed) {

@@ -64,7 +64,8 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "4"); err != nil {
 		panic(err)
 	}
-	os.Exit(m.Run())
+	m.Run()
+	_ = os.Remove(template.file) // there may be none
 }
 
 func child(dir string) error {
@@ -127,6 +128,7 @@ var template struct {
 	once  sync.Once
 	bytes []byte
 	sum   string
+	file  string // see templateFile
 }
 
 func makeTemplate(t *testing.T) {
@@ -198,26 +200,24 @@ func (w *world) serveImage(rw http.ResponseWriter, r *http.Request) {
 		rw.WriteHeader(http.StatusUnauthorized)
 		return
 	}
-	f, err := templateFile()
-	if err == nil {
-		f, err = os.Open(fmt.Sprint("/proc/self/fd/", f.Fd())) // with an offset of its own
-	}
+	file, err := templateFile()
 	if err != nil {
 		http.Error(rw, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	defer f.Close()
-	http.ServeContent(rw, r, "image", time.Time{}, f)
+	http.ServeFile(rw, r, file)
 }
 
-// templateFile has the template's bytes. The kernel sends a file without the race detector seeing each byte.
-var templateFile = sync.OnceValues(func() (*os.File, error) {
-	f, err := os.CreateTemp("", "paddock-template-")
+// templateFile returns a file with the template's bytes, which TestMain removes. The kernel sends
+// a file without the race detector seeing each byte.
+var templateFile = sync.OnceValues(func() (string, error) {
+	f, err := os.CreateTemp("/tmp", "paddock-template-") // beside the data directories
 	if err != nil {
-		return nil, err
+		return "", err
 	}
+	template.file = f.Name()
 	_, err = f.Write(template.bytes)
-	return f, errors.Join(err, os.Remove(f.Name()))
+	return f.Name(), errors.Join(err, f.Close())
 })
 
 // open starts the cubelet in this process.
@@ -327,8 +327,21 @@ func (w *world) ctx() context.Context {
 	return ctx
 }
 
-// hold makes the host hold the image.
+// hold gives the host the image as an earlier download would have left it, because a download
+// costs more than many tests. All hosts share the file: a test that changes it must call download.
 func (w *world) hold() *world {
+	w.t.Helper()
+	file, err := templateFile()
+	check(w.t, err)
+	if os.Link(file, w.path("images", artifactID+".ext4")) == nil { // not on a small disk of the test's own
+		proof := fmt.Appendf(nil, `{"sha256":%q,"size_bytes":%d}`, template.sum, len(template.bytes))
+		check(w.t, os.WriteFile(w.path("images", artifactID+".json"), proof, 0o600))
+	}
+	return w.download()
+}
+
+// download makes the host fetch the image, unless it has it.
+func (w *world) download() *world {
 	w.t.Helper()
 	_, err := w.host.EnsureArtifact(w.ctx(), w.wanted())
 	check(w.t, err)

@@ -83,7 +83,7 @@ func TestHostReports(t *testing.T) {
 		runtimetest.Eventually(t, what, func() (is bool) { b.look(func() { is = ok() }); return is })
 	}
 	reported("a first report", func() bool { return b.reports > 0 && b.last.Ready && len(b.last.Artifacts) == 0 })
-	w.hold()
+	w.download()
 	reported("the artifact", func() bool { return len(b.last.Artifacts) == 1 && b.last.Artifacts[0] == artifactID })
 	r := request()
 	w.create(r)

@@ -169,7 +169,7 @@ func TestStopKeepsSandboxes(t *testing.T) {
 // removed; a file of somebody else's is not.
 func TestLeftoversAreRemoved(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t).open().hold()
+	w := newWorld(t).open().download()
 	w.stop()
 	check(t, os.MkdirAll(w.path("sandboxes", "i00000000000000000000000f"), 0o700))
 	check(t, os.WriteFile(w.path("sandboxes", "i00000000000000000000000f", "journal.json"), []byte(`{"id":"i0000`), 0o600))

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -44,13 +45,11 @@ const (
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(timeout)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
+	for poll := backoff.New(5*time.Millisecond, 50*time.Millisecond); !ok(); {
 		select {
 		case <-deadline:
 			t.Fatalf("waited %s for: %s", timeout, what)
-		case <-tick.C:
+		case <-time.After(poll.Next()):
 		}
 	}
 }
@@ -314,7 +313,7 @@ type rig struct {
 // newRig starts a centre. change may alter what it is made of.
 func newRig(t *testing.T, db *store.Store, change func(*templatecenter.Deps)) *rig {
 	t.Helper()
-	r := &rig{t: t, db: db, master: &master{t: t, db: db, reports: map[string][]cubeapi.JobReport{}, traces: map[string]string{}}, registry: service.Registry(t), log: testLog{t, &sync.Mutex{}, &strings.Builder{}}}
+	r := &rig{t: t, db: db, master: &master{t: t, db: db, reports: map[string][]cubeapi.JobReport{}, traces: map[string]string{}}, registry: service.SharedRegistry(t), log: testLog{t, &sync.Mutex{}, &strings.Builder{}}}
 	r.gate = newGate(t, r.registry)
 	callback := httptest.NewServer(r.master)
 	t.Cleanup(callback.Close)

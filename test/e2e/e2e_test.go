@@ -73,7 +73,7 @@ func newCluster(t *testing.T) *cluster {
 	c.subnet = nextSubnet()
 	c.env = append(os.Environ(), "PADDOCK_SANDBOX_SUBNET="+c.subnet+".0/22",
 		"PADDOCK_DATA_DIR="+filepath.Join(dir, "data"), "PADDOCK_MASTER_LISTEN="+master, "CUBE_TEMPLATE_CENTER_LISTEN="+centre, "CUBE_TEMPLATE_CENTER_ADDR=http://"+centre,
-		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
+		"PADDOCK_CUBELET_LISTEN="+service.FreeAddr(t), "PADDOCK_CUBELET_METRICS_LISTEN="+service.FreeAddr(t), "PADDOCK_PROXY_LISTEN="+service.FreeAddr(t), "PADDOCK_ON_STOP=kill", "PADDOCK_NETWORK_POOL=2", "PADDOCK_HEARTBEAT_INTERVAL=500ms", "PADDOCK_SWEEP_INTERVAL=1s", "PADDOCK_CREATE_TIMEOUT=30s",
 		"CLOUD_CONTROL_GRPC_ADDR=127.0.0.1:0", "CLOUD_CONTROL_HTTP_ADDR=127.0.0.1:0",
 		"CUBE_TEMPLATE_CENTER_RECONCILE_RUNNING_STALE_AFTER=5s", "CUBE_TEMPLATE_CENTER_RECONCILE_PENDING_STALE_AFTER=20s", "CUBE_TEMPLATE_CENTER_RECONCILE_INTERVAL=1s")
 	t.Cleanup(func() {
@@ -210,7 +210,7 @@ func (c *cluster) eventually(what string, within time.Duration, ok func() bool) 
 		if waited > within {
 			c.t.Fatalf("%s did not come within %s\n%s", what, within, c.logs())
 		}
-		<-time.After(min(100*time.Millisecond+waited/4, time.Second)) // most polls start a process
+		<-time.After(min(250*time.Millisecond+waited/3, 2*time.Second)) // most polls start a process
 	}
 }
 

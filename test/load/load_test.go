@@ -30,6 +30,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/test/cubelets"
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 const (
@@ -38,7 +39,6 @@ const (
 	each     = 5 // sandboxes that a host has room for
 	capacity = hosts * each
 	clients  = 12
-	churn    = 15 // sandboxes that each client ends and makes anew
 	seed     = 5
 )
 
@@ -325,6 +325,7 @@ func TestSeveralMastersNeverSellMoreThanThereIs(t *testing.T) {
 
 	// One ends, one is made, again and again; a third of the way through, one of
 	// the masters is killed and another takes its place.
+	churn := tier.Size(6, 15, 60) // for each client
 	var steps atomic.Int64
 	killed := sync.OnceFunc(func() {
 		r.masters[0].kill()
@@ -340,7 +341,7 @@ func TestSeveralMastersNeverSellMoreThanThereIs(t *testing.T) {
 			if _, err := r.create(ctx, h); err != nil {
 				return err
 			}
-			if steps.Add(1) == clients*churn/3 {
+			if steps.Add(1) == int64(clients*churn/3) {
 				killed()
 			}
 		}

@@ -30,19 +30,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 )
 
 // Command is the agent's name in its directory.
 const Command = "scriptagent"
 
-// Build compiles the agent and returns a directory that contains only it.
+// Build compiles the agent and returns a directory that contains only it. All tests share the
+// directory, and must not change it.
 func Build(tb testing.TB) (dir string) {
 	tb.Helper()
-	dir = tb.TempDir()
-	if err := BuildIn(dir); err != nil {
-		tb.Fatal(err)
-	}
-	return dir
+	return filepath.Dir(runtimetest.Build(tb, "test/scriptagent/cmd/scriptagent"))
 }
 
 // BuildIn compiles the agent into dir. The working directory must be inside this module.

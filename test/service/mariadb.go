@@ -24,6 +24,9 @@ import (
 // then stand in for MariaDB in every test. Debian does not carry them.
 var mysqlBin = os.Getenv("TEST_MYSQL")
 
+// logSize is also the installer's, so that the server need not resize the log when it first starts.
+const logSize = "--innodb-log-file-size=32M"
+
 // The commands that make a server's files, serve them, and talk to it.
 const (
 	installer = iota
@@ -189,7 +192,7 @@ func newMariaDB(flags []string) (*mariaDB, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
 	defer cancel()
-	install = append(install, "--user="+owner.Username, "--datadir="+filepath.Join(dir, "data"), "--tmpdir="+dir, "--skip-log-bin")
+	install = append(install, "--user="+owner.Username, "--datadir="+filepath.Join(dir, "data"), "--tmpdir="+dir, "--skip-log-bin", logSize)
 	out, err := exec.CommandContext(ctx, install[0], install[1:]...).CombinedOutput()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w: %s", install[0], err, out), os.RemoveAll(dir))
@@ -219,7 +222,7 @@ func (m *mariaDB) run(flags ...string) error {
 		"--user=" + owner.Username, "--datadir=" + filepath.Join(m.dir, "data"),
 		"--socket=" + m.socket(), "--bind-address=127.0.0.1", "--port=" + strconv.Itoa(m.port), "--skip-name-resolve", "--skip-log-bin",
 		"--tmpdir=" + m.dir, // a server that starts deletes every temporary table that it finds there
-		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=32M", "--max-connections=400",
+		"--performance-schema=OFF", "--innodb-buffer-pool-size=64M", logSize, "--max-connections=400",
 	}, flags)...)
 	if err != nil {
 		return err

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // keeper runs a server until its own standard input ends, which happens when
@@ -112,7 +114,7 @@ func (p *process) stop() error {
 func (p *process) wait(ready func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
 	defer cancel()
-	for {
+	for poll := backoff.New(20*time.Millisecond, 200*time.Millisecond); ; {
 		try, done := context.WithTimeout(ctx, 2*time.Second)
 		err := ready(try)
 		done()
@@ -125,7 +127,7 @@ func (p *process) wait(ready func(ctx context.Context) error) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("the server was not ready within %s: %w: %s", readyWithin, err, p.lastWords())
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(poll.Next()): // a try may start a client
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/tier"
@@ -32,18 +33,38 @@ http:
 func Registry(tb testing.TB) (hostport string) {
 	tb.Helper()
 	tier.Integration(tb)
-	server, err := Program("docker-registry")
+	return run(tb, "registry", registryCommand, registryReady)
+}
+
+// SharedRegistry is like Registry, but one server lasts until the test process ends. Tests that
+// run in parallel must not push different images under one name.
+func SharedRegistry(tb testing.TB) (hostport string) {
+	tb.Helper()
+	tier.Integration(tb)
+	port, err := sharedRegistry()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	command := func(dir string, port int) ([]string, []string, error) {
-		file := filepath.Join(dir, "config.yml")
-		text := fmt.Sprintf(registryConfig, filepath.Join(dir, "data"), address(port))
-		return nil, []string{server, "serve", file}, os.WriteFile(file, []byte(text), 0o600)
+	return address(port)
+}
+
+var sharedRegistry = sync.OnceValues(func() (port int, err error) {
+	_, port, err = launch("registry", registryCommand, registryReady) // its keeper stops it
+	return port, err
+})
+
+func registryCommand(dir string, port int) (env, args []string, err error) {
+	server, err := Program("docker-registry")
+	if err != nil {
+		return nil, nil, err
 	}
-	return run(tb, "registry", command, func(ctx context.Context, _ string, port int) error {
-		return get(ctx, "http://"+address(port)+"/v2/")
-	})
+	file := filepath.Join(dir, "config.yml")
+	text := fmt.Sprintf(registryConfig, filepath.Join(dir, "data"), address(port))
+	return nil, []string{server, "serve", file}, os.WriteFile(file, []byte(text), 0o600)
+}
+
+func registryReady(ctx context.Context, _ string, port int) error {
+	return get(ctx, "http://"+address(port)+"/v2/")
 }
 
 // SecureRegistry is Registry over TLS. It admits only clients that present c, which is also its own certificate.

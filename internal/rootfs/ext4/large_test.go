@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // More subdirectories than a link count can hold: the count is then 1.
 func TestManySubdirectories(t *testing.T) {
 	t.Parallel()
-	for _, n := range subdirs {
+	for _, n := range []int{64999, 64998, 64997}[:tier.Size(1, 3, 3)] {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
 			path := filepath.Join(t.TempDir(), "image")

@@ -16,17 +16,25 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 	"github.com/paddock-dev/paddock/test/backports"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // The largest image is written and verified in processes of their own, so that
 // their memory is not this one's. childEnv says what such a process does.
 const childEnv = "EXT4_TEST_CHILD"
 
+// manyNames is how many names the largest image has.
+var manyNames int
+
+// crowdNames is how many of them are in one directory: enough for an htree of two levels.
+func crowdNames() int { return max(45_000, manyNames/5) }
+
 func TestMain(m *testing.M) {
 	what := os.Getenv(childEnv)
 	if what == "" {
 		os.Exit(m.Run())
 	}
+	manyNames, _ = strconv.Atoi(os.Args[2]) // see inChild
 	if err := child(what, os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -59,7 +67,7 @@ func inChild(t *testing.T, what, path string) spent {
 	t.Helper()
 	self, err := os.Executable()
 	must(t, err)
-	cmd := exec.CommandContext(t.Context(), self, path)
+	cmd := exec.CommandContext(t.Context(), self, path, strconv.Itoa(manyNames))
 	cmd.Env = append(os.Environ(), childEnv+"="+what)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -73,12 +81,12 @@ func inChild(t *testing.T, what, path string) spent {
 // many calls fn for every entry of the largest image: a directory with a crowd
 // of files, and many with a thousand names of all kinds.
 func many(fn func(dir, name string, i int) error) error {
-	for i := range crowdNames - 1 {
+	for i := range crowdNames() - 1 {
 		if err := fn("crowd", fmt.Sprintf("entry-%06x-é", i), i); err != nil {
 			return err
 		}
 	}
-	for i, dir := crowdNames, ""; i < manyNames; i++ {
+	for i, dir := crowdNames(), ""; i < manyNames; i++ {
 		if i%1000 == 0 || dir == "" {
 			dir = fmt.Sprintf("dir-%d", i/1000)
 			continue // this one is the directory's own name
@@ -145,7 +153,7 @@ func writeMany(path string) error {
 		return err
 	}
 	l, err := w.Finish()
-	if err == nil && l.Names != manyNames {
+	if err == nil && l.Names != int64(manyNames) {
 		err = fmt.Errorf("%d names, not %d", l.Names, manyNames)
 	}
 	return err
@@ -166,7 +174,7 @@ func verifyMany(path string) error {
 		return err
 	}
 	r, err := im.Verify(context.Background())
-	if err == nil && r.Names != manyNames+1 { // and lost+found
+	if err == nil && r.Names != int64(manyNames)+1 { // and lost+found
 		err = fmt.Errorf("%d names, not %d", r.Names, manyNames+1)
 	}
 	return err
@@ -175,7 +183,8 @@ func verifyMany(path string) error {
 func TestMillion(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "image")
-	const limit = 64<<20 + 400*manyNames
+	manyNames = tier.Size(100_000, 1_000_000, 1_000_000)
+	limit := int64(64<<20 + 400*manyNames)
 	for _, what := range []string{"write", "verify"} {
 		s := inChild(t, what, path)
 		if s.Heap > limit || !raceBuild && s.Process > limit {
@@ -188,7 +197,7 @@ func TestMillion(t *testing.T) {
 	at := mount(t, path)
 	list, err := os.ReadDir(filepath.Join(at, "crowd"))
 	must(t, err)
-	if len(list) != crowdNames-1 {
+	if len(list) != crowdNames()-1 {
 		t.Errorf("the kernel lists %d names", len(list))
 	}
 	must(t, many(func(dir, name string, i int) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,15 +31,21 @@ func moduleRoot(tb testing.TB) string {
 	return dir
 }
 
+// built has the packages whose programs this process has brought up to date.
+var built sync.Map
+
 // Build compiles a static program of this module, without the race detector, and
 // returns its path. All tests share the file, so it is linked only when it is stale;
 // they must not change it.
 func Build(tb testing.TB, pkg string) string {
 	tb.Helper()
 	dir := filepath.Join(moduleRoot(tb), "bin", "test", filepath.Base(pkg))
-	must(tb, os.MkdirAll(dir, 0o755))
-	run(tb, append(os.Environ(), "CGO_ENABLED=0"), "flock", "--close", dir,
-		"go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", dir, "github.com/paddock-dev/paddock/"+pkg)
+	if _, ok := built.Load(pkg); !ok {
+		must(tb, os.MkdirAll(dir, 0o755))
+		run(tb, append(os.Environ(), "CGO_ENABLED=0"), "flock", "--close", dir,
+			"go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", dir, "github.com/paddock-dev/paddock/"+pkg)
+		built.Store(pkg, true)
+	}
 	return filepath.Join(dir, filepath.Base(pkg))
 }
 

@@ -6,7 +6,9 @@ package openapitest
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"os"
@@ -45,6 +47,8 @@ type Face struct {
 
 	mu    sync.Mutex
 	known map[string]*jsonschema.Schema
+
+	verdicts sync.Map // results of validate
 }
 
 // Read reads a document. Each of its schemas must be one.
@@ -130,6 +134,17 @@ func (f *Face) wrong(r *http.Request, seen *tee) string {
 	if !ok || r.Method == http.MethodHead || !strings.HasPrefix(seen.Header().Get("Content-Type"), "application/json") {
 		return ""
 	}
+	// A test that polls gets the same response many times.
+	key := fmt.Sprintf("%s %s %d %x", r.Method, path, seen.status, sha256.Sum256(seen.body.Bytes()))
+	why, ok := f.verdicts.Load(key)
+	if !ok {
+		why = f.validate(r, path, seen)
+		f.verdicts.Store(key, why)
+	}
+	return fmt.Sprint(why)
+}
+
+func (f *Face) validate(r *http.Request, path string, seen *tee) string {
 	var body any
 	if err := json.Unmarshal(seen.body.Bytes(), &body); err != nil {
 		return "" // broken off
