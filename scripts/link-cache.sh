@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# A -toolexec program for `go test` that keeps linked test binaries in .cache/links. Go's
-# build cache does not keep them, and linking them all takes minutes. The tests still run.
+# A -toolexec program for `go test` that keeps linked test binaries in LINK_CACHE, by default
+# paddock-links in Go's build cache. Go does not keep them, and linking them all takes minutes.
+# The tests still run.
 # usage: link-cache.sh TOOL ARG...
 [[ $1 = */link && ${TOOLEXEC_IMPORTPATH:-} = *.test ]] || exec "$@"
 
@@ -15,12 +16,13 @@ for arg; do
 	previous=$arg
 done
 [[ $out && $id ]] || exec "$@"
-dir=${0%/*}/../.cache/links/$mode/${TOOLEXEC_IMPORTPATH//\//_}
+dir=${LINK_CACHE:-$GOCACHE/paddock-links}/$mode/${TOOLEXEC_IMPORTPATH//\//_}
 kept=$dir/id${id//\//_}
-cp "$kept" "$out" 2>/dev/null && exit
+share() { ln "$@" || cp "$@"; } 2>/dev/null
+share "$kept" "$out" && exit
 
 rm -f "$out"
 "$@" || exit
 # Each package keeps only its latest binary. Failing to keep it costs only time.
-{ rm -f "$dir"/* && mkdir -p "$dir" && cp "$out" "$dir/new.$$" && mv "$dir/new.$$" "$kept"; } 2>/dev/null
+{ rm -f "$dir"/* && mkdir -p "$dir" && share "$out" "$dir/new.$$" && mv "$dir/new.$$" "$kept"; } 2>/dev/null
 exit 0

@@ -22,7 +22,7 @@ func TestLinkCacheServesOnlyCurrentBinaries(t *testing.T) {
 	expect := func(word string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "go", "test", "-trimpath", "-vet=off", "-count=1", "-v", "-toolexec", root+"/scripts/link-cache.sh", ".")
-		cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
+		cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0", "LINK_CACHE="+root+"/links")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.HasPrefix(string(out), word+"\n") {
 			t.Fatalf("got %q (%v), want %s", out, err, word)
 		}
@@ -33,7 +33,7 @@ func TestLinkCacheServesOnlyCurrentBinaries(t *testing.T) {
 		expect(word)
 	}
 
-	kept, err := filepath.Glob(root + "/.cache/links/*/*/*")
+	kept, err := filepath.Glob(root + "/links/*/*/*")
 	if err != nil || len(kept) != 1 {
 		t.Fatalf("the cache has %q (%v), want one binary", kept, err)
 	}
