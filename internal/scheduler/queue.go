@@ -275,15 +275,16 @@ func (q *Queue) Pop(instanceType string, now time.Time) (t Ticket, ok bool, late
 		}
 		q.leave(next, 0, false)
 		l.clock = max(l.clock, w.start)
-		l.served(now)
+		l.served(now, q.InFlight())
 		return w.Ticket, true, late
 	}
 }
 
-// served counts one that was let through, while others wait.
-func (l *line) served(now time.Time) {
+// served counts an admission and updates the rate. The first measurement covers one admission per
+// in-flight slot, because creates that start together also finish together.
+func (l *line) served(now time.Time, slots int) {
 	l.count++
-	if span := now.Sub(l.since).Seconds(); span >= 1 {
+	if span := now.Sub(l.since).Seconds(); span >= 1 && (l.rate > 0 || l.count >= float64(slots)) {
 		one := l.count / span
 		if l.rate > 0 {
 			one = 0.7*l.rate + 0.3*one

@@ -264,10 +264,7 @@ func TestTicketsThatAreNotServedAreGivenBack(t *testing.T) {
 
 // A time in which it went slowly is over when nobody waits any more.
 func TestASlowTimeIsForgotten(t *testing.T) {
-	q, err := scheduler.NewQueue(scheduler.DefaultQueueConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
+	q := newQueue(t, func(c *scheduler.QueueConfig) { c.InFlight = 1 })
 	at, n := now, 0
 	push := func() error {
 		n++
@@ -286,5 +283,22 @@ func TestASlowTimeIsForgotten(t *testing.T) {
 		if err := push(); err != nil {
 			t.Fatalf("turned away for what is over: %v", err)
 		}
+	}
+}
+
+// Creates that start together finish together, so the first one to finish says nothing about the rate.
+func TestRateIsMeasuredOverAllInFlightSlots(t *testing.T) {
+	q := newQueue(t, func(c *scheduler.QueueConfig) { c.InFlight = 100 })
+	push(t, q, "a", 499, now)
+	at := now.Add(2 * time.Second)
+	q.Pop("", at)
+	if err := q.Push(scheduler.Ticket{ID: "next", Tenant: "a", Deadline: at.Add(time.Minute)}, at); err != nil {
+		t.Fatalf("after one admission: %v", err)
+	}
+	for range 99 {
+		q.Pop("", at)
+	}
+	if got := q.Wait("a", ""); got != 8*time.Second {
+		t.Errorf("400 creates at 50 per second wait %s", got)
 	}
 }

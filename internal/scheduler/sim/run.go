@@ -151,6 +151,7 @@ func (r Run) Do() (Result, error) {
 		p.hosts[h.ID] = &truth{facts: h, has: map[sandbox.ID]host.Resources{}}
 		p.order = append(p.order, h.ID)
 	}
+	r.Queue.InFlight = min(r.InFlight, 1e6) // the largest that a queue accepts
 	for range r.Masters {
 		m := &master{view: scheduler.NewView(r.Hosts, epoch), ledger: scheduler.NewLedger(), budget: p.policy.Budget()}
 		if m.breakers, err = scheduler.NewBreakers(r.Breaker); err != nil {
