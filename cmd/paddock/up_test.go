@@ -104,11 +104,12 @@ func startUp(t *testing.T) *up {
 		dir: filepath.Join(dir, "data"), config: filepath.Join(dir, "paddock.yaml"), log: &output{},
 		master: service.FreeAddr(t), centre: service.FreeAddr(t), cubelet: service.FreeAddr(t), proxy: service.FreeAddr(t),
 	}
+	// The host has room for the sandboxes of all scripts at once.
 	check(t, os.WriteFile(u.config, fmt.Appendf(nil, `data_dir: %s
 log: {level: debug, format: json}
 master: {listen: %s, sweep_interval: 500ms, host_stale_after: 5s}
 templatecenter: {listen: %s, guest_binary: %s}
-cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, max_sandboxes: 16, on_stop: kill, drivers: [runsc, oci]}
+cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, capacity_cpu_milli: 2000, cpu_overcommit: 20, mem_overcommit: 3, max_sandboxes: 32, on_stop: kill, drivers: [runsc, oci]}
 proxy: {listen: %s}
 control: {grpc_addr: %s, http_addr: "127.0.0.1:0"}
 `, u.dir, u.master, u.centre, runtimetest.Build(t, "cmd/paddock-guest"), u.cubelet, runtimetest.Runsc(t), u.proxy, service.FreeAddr(t)), 0o600))
