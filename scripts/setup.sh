@@ -43,6 +43,20 @@ have=$(GOTOOLCHAIN=local go env GOVERSION)
 provide_programs $programs
 [ "$level" = run ] || [ "$level" = package ] || provide_new_e2fsck
 
+# An image takes one core for up to a minute, so the images are built while the steps below run.
+images() {
+	trap - INT # background jobs ignore Ctrl-C by default
+	quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
+	quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
+	[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
+}
+images_job=
+if [ "$level" = test ] || [ "$level" = bench ]; then
+	images &
+	images_job=$!
+	trap wait EXIT
+fi
+
 kernel=$ROOT/bin/microvm
 if [ $programs != run ] && ! { [ -s "$kernel/version" ] && [ -d "$kernel/lib/modules" ]; }; then
 	say "unpacking into bin/microvm, without installing: linux-image-cloud-amd64"
@@ -95,10 +109,7 @@ fi
 [ "$level" = run ] || modules test/control control
 [ "$level" = run ] || modules test/mcp mcp
 [ "$level" = run ] || quiet "Go modules" go -C "$ROOT" mod download
-[ "$level" != test ] || quiet "base image" "$ROOT/scripts/image.sh"
-[ "$level" = run ] || [ "$level" = check ] || quiet "E2B image" "$ROOT/scripts/e2b-image.sh"
 [ "$level" != test ] || quiet "packages of the starter templates" "$ROOT/scripts/debian-mirror.sh"
-[ "$level" = run ] || [ "$level" = check ] || quiet "image with build tools" "$ROOT/scripts/tools-image.sh"
 [ "$level" != test ] || quiet "known agents" "$ROOT/scripts/agents.sh"
 # A shallow clone cannot build the last release. The other tests can still run.
 [ "$level" != test ] || "$ROOT/scripts/released.sh" || say "failed to build the last release, so test/compat/upgrade will fail"
@@ -116,3 +127,4 @@ if [ "$level" = check ]; then
 		quiet "tool buf" npm ci --prefix "$TOOLS" --no-audit --no-fund
 	fi
 fi
+[ -z "$images_job" ] || wait "$images_job"
