@@ -37,7 +37,7 @@ up: build ## Run all roles in one process until Ctrl-C
 test-short: ## Run the tests that need no root and no services [PKG=./dir/...]
 	@CGO_ENABLED=0 go test -short -trimpath -vet=off -count=1 -toolexec "'$(CURDIR)/scripts/link-cache.sh'" $(or $(PKG),./...)
 
-test: build ## Run the unit and integration tests with the race detector [PKG=./dir/...]
+test: build ## Run the unit and integration tests [PKG=./dir/...]
 	@scripts/setup.sh test
 	@scripts/test.sh $(PKG)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the unit and integration tests with the race detector. The tests start their
+# Runs the unit and integration tests, most with the race detector. The tests start their
 # own servers.
 # usage: test.sh [PACKAGE... [GO-TEST-FLAG...]]
 . "$(dirname "$0")/lib.sh"
@@ -39,8 +39,6 @@ sequential=(./internal/{archtest,rootfs/ext4,rootfs/inflate,scheduler/sim} ./tes
 if grep -rlE --include='*.go' --exclude=determinism_test.go '^\s*go \w|\.Go\(' "${sequential[@]}" --exclude-dir=upgrade; then
 	die "these files start goroutines: remove their package from the list of sequential ones in $0"
 fi
-listed=$(go list ./... && go list "${sequential[@]}" ./internal/master)
-mapfile -t others < <(sort <<<"$listed" | uniq -u)
 { CGO_ENABLED=0 go_test -p 1 "${sequential[@]}" && race_test ./internal/rootfs/ext4 -run '^TestSameBytes$'; } &
 plain=$!
 
@@ -51,10 +49,12 @@ plain=$!
 } &
 master=$!
 
+listed=$(go list -find ./... && go list -find "${sequential[@]}" ./internal/master)
+mapfile -t others < <(sort <<<"$listed" | uniq -u)
 # The slowest packages start first, so that none of them runs alone at the end, and those that
 # mostly wait alternate with those that compute. go test ignores repeats.
 first=(./internal/{templatecenter,store,core,cubelet/runsc} ./test/e2e ./internal/{cubelet/oci,guest,cubelet,cubelet/images}
-	./test/{e2b,runs} ./cmd/paddock ./test/{builds,load,compat/upgrade,control,rootfs} ./internal/{workspacehttp,rootfs})
+	./test/{e2b,runs} ./cmd/paddock ./test/{builds,compat/upgrade,control,rootfs} ./internal/{workspacehttp,rootfs})
 status=0
 race_test "${first[@]}" "${others[@]}" || status=$?
 wait $plain || status=$?

@@ -48,7 +48,7 @@ var lag, _ = time.ParseDuration(os.Getenv("TEST_LAG")) // none if it is not set
 
 // loopInterval is the period of a rig's sweeps, outbox polls and heartbeats. They cost more CPU
 // time than most tests' own work, so they are no more frequent than this.
-var loopInterval = cmp.Or(lag, 300*time.Millisecond)
+var loopInterval = cmp.Or(lag, 500*time.Millisecond)
 
 // Closing an httptest.Server closes the default transport's idle connections, and that can break
 // a request of a parallel test.

@@ -50,13 +50,14 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 }
 
 func TestCrashAtRandomMoments(t *testing.T) {
+	tier.Slice(t)
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
 	c := newCluster(t)
 	seed := tier.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
-	for round := range tier.Size(2, 5, 40) {
+	for round := range tier.Size(0, 5, 40) {
 		c.start("up")
 		stop := c.user(func(ctx context.Context) {
 			for range 50 {

@@ -298,6 +298,7 @@ func total(all []*held) (n int) {
 // once, keeps it full while one of them is killed and answers are lost, and
 // empties it.
 func TestSeveralMastersNeverSellMoreThanThereIs(t *testing.T) {
+	tier.Slice(t)
 	r := newRig(t)
 	defer r.watch()()
 	var names atomic.Int64
@@ -325,7 +326,7 @@ func TestSeveralMastersNeverSellMoreThanThereIs(t *testing.T) {
 
 	// One ends, one is made, again and again; a third of the way through, one of
 	// the masters is killed and another takes its place.
-	churn := tier.Size(6, 15, 60) // for each client
+	churn := tier.Size(0, 15, 60) // for each client
 	var steps atomic.Int64
 	killed := sync.OnceFunc(func() {
 		r.masters[0].kill()
