@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests that call tier.Slice, tier.Long or tier.Size (see test/tier), then fuzzes
-# the decoders, all without the race detector. TEST_SEED sets the first seed.
+# the decoders. Only test/load has the race detector. TEST_SEED sets the first seed.
 # usage: test-long.sh slice|long
 . "$(dirname "$0")/lib.sh"
 isolate_tests "$@"
@@ -22,8 +22,10 @@ find_tests() {
 }
 tests=$(find_tests)
 # The slowest packages start first, so that none of them runs alone at the end. go test ignores repeats.
-mapfile -t packages < <(printf '%s\n' ./test/{runs,e2e,builds} ./internal/cubelet{/microvm,} && cut -d' ' -f1 <<<"$tests")
+mapfile -t packages < <(printf '%s\n' ./test/{runs,e2e,builds} ./internal/cubelet{/microvm,} && cut -d' ' -f1 <<<"$tests" | grep -vx ./test/load)
 go test -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 -timeout 60m -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
+# This soak runs several masters in the test's own process.
+CGO_ENABLED=1 scripts/test.sh ./test/load
 
 # go test fuzzes one target at a time.
 for target in FuzzJSON FuzzProto FuzzProtoJSON; do

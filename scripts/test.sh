@@ -39,18 +39,22 @@ sequential=(./internal/{archtest,rootfs/ext4,rootfs/inflate,scheduler/sim} ./tes
 if grep -rlE --include='*.go' --exclude=determinism_test.go '^\s*go \w|\.Go\(' "${sequential[@]}" --exclude-dir=upgrade; then
 	die "these files start goroutines: remove their package from the list of sequential ones in $0"
 fi
-{ CGO_ENABLED=0 go_test -p 1 "${sequential[@]}" && race_test ./internal/rootfs/ext4 -run '^TestSameBytes$'; } &
+listed=$(go list -find ./... && go list -find "${sequential[@]}" ./internal/master)
+mapfile -t others < <(sort <<<"$listed" | uniq -u)
+{
+	trap - INT # background jobs ignore Ctrl-C by default
+	CGO_ENABLED=0 go_test -p 1 "${sequential[@]}" && race_test ./internal/rootfs/ext4 -run '^TestSameBytes$'
+} &
 plain=$!
 
 # A master's loops use CPU time for as long as its test lasts, so those tests get priority.
 {
+	trap - INT
 	renice -n -10 $BASHPID >/dev/null || true
 	race_test ./internal/master
 } &
 master=$!
 
-listed=$(go list -find ./... && go list -find "${sequential[@]}" ./internal/master)
-mapfile -t others < <(sort <<<"$listed" | uniq -u)
 # The slowest packages start first, so that none of them runs alone at the end, and those that
 # mostly wait alternate with those that compute. go test ignores repeats.
 first=(./internal/{templatecenter,store,core,cubelet/runsc} ./test/e2e ./internal/{cubelet/oci,guest,cubelet,cubelet/images}
