@@ -23,7 +23,8 @@ import (
 )
 
 // quietMaster returns a master without background work, whose allocations can be
-// measured, and a template that exists in its database.
+// measured, and a template that exists in its database. Allocations are counted for the
+// whole process, so the calling test must not be parallel.
 func quietMaster(t *testing.T) (*master.Master, *client.Job) {
 	r := newRig(t, sqlite(t))
 	first := r.start()
@@ -58,7 +59,6 @@ type duplexRecorder struct{ *httptest.ResponseRecorder }
 func (duplexRecorder) EnableFullDuplex() error { return nil }
 
 func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
-	t.Parallel()
 	tier.Slice(t)
 	m, job := quietMaster(t)
 	valid := map[string]string{
@@ -95,7 +95,6 @@ func TestHostileBodiesStayWithinTheMemoryBound(t *testing.T) {
 }
 
 func TestLargestRequestsStayWithinTheMemoryBound(t *testing.T) {
-	t.Parallel()
 	tier.Integration(t)
 	m, job := quietMaster(t)
 	entries := strings.Repeat("{},", 339_999) + "{}"

@@ -182,7 +182,7 @@ func (r *rig) process(change ...func(*running)) *running {
 	var err error
 	p.Master, err = master.New(master.Deps{Config: r.cfg, Store: p.db, Log: slog.New(slog.NewTextHandler(io.MultiWriter(r.said, testLog{r.t}), &slog.HandlerOptions{Level: slog.LevelDebug})), Metrics: prometheus.NewRegistry()})
 	must(r.t, err)
-	p.Quicken(loopInterval)
+	p.Quicken(min(loopInterval, r.cfg.Master.SweepInterval))
 	for _, f := range change {
 		f(p)
 	}

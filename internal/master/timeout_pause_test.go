@@ -77,7 +77,8 @@ func TestAnUnansweredPauseBacksOffAndIsReported(t *testing.T) {
 	for name, heard := range map[string]bool{"the answer is lost": true, "the request is lost": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts = 1 })
+			// The loops run often enough that only the backoff can explain a long gap.
+			r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.PauseAttempts, c.Master.SweepInterval = 1, 100*time.Millisecond })
 			id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })
 			var calls []time.Time
 			h.set(func(h *fakeHost) {
