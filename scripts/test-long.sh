@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs the tests that call tier.Slice, tier.Long or tier.Size (see test/tier), then fuzzes
+# Runs the tests that call Slice, Long, Size or Sample of test/tier, then fuzzes
 # the decoders. Only test/load has the race detector. TEST_SEED sets the first seed.
 # usage: test-long.sh slice|long
 . "$(dirname "$0")/lib.sh"
 isolate_tests "$@"
 case ${1:-} in
-slice) calls='Slice|Size' inputs=2000 ;;
-long) calls='Slice|Size|Long' inputs=20000 ;;
+slice) calls='Slice|Size|Sample' inputs=2000 ;;
+long) calls='Slice|Size|Sample|Long' inputs=20000 ;;
 *) die "usage: test-long.sh slice|long" ;;
 esac
 export TEST_TIER=$1 CGO_ENABLED=0 GOGC=400
@@ -23,7 +23,7 @@ find_tests() {
 tests=$(find_tests)
 # The slowest packages start first, so that none of them runs alone at the end. go test ignores repeats.
 mapfile -t packages < <(printf '%s\n' ./test/{runs,e2e,builds} ./internal/cubelet{/microvm,} && cut -d' ' -f1 <<<"$tests" | grep -vx ./test/load)
-go test -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 -timeout 60m -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
+go test -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 -timeout 60m -p $(($(nproc) + 1)) -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
 # This soak runs several masters in the test's own process.
 CGO_ENABLED=1 scripts/test.sh ./test/load
 

@@ -25,7 +25,7 @@ func TestCrashAtEachFailpoint(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	for _, place := range failpoints {
+	for _, place := range tier.Sample(t, failpoints) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t)

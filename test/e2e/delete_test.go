@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // Each step of a delete, in the order of its three phases.
@@ -22,7 +23,7 @@ func TestCrashInADelete(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	for _, place := range deleteSteps {
+	for _, place := range tier.Sample(t, deleteSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t)

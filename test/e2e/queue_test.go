@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // A template centre that is killed in any phase of a build leaves the job to
@@ -19,7 +20,7 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	for _, at := range []struct {
+	for _, at := range tier.Sample(t, []struct {
 		place   string
 		rebuilt bool
 	}{
@@ -29,7 +30,7 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 		{"templatecenter.before_store", true},
 		{"templatecenter.after_store", true},
 		{"templatecenter.built", false},
-	} {
+	}) {
 		t.Run(at.place, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/test/tier"
 )
 
 // A redo that builds lost bytes again, from its row to its end.
@@ -57,7 +58,7 @@ func TestCrashInARedo(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	for _, place := range redoSteps {
+	for _, place := range tier.Sample(t, redoSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t)
@@ -93,7 +94,7 @@ func TestCrashInAMove(t *testing.T) {
 	t.Parallel()
 	registry := service.Registry(t)
 	image := busybox(t, registry, "box:1")
-	for _, place := range moveSteps {
+	for _, place := range tier.Sample(t, moveSteps) {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()
 			c, s3 := newCluster(t), service.S3(t)

@@ -2,11 +2,11 @@
 //
 //	make test-short  every test that declares nothing (go test -short)
 //	make test        also tests that call Integration (go test)
-//	make test-slice  tests that call Slice or Size (TEST_TIER=slice); CI runs it
-//	make test-long   tests that call Slice, Long or Size (TEST_TIER=long)
+//	make test-slice  tests that call Slice, Size or Sample (TEST_TIER=slice); CI runs it
+//	make test-long   those, and tests that call Long (TEST_TIER=long)
 //
-// scripts/test-long.sh finds the last two groups in the source, so Slice, Long
-// and Size must be called in the body of the Test function, not in a helper.
+// scripts/test-long.sh finds the last two groups in the source, so Slice, Long, Size
+// and Sample must be called in the body of the Test function, not in a helper.
 package tier
 
 import (
@@ -68,6 +68,21 @@ func Long(tb testing.TB) {
 // Size returns the number of seeds, rounds or items for the current tier.
 func Size(inTest, inSlice, inLong int) int {
 	return []int{normal: inTest, slice: inSlice, long: inLong}[current]
+}
+
+// Sample returns every fourth case in make test, starting at one that depends on the
+// seed, and all cases in make test-slice and make test-long.
+func Sample[T any](tb testing.TB, cases []T) []T {
+	tb.Helper()
+	const step = 4
+	if current >= slice || len(cases) == 0 {
+		return cases
+	}
+	var sample []T
+	for i := int(Seed(tb) % uint64(min(step, len(cases)))); i < len(cases); i += step {
+		sample = append(sample, cases[i])
+	}
+	return sample
 }
 
 // Seed returns the first seed of a randomized test: TEST_SEED, or 1.

@@ -1,0 +1,35 @@
+package tier
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+)
+
+func TestSamplesCoverEveryCase(t *testing.T) {
+	defer func(was int) { current = was }(current)
+	for n := 1; n <= 13; n++ {
+		cases := make([]int, n)
+		for i := range cases {
+			cases[i] = i
+		}
+		current = normal
+		var seen []int
+		for seed := range min(n, 4) {
+			t.Setenv("TEST_SEED", strconv.Itoa(seed))
+			sample := Sample(t, cases)
+			if len(sample) == 0 {
+				t.Errorf("seed %d selects none of %d cases", seed, n)
+			}
+			seen = append(seen, sample...)
+		}
+		if slices.Sort(seen); !slices.Equal(seen, cases) {
+			t.Errorf("consecutive seeds select %v of %d cases", seen, n)
+		}
+		for _, current = range []int{slice, long} {
+			if got := Sample(t, cases); !slices.Equal(got, cases) {
+				t.Errorf("tier %d selects %v of %d cases", current, got, n)
+			}
+		}
+	}
+}
