@@ -79,17 +79,24 @@ func (t *Table) InUse(name string) bool {
 	return t.refs[name] != nil && t.refs[name].count > 0
 }
 
-// Sweep unmounts everything below the directory that nobody holds: leftovers
-// of a process that ended without a word.
+// Sweep unmounts and removes the mount points that nobody holds, which a crash or a reboot
+// leaves behind.
 func (t *Table) Sweep() error {
-	all, err := below(t.dir)
-	var errs []error
-	for _, target := range all {
-		if !t.InUse(filepath.Base(target)) {
-			errs = append(errs, detach(target))
+	entries, err := os.ReadDir(t.dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	errs := []error{err}
+	for _, e := range entries {
+		if !e.IsDir() || t.InUse(e.Name()) {
+			continue
+		}
+		// Files that something else put there are no reason to fail.
+		if err := detach(filepath.Join(t.dir, e.Name())); !errors.Is(err, unix.ENOTEMPTY) {
+			errs = append(errs, err)
 		}
 	}
-	return errors.Join(append(errs, err)...)
+	return errors.Join(errs...)
 }
 
 func (t *Table) ref(name string, by int) *entry {

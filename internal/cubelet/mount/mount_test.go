@@ -140,6 +140,20 @@ func TestSweepRemovesWhatNobodyHolds(t *testing.T) {
 	}
 }
 
+// A reboot leaves a mount point without its mount, and so does a kill just before
+// a mount or just after an unmount.
+func TestSweepRemovesEmptyMountPoints(t *testing.T) {
+	tier.Integration(t)
+	dir := t.TempDir()
+	check(t, os.Mkdir(filepath.Join(dir, "left"), 0o700))
+	check(t, os.MkdirAll(filepath.Join(dir, "foreign", "content"), 0o700))
+	check(t, mount.New(dir).Sweep())
+	if names, err := os.ReadDir(dir); err != nil || len(names) != 1 || names[0].Name() != "foreign" {
+		t.Errorf("left: %v, %v", names, err)
+	}
+	check(t, mount.New(filepath.Join(dir, "absent")).Sweep())
+}
+
 func TestNoImage(t *testing.T) {
 	tier.Integration(t)
 	dir := t.TempDir()
