@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: paddock/host/v1/host.proto
 
-// The contract between a master and the cubelet of one host.
+// The API between a master and the cubelet of one host.
 
 package hostpb
 
@@ -91,7 +91,7 @@ func (SandboxState) EnumDescriptor() ([]byte, []int) {
 	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{0}
 }
 
-// ErrorDetail is how a failure is told; see internal/fault.
+// ErrorDetail describes a failure; see internal/fault.
 type ErrorDetail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
@@ -168,7 +168,7 @@ func (x *ErrorDetail) GetRetryable() bool {
 	return false
 }
 
-// Resources: all integers, so that sums are exact.
+// Resources are integers, so that sums are exact.
 type Resources struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MilliCpu      int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`
@@ -240,25 +240,26 @@ func (x *Resources) GetSlots() int64 {
 type EnsureArtifactRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	ArtifactId string                 `protobuf:"bytes,1,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
-	// Where to fetch it; the token goes in header X-Cube-Artifact-Token. It is
-	// short-lived: token_expired means that the caller is to ask again with
-	// another one, and what was fetched is kept for it.
+	// The download URL. Send token in the X-Cube-Artifact-Token header. The token is
+	// short-lived: after token_expired, the caller retries with a new one, and the host
+	// reuses the data that it has already downloaded.
 	Url       string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
 	Token     string `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`
 	Sha256    string `protobuf:"bytes,4,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	SizeBytes int64  `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// Where its chunk manifest is, for the same token; empty: it is fetched whole.
+	// The URL of the chunk manifest, which accepts the same token. If empty, the
+	// artifact is downloaded in one piece.
 	ManifestUrl string `protobuf:"bytes,6,opt,name=manifest_url,json=manifestUrl,proto3" json:"manifest_url,omitempty"`
-	// Hosts that hold it, as host:port of their gRPC faces: chunks are taken from
-	// these first.
+	// The gRPC addresses (host:port) of hosts that have the artifact. Chunks are fetched
+	// from these peers first.
 	Peers []string `protobuf:"bytes,7,rep,name=peers,proto3" json:"peers,omitempty"`
-	// With which these are asked: short-lived, like token.
+	// The token to present to peers. It is short-lived, like token.
 	PeerToken string `protobuf:"bytes,10,opt,name=peer_token,json=peerToken,proto3" json:"peer_token,omitempty"`
-	// With which this host checks the peer tokens of those that ask it for the
-	// artifact, once it holds it.
+	// The key with which this host verifies peer tokens when it later serves the
+	// artifact to other hosts.
 	PeerKey string `protobuf:"bytes,11,opt,name=peer_key,json=peerKey,proto3" json:"peer_key,omitempty"`
-	// The sha256 of the chunk manifest, in hex: one that has it is as good as the
-	// sha256 of the whole, which is then not computed. Empty: it is.
+	// The SHA-256 of the chunk manifest, in hex. If set, the host verifies the manifest
+	// and each chunk instead of hashing the whole artifact.
 	ManifestSha256 string `protobuf:"bytes,12,opt,name=manifest_sha256,json=manifestSha256,proto3" json:"manifest_sha256,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -366,11 +367,11 @@ func (x *EnsureArtifactRequest) GetManifestSha256() string {
 
 type EnsureArtifactResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Bytes that crossed the wire for this call; 0 when it was held already.
+	// Bytes downloaded for this call; 0 if the host already had the artifact.
 	FetchedBytes int64 `protobuf:"varint,1,opt,name=fetched_bytes,json=fetchedBytes,proto3" json:"fetched_bytes,omitempty"`
-	// Those of them that came from peers.
+	// The part of fetched_bytes that came from peers.
 	PeerBytes int64 `protobuf:"varint,2,opt,name=peer_bytes,json=peerBytes,proto3" json:"peer_bytes,omitempty"`
-	// Bytes that were taken from artifacts that the host held.
+	// Bytes copied from other artifacts on the host.
 	LocalBytes    int64 `protobuf:"varint,3,opt,name=local_bytes,json=localBytes,proto3" json:"local_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -432,7 +433,8 @@ type ReadArtifactRequest struct {
 	ArtifactId string                 `protobuf:"bytes,1,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
 	// The peer token.
 	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// Which bytes are meant: an id may come to name others.
+	// The expected SHA-256 of the artifact, because an ID can later refer to different
+	// content.
 	Sha256        string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Offset        int64  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	SizeBytes     int64  `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
@@ -635,39 +637,39 @@ type CreateSandboxRequest struct {
 	TemplateId string                 `protobuf:"bytes,2,opt,name=template_id,json=templateId,proto3" json:"template_id,omitempty"`
 	ArtifactId string                 `protobuf:"bytes,3,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
 	Resources  *Resources             `protobuf:"bytes,4,opt,name=resources,proto3" json:"resources,omitempty"`
-	// The limit of the private writable layer, in bytes.
+	// The size limit of the private writable layer, in bytes.
 	WritableBytes int64             `protobuf:"varint,5,opt,name=writable_bytes,json=writableBytes,proto3" json:"writable_bytes,omitempty"`
 	Envs          map[string]string `protobuf:"bytes,6,rep,name=envs,proto3" json:"envs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The process to start beside the guest; empty: none.
+	// The start command, which runs alongside the guest; empty means none.
 	Command      []string          `protobuf:"bytes,7,rep,name=command,proto3" json:"command,omitempty"`
 	WorkingDir   string            `protobuf:"bytes,8,opt,name=working_dir,json=workingDir,proto3" json:"working_dir,omitempty"`
 	User         string            `protobuf:"bytes,9,opt,name=user,proto3" json:"user,omitempty"`
 	ExposedPorts []int32           `protobuf:"varint,10,rep,packed,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
 	Hostname     string            `protobuf:"bytes,11,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	Metadata     map[string]string `protobuf:"bytes,12,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// What it may reach; absent: nothing.
+	// The egress policy; if absent, all egress is denied.
 	Egress *Egress `protobuf:"bytes,13,opt,name=egress,proto3" json:"egress,omitempty"`
-	// What its resolver is told; absent: what fits egress.
+	// The DNS configuration; if absent, the host chooses one that suits egress.
 	Resolver *Resolver `protobuf:"bytes,14,opt,name=resolver,proto3" json:"resolver,omitempty"`
-	// The limit of open files of each process; 0: the host's own.
+	// The open file limit of each process; 0 means the driver's default.
 	OpenFiles uint64 `protobuf:"varint,15,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
-	// How the sandbox shows that its own program serves. The create returns once
-	// it has; absent: once the guest answers.
+	// The readiness probe. The create returns when it succeeds or, without a probe, when
+	// the guest responds.
 	Probe *Probe `protobuf:"bytes,20,opt,name=probe,proto3" json:"probe,omitempty"`
-	// The runtime: runsc, oci or microvm; empty: the host's own.
+	// The runtime: runsc, oci or microvm; empty means the host's default.
 	Driver     string      `protobuf:"bytes,21,opt,name=driver,proto3" json:"driver,omitempty"`
 	Privileges *Privileges `protobuf:"bytes,22,opt,name=privileges,proto3" json:"privileges,omitempty"`
-	// Directories of the host, each within its operator's list.
+	// Host directories to mount. Each must be within the operator's allow-list.
 	Mounts []*HostMount `protobuf:"bytes,23,rep,name=mounts,proto3" json:"mounts,omitempty"`
-	// The snapshot of this host that it begins with; empty: the template alone.
+	// The snapshot on this host to start from; empty means start from the template.
 	SnapshotId string `protobuf:"bytes,24,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
-	// What its guest asks of callers; empty: nothing.
+	// The token that the guest requires from callers; empty means none.
 	AccessToken string `protobuf:"bytes,25,opt,name=access_token,json=accessToken,proto3" json:"access_token,omitempty"`
-	// The life that it begins; 0: the first.
+	// The initial generation; 0 means the first.
 	Generation int64 `protobuf:"varint,26,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Which revision of what it may reach and of its ports this is.
+	// The revision of egress and exposed_ports.
 	NetworkRevision int64 `protobuf:"varint,27,opt,name=network_revision,json=networkRevision,proto3" json:"network_revision,omitempty"`
-	// The size of /dev/shm in bytes; 0: 64 MiB.
+	// The size of /dev/shm in bytes; 0 means 64 MiB.
 	ShmBytes int64 `protobuf:"varint,28,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	// Sent only to a host that registered with volume_drivers.
 	Volumes []*VolumeMount `protobuf:"bytes,29,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -1048,7 +1050,8 @@ func (x *DeleteVolumeResponse) GetTruth() *HostTruth {
 
 type Privileges struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As CAP_CHOWN; used when set_capabilities is true, else the usual ones.
+	// Capability names, such as CAP_CHOWN. They replace the default set if
+	// set_capabilities is true.
 	Capabilities    []string `protobuf:"bytes,1,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	SetCapabilities bool     `protobuf:"varint,2,opt,name=set_capabilities,json=setCapabilities,proto3" json:"set_capabilities,omitempty"`
 	NoNewPrivs      bool     `protobuf:"varint,3,opt,name=no_new_privs,json=noNewPrivs,proto3" json:"no_new_privs,omitempty"`
@@ -1175,16 +1178,16 @@ func (x *HostMount) GetReadOnly() bool {
 	return false
 }
 
-// Egress is what a sandbox may reach by itself. Addresses are IPv4 networks. Of
-// allow and deny, allow counts.
+// Egress is a sandbox's policy for outbound connections. Addresses are IPv4 networks.
+// If both allow and deny match, allow wins.
 type Egress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Every public address.
+	// Allow all public addresses.
 	Internet bool     `protobuf:"varint,1,opt,name=internet,proto3" json:"internet,omitempty"`
 	Allow    []string `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"`
 	Deny     []string `protobuf:"bytes,3,rep,name=deny,proto3" json:"deny,omitempty"`
-	// Names, as example.com or *.example.com: what they resolve to counts as
-	// allowed, or denied, for as long as the answer says.
+	// Domain names, such as example.com or *.example.com. The addresses that they
+	// resolve to are allowed or denied for a time based on the DNS response's TTL.
 	AllowNames    []string `protobuf:"bytes,4,rep,name=allow_names,json=allowNames,proto3" json:"allow_names,omitempty"`
 	DenyNames     []string `protobuf:"bytes,5,rep,name=deny_names,json=denyNames,proto3" json:"deny_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1316,9 +1319,8 @@ func (x *Resolver) GetOptions() []string {
 	return nil
 }
 
-// Probe asks the program of a sandbox whether it serves, again and again. The
-// host asks over the network, at the sandbox's own address and nowhere else;
-// a command runs inside.
+// Probe is a readiness check that the host repeats. Network probes connect only to the
+// sandbox's own address; a command probe runs inside the sandbox.
 type Probe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Handler:
@@ -1328,12 +1330,12 @@ type Probe struct {
 	//	*Probe_Exec
 	Handler        isProbe_Handler `protobuf_oneof:"handler"`
 	InitialDelayMs int64           `protobuf:"varint,4,opt,name=initial_delay_ms,json=initialDelayMs,proto3" json:"initial_delay_ms,omitempty"`
-	// Of the whole, after the delay.
+	// The overall timeout, counted from the end of the initial delay.
 	TimeoutMs int64 `protobuf:"varint,5,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	PeriodMs  int64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
-	// Of one try.
+	// The timeout of one attempt.
 	TryTimeoutMs int64 `protobuf:"varint,7,opt,name=try_timeout_ms,json=tryTimeoutMs,proto3" json:"try_timeout_ms,omitempty"`
-	// How many in a row decide.
+	// The numbers of consecutive successes and failures that decide the result.
 	SuccessThreshold int32 `protobuf:"varint,8,opt,name=success_threshold,json=successThreshold,proto3" json:"success_threshold,omitempty"`
 	FailureThreshold int32 `protobuf:"varint,9,opt,name=failure_threshold,json=failureThreshold,proto3" json:"failure_threshold,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -1473,7 +1475,7 @@ type HttpGetProbe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Port  int32                  `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
 	Path  string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// The Host header; empty: the sandbox's address.
+	// The Host header; empty means the sandbox's address.
 	Host          string        `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
 	Headers       []*HttpHeader `protobuf:"bytes,4,rep,name=headers,proto3" json:"headers,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1635,7 +1637,7 @@ func (x *TcpSocketProbe) GetPort() int32 {
 	return 0
 }
 
-// ExecProbe succeeds when the command ends with status 0.
+// ExecProbe succeeds when the command exits with status 0.
 type ExecProbe struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Command       []string               `protobuf:"bytes,1,rep,name=command,proto3" json:"command,omitempty"`
@@ -1683,7 +1685,7 @@ func (x *ExecProbe) GetCommand() []string {
 type CreateSandboxResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Sandbox *Sandbox               `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
-	// What the host holds with it.
+	// The host's usage, including this sandbox.
 	Truth         *HostTruth `protobuf:"bytes,2,opt,name=truth,proto3" json:"truth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1733,18 +1735,18 @@ func (x *CreateSandboxResponse) GetTruth() *HostTruth {
 	return nil
 }
 
-// HostTruth is what a host holds at one moment. It comes with what changed it,
-// and as a status detail of a refusal for lack of room, so that whoever asked
-// need not wait for the next report.
+// HostTruth is a report of a host's resource usage at one moment. It is returned by
+// calls that change the usage, and as a status detail when the host rejects a call for
+// lack of capacity, so the caller need not wait for the next heartbeat.
 type HostTruth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts what the host admitted and let go. It never goes back, also when the
-	// host starts anew: of two truths the higher is the newer.
+	// Increases when the host admits or releases resources, and never decreases, even
+	// across restarts. The report with the higher revision is newer.
 	Revision    int64      `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Allocated   *Resources `protobuf:"bytes,2,opt,name=allocated,proto3" json:"allocated,omitempty"`
 	Allocatable *Resources `protobuf:"bytes,3,opt,name=allocatable,proto3" json:"allocatable,omitempty"`
 	Sandboxes   int32      `protobuf:"varint,4,opt,name=sandboxes,proto3" json:"sandboxes,omitempty"`
-	// Creates under way.
+	// The number of creates in progress.
 	Creating      int32 `protobuf:"varint,5,opt,name=creating,proto3" json:"creating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1878,9 +1880,9 @@ func (x *DeleteSandboxRequest) GetFence() bool {
 
 type DeleteSandboxResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// False when the host knew no such sandbox.
+	// False if the host had no such sandbox.
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
-	// What the host holds without it.
+	// The host's usage after the delete.
 	Truth         *HostTruth `protobuf:"bytes,2,opt,name=truth,proto3" json:"truth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2107,28 +2109,27 @@ type Sandbox struct {
 	Ip         string                 `protobuf:"bytes,5,opt,name=ip,proto3" json:"ip,omitempty"`
 	Resources  *Resources             `protobuf:"bytes,6,opt,name=resources,proto3" json:"resources,omitempty"`
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Why it is exited, in words.
+	// A human-readable reason why the sandbox exited.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// How long each step of the create took, in microseconds, by name.
 	StepUs map[string]int64 `protobuf:"bytes,9,rep,name=step_us,json=stepUs,proto3" json:"step_us,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The life that it is in, or goes into.
+	// The current generation or, during a transition, the target generation.
 	Generation int64  `protobuf:"varint,10,opt,name=generation,proto3" json:"generation,omitempty"`
 	Driver     string `protobuf:"bytes,11,opt,name=driver,proto3" json:"driver,omitempty"`
-	// Bytes on disk of a kept sandbox.
+	// The size on disk of a paused sandbox's saved state.
 	KeptBytes int64 `protobuf:"varint,12,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`
-	// It is kept with its memory.
+	// The saved state includes memory.
 	WithMemory bool `protobuf:"varint,13,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
-	// Where a program of another host reaches exposed ports, as port of the host's
-	// forwarder; 0: nowhere.
+	// Unused and always 0. Other hosts reach exposed ports through Forward.
 	ForwardPort int32 `protobuf:"varint,14,opt,name=forward_port,json=forwardPort,proto3" json:"forward_port,omitempty"`
-	// Which revision of its network policy and ports holds.
+	// The revision of the egress policy and exposed ports in effect.
 	NetworkRevision int64 `protobuf:"varint,15,opt,name=network_revision,json=networkRevision,proto3" json:"network_revision,omitempty"`
-	// It was taken from the warm pool.
+	// The sandbox was taken from the warm pool.
 	Warm bool `protobuf:"varint,16,opt,name=warm,proto3" json:"warm,omitempty"`
 	// How the start command ended. Absent while it runs, when there is none, and
 	// in ListSandboxes.
 	StartExit *StartExit `protobuf:"bytes,17,opt,name=start_exit,json=startExit,proto3" json:"start_exit,omitempty"`
-	// The volumes that it holds.
+	// The volumes that the sandbox holds.
 	VolumeIds     []string `protobuf:"bytes,18,rep,name=volume_ids,json=volumeIds,proto3" json:"volume_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2354,7 +2355,7 @@ func (x *StartExit) GetEndedAt() *timestamppb.Timestamp {
 
 type StatSandboxesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: all.
+	// Empty means all sandboxes.
 	SandboxIds    []string `protobuf:"bytes,1,rep,name=sandbox_ids,json=sandboxIds,proto3" json:"sandbox_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2441,7 +2442,7 @@ func (x *StatSandboxesResponse) GetSandboxes() []*SandboxStats {
 	return nil
 }
 
-// SandboxStats is what a sandbox uses now, and what it has used in its life.
+// SandboxStats is a sandbox's current and cumulative resource usage.
 type SandboxStats struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId      string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
@@ -2578,8 +2579,8 @@ type PauseSandboxRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId  string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	Generation int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Keep the memory, too. Where the driver cannot, it is unsupported; false
-	// keeps what was written to disk alone.
+	// Also save memory; the call fails as unsupported if the driver cannot. If false,
+	// only files are saved.
 	WithMemory    bool   `protobuf:"varint,3,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2812,7 +2813,7 @@ func (x *ResumeSandboxResponse) GetTruth() *HostTruth {
 type UpdateSandboxRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
-	// Higher than that which holds, else nothing happens.
+	// The update is ignored unless this is higher than the current revision.
 	Revision      int64   `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	Egress        *Egress `protobuf:"bytes,3,opt,name=egress,proto3" json:"egress,omitempty"`
 	ExposedPorts  []int32 `protobuf:"varint,4,rep,packed,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
@@ -3037,7 +3038,7 @@ func (x *CreateSnapshotResponse) GetTruth() *HostTruth {
 type Snapshot struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	SnapshotId string                 `protobuf:"bytes,1,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
-	// The sandbox that it was taken of, which may be gone.
+	// The source sandbox, which may no longer exist.
 	SandboxId  string                 `protobuf:"bytes,2,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	TemplateId string                 `protobuf:"bytes,3,opt,name=template_id,json=templateId,proto3" json:"template_id,omitempty"`
 	ArtifactId string                 `protobuf:"bytes,4,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
@@ -3045,7 +3046,7 @@ type Snapshot struct {
 	WithMemory bool                   `protobuf:"varint,6,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
 	SizeBytes  int64                  `protobuf:"varint,7,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// What a sandbox that begins with it needs at least.
+	// The minimum resources of a sandbox that starts from this snapshot.
 	Resources     *Resources `protobuf:"bytes,9,opt,name=resources,proto3" json:"resources,omitempty"`
 	WritableBytes int64      `protobuf:"varint,10,opt,name=writable_bytes,json=writableBytes,proto3" json:"writable_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3442,7 +3443,7 @@ func (x *RollbackSandboxResponse) GetTruth() *HostTruth {
 
 type ExportRootRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of the two.
+	// Set either sandbox_id or snapshot_id.
 	SandboxId     string `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	SnapshotId    string `protobuf:"bytes,2,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3540,9 +3541,9 @@ func (x *ExportRootResponse) GetData() []byte {
 type ReadLogsRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
-	// Lines from the end to begin with; 0: all that is kept.
+	// Start this many lines before the end; 0 means the whole retained log.
 	Tail int32 `protobuf:"varint,2,opt,name=tail,proto3" json:"tail,omitempty"`
-	// Go on until the sandbox ends or the caller goes.
+	// Keep streaming until the sandbox terminates or the caller cancels.
 	Follow        bool `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3817,12 +3818,13 @@ type ExecStart struct {
 	Envs      map[string]string      `protobuf:"bytes,3,rep,name=envs,proto3" json:"envs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Cwd       string                 `protobuf:"bytes,4,opt,name=cwd,proto3" json:"cwd,omitempty"`
 	User      string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	// False: the process reads an empty standard input.
+	// If false, the process reads an empty standard input.
 	Stdin bool `protobuf:"varint,6,opt,name=stdin,proto3" json:"stdin,omitempty"`
-	// Set: it runs on a terminal of this size; its output is stdout.
+	// If set, the process runs on a terminal of this size, and all its output is sent as
+	// stdout.
 	Terminal *TerminalSize `protobuf:"bytes,7,opt,name=terminal,proto3" json:"terminal,omitempty"`
-	// It goes on when nobody listens, without input; the call ends once it has
-	// started.
+	// Run the process in the background, without input. The call returns once the
+	// process has started.
 	Detach        bool `protobuf:"varint,8,opt,name=detach,proto3" json:"detach,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4075,10 +4077,10 @@ func (x *ExecStarted) GetPid() uint32 {
 type ExecExited struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	ExitCode int32                  `protobuf:"varint,1,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	// The signal's name when one ended the process.
+	// The signal's name, if a signal terminated the process.
 	Signal string `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
 	Error  string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	// Its number; 0: none did, or it is not known.
+	// The signal's number; 0 if there was no signal or its number is unknown.
 	SignalNumber  int32 `protobuf:"varint,4,opt,name=signal_number,json=signalNumber,proto3" json:"signal_number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4145,7 +4147,7 @@ func (x *ExecExited) GetSignalNumber() int32 {
 type SignalRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
-	// As ExecStarted told it.
+	// The pid from ExecStarted.
 	Pid uint32 `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
 	// 1 to 64.
 	Signal        int32 `protobuf:"varint,3,opt,name=signal,proto3" json:"signal,omitempty"`
@@ -4243,7 +4245,7 @@ func (*SignalResponse) Descriptor() ([]byte, []int) {
 type ResizeTerminalRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
-	// As ExecStarted told it.
+	// The pid from ExecStarted.
 	Pid           uint32        `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
 	Terminal      *TerminalSize `protobuf:"bytes,3,opt,name=terminal,proto3" json:"terminal,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4342,7 +4344,7 @@ type ReadFileRequest struct {
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	User      string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	// The path is a directory; its tree comes as a tar archive.
+	// The path is a directory; its tree is streamed as a tar archive.
 	Archive       bool `protobuf:"varint,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4409,9 +4411,9 @@ func (x *ReadFileRequest) GetArchive() bool {
 type ReadFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// Set in the first message only; -1: unknown.
+	// Set in the first message only; -1 means unknown.
 	SizeBytes int64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// The file's permission bits, in the first message only; absent: unknown.
+	// The file's permission bits, in the first message only; absent if unknown.
 	Mode          *uint32 `protobuf:"varint,3,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4780,9 +4782,9 @@ type WriteFileTarget struct {
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	User      string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	// The data is a tar archive; its tree is put into the directory at path.
+	// The data is a tar archive, which is extracted into the directory at path.
 	Archive bool `protobuf:"varint,4,opt,name=archive,proto3" json:"archive,omitempty"`
-	// The permission bits of a new file; absent: 0644.
+	// The permission bits of a new file; the default is 0644.
 	Mode *uint32 `protobuf:"varint,5,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
 	// When path is an existing directory, the file is written into it under this name.
 	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
@@ -5010,7 +5012,7 @@ type ForwardTarget struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	Port      int32                  `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
-	// The life that is meant; 0: whichever there is.
+	// The requested generation; 0 means the current one.
 	Generation int64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Also reach a server on the sandbox's loopback interface when the sandbox has
 	// no list of exposed ports. One on a listed port is always reached.
@@ -5166,7 +5168,7 @@ type ForwardResponse_Data struct {
 }
 
 type ForwardResponse_Closed struct {
-	// The port sends no more, and may still read.
+	// The port has closed its sending side, and may still read.
 	Closed bool `protobuf:"varint,3,opt,name=closed,proto3,oneof"`
 }
 

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: paddock/host/v1/host.proto
 
-// The contract between a master and the cubelet of one host.
+// The API between a master and the cubelet of one host.
 
 package hostpb
 
@@ -56,72 +56,74 @@ const (
 // metadata `authorization: Bearer ...`. Failures carry an ErrorDetail as a
 // status detail.
 type HostServiceClient interface {
-	// EnsureArtifact makes the host hold an artifact, whole and verified. It is
-	// idempotent: a host that holds it answers at once. It returns when the bytes
-	// are in place.
+	// EnsureArtifact downloads and verifies an artifact, and returns when it is stored
+	// on the host. It is idempotent: a host that already has the artifact returns
+	// immediately.
 	EnsureArtifact(ctx context.Context, in *EnsureArtifactRequest, opts ...grpc.CallOption) (*EnsureArtifactResponse, error)
-	// ReadArtifact streams a part of an artifact to another host, which shows the
+	// ReadArtifact streams part of an artifact to another host, which must present the
 	// artifact's peer token as well as the host token.
 	ReadArtifact(ctx context.Context, in *ReadArtifactRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadArtifactResponse], error)
-	// RemoveArtifact removes an artifact. Absent is success; in use by a sandbox
-	// is FAILED_PRECONDITION.
+	// RemoveArtifact removes an artifact. It succeeds if the artifact does not exist,
+	// and fails with FAILED_PRECONDITION if a sandbox uses it.
 	RemoveArtifact(ctx context.Context, in *RemoveArtifactRequest, opts ...grpc.CallOption) (*RemoveArtifactResponse, error)
-	// CreateSandbox makes a sandbox and returns when its guest answers. It is
-	// idempotent by id: a repeat of the same request answers as the first did.
-	// What it cannot finish it undoes.
+	// CreateSandbox creates a sandbox and returns when its guest responds. It is
+	// idempotent by ID: a repeated request gets the result of the first. A failed create
+	// is rolled back.
 	CreateSandbox(ctx context.Context, in *CreateSandboxRequest, opts ...grpc.CallOption) (*CreateSandboxResponse, error)
-	// DeleteSandbox ends a sandbox and removes all that it had. Absent is
-	// success.
+	// DeleteSandbox terminates a sandbox and releases its resources. It succeeds if the
+	// sandbox does not exist.
 	DeleteSandbox(ctx context.Context, in *DeleteSandboxRequest, opts ...grpc.CallOption) (*DeleteSandboxResponse, error)
-	// GetSandbox tells what the host knows of one sandbox.
+	// GetSandbox returns the host's view of one sandbox.
 	GetSandbox(ctx context.Context, in *GetSandboxRequest, opts ...grpc.CallOption) (*GetSandboxResponse, error)
-	// ListSandboxes tells all sandboxes of the host: the host's truth, which the
-	// master's reconciler compares with its rows.
+	// ListSandboxes returns all sandboxes on the host. The master's reconciler compares
+	// them with its database.
 	ListSandboxes(ctx context.Context, in *ListSandboxesRequest, opts ...grpc.CallOption) (*ListSandboxesResponse, error)
-	// StatSandboxes tells what sandboxes use and have used.
+	// StatSandboxes returns the current and cumulative resource usage of sandboxes.
 	StatSandboxes(ctx context.Context, in *StatSandboxesRequest, opts ...grpc.CallOption) (*StatSandboxesResponse, error)
-	// PauseSandbox keeps a sandbox on disk and frees what it held of the host but
-	// disk. It is idempotent by generation, and returns when the sandbox is kept,
-	// or runs as before and is said to have failed. A generation below the highest
-	// that the host has met for the sandbox is FAILED_PRECONDITION (stale_generation).
+	// PauseSandbox saves a sandbox to disk and releases all its host resources except
+	// disk space. It is idempotent by generation. It returns when the state is saved, or
+	// with an error when the pause has failed and the sandbox is running again. A
+	// generation below the highest that the host has seen for the sandbox fails with
+	// FAILED_PRECONDITION (stale_generation).
 	PauseSandbox(ctx context.Context, in *PauseSandboxRequest, opts ...grpc.CallOption) (*PauseSandboxResponse, error)
-	// ResumeSandbox brings a kept sandbox back on the host that keeps it. It is
-	// admitted as a create is. It is idempotent by generation, and returns when
-	// the guest answers; what fails leaves the sandbox kept as before.
+	// ResumeSandbox resumes a paused sandbox on the host that stores its saved state. It
+	// passes the same admission control as a create. It is idempotent by generation, and
+	// returns when the guest responds. A failed resume leaves the sandbox paused.
 	ResumeSandbox(ctx context.Context, in *ResumeSandboxRequest, opts ...grpc.CallOption) (*ResumeSandboxResponse, error)
-	// UpdateSandbox changes what a running or kept sandbox may reach, and the
-	// ports that others may reach. The later revision stands.
+	// UpdateSandbox changes the egress policy and exposed ports of a running or paused
+	// sandbox. The higher revision wins.
 	UpdateSandbox(ctx context.Context, in *UpdateSandboxRequest, opts ...grpc.CallOption) (*UpdateSandboxResponse, error)
-	// CreateSnapshot keeps a sandbox's state beside it; the sandbox goes on. It is
-	// idempotent by snapshot_id. A kept sandbox can be a snapshot's, too.
+	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
+	// sandbox continues to run. It is idempotent by snapshot_id.
 	CreateSnapshot(ctx context.Context, in *CreateSnapshotRequest, opts ...grpc.CallOption) (*CreateSnapshotResponse, error)
-	// DeleteSnapshot removes a snapshot. Absent is success.
+	// DeleteSnapshot removes a snapshot. It succeeds if the snapshot does not exist.
 	DeleteSnapshot(ctx context.Context, in *DeleteSnapshotRequest, opts ...grpc.CallOption) (*DeleteSnapshotResponse, error)
-	// ListSnapshots tells all snapshots of the host: its truth.
+	// ListSnapshots returns all snapshots on the host.
 	ListSnapshots(ctx context.Context, in *ListSnapshotsRequest, opts ...grpc.CallOption) (*ListSnapshotsResponse, error)
-	// DeleteVolume removes a volume and its data, and rejects creates of it that
-	// are still in flight. Absent is success; held by a sandbox is
-	// FAILED_PRECONDITION. No other call removes a volume.
+	// DeleteVolume removes a volume and its data, and rejects creates of it that are
+	// still in flight. It succeeds if the volume does not exist, and fails with
+	// FAILED_PRECONDITION if a sandbox holds it. No other call removes a volume.
 	DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*DeleteVolumeResponse, error)
-	// RollbackSandbox gives a sandbox the state of one of its snapshots, under the
-	// same id, in a new generation. A rollback that fails before the old state was
-	// given up leaves that; one that fails after it ends the sandbox.
+	// RollbackSandbox restores a sandbox to one of its snapshots, under the same ID and
+	// in a new generation. If it fails before the old state is discarded, the sandbox
+	// keeps that state. If the snapshot's state is in place but fails to start, the
+	// sandbox is left paused.
 	RollbackSandbox(ctx context.Context, in *RollbackSandboxRequest, opts ...grpc.CallOption) (*RollbackSandboxResponse, error)
-	// ExportRoot streams the whole root of a sandbox or snapshot, template and
-	// changes, as one tar archive.
+	// ExportRoot streams the root file system of a sandbox or snapshot, both the
+	// template's files and the changes, as one tar archive.
 	ExportRoot(ctx context.Context, in *ExportRootRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportRootResponse], error)
-	// ReadLogs streams what a sandbox's first program and its runtime wrote.
+	// ReadLogs streams the output of a sandbox's first process and its runtime.
 	ReadLogs(ctx context.Context, in *ReadLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadLogsResponse], error)
-	// Exec runs one command in a sandbox. The first message is start; then stdin
-	// until the client closes its side. The server sends started, output and, as
-	// the last message, exited.
+	// Exec runs one command in a sandbox. The client sends start, then stdin until it
+	// closes its side of the stream. The server sends started, the output, and finally
+	// exited.
 	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
-	// Signal sends a signal to a process that Exec started, and to what that
-	// started. It passes by input that the process has not read. A process that
-	// has ended is NOT_FOUND.
+	// Signal sends a signal to a process that Exec started, and to the processes that it
+	// started in turn. Unread input does not delay the signal. It fails with NOT_FOUND
+	// if the process has exited.
 	Signal(ctx context.Context, in *SignalRequest, opts ...grpc.CallOption) (*SignalResponse, error)
-	// ResizeTerminal changes the size of a process's terminal. It passes by input
-	// that the process has not read.
+	// ResizeTerminal changes the size of a process's terminal. Unread input does not
+	// delay the change.
 	ResizeTerminal(ctx context.Context, in *ResizeTerminalRequest, opts ...grpc.CallOption) (*ResizeTerminalResponse, error)
 	// ReadFile streams one file out of a sandbox.
 	ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error)
@@ -129,11 +131,11 @@ type HostServiceClient interface {
 	WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error)
 	// ListDirectory returns one page of a sandbox directory's entries, by name.
 	ListDirectory(ctx context.Context, in *ListDirectoryRequest, opts ...grpc.CallOption) (*ListDirectoryResponse, error)
-	// Forward carries one connection to a TCP port of a sandbox, whose address
-	// leads there from its host alone. The client's first message is target, the
-	// server's opened, once the port took the connection. A client that sends no
-	// more closes its side; a port that sends no more is told by closed. The call
-	// ends with the sandbox's life.
+	// Forward proxies one connection to a TCP port of a sandbox, whose address is
+	// reachable only from its host. The client first sends target; the server sends
+	// opened once the port has accepted the connection. The client half-closes by
+	// closing its side of the stream, and the server reports the port's half-close with
+	// closed. The call ends when the sandbox's generation ends.
 	Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error)
 }
 
@@ -448,72 +450,74 @@ type HostService_ForwardClient = grpc.BidiStreamingClient[ForwardRequest, Forwar
 // metadata `authorization: Bearer ...`. Failures carry an ErrorDetail as a
 // status detail.
 type HostServiceServer interface {
-	// EnsureArtifact makes the host hold an artifact, whole and verified. It is
-	// idempotent: a host that holds it answers at once. It returns when the bytes
-	// are in place.
+	// EnsureArtifact downloads and verifies an artifact, and returns when it is stored
+	// on the host. It is idempotent: a host that already has the artifact returns
+	// immediately.
 	EnsureArtifact(context.Context, *EnsureArtifactRequest) (*EnsureArtifactResponse, error)
-	// ReadArtifact streams a part of an artifact to another host, which shows the
+	// ReadArtifact streams part of an artifact to another host, which must present the
 	// artifact's peer token as well as the host token.
 	ReadArtifact(*ReadArtifactRequest, grpc.ServerStreamingServer[ReadArtifactResponse]) error
-	// RemoveArtifact removes an artifact. Absent is success; in use by a sandbox
-	// is FAILED_PRECONDITION.
+	// RemoveArtifact removes an artifact. It succeeds if the artifact does not exist,
+	// and fails with FAILED_PRECONDITION if a sandbox uses it.
 	RemoveArtifact(context.Context, *RemoveArtifactRequest) (*RemoveArtifactResponse, error)
-	// CreateSandbox makes a sandbox and returns when its guest answers. It is
-	// idempotent by id: a repeat of the same request answers as the first did.
-	// What it cannot finish it undoes.
+	// CreateSandbox creates a sandbox and returns when its guest responds. It is
+	// idempotent by ID: a repeated request gets the result of the first. A failed create
+	// is rolled back.
 	CreateSandbox(context.Context, *CreateSandboxRequest) (*CreateSandboxResponse, error)
-	// DeleteSandbox ends a sandbox and removes all that it had. Absent is
-	// success.
+	// DeleteSandbox terminates a sandbox and releases its resources. It succeeds if the
+	// sandbox does not exist.
 	DeleteSandbox(context.Context, *DeleteSandboxRequest) (*DeleteSandboxResponse, error)
-	// GetSandbox tells what the host knows of one sandbox.
+	// GetSandbox returns the host's view of one sandbox.
 	GetSandbox(context.Context, *GetSandboxRequest) (*GetSandboxResponse, error)
-	// ListSandboxes tells all sandboxes of the host: the host's truth, which the
-	// master's reconciler compares with its rows.
+	// ListSandboxes returns all sandboxes on the host. The master's reconciler compares
+	// them with its database.
 	ListSandboxes(context.Context, *ListSandboxesRequest) (*ListSandboxesResponse, error)
-	// StatSandboxes tells what sandboxes use and have used.
+	// StatSandboxes returns the current and cumulative resource usage of sandboxes.
 	StatSandboxes(context.Context, *StatSandboxesRequest) (*StatSandboxesResponse, error)
-	// PauseSandbox keeps a sandbox on disk and frees what it held of the host but
-	// disk. It is idempotent by generation, and returns when the sandbox is kept,
-	// or runs as before and is said to have failed. A generation below the highest
-	// that the host has met for the sandbox is FAILED_PRECONDITION (stale_generation).
+	// PauseSandbox saves a sandbox to disk and releases all its host resources except
+	// disk space. It is idempotent by generation. It returns when the state is saved, or
+	// with an error when the pause has failed and the sandbox is running again. A
+	// generation below the highest that the host has seen for the sandbox fails with
+	// FAILED_PRECONDITION (stale_generation).
 	PauseSandbox(context.Context, *PauseSandboxRequest) (*PauseSandboxResponse, error)
-	// ResumeSandbox brings a kept sandbox back on the host that keeps it. It is
-	// admitted as a create is. It is idempotent by generation, and returns when
-	// the guest answers; what fails leaves the sandbox kept as before.
+	// ResumeSandbox resumes a paused sandbox on the host that stores its saved state. It
+	// passes the same admission control as a create. It is idempotent by generation, and
+	// returns when the guest responds. A failed resume leaves the sandbox paused.
 	ResumeSandbox(context.Context, *ResumeSandboxRequest) (*ResumeSandboxResponse, error)
-	// UpdateSandbox changes what a running or kept sandbox may reach, and the
-	// ports that others may reach. The later revision stands.
+	// UpdateSandbox changes the egress policy and exposed ports of a running or paused
+	// sandbox. The higher revision wins.
 	UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error)
-	// CreateSnapshot keeps a sandbox's state beside it; the sandbox goes on. It is
-	// idempotent by snapshot_id. A kept sandbox can be a snapshot's, too.
+	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
+	// sandbox continues to run. It is idempotent by snapshot_id.
 	CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error)
-	// DeleteSnapshot removes a snapshot. Absent is success.
+	// DeleteSnapshot removes a snapshot. It succeeds if the snapshot does not exist.
 	DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotResponse, error)
-	// ListSnapshots tells all snapshots of the host: its truth.
+	// ListSnapshots returns all snapshots on the host.
 	ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsResponse, error)
-	// DeleteVolume removes a volume and its data, and rejects creates of it that
-	// are still in flight. Absent is success; held by a sandbox is
-	// FAILED_PRECONDITION. No other call removes a volume.
+	// DeleteVolume removes a volume and its data, and rejects creates of it that are
+	// still in flight. It succeeds if the volume does not exist, and fails with
+	// FAILED_PRECONDITION if a sandbox holds it. No other call removes a volume.
 	DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error)
-	// RollbackSandbox gives a sandbox the state of one of its snapshots, under the
-	// same id, in a new generation. A rollback that fails before the old state was
-	// given up leaves that; one that fails after it ends the sandbox.
+	// RollbackSandbox restores a sandbox to one of its snapshots, under the same ID and
+	// in a new generation. If it fails before the old state is discarded, the sandbox
+	// keeps that state. If the snapshot's state is in place but fails to start, the
+	// sandbox is left paused.
 	RollbackSandbox(context.Context, *RollbackSandboxRequest) (*RollbackSandboxResponse, error)
-	// ExportRoot streams the whole root of a sandbox or snapshot, template and
-	// changes, as one tar archive.
+	// ExportRoot streams the root file system of a sandbox or snapshot, both the
+	// template's files and the changes, as one tar archive.
 	ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error
-	// ReadLogs streams what a sandbox's first program and its runtime wrote.
+	// ReadLogs streams the output of a sandbox's first process and its runtime.
 	ReadLogs(*ReadLogsRequest, grpc.ServerStreamingServer[ReadLogsResponse]) error
-	// Exec runs one command in a sandbox. The first message is start; then stdin
-	// until the client closes its side. The server sends started, output and, as
-	// the last message, exited.
+	// Exec runs one command in a sandbox. The client sends start, then stdin until it
+	// closes its side of the stream. The server sends started, the output, and finally
+	// exited.
 	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
-	// Signal sends a signal to a process that Exec started, and to what that
-	// started. It passes by input that the process has not read. A process that
-	// has ended is NOT_FOUND.
+	// Signal sends a signal to a process that Exec started, and to the processes that it
+	// started in turn. Unread input does not delay the signal. It fails with NOT_FOUND
+	// if the process has exited.
 	Signal(context.Context, *SignalRequest) (*SignalResponse, error)
-	// ResizeTerminal changes the size of a process's terminal. It passes by input
-	// that the process has not read.
+	// ResizeTerminal changes the size of a process's terminal. Unread input does not
+	// delay the change.
 	ResizeTerminal(context.Context, *ResizeTerminalRequest) (*ResizeTerminalResponse, error)
 	// ReadFile streams one file out of a sandbox.
 	ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[ReadFileResponse]) error
@@ -521,11 +525,11 @@ type HostServiceServer interface {
 	WriteFile(grpc.ClientStreamingServer[WriteFileRequest, WriteFileResponse]) error
 	// ListDirectory returns one page of a sandbox directory's entries, by name.
 	ListDirectory(context.Context, *ListDirectoryRequest) (*ListDirectoryResponse, error)
-	// Forward carries one connection to a TCP port of a sandbox, whose address
-	// leads there from its host alone. The client's first message is target, the
-	// server's opened, once the port took the connection. A client that sends no
-	// more closes its side; a port that sends no more is told by closed. The call
-	// ends with the sandbox's life.
+	// Forward proxies one connection to a TCP port of a sandbox, whose address is
+	// reachable only from its host. The client first sends target; the server sends
+	// opened once the port has accepted the connection. The client half-closes by
+	// closing its side of the stream, and the server reports the port's half-close with
+	// closed. The call ends when the sandbox's generation ends.
 	Forward(grpc.BidiStreamingServer[ForwardRequest, ForwardResponse]) error
 	mustEmbedUnimplementedHostServiceServer()
 }
