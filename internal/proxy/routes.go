@@ -11,6 +11,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // Source is where routes come from: the master.
@@ -183,9 +184,8 @@ func (r *routes) listen(ctx context.Context) {
 				r.log.WarnContext(ctx, "cannot watch the master for route changes; caching routes for a shorter time", slog.String("error", err.Error()))
 			}
 			quiet, feed = true, "" // what came meanwhile is not known
-			select {
-			case <-ctx.Done():
-			case <-time.After(listenRest):
+			if backoff.Sleep(ctx, listenRest) != nil {
+				return
 			}
 			continue
 		}

@@ -112,10 +112,8 @@ func (s *Store) meet(ctx context.Context) error {
 		if err == nil || !s.d.again(err) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, time.Duration(10+rand.IntN(20))*time.Millisecond) != nil {
 			return err
-		case <-time.After(time.Duration(10+rand.IntN(20)) * time.Millisecond):
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // Table is the mounts below one directory. It is safe for concurrent use.
@@ -180,12 +182,13 @@ func loop(image *os.File, path string, flags uint32) (*os.File, error) {
 // only removed. A sandbox that is just dying may hold it for a moment.
 func detach(target string) error {
 	var err error
-	for try := range 100 {
+	retry := backoff.New(time.Millisecond, 50*time.Millisecond)
+	for range 100 { // about 5 s in total
 		err = unix.Unmount(target, 0)
 		if !errors.Is(err, unix.EBUSY) {
 			break
 		}
-		time.Sleep(time.Duration(try) * time.Millisecond)
+		time.Sleep(retry.Next())
 	}
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("unmount %s: %w", target, err)

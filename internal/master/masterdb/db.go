@@ -59,7 +59,8 @@ func RetryConflicts(ctx context.Context, update func() error) error {
 		if try == updateTries || !errors.Is(err, fault.VersionConflict) {
 			return err
 		}
-		if err := backoff.Sleep(ctx, rand.N(time.Duration(try)*time.Millisecond)); err != nil {
+		// Full jitter keeps conflicting transactions from colliding again.
+		if err := backoff.Sleep(ctx, rand.N(backoff.Delay(time.Millisecond, 12*time.Millisecond, try-1))); err != nil {
 			return err
 		}
 	}

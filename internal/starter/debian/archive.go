@@ -109,6 +109,7 @@ func (f file) fetch(ctx context.Context, open func() (io.Writer, error)) error {
 
 // fetch calls read with at most limit bytes of a response, again if the transfer fails.
 func fetch(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) error) error {
+	delay := backoff.New(200*time.Millisecond, time.Second)
 	for attempt := 1; ; attempt++ {
 		retry, err := fetchOnce(ctx, u, limit, read)
 		var local *os.PathError
@@ -122,7 +123,7 @@ func fetch(ctx context.Context, u *url.URL, limit int64, read func(io.Reader) er
 		case !retry || attempt == attempts:
 			return fault.Wrap(fault.MirrorUnavailable, err, "%s", u.Redacted())
 		}
-		_ = backoff.Sleep(ctx, time.Duration(attempt)*200*time.Millisecond) // the next attempt sees a cancellation
+		_ = delay.Wait(ctx) // the next attempt sees a cancellation
 	}
 }
 
