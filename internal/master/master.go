@@ -50,9 +50,9 @@ type Deps struct {
 	Store   *store.Store
 	Log     *slog.Logger
 	Metrics *prometheus.Registry
-	// Board reports the progress of pulls. If nil, the configured Redis is used, if any.
-	Board templates.ProgressCache
-	TLS   *mtls.Keyring // nil: plain text
+	// Progress reports the progress of pulls. If nil, the configured Redis is used, if any.
+	Progress templates.ProgressCache
+	TLS      *mtls.Keyring // nil: plain text
 }
 
 // Master is the control plane. Create one with New.

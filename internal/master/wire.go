@@ -30,7 +30,7 @@ func (m *Master) wire(d Deps) (err error) {
 	c := d.Config
 	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
 	center := cubeapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS())
-	pulls := d.Board
+	pulls := d.Progress
 	if pulls == nil && c.Redis.Enabled() {
 		r := progress.NewRedis(c.Redis)
 		pulls, m.progress = r, r

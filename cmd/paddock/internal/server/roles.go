@@ -70,9 +70,11 @@ func RoleCommands(a *cli.App) []*cobra.Command {
 		"cloud":          "Run the server of the control contract and the Workspace API",
 		"controller":     "Run the controller, which runs Workspaces and agents in sandboxes",
 	} {
-		list = append(list, &cobra.Command{Use: role, Short: short, Args: cli.Args(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-			return runRoles(c.Context(), a, role, []string{role})
-		}})
+		list = append(list, &cobra.Command{
+			Use: role, Short: short, Args: cli.Args(0, 0),
+			Example: "  paddock " + role + " --config /etc/paddock/paddock.yaml",
+			RunE:    func(c *cobra.Command, _ []string) error { return runRoles(c.Context(), a, role, []string{role}) },
+		})
 	}
 	return list
 }
@@ -286,7 +288,7 @@ func (p *process) openMaster(ctx context.Context, listeners map[string]net.Liste
 	}
 	d := master.Deps{Config: p.cfg, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "master"), Metrics: p.metrics}
 	if p.progress != nil {
-		d.Board = p.progress
+		d.Progress = p.progress
 	}
 	m, err := master.New(d)
 	if err != nil {

@@ -51,6 +51,8 @@ func createCommand(a *cli.App) *cobra.Command {
 			return a.Show(t.Template, func(w io.Writer) { printTemplate(w, t.Template) })
 		})
 	}}
+	c.Example = `  paddock tpl create -f template.yaml --alias app-large
+  echo "containers: [{image: {image: $artifact, writable_layer_size: 2Gi}}]" | paddock tpl create -f - --alias app-large`
 	f := c.Flags()
 	f.StringVarP(&file, "file", "f", "", "create request in YAML or JSON; - reads standard input (required)")
 	f.StringVar(&alias, "alias", "", "stable name for the template")

@@ -16,6 +16,8 @@ func mergeCommand(a *cli.App) *cobra.Command {
 	var detach bool
 	c := &cobra.Command{
 		Use: "merge TEMPLATE", Aliases: []string{"migrate"}, Short: "Move a template's artifact to the configured artifact store", Args: cli.Args(1, 1),
+		Example: `  paddock tpl merge app --dry-run
+  paddock tpl merge app`,
 		RunE: func(c *cobra.Command, args []string) error {
 			r.RequestID, r.TemplateID = id.New("cli-"), args[0]
 			return a.WithClient(func(api *client.Client) error {
