@@ -112,8 +112,8 @@ const (
 	Unknown  Health = "unknown"
 )
 
-// HealthOf judges f at now. A host not heard of for longer than staleAfter is
-// Unknown: what it said last is no longer a fact.
+// HealthOf returns the health of f at now. A host with missed heartbeats for longer than
+// staleAfter (the heartbeat timeout) is Unknown, whatever it last reported.
 func HealthOf(f Facts, now time.Time, staleAfter time.Duration) Health {
 	switch {
 	case now.Sub(f.HeardAt) > staleAfter:

@@ -232,8 +232,7 @@ func TestWhatCannotBeCancelled(t *testing.T) {
 	refused(t, err, fault.Unauthenticated)
 }
 
-// After "no space left" a job of the public system stays PENDING for ever,
-// cannot be cancelled and cannot be deleted (issue 66 there).
+// A job that no builder accepts, here because of a full disk, can be cancelled and deleted.
 func TestAJobThatNobodyBuildsIsCancelledAndDeleted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sqlite(t))

@@ -26,8 +26,8 @@ const (
 // Life is what of a sandbox may change while it lives.
 type Life struct {
 	Generation Generation
-	// Timeout is how long nobody may use it; zero: for ever. Sandbox.ExpiresAt
-	// moves on with each use.
+	// Timeout is the idle timeout; zero means none. Each use postpones
+	// Sandbox.ExpiresAt.
 	Timeout    time.Duration
 	OnTimeout  OnTimeout
 	AutoResume bool // traffic wakes it
@@ -98,8 +98,8 @@ const (
 	OnSnapRemoved     SnapshotEvent = "removed"
 )
 
-// SnapshotMachine is the life of a snapshot. What its host may have of a failed
-// one is removed on the way to gone, as of any other.
+// SnapshotMachine is the snapshot state machine: the table of legal state transitions. A failed
+// snapshot is deleted like any other, which removes whatever its host has stored of it.
 var SnapshotMachine = fsm.Must(fsm.Spec[SnapshotState, SnapshotEvent, fsm.None]{
 	Name:    "snapshot",
 	Initial: SnapCreating,

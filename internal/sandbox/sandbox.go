@@ -70,8 +70,9 @@ const (
 	OnGone          Event = "gone"
 )
 
-// Machine is the life of a sandbox. Terminating wins over everything, and only
-// proof ends it.
+// Machine is the sandbox state machine: the table of legal state transitions. A delete is
+// accepted in every state but Terminated. It completes only once no host has the sandbox, or
+// when its host is removed by force.
 var Machine = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 	Name:    "sandbox",
 	Initial: Allocating,

@@ -99,7 +99,8 @@ type Aggregate struct {
 }
 
 // requireVacant is a defect unless vacant: a second live record would displace the
-// first from the Workspace's pointer, and MySQL has no key against that (ADR 0014).
+// first from the Workspace's pointer, and MySQL has no key against that
+// (docs/adr/0013-group-commit.md).
 func (a *Aggregate) requireVacant(vacant bool, what string) {
 	if !vacant && a.Defect == nil {
 		a.Defect = fault.New(fault.Internal, "workspace %s already has an unfinished %s", a.W.ID, what)

@@ -197,8 +197,8 @@ func (r *Run) inTheWay() error {
 	return &fault.Error{Code: fault.ResourceInUse, Message: "run " + string(r.ID) + " is " + string(r.State), Remedy: "wait until the run has ended, or cancel it"}
 }
 
-// takes is the eligibility of the spec's ClaimWork paragraph: a run that is
-// closing, deleted or residual begins nothing, but for a WorkflowRun's session.
+// takes reports whether ClaimWork may return work of this kind for the run. A run that is
+// closing, deleted or residual starts no work, except for a WorkflowRun's session.
 func (r *Run) takes(kind ExecutionKind) bool {
 	return r.Kind == WorkflowRun && kind == AgentSession || !r.Settled() && !r.Deleted && !r.Residual
 }

@@ -228,9 +228,9 @@ func (p *Pool) sheet(n Network, y Policy) sheet {
 	return s
 }
 
-// Permit lets each sandbox reach what its policy says; the rules of all are
-// laid in one step. A policy that lets nothing out needs no rule. It takes
-// the place of an earlier one. Lost rules are restored first, whatever the
+// Permit enforces each sandbox's egress policy, replacing any earlier one. It
+// installs the rules of all sandboxes in one step; a policy that denies all
+// egress needs no rule. Lost rules are restored first, whatever the
 // policies; if that fails, the error is ErrRulesLost.
 func (p *Pool) Permit(ctx context.Context, policies map[Network]Policy) error {
 	var lookups []<-chan struct{}

@@ -8,9 +8,9 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 )
 
-// Every variable that the specification and the tools around it know is taken
-// for what it means, or said to mean nothing here. None is passed over in
-// silence: whoever moves an installation must not find out by a lost directory.
+// Each of these variables, most of them CubeSandbox's (see docs/interoperability.md), is
+// either applied or reported as having no effect. Silently ignoring one could make a
+// migrated installation use the wrong directory.
 func TestEveryKnownNameIsTakenOrTold(t *testing.T) {
 	secret := func(s config.Secret) string { return s.Reveal() }
 	for _, c := range []struct {

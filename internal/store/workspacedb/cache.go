@@ -15,7 +15,7 @@ const (
 	cachedBytes = 64 << 10
 )
 
-// Cache spares units the decoding of bodies that they have seen before (ADR 0014).
+// Cache avoids decoding a body that was decoded before (docs/adr/0013-group-commit.md).
 // It has no authority and needs no invalidation: every row is still read, and an
 // entry is used only if the row has exactly its bytes. The zero value is ready and
 // safe for concurrent use; a nil Cache keeps nothing.
