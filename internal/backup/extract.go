@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 )
 
 const (
@@ -35,7 +36,7 @@ func extract(ctx context.Context, body io.Reader, dir string) error {
 		return err
 	}
 	defer plain.Close()
-	for archive := tar.NewReader(interruptible{ctx, plain}); ; {
+	for archive := tar.NewReader(ctxio.Reader(ctx, plain)); ; {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			return nil

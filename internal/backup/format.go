@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 )
 
 const (
@@ -65,24 +66,11 @@ func verify(ctx context.Context, archive io.ReaderAt, size int64) (io.Reader, er
 		return nil, invalid("the archive is truncated, or was not written by `paddock backup`")
 	}
 	sum := sha256.New()
-	if _, err := io.Copy(sum, interruptible{ctx, io.NewSectionReader(archive, 0, size-trailerSize)}); err != nil {
+	if _, err := io.Copy(sum, ctxio.Reader(ctx, io.NewSectionReader(archive, 0, size-trailerSize))); err != nil {
 		return nil, err
 	}
 	if !bytes.Equal(sum.Sum(nil), trailer[len(trailerHeader):]) {
 		return nil, invalid("the archive does not match its checksum")
 	}
 	return io.NewSectionReader(archive, 0, size-trailerSize), nil
-}
-
-// interruptible ends a long copy with its context.
-type interruptible struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (i interruptible) Read(p []byte) (int, error) {
-	if err := i.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return i.r.Read(p)
 }

@@ -20,6 +20,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 )
 
 // writer writes an archive.
@@ -96,7 +98,7 @@ func (w *writer) file(name string, f *os.File) error {
 			err = binary.Write(w.tar, binary.BigEndian, e)
 		}
 		if err == nil {
-			_, err = io.CopyN(w.tar, interruptible{w.ctx, io.NewSectionReader(f, e.Offset, e.Length)}, e.Length)
+			_, err = io.CopyN(w.tar, ctxio.Reader(w.ctx, io.NewSectionReader(f, e.Offset, e.Length)), e.Length)
 		}
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package cubeapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -66,9 +67,7 @@ func (r *HostRegisterRequest) UnmarshalJSON(b []byte) error {
 			*f.to = f.from
 		}
 	}
-	if r.HostIP == "" {
-		r.HostIP = r.NodeID
-	}
+	r.HostIP = cmp.Or(r.HostIP, r.NodeID)
 	return nil
 }
 
@@ -114,9 +113,7 @@ func (r *HostStatusRequest) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &other); err != nil {
 		return err
 	}
-	if r.Sandboxes == 0 {
-		r.Sandboxes = other.MvmNum
-	}
+	r.Sandboxes = cmp.Or(r.Sandboxes, other.MvmNum)
 	if r.Allocated == (host.Resources{}) {
 		r.Allocated = host.Resources{MilliCPU: other.QuotaCPU, MemBytes: mib(other.QuotaMemMB), Slots: int64(r.Sandboxes)}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/apicall"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
@@ -102,11 +103,7 @@ func (s *server) handler(do func(*call) error) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 		defer cancel()
 		c := &call{server: s, ctx: ctx, w: w, r: r}
-		key := r.Header.Get(cubeapi.HeaderAPIKey)
-		if key == "" {
-			key = bearer(r)
-		}
-		c.useKey(key)
+		c.useKey(auth.APIKeyOf(r.Header))
 		if err := do(c); err != nil {
 			writeError(w, r, c.preferAuthError(err))
 		}
@@ -124,14 +121,6 @@ func (c *call) useKey(key string) {
 			r.Header.Set(cubeapi.HeaderRequireWrite, "true")
 		}
 	}))
-}
-
-func bearer(r *http.Request) string {
-	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !strings.EqualFold(scheme, "Bearer") {
-		return ""
-	}
-	return strings.TrimSpace(token)
 }
 
 // preferAuthError returns the master's rejection of the key in place of an error that was found

@@ -1,6 +1,7 @@
 package e2b
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strconv"
@@ -38,12 +39,8 @@ func describe(err error) errorBody {
 	}
 	if e, ok := errors.AsType[*apiError](err); ok {
 		body.Code = e.status
-		if e.code != "" {
-			body.ErrorCode = e.code
-		}
-		if e.message != "" {
-			body.Message = e.message
-		}
+		body.ErrorCode = cmp.Or(e.code, body.ErrorCode)
+		body.Message = cmp.Or(e.message, body.Message)
 	}
 	return body
 }

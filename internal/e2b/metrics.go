@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -67,10 +68,7 @@ func (c *call) measure(ids ...string) (map[string]sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-time.After(cpuWindow):
-	case <-c.ctx.Done(): // the next call reports it
-	}
+	_ = backoff.Sleep(c.ctx, cpuWindow) // the next call reports a cancellation
 	after, err := c.api.GetSandboxUsage(c.ctx, ids...)
 	samples := map[string]sample{}
 	for _, u := range after {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
@@ -77,7 +78,7 @@ type content struct {
 // onVolume authenticates a request of the content API by its volume token.
 func onVolume(do func(*content) error) func(*call) error {
 	return func(c *call) error {
-		key, createdAt, err := c.tokens.open(bearer(c.r), c.r.PathValue("id"))
+		key, createdAt, err := c.tokens.open(auth.Bearer(c.r.Header.Get("Authorization")), c.r.PathValue("id"))
 		if err != nil {
 			return err
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/datadir"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
@@ -150,7 +151,7 @@ func (o Options) pendingKey() ([]byte, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
 	}
-	return key, mtls.WriteFile(path, key)
+	return key, atomicfile.Replace(path, key)
 }
 
 // request asks for a certificate of keyPEM and stores both.
@@ -175,7 +176,7 @@ func (o Options) request(ctx context.Context, master *cubeapi.HostClient, keyPEM
 		return fault.New(fault.PeerUnavailable, "the master at %s returned an unusable certificate", o.Master)
 	}
 	for _, f := range [][2]string{{mtls.CAFile, issued.CA}, {mtls.HostKeyFile, string(keyPEM)}, {mtls.HostCertFile, issued.Certificate}} {
-		if err := mtls.WriteFile(o.path(f[0]), []byte(f[1])); err != nil {
+		if err := atomicfile.Replace(o.path(f[0]), []byte(f[1])); err != nil {
 			return unusable(err)
 		}
 	}

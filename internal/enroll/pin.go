@@ -10,7 +10,7 @@ import (
 	"net/url"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/input"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
@@ -49,14 +49,4 @@ func (o Options) findCA(ctx context.Context, master *url.URL) (roots *x509.CertP
 	}
 }
 
-func readRoots(file string) (*x509.CertPool, error) {
-	text, err := input.ReadFile(file)
-	if err != nil {
-		return nil, fault.Wrap(fault.BadConfig, err, "the cluster's CA")
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
-		return nil, fault.New(fault.BadConfig, "the cluster's CA: %s has no PEM certificate", file)
-	}
-	return roots, nil
-}
+func readRoots(file string) (*x509.CertPool, error) { return config.ReadCAs("the cluster's CA", file) }

@@ -27,12 +27,7 @@ var _ envdpb.FilesystemHandler = (*fileAPI)(nil)
 
 // target is the path and the user that a call means.
 func (a *fileAPI) target(h http.Header, path string) (string, account, error) {
-	u, err := a.g.owner(basicUser(h))
-	if err != nil {
-		return "", u, err
-	}
-	full, err := resolve(path, a.g.settings.current().workdir, u)
-	return full, u, err
+	return a.g.target(basicUser(h), path)
 }
 
 func (a *fileAPI) Stat(_ context.Context, r *connect.Request[envdpb.StatRequest]) (*connect.Response[envdpb.StatResponse], error) {

@@ -96,12 +96,8 @@ func New(d Deps) (*Guest, error) {
 	if d.Log == nil {
 		return nil, fault.New(fault.Internal, "the guest needs a logger")
 	}
-	if d.DefaultUser == "" {
-		d.DefaultUser = "root"
-	}
-	if d.Root == "" {
-		d.Root = "/"
-	}
+	d.DefaultUser = cmp.Or(d.DefaultUser, "root")
+	d.Root = cmp.Or(d.Root, "/")
 	g := &Guest{
 		log:      d.Log,
 		settings: newSettings(d),

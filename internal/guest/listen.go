@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strconv"
 	"syscall"
 )
 
@@ -21,5 +22,5 @@ func Listen(ctx context.Context, port int) (net.Listener, error) {
 			return errors.Join(err, setErr)
 		}
 	}
-	return config.Listen(ctx, "tcp", ":"+itoa(port))
+	return config.Listen(ctx, "tcp", ":"+strconv.Itoa(port))
 }

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -21,6 +22,6 @@ var underGVisor = sync.OnceValue(func() bool {
 
 func preferForOOMKill(pid int) {
 	if !underGVisor() {
-		_ = os.WriteFile("/proc/"+itoa(pid)+"/oom_score_adj", []byte(commandOOMScore), 0) // the process may have ended
+		_ = os.WriteFile("/proc/"+strconv.Itoa(pid)+"/oom_score_adj", []byte(commandOOMScore), 0) // the process may have ended
 	}
 }

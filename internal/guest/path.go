@@ -9,6 +9,16 @@ import (
 	"syscall"
 )
 
+// target returns the owner of a file operation, as owner does, and the path that it means for them.
+func (g *Guest) target(username, path string) (string, account, error) {
+	u, err := g.owner(username)
+	if err != nil {
+		return "", u, err
+	}
+	full, err := resolve(path, g.settings.current().workdir, u)
+	return full, u, err
+}
+
 // resolve returns the absolute path that a caller means: ~ and relative paths
 // start at the home of u, an empty path is the default directory.
 func resolve(path, workdir string, u account) (string, error) {

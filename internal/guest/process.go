@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -30,7 +31,6 @@ const (
 // slowest of them sets its pace: nothing is piled up. Without followers output
 // is dropped.
 type process struct {
-	order   uint64
 	config  *envdpb.ProcessConfig
 	tag     *string
 	child   *child // nil if it could not be started (a start command)
@@ -349,7 +349,7 @@ func statusText(w syscall.WaitStatus) string {
 		}
 		return text
 	}
-	return "exit status " + itoa(w.ExitStatus())
+	return "exit status " + strconv.Itoa(w.ExitStatus())
 }
 
 // result is how the process ended; only after ended.

@@ -3,8 +3,10 @@ package guest
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -149,9 +151,5 @@ func (r *reaper) signal(c *child, s syscall.Signal) error {
 func (r *reaper) living() []*child {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list := make([]*child, 0, len(r.children))
-	for _, c := range r.children {
-		list = append(list, c)
-	}
-	return list
+	return slices.Collect(maps.Values(r.children))
 }

@@ -1,9 +1,7 @@
 package guest
 
 import (
-	"cmp"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -23,7 +21,6 @@ const (
 type table struct {
 	mu      sync.Mutex
 	closed  bool
-	count   uint64
 	running []*process // in the order of their starts
 	ended   []retired  // in the order of their ends
 }
@@ -39,8 +36,6 @@ func newTable() *table { return &table{} }
 func (t *table) add(p *process) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.count++
-	p.order = t.count
 	t.running = append(t.running, p)
 	return !t.closed
 }
@@ -89,9 +84,7 @@ func (t *table) release() {
 func (t *table) list() []*process {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	list := slices.Clone(t.running)
-	slices.SortFunc(list, func(a, b *process) int { return cmp.Compare(a.order, b.order) })
-	return list
+	return slices.Clone(t.running)
 }
 
 // find returns the running process that s names, or, if late, one that has
@@ -150,5 +143,3 @@ func (r *ring) add(e *envdpb.ProcessEvent, size int) {
 }
 
 func (r *ring) all() []*envdpb.ProcessEvent { return slices.Clone(r.events) }
-
-func itoa(n int) string { return strconv.Itoa(n) }

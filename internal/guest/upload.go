@@ -191,11 +191,7 @@ func modeFrom(h http.Header) (os.FileMode, error) {
 }
 
 func (g *Guest) store(r *http.Request, asked string, data io.Reader, metadata map[string]string) (written, error) {
-	u, err := g.owner(r.URL.Query().Get("username"))
-	if err != nil {
-		return written{}, err
-	}
-	path, err := resolve(asked, g.settings.current().workdir, u)
+	path, u, err := g.target(r.URL.Query().Get("username"), asked)
 	if err != nil {
 		return written{}, err
 	}

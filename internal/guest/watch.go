@@ -47,11 +47,7 @@ type watchRequest interface {
 }
 
 func (a *fileAPI) watcher(u string, m watchRequest) (*watcher, error) {
-	user, err := a.g.owner(u)
-	if err != nil {
-		return nil, err
-	}
-	dir, err := resolve(m.GetPath(), a.g.settings.current().workdir, user)
+	dir, _, err := a.g.target(u, m.GetPath())
 	if err != nil {
 		return nil, err
 	}

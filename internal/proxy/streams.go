@@ -3,6 +3,8 @@ package proxy
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,13 +72,10 @@ func (s *streams) remove(one *stream) {
 }
 
 // busy are the sandboxes with open requests.
-func (s *streams) busy() (ids []string) {
+func (s *streams) busy() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id := range s.open {
-		ids = append(ids, id)
-	}
-	return ids
+	return slices.Collect(maps.Keys(s.open))
 }
 
 // has reports whether a sandbox has open requests.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/platform/passwd"
-	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
 
 // directories returns the working directory and the volumes of an image that is
@@ -73,10 +72,6 @@ func (i *injector) opener(name string) func() (io.ReadCloser, error) {
 		if !n.is(modeRegular) || n.layer == i.tree.layer { // injected files cannot be read back yet
 			return nil, fs.ErrNotExist
 		}
-		var d ext4.Data
-		if at := n.words[0]; at != 0 {
-			d = *i.data.at(at)
-		}
-		return io.NopCloser(i.w.Reader(i.placer, d)), nil
+		return io.NopCloser(i.w.Reader(i.placer, i.dataOf(n))), nil
 	}
 }

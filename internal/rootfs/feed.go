@@ -98,8 +98,7 @@ func newFeeds(ctx context.Context, layers []plainLayer, dir string, most int64) 
 			here: make(chan struct{}), begun: make(chan struct{}), direct: make(chan struct{}),
 		})
 	}
-	f.wait.Add(1)
-	go f.start()
+	f.wait.Go(f.start)
 	return f
 }
 
@@ -116,17 +115,15 @@ func newRing() ring {
 
 // start begins one layer after another, as rings come free.
 func (f *feeds) start() {
-	defer f.wait.Done()
 	for _, one := range f.list {
 		select {
 		case <-f.ctx.Done():
 			return
 		case one.ring = <-f.rings:
 		}
-		f.wait.Add(2)
 		close(one.begun)
-		go one.decode()
-		go one.drain()
+		f.wait.Go(one.decode)
+		f.wait.Go(one.drain)
 	}
 }
 
@@ -143,7 +140,6 @@ func (f *feeds) close() error {
 
 // decode fills buffers with the layer's archive.
 func (f *feed) decode() {
-	defer f.all.wait.Done()
 	defer close(f.filled)
 	r, err := f.layer.open(f.all.ctx)
 	if err != nil {
@@ -204,7 +200,6 @@ func readSome(r io.Reader, b []byte) (n int, err error) {
 // drain hashes what was decoded and hands it on. It sets why the layer ended
 // before it closes ready.
 func (f *feed) drain() {
-	defer f.all.wait.Done()
 	h := sha256.New()
 	if err := f.hand(h); err != nil {
 		f.all.cancel(err)

@@ -142,17 +142,16 @@ func (i *injector) rewrite(n nodeID, body []byte) error {
 // read returns the contents of a file of the tree. They must have come before
 // the injection.
 func (i *injector) read(n nodeID) ([]byte, error) {
-	var d ext4.Data
-	if at := i.tree.node(n).words[0]; at != 0 {
-		d = *i.data.at(at)
-	}
-	return io.ReadAll(i.w.Reader(i.placer, d))
+	return io.ReadAll(i.w.Reader(i.placer, i.dataOf(i.tree.node(n))))
 }
 
 // size returns the size of a file of the tree.
-func (i *injector) size(n nodeID) int64 {
-	if at := i.tree.node(n).words[0]; at != 0 {
-		return i.data.at(at).Size()
+func (i *injector) size(n nodeID) int64 { return i.dataOf(i.tree.node(n)).Size() }
+
+// dataOf returns the contents of a regular file; they are zero for an empty one.
+func (p *placer) dataOf(n *node) ext4.Data {
+	if n.words[0] == 0 {
+		return ext4.Data{}
 	}
-	return 0
+	return *p.data.at(n.words[0])
 }

@@ -2,7 +2,6 @@ package rootfs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -89,10 +88,7 @@ func (p *placer) entry(ctx context.Context, e *tarfile.Entry, stored int64, r io
 		return err
 	}
 	if err := p.contents(n, e, stored, r); err != nil {
-		if fault.Of(err) == fault.Internal && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
-			err = diskFault(err, p.file.Name())
-		}
-		return fmt.Errorf("entry %.200q: %w", e.Name, err)
+		return fmt.Errorf("entry %.200q: %w", e.Name, diskFault(err, p.file.Name()))
 	}
 	return nil
 }

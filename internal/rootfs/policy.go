@@ -1,6 +1,7 @@
 package rootfs
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -34,14 +35,10 @@ func PolicyOf(c config.ImagePolicy) Policy {
 }
 
 func (p Policy) filled() Policy {
-	for _, r := range []struct {
-		rule *Rule
-		def  Rule
-	}{{&p.Devices, Strip}, {&p.FIFOs, Allow}, {&p.Setuid, Allow}, {&p.Capabilities, Allow}} {
-		if *r.rule == "" {
-			*r.rule = r.def
-		}
-	}
+	p.Devices = cmp.Or(p.Devices, Strip)
+	p.FIFOs = cmp.Or(p.FIFOs, Allow)
+	p.Setuid = cmp.Or(p.Setuid, Allow)
+	p.Capabilities = cmp.Or(p.Capabilities, Allow)
 	return p
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -177,13 +178,7 @@ func (b *build) write(ctx context.Context, workDir, path string) (res Result, er
 	return Result{SHA256: r.SHA256, SizeBytes: r.SizeBytes, Entries: r.Counts.Names, Receipt: r}, syncDir(filepath.Dir(path))
 }
 
-func syncDir(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return diskFault(err, path)
-	}
-	return diskFault(errors.Join(f.Sync(), f.Close()), path)
-}
+func syncDir(path string) error { return diskFault(atomicfile.SyncDir(path), path) }
 
 // Target returns a path for WriteTo in the work directory, which Sweep removes
 // if the process ends before the file was taken from there.

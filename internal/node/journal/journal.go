@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 )
 
 // Entry is one line of a file.
@@ -109,21 +111,12 @@ func (f *File) Sync() (int64, error) {
 		return 0, err
 	}
 	if f.synced == 0 { // the file may be new
-		if err := syncDir(filepath.Dir(f.file.Name())); err != nil {
+		if err := atomicfile.SyncDir(filepath.Dir(f.file.Name())); err != nil {
 			return 0, err
 		}
 	}
 	f.synced = size
 	return size, nil
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
 }
 
 // Close closes the file.

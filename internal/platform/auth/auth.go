@@ -71,7 +71,8 @@ func RequireToken(header string, token config.Secret, open bool) func(http.Handl
 	}
 }
 
-func bearer(header string) string {
+// Bearer returns the token of an Authorization header, or "" if it has another scheme.
+func Bearer(header string) string {
 	scheme, token, _ := strings.Cut(header, " ")
 	if !strings.EqualFold(scheme, "bearer") {
 		return ""
@@ -82,7 +83,7 @@ func bearer(header string) string {
 func checkRPC(ctx context.Context, method string, token config.Secret, open bool) error {
 	given := ""
 	if v := metadata.ValueFromIncomingContext(ctx, "authorization"); len(v) == 1 {
-		given = bearer(v[0])
+		given = Bearer(v[0])
 	}
 	g := gate{secret: token, open: open, wrong: fault.TokenRejected}
 	return serve.GRPCError(g.check(method, given))

@@ -44,5 +44,5 @@ func APIKeyOf(h http.Header) string {
 	if key := h.Get("X-API-KEY"); key != "" {
 		return key
 	}
-	return bearer(h.Get("Authorization"))
+	return Bearer(h.Get("Authorization"))
 }

@@ -80,11 +80,8 @@ func (c *Config) checkStore(k *checker) {
 		return
 	}
 	s := c.ArtifactStore.S3
-	for _, f := range []struct{ key, value string }{
-		{"endpoint", s.Endpoint}, {"bucket", s.Bucket},
-	} {
-		k.require(f.value != "", "artifact_store.s3."+f.key, "unset", "must be set when artifact_store.backend is s3")
-	}
+	k.require(s.Endpoint != "", "artifact_store.s3.endpoint", "unset", "must be set when artifact_store.backend is s3")
+	k.require(s.Bucket != "", "artifact_store.s3.bucket", "unset", "must be set when artifact_store.backend is s3")
 	s.checkKeys(k)
 	k.require(s.PresignFor >= time.Second && s.PresignFor <= 7*24*time.Hour, "artifact_store.s3.presign_for", short(s.PresignFor), "must be 1s to 168h")
 	k.require(s.Bucket == "" || bucketForm.MatchString(s.Bucket), "artifact_store.s3.bucket", s.Bucket, "must be a bucket name: 3-63 characters of a-z, 0-9, '.' and '-'")
@@ -104,9 +101,7 @@ func (c *Config) checkMaster(k *checker) {
 	k.positive("master.built_stale_after", m.BuiltStaleAfter)
 	k.positive("master.artifact_gc_after", m.ArtifactGCAfter)
 	k.positive("master.audit_retention", m.AuditKept)
-	if m.SchedulerConfig != "" {
-		k.path("master.scheduler_config", m.SchedulerConfig)
-	}
+	k.optionalPath("master.scheduler_config", m.SchedulerConfig)
 	k.between("master.pause_attempts", m.PauseAttempts, 0, 10_000)
 	k.between("master.distribute_workers", m.DistributeWorkers, 1, 256)
 }
@@ -118,9 +113,7 @@ func (c *Config) checkCenter(k *checker) {
 	k.path("templatecenter.guest_binary", t.GuestBinary)
 	k.path("templatecenter.cache_dir", t.CacheDir)
 	k.between("templatecenter.cache_quota_mib", t.CacheQuotaMiB, 1, maxMiB)
-	if t.EgressCA != "" {
-		k.path("templatecenter.egress_ca", t.EgressCA)
-	}
+	k.optionalPath("templatecenter.egress_ca", t.EgressCA)
 	t.checkImages(k)
 	t.checkRegistries(k)
 	k.between("templatecenter.max_concurrent_builds", t.MaxConcurrentBuilds, 1, 64)
@@ -144,31 +137,22 @@ func (c *Config) checkCenter(k *checker) {
 func (t *TemplateCenter) checkImages(k *checker) {
 	const limits, policy = "templatecenter.image_limits.", "templatecenter.image_policy."
 	l := t.ImageLimits
-	for _, f := range []struct {
-		key    string
-		value  int
-		lowest int
-		most   int
-	}{
-		{"entries", l.Entries, 1, 100_000_000},
-		{"file_mib", l.FileMiB, 1, maxMiB},
-		{"compressed_mib", l.CompressedMiB, 1, maxMiB},
-		{"ratio", l.Ratio, 1, 1_000_000},
-		{"window_mib", l.WindowMiB, 8, 2048},
-		{"layers", l.Layers, 1, 4096},
-		{"manifest_kib", l.ManifestKiB, 1, 1 << 20},
-		{"config_kib", l.ConfigKiB, 1, 1 << 20},
-		{"depth", l.Depth, 1, 1024},
-		{"path_bytes", l.PathBytes, 1, 4096},
-		{"growth_mib", l.GrowthMiB, 1, maxMiB},
-		{"config_items", l.ConfigItems, 1, 1 << 20},
-		{"config_list_kib", l.ConfigListKiB, 1, 1 << 20},
-		{"xattrs", l.Xattrs, 1, 4096},
-		{"xattr_kib", l.XattrKiB, 1, 1 << 10},
-		{"header_kib", l.HeaderKiB, 1, 64 << 10},
-	} {
-		k.between(limits+f.key, f.value, f.lowest, f.most)
-	}
+	k.between(limits+"entries", l.Entries, 1, 100_000_000)
+	k.between(limits+"file_mib", l.FileMiB, 1, maxMiB)
+	k.between(limits+"compressed_mib", l.CompressedMiB, 1, maxMiB)
+	k.between(limits+"ratio", l.Ratio, 1, 1_000_000)
+	k.between(limits+"window_mib", l.WindowMiB, 8, 2048)
+	k.between(limits+"layers", l.Layers, 1, 4096)
+	k.between(limits+"manifest_kib", l.ManifestKiB, 1, 1<<20)
+	k.between(limits+"config_kib", l.ConfigKiB, 1, 1<<20)
+	k.between(limits+"depth", l.Depth, 1, 1024)
+	k.between(limits+"path_bytes", l.PathBytes, 1, 4096)
+	k.between(limits+"growth_mib", l.GrowthMiB, 1, maxMiB)
+	k.between(limits+"config_items", l.ConfigItems, 1, 1<<20)
+	k.between(limits+"config_list_kib", l.ConfigListKiB, 1, 1<<20)
+	k.between(limits+"xattrs", l.Xattrs, 1, 4096)
+	k.between(limits+"xattr_kib", l.XattrKiB, 1, 1<<10)
+	k.between(limits+"header_kib", l.HeaderKiB, 1, 64<<10)
 	p := t.ImagePolicy
 	for _, f := range []struct{ key, value string }{{"devices", p.Devices}, {"fifos", p.FIFOs}, {"setuid", p.Setuid}, {"capabilities", p.Capabilities}} {
 		k.oneOf(policy+f.key, f.value, "allow", "strip", "refuse")
@@ -319,6 +303,12 @@ func (k *checker) within(key string, v, low, high float64) {
 
 func (k *checker) path(key, v string) {
 	k.require(filepath.IsAbs(v), key, v, "must be an absolute path")
+}
+
+func (k *checker) optionalPath(key, v string) {
+	if v != "" {
+		k.path(key, v)
+	}
 }
 
 func (k *checker) token(key string, t Secret) {

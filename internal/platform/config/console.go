@@ -34,7 +34,5 @@ func (c Console) check(k *checker) {
 		k.require(ok, "console.port_url", redacted(c.PortURL), "must be an http:// or https:// URL with {port}, and with {sandbox_id} in its host name, so that each sandbox has its own origin")
 	}
 	k.positive("console.session_lifetime", c.SessionLifetime)
-	if c.AssetsDir != "" {
-		k.path("console.assets_dir", c.AssetsDir)
-	}
+	k.optionalPath("console.assets_dir", c.AssetsDir)
 }

@@ -68,9 +68,7 @@ func (c Controller) check(k *checker) {
 	k.between("controller.cpu_millis", c.CPUMillis, 10, 1_000_000)
 	k.between("controller.memory_mib", c.MemoryMiB, 64, maxMiB)
 	k.between("controller.volume_mib", c.VolumeMiB, 16, 1<<20)
-	if c.UpstreamCAFile != "" {
-		k.path("controller.upstream_ca_file", c.UpstreamCAFile)
-	}
+	k.optionalPath("controller.upstream_ca_file", c.UpstreamCAFile)
 	k.positive("controller.model_timeout", c.ModelTimeout)
 	k.between("controller.max_creates", c.MaxCreates, 1, 1000)
 	k.between("controller.max_operations", c.MaxOperations, 1, 1000)

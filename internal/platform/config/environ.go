@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -108,10 +109,7 @@ func (e *environment) rename(r rename) {
 		e.vars[r.new], e.spelt[r.new] = old, r.old
 		e.notice("%s is the old name of %s: rename it", r.old, r.new)
 	case now != old:
-		winner := r.new
-		if first := e.spelt[r.new]; first != "" {
-			winner = first
-		}
+		winner := cmp.Or(e.spelt[r.new], r.new)
 		e.notice("%s is ignored: %s has a different value and takes precedence", r.old, winner)
 	default:
 		e.notice("%s is the old name of %s and has the same value: remove it", r.old, r.new)
@@ -156,10 +154,7 @@ func (e *environment) apply(fields []field, from sources) []error {
 		if !ok || f.env == "" {
 			continue
 		}
-		name := f.env
-		if old := e.spelt[f.env]; old != "" {
-			name = old
-		}
+		name := cmp.Or(e.spelt[f.env], f.env)
 		before := f.raw()
 		if err := f.set(text); err != nil {
 			faults = append(faults, fmt.Errorf("%s, from %s: %w", f.key, name, err))

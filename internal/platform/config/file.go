@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -76,10 +77,7 @@ func (r *fileReader) section(prefix string, n ast.Node) {
 	case *ast.NullNode, *ast.CommentGroupNode:
 		// A section without settings changes nothing.
 	default:
-		name := strings.TrimSuffix(prefix, ".")
-		if name == "" {
-			name = "the file"
-		}
+		name := cmp.Or(strings.TrimSuffix(prefix, "."), "the file")
 		r.fault(n, "%s: must be a mapping of keys to values", name)
 	}
 }

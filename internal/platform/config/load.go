@@ -162,9 +162,7 @@ func Read(o LoadOptions) (*Loaded, error) {
 	fields := fieldsOf(&l.Config)
 	environ := readEnviron(o.Environ, withAliases(fields))
 	l.Notices = environ.notices
-	if o.File == "" {
-		o.File = environ.vars[FileVariable]
-	}
+	o.File = cmp.Or(o.File, environ.vars[FileVariable])
 	l.File = o.File
 	faults := readFile(o.File, o.Text, fields, l.from)
 	faults = append(faults, environ.apply(withAliases(fields), l.from)...)
@@ -222,11 +220,7 @@ func derive(c *Config) {
 	if c.ArtifactStore.Backend == "fs" {
 		c.ArtifactStore.Backend = "dir" // CubeSandbox's name for it
 	}
-	set := func(s *string, v string) {
-		if *s == "" {
-			*s = v
-		}
-	}
+	set := func(s *string, v string) { *s = cmp.Or(*s, v) }
 	set(&c.ArtifactStore.Dir, filepath.Join(c.DataDir, "artifacts"))
 	set(&c.Objects.Dir, filepath.Join(c.DataDir, "objects"))
 	set(&c.TemplateCenter.WorkDir, filepath.Join(c.DataDir, "work"))
@@ -238,9 +232,7 @@ func derive(c *Config) {
 	set(&c.Master.Addr, c.TLS.URL(c.Master.Listen))
 	set(&c.Master.TemplateCenterAddr, c.TLS.URL(c.TemplateCenter.Listen))
 	set(&c.Master.DownloadBaseURL, c.Master.Addr)
-	if c.Database.DSN == "" {
-		c.Database.DSN = Secret("sqlite:" + filepath.Join(c.DataDir, "paddock.db"))
-	}
+	c.Database.DSN = cmp.Or(c.Database.DSN, Secret("sqlite:"+filepath.Join(c.DataDir, "paddock.db")))
 	if id, err := os.ReadFile(filepath.Join(c.DataDir, NodeIDFile)); err == nil {
 		set(&c.Cubelet.NodeID, strings.TrimSpace(string(id)))
 	}

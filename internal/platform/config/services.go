@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"net"
@@ -25,9 +26,7 @@ func (d Database) check(k *checker) {
 	k.require(strings.HasPrefix(dsn, "sqlite:") && dsn != "sqlite:" || mysqlForm.MatchString(dsn),
 		"database.dsn", d.DSN, "must be sqlite:/path/file.db or mysql://user:password@tcp(host:3306)/name")
 	k.between("database.max_connections", d.MaxConnections, MinConnections, 10_000)
-	if d.CAFile != "" {
-		k.path("database.ca_file", d.CAFile)
-	}
+	k.optionalPath("database.ca_file", d.CAFile)
 }
 
 // ReadCAs returns the certificates in the PEM file that the setting key names. For no file it
@@ -78,9 +77,7 @@ func (r Redis) Server() (RedisServer, error) {
 	if password, err = url.PathUnescape(password); err != nil || errUser != nil {
 		return RedisServer{}, errors.New("must have % in the user or password written as %25")
 	}
-	if s.Password == "" {
-		s.Password = Secret(password)
-	}
+	s.Password = cmp.Or(s.Password, Secret(password))
 	if sentinel {
 		port = "26379"
 		if s.Master, db, _ = strings.Cut(db, "/"); s.Master == "" {
@@ -149,9 +146,7 @@ func (t TemplateCenter) checkRegistries(k *checker) {
 	for _, h := range t.PrivateRegistryHosts {
 		k.require(registryForm.MatchString(h), "templatecenter.private_registry_hosts", h, "must be host, host:port or host:*, without a scheme")
 	}
-	if t.RegistryCertsDir != "" {
-		k.path("templatecenter.registry_certs_dir", t.RegistryCertsDir)
-	}
+	k.optionalPath("templatecenter.registry_certs_dir", t.RegistryCertsDir)
 }
 
 // jwksURL refuses plain HTTP across a network, where anybody on the path could supply keys.

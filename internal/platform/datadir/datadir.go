@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 )
@@ -128,15 +128,12 @@ func (d *Dir) Lock(role string) (release func() error, err error) {
 		return nil, fault.New(fault.DataDirLocked, "%s in %s%s", role, d.Path, owner(path))
 	}
 	// The number helps a person to find the process; the lock is the flock.
-	if err := errors.Join(f.Truncate(0), write(f, strconv.Itoa(os.Getpid())+"\n")); err != nil {
+	truncateErr := f.Truncate(0)
+	_, err = fmt.Fprintln(f, os.Getpid())
+	if err := errors.Join(truncateErr, err); err != nil {
 		return nil, errors.Join(fault.Wrap(fault.DataDirUnusable, err, "lock for %s", role), f.Close())
 	}
 	return f.Close, nil
-}
-
-func write(f *os.File, text string) error {
-	_, err := f.WriteAt([]byte(text), 0)
-	return err
 }
 
 func owner(path string) string {
@@ -191,7 +188,7 @@ func (d *Dir) secret(name string, make func() string) (string, error) {
 	path := filepath.Join(dir, name)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		if err := create(path, []byte(make()+"\n")); err != nil && !errors.Is(err, os.ErrExist) {
+		if err := atomicfile.Create(path, []byte(make()+"\n")); err != nil && !errors.Is(err, os.ErrExist) {
 			return "", err
 		}
 		b, err = os.ReadFile(path)
@@ -204,39 +201,6 @@ func (d *Dir) secret(name string, make func() string) (string, error) {
 		return "", fmt.Errorf("%s is empty: delete it to have it regenerated", path)
 	}
 	return v, os.Chmod(path, 0o600)
-}
-
-// create writes a whole file that nobody else has made, or none: the content
-// appears under its name at once. os.ErrExist tells that somebody was first.
-func create(path string, content []byte) error {
-	return place(path, content, os.Link)
-}
-
-// replace writes a whole file in the place of what is there.
-func replace(path string, content []byte) error {
-	return place(path, content, os.Rename)
-}
-
-// place writes content to a file of its own, readable by the owner only, and
-// gives it its name by the given means, on the disk too.
-func place(path string, content []byte, name func(from, to string) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(f.Name()) }() // a renamed file is gone from here
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := name(f.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Client is what a command line needs to reach the master or the cloud role of this machine.
@@ -269,7 +233,7 @@ func (d *Dir) WriteCloudClient(c Client) error {
 func writeClient(file string, c Client) error {
 	b, err := json.Marshal(c)
 	if err == nil {
-		err = replace(file, append(b, '\n'))
+		err = atomicfile.Replace(file, append(b, '\n'))
 	}
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "client settings %s", file)

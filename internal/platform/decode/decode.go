@@ -9,6 +9,7 @@
 package decode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -86,9 +87,7 @@ func (e *FieldError) Unwrap() error { return e.err }
 
 // fieldError reports a problem at path, which is field with its list indexes.
 func fieldError(field, path, problem string) error {
-	if path == "" {
-		path = "request body"
-	}
+	path = cmp.Or(path, "request body")
 	return &FieldError{field, fault.New(fault.InvalidInput, "%s %s", path, problem)}
 }
 

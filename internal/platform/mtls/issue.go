@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/certs"
 )
 
@@ -83,10 +84,10 @@ func ensureCA(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := WriteFile(filepath.Join(dir, CAKeyFile), keyPEM); err != nil {
+	if err := atomicfile.Replace(filepath.Join(dir, CAKeyFile), keyPEM); err != nil {
 		return err
 	}
-	return WriteFile(filepath.Join(dir, CAFile), EncodeCertificates(der))
+	return atomicfile.Replace(filepath.Join(dir, CAFile), EncodeCertificates(der))
 }
 
 // issueOwn returns a new key and certificate for the keyring's identity. The chain ends with the CA,

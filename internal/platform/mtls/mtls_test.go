@@ -26,6 +26,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
@@ -110,8 +111,8 @@ func writePair(t *testing.T, caDir, certFile, keyFile string, c *x509.Certificat
 	key, keyPEM, err := NewKey()
 	must(t, err)
 	leaf, err := k.sign(c, key.Public(), ca)
-	must(t, errors.Join(err, WriteFile(keyFile, keyPEM)))
-	must(t, WriteFile(certFile, EncodeCertificates(leaf.Raw)))
+	must(t, errors.Join(err, atomicfile.Replace(keyFile, keyPEM)))
+	must(t, atomicfile.Replace(certFile, EncodeCertificates(leaf.Raw)))
 	return leaf
 }
 
@@ -158,8 +159,8 @@ func TestRSAAuthority(t *testing.T) {
 	must(t, err)
 	ca, hostDir := t.TempDir(), t.TempDir()
 	files := config.TLS{CAFile: filepath.Join(ca, CAFile), CAKeyFile: filepath.Join(ca, CAKeyFile)}
-	must(t, WriteFile(files.CAFile, EncodeCertificates(der)))
-	must(t, WriteFile(files.CAKeyFile, pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
+	must(t, atomicfile.Replace(files.CAFile, EncodeCertificates(der)))
+	must(t, atomicfile.Replace(files.CAKeyFile, pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
 	control := open(t, Options{Config: files, Dir: t.TempDir()})
 
 	hostKey, hostKeyPEM, err := NewKey()
@@ -171,7 +172,7 @@ func TestRSAAuthority(t *testing.T) {
 	issued, trusted, err := control.IssueHost(request)
 	must(t, err)
 	for name, content := range map[string][]byte{CAFile: trusted, HostCertFile: issued, HostKeyFile: hostKeyPEM} {
-		must(t, WriteFile(filepath.Join(hostDir, name), content))
+		must(t, atomicfile.Replace(filepath.Join(hostDir, name), content))
 	}
 	host := open(t, Options{Dir: hostDir, HostID: "h1"})
 	if got, _, err := greet(t, listen(t, control), host.ClientTLS()); err != nil || got != "host h1" {
@@ -222,7 +223,7 @@ func TestPublicCertificateIsReloaded(t *testing.T) {
 		}
 	}
 	expect("at first", first)
-	must(t, WriteFile(files.KeyFile, read(t, operator, CAKeyFile)))
+	must(t, atomicfile.Replace(files.KeyFile, read(t, operator, CAKeyFile)))
 	expect("with a key that does not match", first)
 	expect("after a renewal", issue())
 
@@ -241,7 +242,7 @@ func TestCAIsReplacedWithoutARestart(t *testing.T) {
 		for _, other := range more {
 			bundle = slices.Concat(bundle, read(t, other, CAFile))
 		}
-		must(t, errors.Join(WriteFile(filepath.Join(dir, CAFile), bundle), WriteFile(filepath.Join(dir, CAKeyFile), read(t, signer, CAKeyFile))))
+		must(t, errors.Join(atomicfile.Replace(filepath.Join(dir, CAFile), bundle), atomicfile.Replace(filepath.Join(dir, CAKeyFile), read(t, signer, CAKeyFile))))
 		c.advance(2 * reloadInterval)
 	}
 	install(old)

@@ -6,7 +6,9 @@
 package openapi
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -172,12 +174,7 @@ func schemeName(name string, i int) string {
 
 func (d Document) schemes() yaml.MapSlice {
 	all := yaml.MapSlice{}
-	names := make([]string, 0, len(d.Schemes))
-	for name := range d.Schemes {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(d.Schemes)) {
 		for i, header := range d.Schemes[name].Headers {
 			v := yaml.MapSlice{{Key: "type", Value: "apiKey"}, {Key: "in", Value: "header"}, {Key: "name", Value: header}}
 			if header == "Authorization" {
@@ -191,12 +188,7 @@ func (d Document) schemes() yaml.MapSlice {
 
 func (b Body) any() bool { return b.Value != nil || b.Media != "" }
 
-func (b Body) media() string {
-	if b.Media != "" {
-		return b.Media
-	}
-	return "application/json"
-}
+func (b Body) media() string { return cmp.Or(b.Media, "application/json") }
 
 func content(media string, schema yaml.MapSlice) yaml.MapSlice {
 	return yaml.MapSlice{{Key: media, Value: yaml.MapSlice{{Key: "schema", Value: schema}}}}
@@ -207,9 +199,7 @@ var pathParam = regexp.MustCompile(`\{(\w+)\}`)
 func params(o Operation) []yaml.MapSlice {
 	var list []yaml.MapSlice
 	one := func(name, in, what, kind string, required bool) {
-		if kind == "" {
-			kind = "string"
-		}
+		kind = cmp.Or(kind, "string")
 		p := yaml.MapSlice{{Key: "name", Value: name}, {Key: "in", Value: in}}
 		if what != "" {
 			p = append(p, yaml.MapItem{Key: "description", Value: what})

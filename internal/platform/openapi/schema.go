@@ -3,6 +3,7 @@ package openapi
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -147,13 +148,8 @@ func fieldsOf(t reflect.Type) []field {
 
 // components returns the schemas of all types met, by name.
 func (s *schemas) components() (yaml.MapSlice, error) {
-	names := make([]string, 0, len(s.types))
-	for name := range s.types {
-		names = append(names, name)
-	}
-	slices.Sort(names)
 	var all yaml.MapSlice
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(s.types)) {
 		properties, required := yaml.MapSlice{}, []string{}
 		for _, f := range fieldsOf(s.types[name]) {
 			schema := s.schema(f.kind)

@@ -4,6 +4,7 @@ package passwd
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -43,9 +44,7 @@ type Account struct {
 // and the home "/". An explicit group replaces all groups of the user.
 func (f Files) Find(spec string) (Account, error) {
 	user, group, _ := strings.Cut(spec, ":")
-	if user == "" {
-		user = "0"
-	}
+	user = cmp.Or(user, "0")
 	a, listed := f.user(user)
 	if !listed {
 		switch uid, numeric := parseID(user); {

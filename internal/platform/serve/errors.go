@@ -174,8 +174,7 @@ func WithTruth(err error, t *hostpb.HostTruth) error {
 // TruthOf returns what the host holds that refused with err; nil: it did not
 // say.
 func TruthOf(err error) *hostpb.HostTruth {
-	var t *truthful
-	if errors.As(err, &t) {
+	if t, ok := errors.AsType[*truthful](err); ok {
 		return t.truth
 	}
 	return nil

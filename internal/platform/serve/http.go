@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -29,9 +30,7 @@ type HTTPServer struct {
 // else starts: fault.PortInUse, or fault.BadConfig for an address that cannot
 // be bound. key is the configuration key to name; it may be empty.
 func Listen(ctx context.Context, key, addr string) (net.Listener, error) {
-	if key == "" {
-		key = "listen"
-	}
+	key = cmp.Or(key, "listen")
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):

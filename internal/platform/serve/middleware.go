@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -76,10 +77,7 @@ func (m *Middleware) Wrap(mux *http.ServeMux) http.Handler {
 		mux.ServeHTTP(rec, r)
 	})
 	return otelhttp.NewHandler(inner, "http", otelhttp.WithSpanNameFormatter(func(_ string, r *http.Request) string {
-		if r.Pattern == "" {
-			return r.Method
-		}
-		return r.Pattern
+		return cmp.Or(r.Pattern, r.Method)
 	}))
 }
 
@@ -120,10 +118,7 @@ func (m *Middleware) panicked(rec *recorder, r *http.Request, p any) {
 const maxEcho = 512
 
 func (m *Middleware) done(rec *recorder, r *http.Request, began time.Time) {
-	route := r.Pattern
-	if route == "" {
-		route = "unknown" // any path: as a label it would have no bound
-	}
+	route := cmp.Or(r.Pattern, "unknown") // any path: as a label it would have no bound
 	took := time.Since(began)
 	m.duration.WithLabelValues(route, strconv.Itoa(rec.status)).Observe(took.Seconds())
 	level := slog.LevelDebug

@@ -187,8 +187,7 @@ func (u *unpacker) attribute(f *os.File, h *tar.Header) error {
 // explain words what a name can meet below the tree; other failures of the disk
 // stay as they are.
 func explain(name string, err error) error {
-	var p *fs.PathError
-	if errors.As(err, &p) && p.Err != nil && p.Err.Error() == "path escapes from parent" { // os has no name for it
+	if p, ok := errors.AsType[*fs.PathError](err); ok && p.Err != nil && p.Err.Error() == "path escapes from parent" { // os has no name for it
 		return fault.New(fault.ArchiveRefused, "entry %q: a symbolic link in its path escapes the target directory", name)
 	}
 	if err != nil {

@@ -8,6 +8,7 @@
 package blobcache
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -87,9 +88,7 @@ func Open(o Options) (*Cache, error) {
 	if c.quota <= 0 {
 		c.quota = DefaultQuota
 	}
-	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
-	}
+	c.log = cmp.Or(c.log, slog.New(slog.DiscardHandler))
 	for _, d := range []string{blobDir, partialDir} {
 		if err := os.MkdirAll(filepath.Join(c.dir, d), 0o700); err != nil {
 			return nil, fault.Wrap(fault.DataDirUnusable, err, "layer cache %s", c.dir)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 )
@@ -149,7 +150,7 @@ func (c *Cache) fill(ctx context.Context, part *os.File, k key, fetch Fetch) err
 	if err := fail.Point("blobcache.renamed"); err != nil {
 		return err
 	}
-	if err := syncDir(filepath.Join(c.dir, blobDir)); err != nil {
+	if err := atomicfile.SyncDir(filepath.Join(c.dir, blobDir)); err != nil {
 		return c.diskFault(err)
 	}
 	return c.diskFault(lock(ctx, part, unix.LOCK_SH))
@@ -195,14 +196,6 @@ func (w *writer) verdict() error {
 		return fault.New(fault.LayerDigest, "layer %s: digest mismatch: got sha256:%s", w.key.digest(), sum)
 	}
 	return nil
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // diskFault gives a failure of the disk its code. Others keep theirs.

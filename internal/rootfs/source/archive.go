@@ -328,8 +328,7 @@ func (a *archive) take(ctx context.Context, s saved, want platform) (*Image, err
 
 // archiveDigest names an image that has no manifest.
 func archiveDigest(config string, diffIDs []string) string {
-	sum := sha256.Sum256([]byte(strings.Join(append([]string{"docker-archive", config}, diffIDs...), "\n")))
-	return "sha256:" + hex.EncodeToString(sum[:])
+	return DigestOf([]byte(strings.Join(append([]string{"docker-archive", config}, diffIDs...), "\n")))
 }
 
 // layer describes a layer as a manifest would. The archive does not say how it

@@ -135,16 +135,12 @@ func listed(names []string) string {
 // quoted keeps a name short and harmless in a message, and readable if it is
 // both.
 func quoted(s string) string {
-	s = s[:min(len(s), 100)]
-	if strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return strings.ToValidUTF8(strings.Map(func(r rune) rune {
-			if r < ' ' || r > '~' {
-				return '?'
-			}
-			return r
-		}, s), "?")
-	}
-	return s
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, s[:min(len(s), 100)])
 }
 
 // whole reads a small thing to its end and verifies it.

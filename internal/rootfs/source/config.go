@@ -2,6 +2,7 @@ package source
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -184,9 +185,7 @@ func checkLabels(m map[string]json.RawMessage, l Limits) error {
 // a tool that did not care.
 func (c imageConfig) fits(want platform) error {
 	have := c.platform
-	if have.os == "" {
-		have.os = want.os
-	}
+	have.os = cmp.Or(have.os, want.os)
 	if have.arch == "" {
 		have.arch, have.variant = want.arch, want.variant
 	}

@@ -2,13 +2,12 @@ package source
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -143,12 +142,7 @@ func onlyFitting(found []descriptor, want platform, tags []string) (descriptor, 
 }
 
 func (d descriptor) tagged(tag string) bool {
-	for _, name := range tagNames {
-		if d.annotations[name] == tag {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(tagNames, func(name string) bool { return d.annotations[name] == tag })
 }
 
 // tag is how an entry can be named.
@@ -166,8 +160,7 @@ func (l *layout) manifest(_ context.Context, digest string) (document, error) {
 	if err != nil {
 		return document{}, err
 	}
-	sum := sha256.Sum256(b)
-	if got := "sha256:" + hex.EncodeToString(sum[:]); got != digest {
+	if got := DigestOf(b); got != digest {
 		return document{}, fault.New(fault.ImageInvalid, "manifest %s: digest mismatch: got %s", digest, got)
 	}
 	return document{bytes: b, digest: digest}, nil

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -46,13 +47,9 @@ func (p platform) normal() platform {
 	p.os, p.arch, p.variant = strings.ToLower(p.os), strings.ToLower(p.arch), strings.ToLower(p.variant)
 	if a, ok := aliases[p.arch]; ok {
 		p.arch = a.arch
-		if p.variant == "" {
-			p.variant = a.variant
-		}
+		p.variant = cmp.Or(p.variant, a.variant)
 	}
-	if p.variant == "" {
-		p.variant = usual[p.arch]
-	}
+	p.variant = cmp.Or(p.variant, usual[p.arch])
 	return p
 }
 

@@ -2,9 +2,7 @@ package source
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -165,8 +163,7 @@ func (o *registry) getManifest(ctx context.Context, identifier string) (document
 	if int64(len(b)) > o.limits.Manifest {
 		return document{}, fault.New(fault.ManifestTooLarge, "manifest %.200q is larger than the limit of %d bytes", identifier, o.limits.Manifest)
 	}
-	sum := sha256.Sum256(b)
-	d := document{b, servedType(resp.Header.Get("Content-Type")), "sha256:" + hex.EncodeToString(sum[:])}
+	d := document{b, servedType(resp.Header.Get("Content-Type")), DigestOf(b)}
 	if digestForm.MatchString(identifier) && d.digest != identifier {
 		return document{}, fault.New(fault.ImageInvalid, "manifest %s: digest mismatch: got %s", identifier, d.digest)
 	}
@@ -203,17 +200,14 @@ func (o *registry) fault(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	var coded *fault.Error
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*fault.Error](err); ok {
 		return coded
 	}
-	var untrusted *tls.CertificateVerificationError
-	if errors.As(err, &untrusted) {
+	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fault.Wrap(fault.RegistryCertificate, brief{untrusted}, "registry %s", o.repo.RegistryStr())
 	}
 	// Of its own host the library tries both, so that TLS may have failed first.
-	var plain *plainError
-	if errors.As(err, &plain) && (plain.host != o.repo.RegistryStr() || errors.Is(err, http.ErrSchemeMismatch)) {
+	if plain, ok := errors.AsType[*plainError](err); ok && (plain.host != o.repo.RegistryStr() || errors.Is(err, http.ErrSchemeMismatch)) {
 		if o.guard.tlsOnly {
 			return &fault.Error{
 				Code: fault.RegistryUnavailable, Message: "the reference says https://, but " + plain.host + " uses plain HTTP",
@@ -223,8 +217,7 @@ func (o *registry) fault(ctx context.Context, err error) error {
 		return notListed(fault.RegistryUnavailable, plain.host)
 	}
 	short := brief{err}
-	var answer *transport.Error
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*transport.Error](err); ok {
 		return fault.Wrap(o.answerCode(answer), short, "registry %s", o.repo.RegistryStr())
 	}
 	return fault.Wrap(fault.RegistryUnavailable, short, "registry %s", o.repo.RegistryStr())
@@ -255,8 +248,7 @@ type brief struct{ error }
 func (b brief) Unwrap() error { return b.error }
 
 func (b brief) Error() string {
-	var e *url.Error
-	if errors.As(b.error, &e) {
+	if e, ok := errors.AsType[*url.Error](b.error); ok {
 		if u, err := url.Parse(e.URL); err == nil && u.RawQuery != "" {
 			u.RawQuery = "..."
 			e.URL = u.Redacted()

@@ -1,0 +1,40 @@
+// Package atomicfile writes private files so that readers, and a machine that has crashed, see
+// either the whole content or none of it. A crash may leave a temporary file named .new-*.
+package atomicfile
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// Replace makes content the content of the file at path, with mode 0600.
+func Replace(path string, content []byte) error { return write(path, content, os.Rename) }
+
+// Create is like Replace, but fails with os.ErrExist if the file exists.
+func Create(path string, content []byte) error { return write(path, content, os.Link) }
+
+func write(path string, content []byte, publish func(from, to string) error) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-*")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(f.Name()) }() // gone already after a rename
+	_, err = f.Write(content)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := publish(f.Name(), path); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// SyncDir makes the entries of a directory durable.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
