@@ -40,12 +40,7 @@ type AuditResponse struct {
 // of the next page, which is empty after the last.
 func (c *Client) ListAuditPage(ctx context.Context, q AuditQuery) (page []AuditEntry, next string, err error) {
 	params := query{}.set("subject", q.Subject).set("action", q.Action).set("actor", q.Actor).set("q", q.Search).set("cursor", q.Cursor).limit(max(q.Limit, 0))
-	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until} {
-		if !t.IsZero() {
-			params.set(name, t.UTC().Format(time.RFC3339Nano))
-		}
-	}
-	path := params.on("/cube/audit")
+	path := params.time("since", q.Since).time("until", q.Until).on("/cube/audit")
 	resp, err := callFor[AuditResponse](ctx, c, http.MethodGet, path, nil)
 	return resp.Data, resp.NextCursor, err
 }

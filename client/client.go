@@ -22,6 +22,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/apicall"
 )
@@ -156,4 +157,35 @@ func (q query) on(path string) string {
 		return path + "?" + encoded
 	}
 	return path
+}
+
+// flag sets the parameter to "true" if on.
+func (q query) flag(name string, on bool) query {
+	if on {
+		q.set(name, "true")
+	}
+	return q
+}
+
+// time sets the parameter unless t is zero.
+func (q query) time(name string, t time.Time) query {
+	if !t.IsZero() {
+		q.set(name, t.UTC().Format(time.RFC3339Nano))
+	}
+	return q
+}
+
+// allPages joins the pages of a list, starting at cursor. An empty list is not nil.
+func allPages[T any](cursor string, get func(cursor string) (page []T, next string, err error)) ([]T, error) {
+	all := []T{}
+	for {
+		page, next, err := get(cursor)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, page...); next == "" {
+			return all, nil
+		}
+		cursor = next
+	}
 }

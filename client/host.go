@@ -107,11 +107,7 @@ func (c *Client) GetHost(ctx context.Context, id string) (*Host, error) {
 // instead requires that the host has stopped sending heartbeats, and it marks
 // the host's sandboxes as lost. Otherwise the error code is "state_conflict".
 func (c *Client) RemoveHost(ctx context.Context, id string, force bool) error {
-	path := hostPath(id)
-	if force {
-		path += "?force=true"
-	}
-	return c.call(ctx, http.MethodDelete, path, nil, nil)
+	return c.call(ctx, http.MethodDelete, query{}.flag("force", force).on(hostPath(id)), nil, nil)
 }
 
 // CordonHost stops the placement of new sandboxes and templates on a host.

@@ -30,8 +30,7 @@ type JoinTokenResponse struct {
 
 // CreateJoinToken returns a new join token. Without TLS the error code is "unsupported".
 func (c *Client) CreateJoinToken(ctx context.Context, r JoinTokenRequest) (JoinToken, error) {
-	var resp JoinTokenResponse
-	err := c.call(ctx, http.MethodPost, "/internal/meta/join-tokens", r, &resp)
+	resp, err := callFor[JoinTokenResponse](ctx, c, http.MethodPost, "/internal/meta/join-tokens", r)
 	return resp.JoinToken, err
 }
 

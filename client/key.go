@@ -74,17 +74,10 @@ type KeyListResponse struct {
 // ordered by ID. Keys from the server's configuration are not listed. It needs an
 // operator key.
 func (c *Client) ListKeys(ctx context.Context, tenant string) ([]Key, error) {
-	all := []Key{}
-	for params := (query{}).set("tenant", tenant); ; {
-		page, err := callFor[KeyListResponse](ctx, c, http.MethodGet, params.on("/cube/keys"), nil)
-		if err != nil {
-			return nil, err
-		}
-		if all = append(all, page.Data...); page.Next == "" {
-			return all, nil
-		}
-		params.set("cursor", page.Next)
-	}
+	return allPages("", func(cursor string) ([]Key, string, error) {
+		page, err := callFor[KeyListResponse](ctx, c, http.MethodGet, query{}.set("tenant", tenant).set("cursor", cursor).on("/cube/keys"), nil)
+		return page.Data, page.Next, err
+	})
 }
 
 // KeyRevokeRequest revokes a key.

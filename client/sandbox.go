@@ -128,32 +128,18 @@ type SandboxListResponse struct {
 // ListSandboxes returns all sandboxes that match q. Those on unresponsive hosts
 // appear in their last known state; [Client.ListSandboxesPage] reports such hosts.
 func (c *Client) ListSandboxes(ctx context.Context, q SandboxQuery) ([]Sandbox, error) {
-	all := []Sandbox{}
-	for {
+	return allPages(q.Cursor, func(cursor string) ([]Sandbox, string, error) {
+		q.Cursor = cursor
 		page, err := c.ListSandboxesPage(ctx, q)
-		if err != nil {
-			return nil, err
-		}
-		if all = append(all, page.Data...); page.Next == "" {
-			return all, nil
-		}
-		q.Cursor = page.Next
-	}
+		return page.Data, page.Next, err
+	})
 }
 
 // ListSandboxesPage returns one page of sandboxes. Its cursor stays valid while
 // sandboxes are created and deleted.
 func (c *Client) ListSandboxesPage(ctx context.Context, q SandboxQuery) (SandboxListResponse, error) {
 	params := query{"state": q.States}.set("tenant", q.Tenant).set("host_id", q.HostID).set("template_id", q.TemplateID).set("cursor", q.Cursor).limit(max(q.Limit, 0))
-	if q.All {
-		params.set("all", "true")
-	}
-	if !q.CreatedSince.IsZero() {
-		params.set("created_since", q.CreatedSince.UTC().Format(time.RFC3339Nano))
-	}
-	if params.set("q", q.Search); q.Count {
-		params.set("count", "true")
-	}
+	params.set("q", q.Search).flag("all", q.All).flag("count", q.Count).time("created_since", q.CreatedSince)
 	if q.OldestFirst {
 		params.set("order", "asc")
 	}

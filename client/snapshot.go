@@ -58,17 +58,10 @@ type SnapshotListResponse struct {
 // ListSnapshots returns the snapshots of a sandbox, or all snapshots if
 // sandboxID is empty.
 func (c *Client) ListSnapshots(ctx context.Context, sandboxID string) ([]Snapshot, error) {
-	all := []Snapshot{}
-	for params := (query{"sandbox_id": {sandboxID}}); ; {
-		page, err := callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.on("/cube/snapshots"), nil)
-		if err != nil {
-			return nil, err
-		}
-		if all = append(all, page.Data...); page.Next == "" {
-			return all, nil
-		}
-		params.set("cursor", page.Next)
-	}
+	return allPages("", func(cursor string) ([]Snapshot, string, error) {
+		page, err := callFor[SnapshotListResponse](ctx, c, http.MethodGet, query{"sandbox_id": {sandboxID}}.set("cursor", cursor).on("/cube/snapshots"), nil)
+		return page.Data, page.Next, err
+	})
 }
 
 // SnapshotQuery filters a list of snapshots. Zero fields match all snapshots.
@@ -84,10 +77,7 @@ type SnapshotQuery struct {
 // ListSnapshotsPage returns one page of the snapshots that match q.
 func (c *Client) ListSnapshotsPage(ctx context.Context, q SnapshotQuery) (SnapshotListResponse, error) {
 	params := query{}.set("tenant", q.Tenant).set("sandbox_id", q.SandboxID).set("name_prefix", q.NamePrefix).set("cursor", q.Cursor).limit(max(q.Limit, 0))
-	if q.Own {
-		params.set("own", "true")
-	}
-	return callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.on("/cube/snapshots"), nil)
+	return callFor[SnapshotListResponse](ctx, c, http.MethodGet, params.flag("own", q.Own).on("/cube/snapshots"), nil)
 }
 
 // SnapshotDeleteRequest deletes a snapshot.

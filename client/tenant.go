@@ -87,18 +87,12 @@ type TenantListResponse struct {
 
 // ListTenants returns all tenants, ordered by name. It needs an operator key.
 func (c *Client) ListTenants(ctx context.Context) ([]Tenant, error) {
-	all := []Tenant{}
-	for params := (query{}); ; {
-		page, err := callFor[TenantListResponse](ctx, c, http.MethodGet, params.on("/cube/tenants"), nil)
-		if err != nil {
-			return nil, err
-		}
-		if all = append(all, page.Data...); page.Next == "" {
-			slices.SortFunc(all, func(a, b Tenant) int { return strings.Compare(a.Name, b.Name) })
-			return all, nil
-		}
-		params.set("cursor", page.Next)
-	}
+	all, err := allPages("", func(cursor string) ([]Tenant, string, error) {
+		page, err := callFor[TenantListResponse](ctx, c, http.MethodGet, query{}.set("cursor", cursor).on("/cube/tenants"), nil)
+		return page.Data, page.Next, err
+	})
+	slices.SortFunc(all, func(a, b Tenant) int { return strings.Compare(a.Name, b.Name) })
+	return all, err
 }
 
 // TenantUpdateRequest changes the settings that it names and keeps the others.

@@ -46,11 +46,6 @@ type TenantUsageResponse struct {
 // GetTenantUsage returns a usage report. Only an operator key sees other tenants
 // than its own. Reports of adjacent ranges add up.
 func (c *Client) GetTenantUsage(ctx context.Context, q TenantUsageQuery) (TenantUsageResponse, error) {
-	params := query{}.set("tenant", q.Tenant)
-	for name, t := range map[string]time.Time{"from": q.From, "to": q.To} {
-		if !t.IsZero() {
-			params.set(name, t.UTC().Format(time.RFC3339Nano))
-		}
-	}
+	params := query{}.set("tenant", q.Tenant).time("from", q.From).time("to", q.To)
 	return callFor[TenantUsageResponse](ctx, c, http.MethodGet, params.on("/cube/usage"), nil)
 }

@@ -81,17 +81,10 @@ func (c *Client) ListOwnVolumes(ctx context.Context) ([]NamedVolume, error) {
 }
 
 func (c *Client) listVolumes(ctx context.Context, params query) ([]NamedVolume, error) {
-	all := []NamedVolume{}
-	for {
-		page, err := callFor[VolumeListResponse](ctx, c, http.MethodGet, params.on("/cube/volumes"), nil)
-		if err != nil {
-			return nil, err
-		}
-		if all = append(all, page.Data...); page.Next == "" {
-			return all, nil
-		}
-		params.set("cursor", page.Next)
-	}
+	return allPages("", func(cursor string) ([]NamedVolume, string, error) {
+		page, err := callFor[VolumeListResponse](ctx, c, http.MethodGet, params.set("cursor", cursor).on("/cube/volumes"), nil)
+		return page.Data, page.Next, err
+	})
 }
 
 // VolumeDeleteRequest deletes a volume.
