@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/backup"
@@ -110,7 +109,7 @@ func warnOmitted(a *cli.App, m backup.Manifest) {
 // The name "-" is standard output.
 func writeArchive(a *cli.App, name string, write func(io.Writer) error) error {
 	if name == "-" {
-		if f, ok := a.Stdout.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		if cli.IsTerminal(a.Stdout) {
 			return fault.New(fault.InvalidInput, "standard output is a terminal: redirect it, or name a file")
 		}
 		return write(a.Stdout)

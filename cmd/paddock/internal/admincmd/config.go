@@ -51,10 +51,7 @@ func showConfig(a *cli.App, l *config.Loaded) error {
 			if list, ok := s.Value.([]string); ok {
 				value = strings.Join(list, ",")
 			}
-			if value == "" {
-				value = "-"
-			}
-			cli.Printf(w, "%s\t%s\t%s\n", s.Key, value, s.Source)
+			cli.Printf(w, "%s\t%s\t%s\n", s.Key, cli.OrDash(value), s.Source)
 		}
 	})
 }

@@ -19,17 +19,15 @@ func UICommand(a *cli.App) *cobra.Command {
 The link works once, within 5 minutes.`,
 		Example: `  paddock ui
   xdg-open "$(paddock ui)"`,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				link, err := api.CreateConsoleLink(c.Context())
-				if e, ok := errors.AsType[*client.Error](err); ok && e.Code == fault.NotFound.Name {
-					return &fault.Error{Code: fault.NotFound, Message: "the master serves no web console", Remedy: "set console.enabled to true, or upgrade the master"}
-				}
-				if err != nil {
-					return err
-				}
-				return a.Show(link, func(w io.Writer) { cli.Printf(w, "%s\n", link.URL) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			link, err := api.CreateConsoleLink(c.Context())
+			if e, ok := errors.AsType[*client.Error](err); ok && e.Code == fault.NotFound.Name {
+				return &fault.Error{Code: fault.NotFound, Message: "the master serves no web console", Remedy: "set console.enabled to true, or upgrade the master"}
+			}
+			if err != nil {
+				return err
+			}
+			return a.Show(link, func(w io.Writer) { cli.Printf(w, "%s\n", link.URL) })
+		}),
 	}
 }

@@ -46,8 +46,7 @@ func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 		config.AllowInternetAccess = &n.internet
 	}
 	if n.closed {
-		public := false
-		config.AllowPublicTraffic = &public
+		config.AllowPublicTraffic = new(false)
 	}
 	return config
 }

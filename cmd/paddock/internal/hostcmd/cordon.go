@@ -1,6 +1,8 @@
 package hostcmd
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
@@ -15,23 +17,14 @@ func cordonCommand(a *cli.App, cordoned bool) *cobra.Command {
 The cordon survives cubelet restarts and lasts until "paddock host uncordon".`,
 		Example: "  paddock host cordon $host",
 	}
+	set := (*client.Client).CordonHost
 	if !cordoned {
+		set = (*client.Client).UncordonHost
 		c.Use, c.Short, c.Long, c.Example = "uncordon HOST...", "Allow new sandboxes and templates on hosts again", "", "  paddock host uncordon $host"
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *client.Client) error {
-			return cli.ForEach(args, func(id string) error {
-				set := api.UncordonHost
-				if cordoned {
-					set = api.CordonHost
-				}
-				_, err := set(c.Context(), id)
-				if err == nil {
-					cli.Printf(a.Stderr, "host %sed: %s\n", c.Name(), id)
-				}
-				return err
-			})
-		})
-	}
+	c.RunE = a.RunForEach("host "+c.Name()+"ed", func(api *client.Client, ctx context.Context, id string) error {
+		_, err := set(api, ctx, id)
+		return err
+	})
 	return c
 }

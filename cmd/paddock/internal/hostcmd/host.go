@@ -20,28 +20,24 @@ func Command(a *cli.App) *cobra.Command {
 		Long: `List hosts, their health, and the reason why any is unavailable. -o wide adds the zone, measured
 usage, quota and labels.`,
 		Example: "  paddock host list -o wide",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				all, err := api.ListHosts(c.Context())
-				if err != nil {
-					return err
-				}
-				return a.Show(all, func(w io.Writer) { printHosts(a, w, all) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			all, err := api.ListHosts(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.Show(all, func(w io.Writer) { printHosts(a, w, all) })
+		}),
 	}
 	info := &cobra.Command{
 		Use: "info HOST", Short: "Show a host's details", Args: cli.Args(1, 1),
 		Example: "  paddock host info $host",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				h, err := api.GetHost(c.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				return a.Show(h, func(w io.Writer) { printHost(w, h) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			h, err := api.GetHost(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(h, func(w io.Writer) { printHost(w, h) })
+		}),
 	}
 	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a),
 		tokenCommand(a), joinCommand(a), revokeCommand(a), readmitCommand(a))
@@ -86,27 +82,22 @@ func printHost(w io.Writer, h *client.Host) {
 	line := func(name, format string, values ...any) {
 		cli.Printf(w, "%s:\t"+format+"\n", append([]any{name}, values...)...)
 	}
-	optional := func(name, value string) {
-		if value != "" {
-			line(name, "%s", value)
-		}
-	}
 	line("node_id", "%s", h.NodeID)
 	line("address", "%s:%d", h.HostIP, h.GRPCPort)
 	line("instance_type", "%s", h.InstanceType)
-	optional("drivers", strings.Join(h.Drivers, ", "))
-	optional("default_driver", h.DefaultDriver)
-	optional("version", h.Version)
+	cli.Field(w, "drivers", strings.Join(h.Drivers, ", "))
+	cli.Field(w, "default_driver", h.DefaultDriver)
+	cli.Field(w, "version", h.Version)
 	line("health", "%s", h.Health)
-	optional("reason", cli.OneLine(h.Reason))
+	cli.Field(w, "reason", cli.OneLine(h.Reason))
 	line("cordoned", "%v", h.Cordoned)
 	if d := h.Drain; d != nil {
 		line("drain", "%s", formatDrain(d))
 	}
-	optional("zone", h.Zone)
-	optional("cluster_label", h.ClusterLabel)
-	optional("labels", cli.FormatLabels(h.Labels))
-	optional("cpu_type", h.Usage.CPUType)
+	cli.Field(w, "zone", h.Zone)
+	cli.Field(w, "cluster_label", h.ClusterLabel)
+	cli.Field(w, "labels", cli.FormatLabels(h.Labels))
+	cli.Field(w, "cpu_type", h.Usage.CPUType)
 	for _, f := range []struct {
 		name  string
 		value client.Resources
@@ -123,8 +114,8 @@ func printHost(w io.Writer, h *client.Host) {
 	if q := h.Quota; q != nil {
 		line("quota", "%s", formatQuota(q))
 	}
-	optional("registered_at", h.RegisteredAt)
-	optional("heartbeat_at", h.HeartbeatAt)
+	cli.Field(w, "registered_at", h.RegisteredAt)
+	cli.Field(w, "heartbeat_at", h.HeartbeatAt)
 }
 
 func formatDrain(d *client.HostDrain) string {

@@ -1,8 +1,10 @@
 package hostcmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,34 +30,25 @@ unchanged, unless --reset restores the host's own values first. The host applies
 its next report. Running sandboxes are kept even if they exceed it.`,
 		Example: `  paddock host quota $host --cpu 16 --memory 64Gi
   paddock host quota $host --reset`,
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				h, err := api.GetHost(c.Context(), args[0])
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			h, err := api.GetHost(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc([]string{"cpu", "memory", "disk", "sandboxes", "concurrent-creates", "reset"}, c.Flags().Changed) {
+				r, err := q.request(c, h.Quota)
 				if err != nil {
 					return err
 				}
-				changed := false
-				for _, name := range []string{"cpu", "memory", "disk", "sandboxes", "concurrent-creates", "reset"} {
-					changed = changed || c.Flags().Changed(name)
+				if h, err = api.SetHostQuota(c.Context(), args[0], r); err != nil {
+					return err
 				}
-				if changed {
-					r, err := q.request(c, h.Quota)
-					if err != nil {
-						return err
-					}
-					if h, err = api.SetHostQuota(c.Context(), args[0], r); err != nil {
-						return err
-					}
-				}
-				state := h.Quota
-				if state == nil {
-					state = &client.HostQuotaState{}
-				}
-				return a.Show(state, func(w io.Writer) {
-					cli.Printf(w, "quota:\t%s\nallocatable:\t%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes\n", formatQuota(state), h.Allocatable.MilliCPU, h.Allocatable.MemBytes>>20, h.Allocatable.DiskBytes>>20, h.Allocatable.Slots)
-				})
+			}
+			state := cmp.Or(h.Quota, &client.HostQuotaState{})
+			return a.Show(state, func(w io.Writer) {
+				cli.Printf(w, "quota:\t%s\nallocatable:\t%dm CPU, %d MiB memory, %d MiB disk, %d sandboxes\n", formatQuota(state), h.Allocatable.MilliCPU, h.Allocatable.MemBytes>>20, h.Allocatable.DiskBytes>>20, h.Allocatable.Slots)
 			})
-		},
+		}),
 	}
 	f := c.Flags()
 	f.StringVar(&q.cpu, "cpu", "", "CPU limit in cores or millicores, such as 16 or 1500m")

@@ -1,6 +1,8 @@
 package hostcmd
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
@@ -20,17 +22,9 @@ are marked lost and its template replicas are dropped.
 
 With TLS, a removed host is also revoked (see "paddock host readmit"). Without it, a cubelet that
 is still running, or restarts, registers again without its cordon, labels and quota.`,
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(id string) error {
-					err := api.RemoveHost(c.Context(), id, force)
-					if err == nil {
-						cli.Printf(a.Stderr, "host removed: %s\n", id)
-					}
-					return err
-				})
-			})
-		},
+		RunE: a.RunForEach("host removed", func(api *client.Client, ctx context.Context, id string) error {
+			return api.RemoveHost(ctx, id, force)
+		}),
 	}
 	c.Flags().BoolVar(&force, "force", false, "remove a host that is permanently gone; its sandboxes are lost")
 	return c

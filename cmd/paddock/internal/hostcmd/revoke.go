@@ -1,8 +1,6 @@
 package hostcmd
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
 	"github.com/paddock-dev/paddock/client"
@@ -15,7 +13,7 @@ func revokeCommand(a *cli.App) *cobra.Command {
 		Long: `Make every master refuse the reports and renewals of hosts, and stop calling them. Their sandboxes
 become unreachable. Use "paddock host remove --force" to give those up.`,
 		Example: "  paddock host revoke worker-3",
-		RunE:    forEachHost(a, "revoked", (*client.Client).RevokeHost),
+		RunE:    a.RunForEach("host revoked", (*client.Client).RevokeHost),
 	}
 }
 
@@ -25,20 +23,6 @@ func readmitCommand(a *cli.App) *cobra.Command {
 		Long: `Free the ids of revoked or removed hosts, so that any valid join token can take them. A cubelet
 with tls.join_token then joins again by itself, with a new key.`,
 		Example: "  paddock host readmit worker-3",
-		RunE:    forEachHost(a, "readmitted", (*client.Client).ReadmitHost),
-	}
-}
-
-func forEachHost(a *cli.App, done string, call func(*client.Client, context.Context, string) error) func(*cobra.Command, []string) error {
-	return func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *client.Client) error {
-			return cli.ForEach(args, func(id string) error {
-				err := call(api, c.Context(), id)
-				if err == nil {
-					cli.Printf(a.Stderr, "host %s: %s\n", done, id)
-				}
-				return err
-			})
-		})
+		RunE:    a.RunForEach("host readmitted", (*client.Client).ReadmitHost),
 	}
 }

@@ -53,10 +53,7 @@ func removeOrphanedScratch(dir string) error {
 	}
 	var errs []error
 	for _, e := range list {
-		ours, err := filepath.Match(scratchPrefix+"[0-9]*", e.Name())
-		if err != nil {
-			return fault.Wrap(fault.Internal, err, "pattern of scratch directories")
-		}
+		ours, _ := filepath.Match(scratchPrefix+"[0-9]*", e.Name()) // the pattern is valid
 		if !ours || !e.IsDir() {
 			continue
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
 
@@ -94,21 +95,8 @@ func catFile(ctx context.Context, a *cli.App, im *ext4.Image, path string) error
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(a.Stdout, contextReader{ctx, c.Reader()})
+	_, err = io.Copy(a.Stdout, ctxio.Reader(ctx, c.Reader())) // a sparse file can be huge
 	return err
-}
-
-// contextReader stops reading when ctx is done, because a sparse file can be huge.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (u contextReader) Read(p []byte) (int, error) {
-	if err := u.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return u.r.Read(p)
 }
 
 // treeEntry is one line of a listing.

@@ -105,10 +105,7 @@ func readOptional(path string) ([]byte, error) {
 // replaceFile writes the whole file or nothing. Nil content removes it.
 func replaceFile(path string, content []byte, mode fs.FileMode) error {
 	if content == nil {
-		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return cli.RemoveIfExists(path)
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target

@@ -20,7 +20,7 @@ var gzipMagic = []byte{0x1f, 0x8b}
 // docker save writes the manifest last. It returns nil for a file that can be read in place.
 func spoolIfNeeded(ctx context.Context, a *cli.App, path string) (*os.File, error) {
 	if path == standardIO {
-		if f, ok := a.Stdin.(*os.File); ok && cli.IsTerminal(f) {
+		if cli.IsTerminal(a.Stdin) {
 			return nil, fault.New(fault.InvalidInput, "standard input is a terminal: pipe an image into the command, as in `docker save IMAGE | paddock ...`")
 		}
 		return cli.Interruptibly(ctx, func() (*os.File, error) { return spool(a.Stdin, "standard input") })

@@ -74,57 +74,52 @@ func infoCommand(a *cli.App) *cobra.Command {
 }
 
 func printRun(w io.Writer, r workspaces.Run) {
-	row := func(name, value string) {
-		if value != "" {
-			cli.Printf(w, "%s:\t%s\n", name, value)
-		}
-	}
-	row("Run", r.ID)
-	row("Status", formatStatus(r))
-	row("Phase", r.Phase)
-	row("End reason", r.EndReason)
+	cli.Field(w, "Run", r.ID)
+	cli.Field(w, "Status", formatStatus(r))
+	cli.Field(w, "Phase", r.Phase)
+	cli.Field(w, "End reason", r.EndReason)
 	if e := r.Error; e != nil {
-		row("Error", e.Code+": "+e.Message)
-		row("Remedy", e.Remedy)
+		cli.Field(w, "Error", e.Code+": "+e.Message)
+		cli.Field(w, "Remedy", e.Remedy)
 	}
-	if w := r.Warning; w != nil {
-		row("Warning", w.Code+": "+w.Message)
-		row("Remedy", w.Remedy)
+	if e := r.Warning; e != nil {
+		cli.Field(w, "Warning", e.Code+": "+e.Message)
+		cli.Field(w, "Remedy", e.Remedy)
 	}
-	row("Prompt", cli.OneLine(r.Prompt))
-	row("Created", r.CreatedAt+" by "+r.ActorUserID)
-	row("Repository", r.Repository)
-	row("Branch", r.BaseRef)
-	row("Credential", r.Credential)
-	row("Resumes", r.Resume)
-	row("Agent", strings.TrimSpace(cmp.Or(r.Agent, r.ExecutorID)+" "+r.AgentVersion))
-	row("Model", r.Model)
-	row("Usage", formatUsage(r.Usage))
+	cli.Field(w, "Prompt", cli.OneLine(r.Prompt))
+	cli.Field(w, "Created", r.CreatedAt+" by "+r.ActorUserID)
+	cli.Field(w, "Repository", r.Repository)
+	cli.Field(w, "Branch", r.BaseRef)
+	cli.Field(w, "Credential", r.Credential)
+	cli.Field(w, "Resumes", r.Resume)
+	cli.Field(w, "Agent", strings.TrimSpace(cmp.Or(r.Agent, r.ExecutorID)+" "+r.AgentVersion))
+	cli.Field(w, "Model", r.Model)
+	cli.Field(w, "Usage", formatUsage(r.Usage))
 	if r.TokenBudget > 0 {
-		row("Budget", count(r.TokenBudget, "token"))
+		cli.Field(w, "Budget", count(r.TokenBudget, "token"))
 	}
 	if r.TimeoutSeconds > 0 {
-		row("Timeout", (time.Duration(r.TimeoutSeconds) * time.Second).String())
+		cli.Field(w, "Timeout", (time.Duration(r.TimeoutSeconds) * time.Second).String())
 	}
-	row("Template", r.Template)
+	cli.Field(w, "Template", r.Template)
 	if r.CPUMillis > 0 {
-		row("CPU", sandbox.FormatCPU(r.CPUMillis))
+		cli.Field(w, "CPU", sandbox.FormatCPU(r.CPUMillis))
 	}
 	if r.MemoryBytes > 0 {
-		row("Memory", sandbox.FormatBytes(r.MemoryBytes))
+		cli.Field(w, "Memory", sandbox.FormatBytes(r.MemoryBytes))
 	}
 	if n := r.Network; n != nil {
 		if n.AllowInternetAccess != nil && *n.AllowInternetAccess {
-			row("Internet", "allowed")
+			cli.Field(w, "Internet", "allowed")
 		}
-		row("Allow out", strings.Join(n.AllowOut, ", "))
-		row("Deny out", strings.Join(n.DenyOut, ", "))
+		cli.Field(w, "Allow out", strings.Join(n.AllowOut, ", "))
+		cli.Field(w, "Deny out", strings.Join(n.DenyOut, ", "))
 	}
-	row("Sandbox", r.SandboxID)
-	row("Revision", r.Delivery.State)
+	cli.Field(w, "Sandbox", r.SandboxID)
+	cli.Field(w, "Revision", r.Delivery.State)
 	if v := r.Delivery.Revision; v != nil {
-		row("Base commit", v.BaseCommitID)
-		row("Final commit", v.FinalCommitID)
+		cli.Field(w, "Base commit", v.BaseCommitID)
+		cli.Field(w, "Final commit", v.FinalCommitID)
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,7 +62,7 @@ func (s session) readMessage(ctx context.Context, what string, args []string, li
 		text = args[0]
 	case lines != nil:
 		text, err = lines.next(ctx)
-	case len(args) > 0 || !isTerminal(s.Stdin):
+	case len(args) > 0 || !cli.IsTerminal(s.Stdin):
 		var all []byte
 		all, err = cli.Interruptibly(ctx, func() ([]byte, error) { return input.ReadAll(s.Stdin, maxMessage) })
 		text = strings.TrimRight(string(all), "\r\n")
@@ -80,11 +78,6 @@ func (s session) readMessage(ctx context.Context, what string, args []string, li
 	return text, cli.RequireUTF8("the "+what, text)
 }
 
-func isTerminal(r io.Reader) bool {
-	f, ok := r.(*os.File)
-	return ok && cli.IsTerminal(f)
-}
-
 // lineReader reads the messages of an interactive run.
 type lineReader struct {
 	lines    *bufio.Scanner
@@ -93,7 +86,7 @@ type lineReader struct {
 }
 
 func newLineReader(s session) *lineReader {
-	r := &lineReader{lines: bufio.NewScanner(s.Stdin), screen: s.screen, terminal: isTerminal(s.Stdin)}
+	r := &lineReader{lines: bufio.NewScanner(s.Stdin), screen: s.screen, terminal: cli.IsTerminal(s.Stdin)}
 	r.lines.Buffer(nil, maxMessage)
 	return r
 }

@@ -45,7 +45,7 @@ the master's address and API key.`,
 					SandboxID: run.SandboxID, Command: command, Cwd: nodelink.CheckoutDir,
 					User: fmt.Sprintf("%d:%d", nodelink.AgentUID, nodelink.AgentGID), Envs: map[string]string{"HOME": "/tmp"},
 				}
-				return sandboxcmd.Attach(ctx, a, request, isTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
+				return sandboxcmd.Attach(ctx, a, request, cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
 			})(c, args)
 		},
 	}

@@ -47,7 +47,7 @@ The subcommands accept a run's ID, or a unique part of its beginning or end.`,
   id=$(paddock run --detach --timeout 30m < task.md)
   paddock run --resume $id -i 'Now add a test'`,
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 && c.Flags().NFlag() == 0 && isTerminal(a.Stdin) {
+			if len(args) == 0 && c.Flags().NFlag() == 0 && cli.IsTerminal(a.Stdin) {
 				return c.Help()
 			}
 			if err := checkPromptArgs(c, args); err != nil {

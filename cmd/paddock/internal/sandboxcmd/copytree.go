@@ -33,15 +33,10 @@ func uploadTree(ctx context.Context, a *cli.App, api *client.Client, source, san
 	if packErr := <-packed; packErr != nil && !errors.Is(packErr, err) && !errors.Is(packErr, io.ErrClosedPipe) {
 		return fault.Wrap(fault.InvalidInput, packErr, "source")
 	}
-	reportSkipped(a, skipped)
-	return err
-}
-
-// reportSkipped reports special files, which the archive omits.
-func reportSkipped(a *cli.App, n int) {
-	if n > 0 {
-		cli.Printf(a.Stderr, "skipped %d sockets, pipes or devices\n", n)
+	if skipped > 0 {
+		cli.Printf(a.Stderr, "skipped %d sockets, pipes or devices\n", skipped)
 	}
+	return err
 }
 
 // downloadTree copies the contents of source in the sandbox to the directory target. The archive is

@@ -37,8 +37,7 @@ func createCommand(a *cli.App) *cobra.Command {
 				r.Secure = &secure
 			}
 			if timeout.Duration > 0 {
-				n := a.Seconds(timeout.Duration)
-				r.Timeout = &n
+				r.Timeout = new(a.Seconds(timeout.Duration))
 			} else if timeout.Given && timeout.Duration == 0 {
 				a.Warnf("--timeout 0 means that the sandbox never times out")
 			}

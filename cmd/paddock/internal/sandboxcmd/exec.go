@@ -118,8 +118,7 @@ func runAttached(outer context.Context, a *cli.App, api *client.Client, r client
 			return err
 		}
 		defer func() { err = errors.Join(err, t.close()) }()
-		size := t.size()
-		r.Terminal = &size
+		r.Terminal = new(t.size())
 	}
 	// From here on, signals are forwarded to the command and must not stop this process.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(outer))

@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -16,9 +17,7 @@ import (
 
 func printSandbox(w io.Writer, s client.Sandbox) {
 	cli.Printf(w, "sandbox_id:\t%s\nstatus:\t%s\ntemplate_id:\t%s\nhost:\t%s\nip:\t%s\ncpu:\t%dm\nmemory:\t%d MiB\ndisk:\t%d MiB\n", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.MilliCPU, s.MemBytes>>20, s.DiskBytes>>20)
-	if s.Tenant != "" {
-		cli.Printf(w, "tenant:\t%s\n", s.Tenant)
-	}
+	cli.Field(w, "tenant", s.Tenant)
 	if s.ShmBytes > 0 {
 		cli.Printf(w, "shm:\t%s\n", sandbox.FormatBytes(s.ShmBytes))
 	}
@@ -29,9 +28,7 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	if s.SavedBytes > 0 {
 		cli.Printf(w, "kept:\t%d MiB, memory: %t\n", s.SavedBytes>>20, s.Memory)
 	}
-	if len(s.Labels) > 0 {
-		cli.Printf(w, "labels:\t%s\n", cli.FormatLabels(s.Labels))
-	}
+	cli.Field(w, "labels", cli.FormatLabels(s.Labels))
 	for _, v := range s.NamedVolumes {
 		cli.Printf(w, "volume:\t%s:%s\n", v.Name, v.Path)
 	}
@@ -54,9 +51,7 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 }
 
 func printNetwork(w io.Writer, n *client.NetworkConfig) {
-	if n == nil {
-		n = &client.NetworkConfig{}
-	}
+	n = cmp.Or(n, &client.NetworkConfig{})
 	cli.Printf(w, "internet_access:\t%t\n", n.AllowInternetAccess != nil && *n.AllowInternetAccess)
 	if len(n.AllowOut) > 0 {
 		cli.Printf(w, "allow_out:\t%s\n", cli.JoinOrDash(n.AllowOut))
@@ -89,11 +84,9 @@ func logsCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "logs SANDBOX", Short: "Print the output of a sandbox's first process", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox logs $id --tail 100",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return api.SandboxLogs(c.Context(), args[0], a.Stdout, client.LogOptions{Tail: tail, Follow: follow})
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			return api.SandboxLogs(c.Context(), args[0], a.Stdout, client.LogOptions{Tail: tail, Follow: follow})
+		}),
 	}
 	c.Flags().IntVar(&tail, "tail", 0, "start this many lines from the end; 0 prints all retained output")
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "stream new output until the sandbox terminates")
@@ -104,19 +97,17 @@ func metricsCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "metrics [SANDBOX...]", Aliases: []string{"stats", "top"}, Short: "Show the resource usage of sandboxes", Args: cli.Args(0, -1),
 		Example: "  paddock sandbox metrics $id",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := api.GetSandboxUsage(c.Context(), args...)
-				if err != nil {
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			list, err := api.GetSandboxUsage(c.Context(), args...)
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
+				for _, u := range list {
+					cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUMicros)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
 				}
-				return a.Show(list, func(w io.Writer) {
-					fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
-					for _, u := range list {
-						cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUMicros)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
-					}
-				})
 			})
-		},
+		}),
 	}
 }

@@ -1,6 +1,7 @@
 package sandboxcmd
 
 import (
+	"cmp"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -28,21 +29,19 @@ func pauseCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "pause SANDBOX...", Short: "Save sandboxes to disk and free their CPU and memory", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox pause $id",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(id string) error {
-					s, err := api.PauseSandbox(c.Context(), client.PauseRequest{SandboxID: id, Memory: memory()})
-					if err != nil {
-						return err
-					}
-					cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved\n", id, s.SavedBytes>>20)
-					if !s.Memory && memory() == nil {
-						a.Warnf("only the files of %s were saved; its processes were terminated", id)
-					}
-					return nil
-				})
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			return cli.ForEach(args, func(id string) error {
+				s, err := api.PauseSandbox(c.Context(), client.PauseRequest{SandboxID: id, Memory: memory()})
+				if err != nil {
+					return err
+				}
+				cli.Printf(a.Stderr, "sandbox paused: %s, %d MiB saved\n", id, s.SavedBytes>>20)
+				if !s.Memory && memory() == nil {
+					a.Warnf("only the files of %s were saved; its processes were terminated", id)
+				}
+				return nil
 			})
-		},
+		}),
 	}
 	memory = memoryFlag(c)
 	return c
@@ -54,22 +53,19 @@ func resumeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "resume SANDBOX...", Short: "Resume paused sandboxes", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox resume $id --timeout 1h",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(id string) error {
-					r := client.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
-					if c.Flags().Changed("timeout") {
-						n := a.Seconds(timeout.Duration)
-						r.Timeout = &n
-					}
-					s, err := api.ResumeSandbox(c.Context(), r)
-					if err == nil {
-						cli.Printf(a.Stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
-					}
-					return err
-				})
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			return cli.ForEach(args, func(id string) error {
+				r := client.ResumeRequest{SandboxID: id, FilesOnly: filesOnly}
+				if c.Flags().Changed("timeout") {
+					r.Timeout = new(a.Seconds(timeout.Duration))
+				}
+				s, err := api.ResumeSandbox(c.Context(), r)
+				if err == nil {
+					cli.Printf(a.Stderr, "sandbox resumed: %s on %s\n", id, s.HostID)
+				}
+				return err
 			})
-		},
+		}),
 	}
 	c.Flags().Var(&timeout, "timeout", "new idle timeout, such as 15m or 1d, or never (default: unchanged)")
 	c.Flags().BoolVar(&filesOnly, "files-only", false, "start from the saved files and discard the saved memory, so that programs restart; use it when the memory image cannot be restored")
@@ -109,27 +105,20 @@ restarts the timer. "never" disables the timeout, and 0 expires it immediately.`
 }
 
 // formatExpiry returns the time at which a sandbox's idle timeout expires.
-func formatExpiry(s client.Sandbox) string {
-	if s.EndAt == "" {
-		return "never"
-	}
-	return s.EndAt
-}
+func formatExpiry(s client.Sandbox) string { return cmp.Or(s.EndAt, "never") }
 
 func refreshCommand(a *cli.App) *cobra.Command {
 	var d cli.TimeoutFlag
 	c := &cobra.Command{
 		Use: "refresh SANDBOX", Short: "Restart a sandbox's idle timer", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox refresh $id --duration 30m",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				s, err := api.RefreshSandbox(c.Context(), client.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
-				if err != nil {
-					return err
-				}
-				return a.Show(s, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			s, err := api.RefreshSandbox(c.Context(), client.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
+			if err != nil {
+				return err
+			}
+			return a.Show(s, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
+		}),
 	}
 	c.Flags().Var(&d, "duration", "keep the sandbox running for at least this long from now, up to 1h (default: its idle timeout)")
 	cli.AliasFlag(c.Flags(), "duration", "for")

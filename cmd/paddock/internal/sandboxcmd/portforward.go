@@ -117,14 +117,11 @@ func acceptLoop(ctx context.Context, a *cli.App, api *client.Client, id string, 
 		work.Go(func() {
 			defer func() { <-slots }()
 			if err := forwardConn(ctx, api, id, port, conn); err != nil && ctx.Err() == nil {
-				reportConnError(a, err)
+				cli.Printf(a.Stderr, "connection: %v\n", err) // the other connections continue
 			}
 		})
 	}
 }
-
-// reportConnError reports a failed connection. The others continue.
-func reportConnError(a *cli.App, err error) { cli.Printf(a.Stderr, "connection: %v\n", err) }
 
 func forwardConn(ctx context.Context, api *client.Client, id string, port int, conn net.Conn) error {
 	defer conn.Close()

@@ -22,23 +22,21 @@ func Command(a *cli.App) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List sandboxes", Args: cli.Args(0, 0),
 		Example: `  paddock sandbox list
   paddock sandbox list --state PAUSED -l team=ml -o json`,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := listSandboxes(c.Context(), a, api, q)
-				if err != nil {
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			list, err := listSandboxes(c.Context(), a, api, q)
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				endLine := tenantColumn(w, list, func(s client.Sandbox) string { return s.Tenant })
+				fmt.Fprint(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
+				endLine("TENANT")
+				for _, s := range list {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+					endLine(s.Tenant)
 				}
-				return a.Show(list, func(w io.Writer) {
-					endLine := tenantColumn(w, list, func(s client.Sandbox) string { return s.Tenant })
-					fmt.Fprint(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
-					endLine("TENANT")
-					for _, s := range list {
-						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
-						endLine(s.Tenant)
-					}
-				})
 			})
-		},
+		}),
 	}
 	list.Flags().BoolVar(&q.All, "all", false, "include sandboxes that terminated within the last day")
 	list.Flags().StringSliceVar(&q.States, "state", nil, "filter by state, such as RUNNING or PAUSED")
@@ -48,30 +46,18 @@ func Command(a *cli.App) *cobra.Command {
 	info := &cobra.Command{
 		Use: "info SANDBOX", Short: "Show a sandbox's details", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox info $id",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				s, err := api.GetSandbox(c.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			s, err := api.GetSandbox(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
+		}),
 	}
 	remove := &cobra.Command{
 		Use: "delete SANDBOX...", Aliases: []string{"kill", "rm"}, Short: "Delete sandboxes", Args: cli.Args(1, -1),
 		Example: "  paddock sandbox delete $id",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(id string) error {
-					err := api.DeleteSandbox(c.Context(), id)
-					if err == nil {
-						cli.Printf(a.Stderr, "sandbox deleted: %s\n", id)
-					}
-					return err
-				})
-			})
-		},
+		RunE:    a.RunForEach("sandbox deleted", (*client.Client).DeleteSandbox),
 	}
 	c.AddCommand(createCommand(a), list, info, execCommand(a), copyCommand(a), portForwardCommand(a), remove)
 	c.AddCommand(pauseCommand(a), resumeCommand(a), timeoutCommand(a), refreshCommand(a), updateCommand(a))

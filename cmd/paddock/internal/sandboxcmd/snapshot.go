@@ -42,15 +42,13 @@ func rollbackCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "rollback SANDBOX SNAPSHOT", Short: "Restore a sandbox to one of its snapshots", Args: cli.Args(2, 2),
 		Example: "  paddock sandbox rollback $id $snapshot",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				if _, err := api.RollbackSandbox(c.Context(), client.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]}); err != nil {
-					return err
-				}
-				cli.Printf(a.Stderr, "sandbox rolled back: %s\n", args[0])
-				return nil
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			if _, err := api.RollbackSandbox(c.Context(), client.RollbackRequest{SandboxID: args[0], SnapshotID: args[1]}); err != nil {
+				return err
+			}
+			cli.Printf(a.Stderr, "sandbox rolled back: %s\n", args[0])
+			return nil
+		}),
 	}
 }
 
@@ -60,15 +58,13 @@ func cloneCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "clone SANDBOX", Short: "Create copies of a sandbox in its current state", Args: cli.Args(1, 1),
 		Example: "  paddock sandbox clone $id --count 2",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				resp, err := api.CloneSandbox(c.Context(), client.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
-				if err != nil {
-					return err
-				}
-				return showBatch(a, resp)
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			resp, err := api.CloneSandbox(c.Context(), client.CloneRequest{SandboxID: args[0], Count: count, Memory: memory()})
+			if err != nil {
+				return err
+			}
+			return showBatch(a, resp)
+		}),
 	}
 	c.Flags().IntVar(&count, "count", 1, "number of clones")
 	memory = memoryFlag(c)
@@ -82,58 +78,44 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List snapshots", Args: cli.Args(0, 0),
 		Example: "  paddock snapshot list --sandbox $id",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := api.ListSnapshots(c.Context(), of)
-				if err != nil {
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			list, err := api.ListSnapshots(c.Context(), of)
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				endLine := tenantColumn(w, list, func(s client.Snapshot) string { return s.Tenant })
+				fmt.Fprint(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tMEMORY\tMIB\tCREATED_AT\tERROR")
+				endLine("TENANT")
+				for _, s := range list {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
+					endLine(s.Tenant)
 				}
-				return a.Show(list, func(w io.Writer) {
-					endLine := tenantColumn(w, list, func(s client.Snapshot) string { return s.Tenant })
-					fmt.Fprint(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tMEMORY\tMIB\tCREATED_AT\tERROR")
-					endLine("TENANT")
-					for _, s := range list {
-						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
-						endLine(s.Tenant)
-					}
-				})
 			})
-		},
+		}),
 	}
 	list.Flags().StringVar(&of, "sandbox", "", "filter by sandbox ID")
 	info := &cobra.Command{
 		Use: "info SNAPSHOT", Short: "Show a snapshot's details", Args: cli.Args(1, 1),
 		Example: "  paddock snapshot info $snapshot",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				s, err := api.GetSnapshot(c.Context(), args[0])
-				if err != nil {
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			s, err := api.GetSnapshot(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(s, func(w io.Writer) {
+				cli.Printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
+				if s.Error != "" {
+					cli.Printf(w, "error:\t%s\n", cli.OneLine(s.Error))
 				}
-				return a.Show(s, func(w io.Writer) {
-					cli.Printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
-					if s.Error != "" {
-						cli.Printf(w, "error:\t%s\n", cli.OneLine(s.Error))
-					}
-				})
 			})
-		},
+		}),
 	}
 	remove := &cobra.Command{
 		Use: "delete SNAPSHOT...", Aliases: []string{"rm"}, Short: "Delete snapshots", Args: cli.Args(1, -1),
 		Long:    "Delete snapshots. Sandboxes created from them are not affected.",
 		Example: "  paddock snapshot delete $snapshot",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(id string) error {
-					err := api.DeleteSnapshot(c.Context(), id)
-					if err == nil {
-						cli.Printf(a.Stderr, "snapshot deleted: %s\n", id)
-					}
-					return err
-				})
-			})
-		},
+		RunE:    a.RunForEach("snapshot deleted", (*client.Client).DeleteSnapshot),
 	}
 	c.AddCommand(list, info, remove)
 	return c

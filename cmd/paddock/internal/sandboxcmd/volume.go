@@ -49,23 +49,21 @@ func volumeListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List volumes", Args: cli.Args(0, 0),
 		Example: "  paddock volume list",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := api.ListVolumes(c.Context())
-				if err != nil {
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			list, err := api.ListVolumes(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				endLine := tenantColumn(w, list, func(v client.NamedVolume) string { return v.Tenant })
+				fmt.Fprint(w, "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT")
+				endLine("TENANT")
+				for _, v := range list {
+					cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
+					endLine(v.Tenant)
 				}
-				return a.Show(list, func(w io.Writer) {
-					endLine := tenantColumn(w, list, func(v client.NamedVolume) string { return v.Tenant })
-					fmt.Fprint(w, "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT")
-					endLine("TENANT")
-					for _, v := range list {
-						cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
-						endLine(v.Tenant)
-					}
-				})
 			})
-		},
+		}),
 	}
 }
 
@@ -73,18 +71,16 @@ func volumeInfoCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "info NAME", Short: "Show a volume's details", Args: cli.Args(1, 1),
 		Example: "  paddock volume info data",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				v, err := api.GetVolume(c.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				return a.Show(v, func(w io.Writer) {
-					cli.Printf(w, "name:\t%s\nstatus:\t%s\nsize:\t%d MiB\nhost:\t%s\nvolume_id:\t%s\nsandbox_id:\t%s\ncreated_at:\t%s\n",
-						v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.VolumeID), cli.OrDash(v.SandboxID), v.CreatedAt)
-				})
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			v, err := api.GetVolume(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(v, func(w io.Writer) {
+				cli.Printf(w, "name:\t%s\nstatus:\t%s\nsize:\t%d MiB\nhost:\t%s\nvolume_id:\t%s\nsandbox_id:\t%s\ncreated_at:\t%s\n",
+					v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.VolumeID), cli.OrDash(v.SandboxID), v.CreatedAt)
 			})
-		},
+		}),
 	}
 }
 
@@ -93,17 +89,7 @@ func volumeDeleteCommand(a *cli.App) *cobra.Command {
 		Use: "delete NAME...", Aliases: []string{"rm"}, Short: "Delete volumes and their data", Args: cli.Args(1, -1),
 		Long:    "Delete volumes and their data. A volume that a sandbox holds cannot be deleted.",
 		Example: "  paddock volume delete data",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(name string) error {
-					err := api.DeleteVolume(c.Context(), name)
-					if err == nil {
-						cli.Printf(a.Stderr, "volume deleted: %s\n", name)
-					}
-					return err
-				})
-			})
-		},
+		RunE:    a.RunForEach("volume deleted", (*client.Client).DeleteVolume),
 	}
 }
 

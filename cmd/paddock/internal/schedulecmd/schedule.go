@@ -249,30 +249,26 @@ func showCommand(a *cli.App) *cobra.Command {
 		Long: `Print each scheduling decision for a sandbox, starting with the first attempt. Decisions are
 retained for as long as the sandbox is listed.`,
 		Example: "  paddock schedule show $id",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := api.ListDecisions(c.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				return a.Show(list, func(w io.Writer) {
-					for i, d := range list {
-						if i > 0 {
-							fmt.Fprintln(w)
-						}
-						printAttempt(w, d)
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			list, err := api.ListDecisions(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				for i, d := range list {
+					if i > 0 {
+						fmt.Fprintln(w)
 					}
-				})
+					printAttempt(w, d)
+				}
 			})
-		},
+		}),
 	}
 }
 
 func printAttempt(w io.Writer, d client.Decision) {
 	cli.Printf(w, "attempt:\t%d, at %s\n", d.Attempt, d.At)
-	if d.PreviousFailure != "" {
-		cli.Printf(w, "after:\t%s\n", d.PreviousFailure)
-	}
+	cli.Field(w, "after", d.PreviousFailure)
 	if d.Kind == client.DecisionPlaced {
 		cli.Printf(w, "placed on:\t%s, score %.2f\n", d.HostID, d.Score)
 		if d.RunnerUp != "" {

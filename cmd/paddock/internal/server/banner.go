@@ -108,10 +108,7 @@ func describeStop(r cubelet.StopReport) (text string) {
 	if r.Paused > 0 {
 		text += fmt.Sprintf("Kept %s on disk.\n", sandboxCount(r.Paused, "paused"))
 	}
-	if text == "" {
-		return "Stopped; there were no sandboxes.\n"
-	}
-	return text
+	return cmp.Or(text, "Stopped; there were no sandboxes.\n")
 }
 
 func sandboxCount(n int, state string) string {

@@ -359,19 +359,12 @@ func (p *process) openCenter(ctx context.Context, l net.Listener) error {
 }
 
 func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		return err
-	}
-	number, err := strconv.Atoi(port)
-	if err != nil {
-		return err
-	}
+	port := l.Addr().(*net.TCPAddr).Port
 	refused, err := p.openRenewer()
 	if err != nil {
 		return err
 	}
-	c, err := cubelet.Open(ctx, cubelet.Deps{Config: p.cfg, TLS: p.hostKeys, Refused: refused, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: number})
+	c, err := cubelet.Open(ctx, cubelet.Deps{Config: p.cfg, TLS: p.hostKeys, Refused: refused, Log: p.log.With("role", "cubelet"), Metrics: p.metrics, Version: p.version, GRPCPort: port})
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func (b *buildFlags) run(a *cli.App, c *cobra.Command, dir string) error {
 			return err
 		}
 		if b.detach {
-			return a.Show(j, func(w io.Writer) { printJob(w, j) })
+			return showJob(a, j)
 		}
 		return followBuild(ctx, a, api, j.JobID)
 	})

@@ -1,7 +1,6 @@
 package templatecmd
 
 import (
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,10 +28,7 @@ func CommitCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if background {
-					return a.Show(j, func(w io.Writer) { printJob(w, j) })
-				}
-				return watchJob(c.Context(), a, api, j.JobID)
+				return showOrWatch(c.Context(), a, api, j, background)
 			})
 		},
 	}

@@ -17,22 +17,20 @@ func compatCommand(a *cli.App) *cobra.Command {
 		Long: `Compare each template's guest agent with the version that new builds install. The status is OK,
 STALE, UNKNOWN (no version was recorded) or MISSING (a host lacks the template). --adopt records
 the current version for a template whose version is unknown.`,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				if adopt != "" {
-					n, err := api.UpdateCompat(c.Context(), client.CompatRequest{Action: client.CompatAdopt, TemplateID: adopt})
-					if err == nil {
-						cli.Printf(a.Stderr, "replicas changed: %d\n", n)
-					}
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			if adopt != "" {
+				n, err := api.UpdateCompat(c.Context(), client.CompatRequest{Action: client.CompatAdopt, TemplateID: adopt})
+				if err == nil {
+					cli.Printf(a.Stderr, "replicas changed: %d\n", n)
 				}
-				report, err := api.GetCompatReport(c.Context())
-				if err != nil {
-					return err
-				}
-				return a.Show(report, func(w io.Writer) { printCompat(w, report) })
-			})
-		},
+				return err
+			}
+			report, err := api.GetCompatReport(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.Show(report, func(w io.Writer) { printCompat(w, report) })
+		}),
 	}
 	c.Flags().StringVar(&adopt, "adopt", "", "record the current guest version for this template (ID or alias), whose version is unknown")
 	return c

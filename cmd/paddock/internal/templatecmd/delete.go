@@ -19,28 +19,26 @@ immediately. Unreachable hosts are cleaned up when they return, or when "paddock
 deregisters them. A template that sandboxes use cannot be deleted.`,
 		Example: `  paddock tpl delete app --dry-run
   paddock tpl delete app`,
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				var plans []client.TemplateDeleteResponse
-				err := cli.ForEach(args, func(name string) error {
-					one := r
-					one.TemplateID = name
-					resp, err := api.DeleteTemplateWithOptions(c.Context(), one)
-					if err != nil {
-						return err
-					}
-					plans = append(plans, resp)
-					reportDeleted(a, name, resp)
-					return nil
-				})
-				if r.DryRun && len(plans) > 0 {
-					if failed := a.Show(plans, func(w io.Writer) { printDeletePlans(w, plans) }); failed != nil {
-						return failed
-					}
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			var plans []client.TemplateDeleteResponse
+			err := cli.ForEach(args, func(name string) error {
+				one := r
+				one.TemplateID = name
+				resp, err := api.DeleteTemplateWithOptions(c.Context(), one)
+				if err != nil {
+					return err
 				}
-				return err
+				plans = append(plans, resp)
+				reportDeleted(a, name, resp)
+				return nil
 			})
-		},
+			if r.DryRun && len(plans) > 0 {
+				if failed := a.Show(plans, func(w io.Writer) { printDeletePlans(w, plans) }); failed != nil {
+					return failed
+				}
+			}
+			return err
+		}),
 	}
 	f := c.Flags()
 	f.BoolVar(&r.Force, "force", false, "cancel any running job of the template; sandboxes that use it are never affected")

@@ -1,7 +1,6 @@
 package templatecmd
 
 import (
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -53,10 +52,7 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if !detach {
-					return watchJob(c.Context(), a, api, j.JobID)
-				}
-				return a.Show(j, func(w io.Writer) { printJob(w, j) })
+				return showOrWatch(c.Context(), a, api, j, detach)
 			})
 		},
 	}

@@ -17,21 +17,19 @@ func gcCommand(a *cli.App) *cobra.Command {
 		Long: `Remove artifacts that no template or job has used for master.artifact_gc_after from the hosts
 and the artifact store. The master does this periodically; this command does it now.`,
 		Example: "  paddock tpl gc --dry-run",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				resp, err := api.GC(c.Context(), r)
-				if err != nil {
-					return err
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			resp, err := api.GC(c.Context(), r)
+			if err != nil {
+				return err
+			}
+			return a.Show(resp, func(w io.Writer) {
+				fmt.Fprintln(w, "ARTIFACT_ID\tSTATUS\tBYTES\tUNUSED_SINCE\tHOSTS")
+				for _, one := range resp.Artifacts {
+					cli.Printf(w, "%s\t%s\t%d\t%s\t%s\n", one.ArtifactID, one.Status, one.SizeBytes, one.UnusedSince, cli.JoinOrDash(one.Hosts))
 				}
-				return a.Show(resp, func(w io.Writer) {
-					fmt.Fprintln(w, "ARTIFACT_ID\tSTATUS\tBYTES\tUNUSED_SINCE\tHOSTS")
-					for _, one := range resp.Artifacts {
-						cli.Printf(w, "%s\t%s\t%d\t%s\t%s\n", one.ArtifactID, one.Status, one.SizeBytes, one.UnusedSince, cli.JoinOrDash(one.Hosts))
-					}
-					cli.Printf(w, "\ntotal:\t%d artifacts, %d bytes, %d rows\n", len(resp.Artifacts), resp.TotalBytes, resp.OrphanRows)
-				})
+				cli.Printf(w, "\ntotal:\t%d artifacts, %d bytes, %d rows\n", len(resp.Artifacts), resp.TotalBytes, resp.OrphanRows)
 			})
-		},
+		}),
 	}
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be removed, without removing it")
 	return c

@@ -1,10 +1,12 @@
 package templatecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -37,7 +39,7 @@ func jobCommand(a *cli.App, use, short string, follow bool) *cobra.Command {
 				return err
 			}
 			a.Warn(j.Warnings)
-			return a.Show(j, func(w io.Writer) { printJob(w, j) })
+			return showJob(a, j)
 		})
 	}}
 	c.Flags().StringVar(&jobID, "job-id", "", "job ID, instead of the argument")
@@ -84,7 +86,7 @@ func watchJob(ctx context.Context, a *cli.App, api *client.Client, jobID string)
 			if j.ErrorMessage != "" {
 				a.Warnf("%s", j.ErrorMessage)
 			}
-			return a.Show(j, func(w io.Writer) { printJob(w, j) })
+			return showJob(a, j)
 		case client.StatusFailed:
 			line.End()
 			if a.Output != "table" {
@@ -114,6 +116,18 @@ func drawJob(p *cli.ProgressLine, j *client.Job) {
 	p.Draw(j.Progress, text, text+pull)
 }
 
+func showJob(a *cli.App, j *client.Job) error {
+	return a.Show(j, func(w io.Writer) { printJob(w, j) })
+}
+
+// showOrWatch shows an accepted job at once if detach is set, and otherwise follows it to its end.
+func showOrWatch(ctx context.Context, a *cli.App, api *client.Client, j *client.Job, detach bool) error {
+	if detach {
+		return showJob(a, j)
+	}
+	return watchJob(ctx, a, api, j.JobID)
+}
+
 func printJob(w io.Writer, j *client.Job) {
 	cli.Printf(w, "job_id:\t%s\ntemplate_id:\t%s\nalias:\t%s\nstatus:\t%s\nphase:\t%s\nprogress:\t%d%%\n", j.JobID, j.TemplateID, j.Alias, j.Status, j.Phase, j.Progress)
 	if j.QueuePosition > 0 {
@@ -125,51 +139,29 @@ func printJob(w io.Writer, j *client.Job) {
 	if j.ExpectedNodeCount > 0 {
 		cli.Printf(w, "distribution:\t%d/%d ready, %d failed\n", j.ReadyNodeCount, j.ExpectedNodeCount, j.FailedNodeCount)
 	}
-	if j.ArtifactID != "" {
-		cli.Printf(w, "artifact_id:\t%s\n", j.ArtifactID)
-	}
+	cli.Field(w, "artifact_id", j.ArtifactID)
 	printSizes(w, j.Resources)
-	if j.ErrorMessage != "" {
-		cli.Printf(w, "error:\t%s\n", j.ErrorMessage)
+	cli.Field(w, "error", j.ErrorMessage)
+	// A phase lasts until the next one starts, so the last has no duration.
+	started := j.PhaseStartedMS
+	phases := slices.SortedFunc(maps.Keys(started), func(x, y string) int { return cmp.Compare(started[x], started[y]) })
+	for i := 0; i+1 < len(phases); i++ {
+		cli.Printf(w, "%s:\t%.2f s\n", strings.ToLower(phases[i]), float64(started[phases[i+1]]-started[phases[i]])/1000)
 	}
-	for _, p := range phaseSeconds(j) {
-		cli.Printf(w, "%s:\t%.2f s\n", strings.ToLower(p.name), p.seconds)
-	}
-}
-
-type phaseTime struct {
-	name    string
-	seconds float64
-}
-
-// phaseSeconds returns the duration of each completed phase, in order.
-func phaseSeconds(j *client.Job) []phaseTime {
-	names := make([]string, 0, len(j.PhaseStartedMS))
-	for name := range j.PhaseStartedMS {
-		names = append(names, name)
-	}
-	slices.SortFunc(names, func(x, y string) int { return int(j.PhaseStartedMS[x] - j.PhaseStartedMS[y]) })
-	var list []phaseTime
-	for i := 0; i+1 < len(names); i++ {
-		list = append(list, phaseTime{names[i], float64(j.PhaseStartedMS[names[i+1]]-j.PhaseStartedMS[names[i]]) / 1000})
-	}
-	return list
 }
 
 func cancelCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "cancel JOB", Short: "Cancel an unfinished job and discard its work", Example: "  paddock tpl cancel $job", Args: cli.Args(1, 1), RunE: func(c *cobra.Command, args []string) error {
-		return a.WithClient(func(api *client.Client) error {
-			j, err := api.CancelJob(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			cli.Printf(a.Stderr, "job canceled: %s\n", j.JobID)
-			if a.Output == "table" {
-				return nil
-			}
-			return a.Show(j, func(w io.Writer) { printJob(w, j) })
-		})
-	}}
+	return &cobra.Command{Use: "cancel JOB", Short: "Cancel an unfinished job and discard its work", Example: "  paddock tpl cancel $job", Args: cli.Args(1, 1), RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+		j, err := api.CancelJob(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		cli.Printf(a.Stderr, "job canceled: %s\n", j.JobID)
+		if a.Output == "table" {
+			return nil
+		}
+		return showJob(a, j)
+	})}
 }
 
 // reconnectTimeout is how long commands that follow a job wait for an unreachable master, for

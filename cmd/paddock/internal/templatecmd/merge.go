@@ -27,10 +27,8 @@ func mergeCommand(a *cli.App) *cobra.Command {
 					return err
 				case resp.Plan != nil:
 					return a.Show(resp.Plan, func(w io.Writer) { printMigratePlan(w, resp.Plan) })
-				case !detach:
-					return watchJob(c.Context(), a, api, resp.Job.JobID)
 				}
-				return a.Show(resp.Job, func(w io.Writer) { printJob(w, resp.Job) })
+				return showOrWatch(c.Context(), a, api, resp.Job, detach)
 			})
 		},
 	}
@@ -42,7 +40,5 @@ func mergeCommand(a *cli.App) *cobra.Command {
 
 func printMigratePlan(w io.Writer, p *client.MigratePlan) {
 	cli.Printf(w, "template_id:\t%s\nartifact_id:\t%s\nfrom:\t%s\nto:\t%s\nbytes_to_move:\t%d\n", p.TemplateID, p.ArtifactID, p.From, p.To, p.BytesToMove)
-	if len(p.Templates) > 0 {
-		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
-	}
+	cli.Field(w, "same bytes", strings.Join(p.Templates, ", "))
 }

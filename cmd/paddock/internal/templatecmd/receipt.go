@@ -22,22 +22,20 @@ func receiptCommand(a *cli.App) *cobra.Command {
 		Use: "receipt TEMPLATE", Short: "Show how a template's image was built", Args: cli.Args(1, 1),
 		Long: `Show how a template's image was built: its layers, the files that were stripped or added, and
 its checksums. --out writes the receipt to a file for "paddock image inspect --verify".`,
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				var b bytes.Buffer
-				if err := api.TemplateReceipt(c.Context(), args[0], &b); err != nil {
-					return err
-				}
-				r, err := rootfs.ReadReceipt(bytes.NewReader(b.Bytes()))
-				if err != nil {
-					return fault.Wrap(fault.PeerUnavailable, err, "receipt of template %s", args[0])
-				}
-				if out != "" {
-					return saveReceipt(out, b.Bytes())
-				}
-				return a.Show(r, func(w io.Writer) { imagecmd.PrintReceipt(w, r) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			var b bytes.Buffer
+			if err := api.TemplateReceipt(c.Context(), args[0], &b); err != nil {
+				return err
+			}
+			r, err := rootfs.ReadReceipt(bytes.NewReader(b.Bytes()))
+			if err != nil {
+				return fault.Wrap(fault.PeerUnavailable, err, "receipt of template %s", args[0])
+			}
+			if out != "" {
+				return saveReceipt(out, b.Bytes())
+			}
+			return a.Show(r, func(w io.Writer) { imagecmd.PrintReceipt(w, r) })
+		}),
 	}
 	c.Flags().StringVar(&out, "out", "", "write the receipt to `FILE` instead, replacing any existing file")
 	_ = c.MarkFlagFilename("out", "json") // the flag exists

@@ -35,10 +35,8 @@ func redoCommand(a *cli.App) *cobra.Command {
 					return err
 				case resp.Plan != nil:
 					return a.Show(resp.Plan, func(w io.Writer) { printRedoPlan(w, resp.Plan) })
-				case !detach:
-					return watchJob(c.Context(), a, api, resp.Job.JobID)
 				}
-				return a.Show(resp.Job, func(w io.Writer) { printJob(w, resp.Job) })
+				return showOrWatch(c.Context(), a, api, resp.Job, detach)
 			})
 		},
 	}
@@ -58,15 +56,9 @@ func printRedoPlan(w io.Writer, p *client.RedoPlan) {
 		action = "rebuild: "
 	}
 	cli.Printf(w, "template_id:\t%s\nstatus:\t%s\nredo_mode:\t%s\naction:\t%s%s\nartifact_id:\t%s\nartifact_bytes:\t%d\nbytes_to_move:\t%d\nsandboxes:\t%d keep running\n", p.TemplateID, p.TemplateState, p.RedoMode, action, p.Reason, p.ArtifactID, p.ArtifactBytes, p.BytesToMove, p.Sandboxes)
-	if len(p.Templates) > 0 {
-		cli.Printf(w, "same bytes:\t%s\n", strings.Join(p.Templates, ", "))
-	}
+	cli.Field(w, "same bytes", strings.Join(p.Templates, ", "))
 	fmt.Fprintln(w, "\nNODE_ID\tNODE_IP\tREPLICA\tHOLDS_BYTES")
 	for _, t := range p.Targets {
-		replica := t.Replica
-		if replica == "" {
-			replica = "-"
-		}
-		cli.Printf(w, "%s\t%s\t%s\t%t\n", t.NodeID, t.NodeIP, replica, t.HasArtifact)
+		cli.Printf(w, "%s\t%s\t%s\t%t\n", t.NodeID, t.NodeIP, cli.OrDash(t.Replica), t.HasArtifact)
 	}
 }

@@ -13,14 +13,12 @@ func shareCommand(a *cli.App, name, short string, shared bool) *cobra.Command {
 	return &cobra.Command{
 		Use: name + " TEMPLATE", Short: short, Args: cli.Args(1, 1),
 		Example: "  paddock tpl " + name + " app",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				t, err := api.ShareTemplate(c.Context(), args[0], shared)
-				if err != nil {
-					return err
-				}
-				return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			t, err := api.ShareTemplate(c.Context(), args[0], shared)
+			if err != nil {
+				return err
+			}
+			return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
+		}),
 	}
 }

@@ -20,15 +20,13 @@ func Command(a *cli.App) *cobra.Command {
 	alias := &cobra.Command{
 		Use: "alias TEMPLATE [ALIAS]", Short: "Set, move or clear a template's alias", Args: cli.Args(1, 2),
 		Example: "  paddock tpl alias $template stable",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				t, err := api.SetTemplateAlias(c.Context(), args[0], strings.Join(args[1:], ""))
-				if err != nil {
-					return err
-				}
-				return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			t, err := api.SetTemplateAlias(c.Context(), args[0], strings.Join(args[1:], ""))
+			if err != nil {
+				return err
+			}
+			return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
+		}),
 	}
 	c.AddCommand(buildCommand(a), fromImageCommand(a), starterCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job's status", false), jobCommand(a, "watch", "Follow a job until it finishes", true), listCommand(a), infoCommand(a), receiptCommand(a), exportCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
 		shareCommand(a, "share", "Let every tenant use a template", true), shareCommand(a, "unshare", "Stop sharing a template; its sandboxes keep running", false),
@@ -38,19 +36,13 @@ func Command(a *cli.App) *cobra.Command {
 
 func printTemplate(w io.Writer, t client.Template) {
 	cli.Printf(w, "template_id:\t%s\nalias:\t%s\nstatus:\t%s\nartifact_id:\t%s\nimage:\t%s\ncreated_at:\t%s\n", t.TemplateID, t.Alias, t.Status, t.ArtifactID, t.ImageInfo, t.CreatedAt)
-	if t.Tenant != "" {
-		cli.Printf(w, "tenant:\t%s\n", t.Tenant)
-	}
+	cli.Field(w, "tenant", t.Tenant)
 	if t.Shared {
 		fmt.Fprintln(w, "shared:\tyes")
 	}
-	if t.Driver != "" {
-		cli.Printf(w, "driver:\t%s\n", t.Driver)
-	}
+	cli.Field(w, "driver", t.Driver)
 	printSizes(w, t.Resources)
-	if t.LastError != "" {
-		cli.Printf(w, "error:\t%s\n", t.LastError)
-	}
+	cli.Field(w, "error", t.LastError)
 	for _, h := range t.PendingHosts {
 		cli.Printf(w, "waits for:\t%s\n", h.NodeID)
 	}
@@ -74,20 +66,18 @@ func listCommand(a *cli.App) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List templates, newest first", Args: cli.Args(0, 0), Annotations: map[string]string{cli.WideAnnotation: "true"},
 		Long:    "List templates, newest first. -o wide adds more columns.",
 		Example: "  paddock tpl list --status READY -o wide",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				q.Status = strings.Trim(strings.ReplaceAll(q.Status, " ", ""), ",")
-				q.Limit = 1000 // page size; all pages are fetched
-				all, err := api.ListTemplates(c.Context(), q)
-				if err != nil {
-					return err
-				}
-				if all == nil {
-					all = []client.Template{} // encode as [], not null
-				}
-				return a.Show(all, func(w io.Writer) { printTemplates(a, w, all) })
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			q.Status = strings.Trim(strings.ReplaceAll(q.Status, " ", ""), ",")
+			q.Limit = 1000 // page size; all pages are fetched
+			all, err := api.ListTemplates(c.Context(), q)
+			if err != nil {
+				return err
+			}
+			if all == nil {
+				all = []client.Template{} // encode as [], not null
+			}
+			return a.Show(all, func(w io.Writer) { printTemplates(a, w, all) })
+		}),
 	}
 	f := c.Flags()
 	f.StringVar(&q.Status, "status", "", "filter by status, comma-separated: READY, PARTIALLY_READY, CREATING, FAILED, DELETING")

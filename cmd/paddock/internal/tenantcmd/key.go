@@ -66,23 +66,21 @@ func keyListCommand(a *cli.App) *cobra.Command {
 		Use: "list", Aliases: []string{"ls"}, Short: "List API keys", Args: cli.Args(0, 0),
 		Long:    "List API keys, including expired and revoked ones. Keys from the server's configuration are not listed.",
 		Example: "  paddock key list --tenant acme",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := api.ListKeys(c.Context(), tenant)
-				if err != nil {
-					return err
-				}
-				slices.SortStableFunc(list, func(x, y client.Key) int {
-					return cmp.Or(strings.Compare(x.Tenant, y.Tenant), strings.Compare(x.CreatedAt, y.CreatedAt))
-				})
-				return a.Show(list, func(w io.Writer) {
-					fmt.Fprintln(w, "ID\tTENANT\tROLE\tSTATUS\tNAME\tCREATED_AT\tEXPIRES_AT")
-					for _, k := range list {
-						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.ID, k.Tenant, k.Role, k.Status, cli.OrDash(k.Name), k.CreatedAt, cli.OrDash(k.ExpiresAt))
-					}
-				})
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			list, err := api.ListKeys(c.Context(), tenant)
+			if err != nil {
+				return err
+			}
+			slices.SortStableFunc(list, func(x, y client.Key) int {
+				return cmp.Or(strings.Compare(x.Tenant, y.Tenant), strings.Compare(x.CreatedAt, y.CreatedAt))
 			})
-		},
+			return a.Show(list, func(w io.Writer) {
+				fmt.Fprintln(w, "ID\tTENANT\tROLE\tSTATUS\tNAME\tCREATED_AT\tEXPIRES_AT")
+				for _, k := range list {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.ID, k.Tenant, k.Role, k.Status, cli.OrDash(k.Name), k.CreatedAt, cli.OrDash(k.ExpiresAt))
+				}
+			})
+		}),
 	}
 	c.Flags().StringVar(&tenant, "tenant", "", "list only this tenant's keys")
 	return c
@@ -93,19 +91,17 @@ func keyRevokeCommand(a *cli.App) *cobra.Command {
 		Use: "revoke ID...", Short: "Revoke API keys", Args: cli.Args(1, -1),
 		Long:    "Revoke API keys on every server at once. A leaked key itself may be given in place of its ID.",
 		Example: "  paddock key revoke key-3f9a1c07b2de",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(id string) error {
-					if auth.IsIssuedKey(id) {
-						id = auth.KeyID(id)
-					}
-					_, err := api.RevokeKey(c.Context(), id)
-					if err == nil {
-						cli.Printf(a.Stderr, "key revoked: %s\n", id)
-					}
-					return err
-				})
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			return cli.ForEach(args, func(id string) error {
+				if auth.IsIssuedKey(id) {
+					id = auth.KeyID(id)
+				}
+				_, err := api.RevokeKey(c.Context(), id)
+				if err == nil {
+					cli.Printf(a.Stderr, "key revoked: %s\n", id)
+				}
+				return err
 			})
-		},
+		}),
 	}
 }

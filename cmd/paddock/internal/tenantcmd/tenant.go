@@ -57,24 +57,22 @@ func listCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List tenants", Args: cli.Args(0, 0),
 		Example: "  paddock tenant list",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				list, err := api.ListTenants(c.Context())
-				if err != nil {
-					return err
-				}
-				return a.Show(list, func(w io.Writer) {
-					fmt.Fprintln(w, "NAME\tGRANTS\tMAX_SANDBOXES\tMAX_CPU\tMAX_MEMORY\tMAX_DISK\tMAX_CREATES_PER_SECOND")
-					for _, t := range list {
-						cli.Printf(w, "%s\t%s", displayName(t), formatGrants(t.Grants))
-						for _, l := range limits {
-							cli.Printf(w, "\t%s", l.show(t.Quota))
-						}
-						fmt.Fprintln(w)
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
+			list, err := api.ListTenants(c.Context())
+			if err != nil {
+				return err
+			}
+			return a.Show(list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAME\tGRANTS\tMAX_SANDBOXES\tMAX_CPU\tMAX_MEMORY\tMAX_DISK\tMAX_CREATES_PER_SECOND")
+				for _, t := range list {
+					cli.Printf(w, "%s\t%s", displayName(t), formatGrants(t.Grants))
+					for _, l := range limits {
+						cli.Printf(w, "\t%s", l.show(t.Quota))
 					}
-				})
+					fmt.Fprintln(w)
+				}
 			})
-		},
+		}),
 	}
 }
 
@@ -100,15 +98,13 @@ func showCommand(a *cli.App) *cobra.Command {
 		Use: "show [NAME]", Aliases: []string{"info"}, Short: "Show a tenant's grants and quota", Args: cli.Args(0, 1),
 		Long:    "Show a tenant's grants and quota. Without a name, show the tenant of your key; any key may do that.",
 		Example: "  paddock tenant show acme",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				t, err := api.GetTenant(c.Context(), strings.Join(args, ""))
-				if err != nil {
-					return err
-				}
-				return show(a, t)
-			})
-		},
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			t, err := api.GetTenant(c.Context(), strings.Join(args, ""))
+			if err != nil {
+				return err
+			}
+			return show(a, t)
+		}),
 	}
 }
 
@@ -146,16 +142,6 @@ func deleteCommand(a *cli.App) *cobra.Command {
 		Use: "delete NAME...", Aliases: []string{"rm"}, Short: "Delete tenants and revoke their keys", Args: cli.Args(1, -1),
 		Long:    "Delete tenants that own nothing, with their keys, members and stored secrets. The name of a deleted tenant cannot be used again.",
 		Example: "  paddock tenant delete acme",
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.WithClient(func(api *client.Client) error {
-				return cli.ForEach(args, func(name string) error {
-					err := api.DeleteTenant(c.Context(), name)
-					if err == nil {
-						cli.Printf(a.Stderr, "tenant deleted: %s\n", name)
-					}
-					return err
-				})
-			})
-		},
+		RunE:    a.RunForEach("tenant deleted", (*client.Client).DeleteTenant),
 	}
 }

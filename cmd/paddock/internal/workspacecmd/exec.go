@@ -3,7 +3,6 @@ package workspacecmd
 import (
 	"context"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -44,8 +43,7 @@ func shellCommand(a *cli.App) *cobra.Command {
 	r := execFlags(a, c)
 	c.RunE = withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 		r.Command = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
-		stdin, _ := a.Stdin.(io.Writer)
-		return attach(ctx, a, api, args[0], *r, cli.IsTerminal(stdin) && cli.IsTerminal(a.Stdout))
+		return attach(ctx, a, api, args[0], *r, cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stdout))
 	})
 	return c
 }
