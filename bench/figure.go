@@ -6,6 +6,7 @@
 package bench
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -61,4 +62,12 @@ func P99(all []time.Duration) float64 {
 // Range tells the spread of durations, for notes.
 func Range(all []time.Duration) string {
 	return fmt.Sprintf("%d-%d ms", slices.Min(all).Milliseconds(), slices.Max(all).Milliseconds())
+}
+
+// Median returns the middle value, or the larger of the two middle ones.
+func Median[T cmp.Ordered](all []T) T { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// LowerP99 is like P99, but takes the lower of two neighbouring samples.
+func LowerP99(all []time.Duration) float64 {
+	return float64(slices.Sorted(slices.Values(all))[(len(all)-1)*99/100]) / float64(time.Millisecond)
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
@@ -20,19 +19,13 @@ type builds struct {
 	tb cluster.TB
 }
 
-func (b builds) check(err error) {
-	if err != nil {
-		b.tb.Fatal(err)
-	}
-}
-
 // times builds the apt Dockerfile in turns with buildah, without the cache, and with it.
 func (b builds) times(rounds int) []bench.Figure {
 	b.PushBase("debian")
 	dir, image := b.Context("apt"), b.Registry+"/built"
 	// Each build gets a new source for the last COPY, so that none finds its result already stored.
 	timed := func(all *[]time.Duration, build func()) {
-		b.check(os.WriteFile(filepath.Join(dir, "start.sh"), []byte("#!/bin/sh\nexec sleep 86400 # "+rand.Text()+"\n"), 0o600))
+		b.Check(os.WriteFile(filepath.Join(dir, "start.sh"), []byte("#!/bin/sh\nexec sleep 86400 # "+rand.Text()+"\n"), 0o600))
 		start := time.Now()
 		build()
 		*all = append(*all, time.Since(start))
@@ -62,7 +55,7 @@ func (b builds) times(rounds int) []bench.Figure {
 // peak builds a large context, half of it in one file, with a template center that has just started.
 func (b builds) peak(mib int) bench.Figure {
 	dir := b.tb.TempDir()
-	b.check(os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("ARG REGISTRY\nFROM $REGISTRY/busybox\nCOPY . /data\nCMD sleep 86400\n"), 0o600))
+	b.Check(os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("ARG REGISTRY\nFROM $REGISTRY/busybox\nCOPY . /data\nCMD sleep 86400\n"), 0o600))
 	b.fill(filepath.Join(dir, "large"), int64(mib)<<19)
 	for i := range mib * 4 {
 		b.fill(filepath.Join(dir, fmt.Sprint("small", i)), 128<<10)
@@ -78,12 +71,8 @@ func (b builds) peak(mib int) bench.Figure {
 	if result := b.Exec(cmd); result.Code != 0 {
 		b.tb.Fatalf("%+v", result)
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", center.PID))
-	b.check(err)
-	var centerKiB int64
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	_, err = fmt.Sscan(rest, &centerKiB)
-	b.check(err)
+	centerKiB, err := bench.PeakKiB(center.PID)
+	b.Check(err)
 	usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage)
 	if !ok {
 		b.tb.Fatal("the client's resource usage is unknown")
@@ -97,8 +86,8 @@ func (b builds) peak(mib int) bench.Figure {
 
 func (b builds) fill(name string, size int64) {
 	f, err := os.Create(name)
-	b.check(err)
+	b.Check(err)
 	_, err = io.CopyN(f, rand.Reader, size)
-	b.check(err)
-	b.check(f.Close())
+	b.Check(err)
+	b.Check(f.Close())
 }

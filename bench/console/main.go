@@ -8,22 +8,15 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "bench/console:", err)
-		os.Exit(1)
-	}
-}
+func main() { bench.Main("bench/console", run) }
 
-func run() error {
+func run(ctx context.Context) error {
 	flags := flag.NewFlagSet("console", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
 	rounds := flags.Int("n", 21, "loads of each list")
@@ -39,8 +32,6 @@ func run() error {
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	var figures []bench.Figure
 	err := cluster.Standalone(ctx, func(tb cluster.TB) {
 		s := newServer(tb)

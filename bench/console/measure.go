@@ -46,16 +46,10 @@ func newServer(tb cluster.TB) *server {
 	return &server{c, tb}
 }
 
-func (s *server) check(err error) {
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-}
-
 // browser runs one measurement of bench.js and decodes its result. Durations are nanoseconds.
 func (s *server) browser(result any, args ...string) {
 	link, err := s.Master.CreateConsoleLink(s.tb.Context())
-	s.check(err)
+	s.Check(err)
 	node := service.Tool("node22", "bin", "node")
 	if _, err := os.Stat(node); err != nil {
 		node = "node"
@@ -63,8 +57,8 @@ func (s *server) browser(result any, args ...string) {
 	cmd := exec.CommandContext(s.tb.Context(), node, append([]string{"web/test/bench.js"}, args...)...) //nolint:gosec // the arguments are this program's
 	cmd.Env, cmd.Stderr = append(os.Environ(), "LOGIN_LINK="+link.URL, "API_KEY="+s.APIKey), os.Stderr
 	out, err := cmd.Output()
-	s.check(err)
-	s.check(json.Unmarshal(out, result))
+	s.Check(err)
+	s.Check(json.Unmarshal(out, result))
 }
 
 func (s *server) firstLoad() bench.Figure {
@@ -81,10 +75,10 @@ func (s *server) logMemory() bench.Figure {
 	created, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{
 		TemplateID: cluster.Template, Timeout: new(int64(-1)), Containers: []client.Container{{Command: []string{"sh", "-c", chatter}}},
 	})
-	s.check(err)
+	s.Check(err)
 	var at [3]struct{ Resident, Heap, Received float64 } // the start, half an hour, an hour
 	s.browser(&at, "logs", created.SandboxID)
-	s.check(s.Master.DeleteSandbox(s.tb.Context(), created.SandboxID))
+	s.Check(s.Master.DeleteSandbox(s.tb.Context(), created.SandboxID))
 	return bench.Figure{
 		Name: "console.log_memory_growth", Value: at[2].Resident / at[1].Resident, Unit: "x", N: 1,
 		Note: fmt.Sprintf("the tab's memory after the sandbox printed an hour's worth of logs (%.0f MB of 36 received) over half an hour's: process %.0f, %.0f and %.0f MB from the start on, JavaScript heap %.1f, %.1f and %.1f MB",
@@ -94,11 +88,11 @@ func (s *server) logMemory() bench.Figure {
 
 func (s *server) listGrowth(rounds, stored int) bench.Figure {
 	first, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{TemplateID: cluster.Template}) // for addPaused
-	s.check(err)
-	s.check(s.Master.DeleteSandbox(s.tb.Context(), first.SandboxID))
+	s.Check(err)
+	s.Check(s.Master.DeleteSandbox(s.tb.Context(), first.SandboxID))
 	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
-	s.check(err)
-	defer func() { s.check(db.Close()) }()
+	s.Check(err)
+	defer func() { s.Check(db.Close()) }()
 	var short, long struct{ List, Search []time.Duration }
 	wanted := s.addPaused(db, shortList)
 	s.browser(&short, "list", strconv.Itoa(rounds), wanted)
@@ -116,7 +110,7 @@ func (s *server) listGrowth(rounds, stored int) bench.Figure {
 func (s *server) addPaused(db *store.Store, n int) string {
 	ctx := s.tb.Context()
 	var row sandbox.Sandbox
-	s.check(db.Update(ctx, func(tx *store.Tx) error {
+	s.Check(db.Update(ctx, func(tx *store.Tx) error {
 		earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
 		if err != nil {
 			return err

@@ -9,11 +9,9 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -38,17 +36,13 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "measure one family of figures: latencies, mariadb or sqlite")
 	hold := flag.String("hold", "", "internal: be the controller that is killed, at this address")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	if *hold != "" {
-		fmt.Fprintln(os.Stderr, "bench/control:", holdLease(ctx, *hold, flag.Arg(0)))
-		os.Exit(1)
-	}
-	figures, err := run(ctx, o)
-	stop()
-	if err = errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...)); err != nil {
-		fmt.Fprintln(os.Stderr, "bench/control:", err)
-		os.Exit(1)
-	}
+	bench.Main("bench/control", func(ctx context.Context) error {
+		if *hold != "" {
+			return holdLease(ctx, *hold, flag.Arg(0))
+		}
+		figures, err := run(ctx, o)
+		return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
+	})
 }
 
 func run(ctx context.Context, o options) (figures []bench.Figure, err error) {

@@ -46,8 +46,6 @@ func (l *load) round(ctx context.Context, span time.Duration) error {
 	return err
 }
 
-func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
-
 // over is the median of the rounds' ratios, with their quartiles in its note.
 func (l *load) over(peer *load, name, note string) bench.Figure {
 	ratios := make([]float64, len(l.rates))
@@ -57,8 +55,8 @@ func (l *load) over(peer *load, name, note string) bench.Figure {
 	slices.Sort(ratios)
 	low, high := ratios[len(ratios)/4], ratios[len(ratios)-1-len(ratios)/4]
 	return bench.Figure{
-		Name: name, Value: median(ratios), Unit: "x", N: len(ratios),
-		Note: fmt.Sprintf("quartiles %.2f-%.2f; %.0f/s over %.0f/s; %s", low, high, median(l.rates), median(peer.rates), note),
+		Name: name, Value: bench.Median(ratios), Unit: "x", N: len(ratios),
+		Note: fmt.Sprintf("quartiles %.2f-%.2f; %.0f/s over %.0f/s; %s", low, high, bench.Median(l.rates), bench.Median(peer.rates), note),
 	}
 }
 

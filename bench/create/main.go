@@ -14,9 +14,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -46,25 +44,19 @@ func main() {
 	only := flag.String("only", "", "measure on sqlite or mariadb only")
 	flag.Parse()
 	o.sqlite, o.mysq = *only != "mariadb", *only != "sqlite"
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	var err error
-	switch {
-	case *role == "master":
-		err = master(ctx, o.profile)
-	case *role == "hosts":
-		err = hosts(ctx, o.hosts)
-	case o.clients != 0 && !slices.Contains(counts, o.clients):
-		err = fmt.Errorf("-clients %d: use one of %v", o.clients, counts)
-	case o.n < 1 || o.hosts < 1 || o.each < slices.Max(counts) || o.each > 100*o.hosts:
-		err = fmt.Errorf("-n %d -hosts %d -each %d: at least 1, 1 and %d, and at most 100 creates for each host", o.n, o.hosts, o.each, slices.Max(counts))
-	default:
-		err = measure(ctx, o)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1) //nolint:gocritic // stop frees nothing that the exit does not
-	}
+	bench.Main("Error", func(ctx context.Context) error {
+		switch {
+		case *role == "master":
+			return master(ctx, o.profile)
+		case *role == "hosts":
+			return hosts(ctx, o.hosts)
+		case o.clients != 0 && !slices.Contains(counts, o.clients):
+			return fmt.Errorf("-clients %d: use one of %v", o.clients, counts)
+		case o.n < 1 || o.hosts < 1 || o.each < slices.Max(counts) || o.each > 100*o.hosts:
+			return fmt.Errorf("-n %d -hosts %d -each %d: at least 1, 1 and %d, and at most 100 creates for each host", o.n, o.hosts, o.each, slices.Max(counts))
+		}
+		return measure(ctx, o)
+	})
 }
 
 func measure(ctx context.Context, o options) error {
@@ -94,7 +86,7 @@ func on(ctx context.Context, o options, db string, per float64) (figures []bench
 	if err != nil {
 		return nil, 0, err
 	}
-	defer func() { err = errors.Join(err, r.close()) }()
+	defer func() { err = errors.Join(err, r.ends.Close()) }()
 	for _, clients := range counts {
 		if o.clients != 0 && o.clients != clients {
 			continue
@@ -138,12 +130,12 @@ func (s *samples) add(o samples) {
 func (s *samples) figures(db string, clients int, per float64) []bench.Figure {
 	n := len(s.create)
 	name := func(what string) string { return fmt.Sprintf("create.%s.%s.%d", what, db, clients) }
-	rate, commits := median(s.createRate), median(s.commitRate)
+	rate, commits := bench.Median(s.createRate), bench.Median(s.commitRate)
 	all := []bench.Figure{
 		{Name: name("control_plane_per_s"), Value: rate, Unit: "/s", N: n, Note: fmt.Sprintf("whole creates per second by %d clients, of whom all share this machine with master, hosts and database; the master works %.2f ms for each", clients, ms(s.cpu)/float64(n))},
-		{Name: name("p99_ms"), Value: p99(s.create), Unit: "ms", N: n, Note: fmt.Sprintf("median %.1f ms", bench.P50(s.create))},
-		{Name: name("delete_per_s"), Value: median(s.removeRate), Unit: "/s", N: n, Note: fmt.Sprintf("whole deletes; median %.1f ms, p99 %.1f ms", bench.P50(s.remove), p99(s.remove))},
-		{Name: name("plain_commit_per_s"), Value: commits, Unit: "/s", N: len(s.commit), Note: fmt.Sprintf("the peer: commits of one row by as many clients on the same database; median %.1f ms, p99 %.1f ms", bench.P50(s.commit), p99(s.commit))},
+		{Name: name("p99_ms"), Value: bench.LowerP99(s.create), Unit: "ms", N: n, Note: fmt.Sprintf("median %.1f ms", bench.P50(s.create))},
+		{Name: name("delete_per_s"), Value: bench.Median(s.removeRate), Unit: "/s", N: n, Note: fmt.Sprintf("whole deletes; median %.1f ms, p99 %.1f ms", bench.P50(s.remove), bench.LowerP99(s.remove))},
+		{Name: name("plain_commit_per_s"), Value: commits, Unit: "/s", N: len(s.commit), Note: fmt.Sprintf("the peer: commits of one row by as many clients on the same database; median %.1f ms, p99 %.1f ms", bench.P50(s.commit), bench.LowerP99(s.commit))},
 	}
 	if db == "mariadb" && clients == slices.Max(counts) {
 		all = append(all, bench.Figure{Name: "create.per_commit", Value: rate / commits, Unit: "x", N: n, Note: fmt.Sprintf("%.0f whole creates per second over %.0f plain commits, with %d clients on MariaDB; bound: at least 0.3", rate, commits, clients)})
@@ -158,13 +150,3 @@ func (s *samples) figures(db string, clients int, per float64) []bench.Figure {
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
-func p99(all []time.Duration) float64 {
-	sorted := slices.Sorted(slices.Values(all))
-	return ms(sorted[(len(sorted)-1)*99/100])
-}
-
-func median(all []float64) float64 {
-	sorted := slices.Sorted(slices.Values(all))
-	return sorted[len(sorted)/2]
-}

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -26,7 +27,7 @@ type rig struct {
 	url      string
 	template string
 	master   *child
-	ends     []func() error
+	ends     bench.Cleanups
 	names    atomic.Int64
 }
 
@@ -34,7 +35,7 @@ func newRig(ctx context.Context, o options, db string) (r *rig, err error) {
 	r = &rig{}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, r.close())
+			err = errors.Join(err, r.ends.Close())
 		}
 	}()
 	dsn, err := r.database(db)
@@ -44,7 +45,7 @@ func newRig(ctx context.Context, o options, db string) (r *rig, err error) {
 	if r.db, err = store.Open(ctx, store.Options{DSN: dsn, AutoMigrate: true}); err != nil {
 		return r, err
 	}
-	r.ends = append(r.ends, r.db.Close)
+	r.ends.Add(r.db.Close)
 	id, err := cubelets.AddTemplate(ctx, r.db, o.hosts)
 	if err != nil {
 		return r, err
@@ -54,12 +55,12 @@ func newRig(ctx context.Context, o options, db string) (r *rig, err error) {
 		return r, err
 	}
 	r.url = r.master.said
-	r.ends = append(r.ends, r.master.end)
-	fleet, err := spawn(ctx, "hosts", []string{envMasters + "=" + r.url}, hostsFlag(o.hosts)...)
+	r.ends.Add(r.master.end)
+	fleet, err := spawn(ctx, "hosts", []string{envMasters + "=" + r.url}, "-hosts", strconv.Itoa(o.hosts))
 	if err != nil {
 		return r, err
 	}
-	r.ends = append(r.ends, fleet.end)
+	r.ends.Add(fleet.end)
 	return r, nil
 }
 
@@ -67,23 +68,13 @@ func (r *rig) database(kind string) (dsn string, err error) {
 	if kind == "mariadb" {
 		dsn, stop, err := service.LaunchMariaDB()
 		if err == nil {
-			r.ends = append(r.ends, stop)
+			r.ends.Add(stop)
 		}
 		return dsn, err
 	}
 	dir, err := os.MkdirTemp("", "paddock-bench-")
-	r.ends = append(r.ends, func() error { return os.RemoveAll(dir) })
+	r.ends.Add(func() error { return os.RemoveAll(dir) })
 	return "sqlite:" + filepath.Join(dir, "paddock.db"), err
-}
-
-// close ends all, the newest first.
-func (r *rig) close() error {
-	var errs []error
-	for i := len(r.ends) - 1; i >= 0; i-- {
-		errs = append(errs, r.ends[i]())
-	}
-	r.ends = nil
-	return errors.Join(errs...)
 }
 
 // round creates n sandboxes, deletes them, and commits as many single rows.

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/pprof"
-	"strconv"
 	"strings"
 	"time"
 
@@ -160,5 +159,3 @@ func profileName(prefix, db string) []string {
 	}
 	return []string{"-cpuprofile", filepath.Clean(prefix + "." + db)}
 }
-
-func hostsFlag(n int) []string { return []string{"-hosts", strconv.Itoa(n)} }

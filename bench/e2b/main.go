@@ -8,8 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
@@ -17,14 +15,9 @@ import (
 
 type options struct{ rounds, burst, stored int }
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "bench/e2b:", err)
-		os.Exit(1)
-	}
-}
+func main() { bench.Main("bench/e2b", run) }
 
-func run() error {
+func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("e2b", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
@@ -38,8 +31,6 @@ func run() error {
 	if err := bench.Isolate(); err != nil {
 		return fmt.Errorf("enter a network namespace: %w", err)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	var figures []bench.Figure
 	err := cluster.Standalone(ctx, func(tb cluster.TB) {
 		s := newServer(tb, o)

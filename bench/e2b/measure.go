@@ -40,19 +40,13 @@ func newServer(tb cluster.TB, o options) *server {
 	return &server{c, o, tb, vars}
 }
 
-func (s *server) check(err error) {
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-}
-
 // client runs one measurement of client.mjs and decodes its result. Durations are nanoseconds.
 func (s *server) client(result any, measurement string, n int) {
 	cmd := rig.Node(s.tb, s.vars, "--input-type=module", "--eval", script, measurement, strconv.Itoa(n))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
-	s.check(err)
-	s.check(json.Unmarshal(out, result))
+	s.Check(err)
+	s.Check(json.Unmarshal(out, result))
 }
 
 func (s *server) createVersusNative() bench.Figure {
@@ -72,11 +66,11 @@ func (s *server) burstFailures() bench.Figure {
 	}
 	s.client(&result, "burst", s.burst)
 	live, err := s.Master.ListSandboxes(s.tb.Context(), client.SandboxQuery{States: []string{client.SandboxRunning}})
-	s.check(err)
+	s.Check(err)
 	requests := map[string]bool{}
 	for _, one := range live {
 		requests[one.Labels["request"]] = true
-		s.check(s.Master.DeleteSandbox(s.tb.Context(), one.SandboxID))
+		s.Check(s.Master.DeleteSandbox(s.tb.Context(), one.SandboxID))
 	}
 	doubled := len(live) - len(requests)
 	return bench.Figure{
@@ -87,8 +81,8 @@ func (s *server) burstFailures() bench.Figure {
 
 func (s *server) listGrowth() bench.Figure {
 	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
-	s.check(err)
-	defer func() { s.check(db.Close()) }()
+	s.Check(err)
+	defer func() { s.Check(db.Close()) }()
 	var short, long []time.Duration
 	s.addPaused(db, s.stored/10)
 	s.client(&short, "list", s.rounds)
@@ -106,7 +100,7 @@ func (s *server) addPaused(db *store.Store, n int) {
 	const batch = 1000
 	ctx := s.tb.Context()
 	for ; n > 0; n -= batch {
-		s.check(db.Update(ctx, func(tx *store.Tx) error {
+		s.Check(db.Update(ctx, func(tx *store.Tx) error {
 			earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
 			if err != nil {
 				return err

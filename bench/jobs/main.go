@@ -10,11 +10,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"runtime"
-	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -32,23 +29,12 @@ func main() {
 	each := flag.Int("each", 40, "submits of each client and round")
 	reads := flag.Duration("reads", 2*time.Second, "time of reading in each round")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	err := bounds(*n, *each, *reads)
-	if err == nil {
-		err = measure(ctx, *n, *each, *reads, *asJSON)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1) //nolint:gocritic // stop frees nothing that the exit does not
-	}
-}
-
-func bounds(n, each int, reads time.Duration) error {
-	if n < 1 || each < 1 || reads <= 0 {
-		return fmt.Errorf("-n %d -each %d -reads %s: all must be above 0", n, each, reads)
-	}
-	return nil
+	bench.Main("Error", func(ctx context.Context) error {
+		if *n < 1 || *each < 1 || *reads <= 0 {
+			return fmt.Errorf("-n %d -each %d -reads %s: all must be above 0", *n, *each, *reads)
+		}
+		return measure(ctx, *n, *each, *reads, *asJSON)
+	})
 }
 
 // samples are what the rounds gave: the durations of all submits and commits,
@@ -63,7 +49,7 @@ func measure(ctx context.Context, n, each int, reads time.Duration, asJSON bool)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.close()) }()
+	defer func() { err = errors.Join(err, r.ends.Close()) }()
 	var s samples
 	for i := range n + 1 { // the first warms up and is not counted
 		one, err := round(ctx, r, each, reads)
@@ -74,18 +60,12 @@ func measure(ctx context.Context, n, each int, reads time.Duration, asJSON bool)
 			s.submit, s.commit, s.reads = append(s.submit, one.submit...), append(s.commit, one.commit...), append(s.reads, one.reads...)
 		}
 	}
-	slices.Sort(s.reads)
-	submit, commit := p99(s.submit), p99(s.commit)
+	submit, commit := bench.LowerP99(s.submit), bench.LowerP99(s.commit)
 	return bench.Print(os.Stdout, asJSON,
-		bench.Figure{Name: "templates.status_per_s", Value: s.reads[len(s.reads)/2], Unit: "/s", N: n, Note: fmt.Sprintf("reads of a job's status per second, over the %d cores that clients, master and database share; MariaDB", runtime.NumCPU())},
+		bench.Figure{Name: "templates.status_per_s", Value: bench.Median(s.reads), Unit: "/s", N: n, Note: fmt.Sprintf("reads of a job's status per second, over the %d cores that clients, master and database share; MariaDB", runtime.NumCPU())},
 		bench.Figure{Name: "templates.submit_p99_ms", Value: submit, Unit: "ms", N: len(s.submit), Note: fmt.Sprintf("%d clients, MariaDB; median %.1f ms; plain commit of one row by as many: p99 %.1f ms, median %.1f ms", submitters, bench.P50(s.submit), commit, bench.P50(s.commit))},
 		bench.Figure{Name: "templates.submit_vs_commit", Value: bench.P50(s.submit) / bench.P50(s.commit), Unit: "x", N: len(s.submit), Note: "median submit over median plain commit"},
 	)
-}
-
-func p99(all []time.Duration) float64 {
-	sorted := slices.Sorted(slices.Values(all))
-	return float64(sorted[(len(sorted)-1)*99/100]) / float64(time.Millisecond)
 }
 
 // round does each thing once.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -27,7 +28,7 @@ import (
 type rig struct {
 	api  *client.Client
 	db   *store.Store
-	ends []func() error
+	ends bench.Cleanups
 
 	count atomic.Int64
 	mu    sync.Mutex
@@ -38,18 +39,18 @@ func newRig(ctx context.Context) (r *rig, err error) {
 	r = &rig{}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, r.close())
+			err = errors.Join(err, r.ends.Close())
 		}
 	}()
 	dsn, stop, err := service.LaunchMariaDB()
 	if err != nil {
 		return r, err
 	}
-	r.ends = append(r.ends, stop)
+	r.ends.Add(stop)
 	if r.db, err = store.Open(ctx, store.Options{DSN: dsn, AutoMigrate: true}); err != nil {
 		return r, err
 	}
-	r.ends = append(r.ends, r.db.Close)
+	r.ends.Add(r.db.Close)
 	center, err := r.serve(ctx, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		_, _ = io.Copy(io.Discard, q.Body) // a client that went away is no concern
 		_, _ = io.WriteString(w, `{"status":"accepted"}`)
@@ -71,7 +72,7 @@ func newRig(ctx context.Context) (r *rig, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
-	r.ends = append(r.ends, func() error { cancel(); return <-ended })
+	r.ends.Add(func() error { cancel(); return <-ended })
 	r.api = client.New(front, c.Auth.APIKey.Reveal())
 	return r, nil
 }
@@ -85,22 +86,12 @@ func (r *rig) serve(ctx context.Context, h http.Handler) (url string, err error)
 	s := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second}
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
-	r.ends = append(r.ends, func() error {
+	r.ends.Add(func() error {
 		err := s.Close()
 		<-ended
 		return err
 	})
 	return "http://" + l.Addr().String(), nil
-}
-
-// close ends all, the newest first.
-func (r *rig) close() error {
-	var errs []error
-	for i := len(r.ends) - 1; i >= 0; i-- {
-		errs = append(errs, r.ends[i]())
-	}
-	r.ends = nil
-	return errors.Join(errs...)
 }
 
 // next is a name that nothing else has.

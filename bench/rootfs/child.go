@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -19,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
 )
@@ -92,7 +92,7 @@ func (j childJob) build(ctx context.Context) (b built, err error) {
 	}
 	c := res.Receipt.Counts
 	b = built{SHA256: res.SHA256, Size: res.SizeBytes, FileBytes: c.FileBytes, BlockBytes: c.BlockBytes, Names: c.Names}
-	b.PeakKiB, err = peak()
+	b.PeakKiB, err = bench.PeakKiB(os.Getpid())
 	return b, err
 }
 
@@ -144,23 +144,6 @@ func (j childJob) write() (err error) {
 		}
 	}
 	return f.Sync()
-}
-
-// peak is the most memory that this process ever had, in KiB. What a parent is
-// told of its child may be the parent's own from before the exec.
-func peak() (int64, error) {
-	f, err := os.Open("/proc/self/status")
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		if rest, ok := strings.CutPrefix(lines.Text(), "VmHWM:"); ok {
-			return strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(rest, "kB")), 10, 64)
-		}
-	}
-	return 0, errors.Join(errors.New("/proc/self/status has no VmHWM"), lines.Err())
 }
 
 // startProfile begins to record where the time goes, if that is asked for.

@@ -10,10 +10,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -43,19 +41,13 @@ func main() {
 	flag.StringVar(&job.dir, "dir", "", "of the child")
 	flag.Int64Var(&job.bytes, "bytes", 0, "of the child")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	var err error
-	if job.what != "" {
-		job.profile = o.profile
-		err = job.run(ctx)
-	} else {
-		err = measure(ctx, o, *asJSON)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1) //nolint:gocritic // stop frees nothing that the exit does not
-	}
+	bench.Main("Error", func(ctx context.Context) error {
+		if job.what != "" {
+			job.profile = o.profile
+			return job.run(ctx)
+		}
+		return measure(ctx, o, *asJSON)
+	})
 }
 
 func measure(ctx context.Context, o options, asJSON bool) (err error) {

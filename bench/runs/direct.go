@@ -25,7 +25,7 @@ const task = "write fix.txt fixed\nsay done"
 // full pool and no other sandbox, and neither is timed while its sandbox is removed.
 func measureDirect(r *rig) {
 	agent, err := os.ReadFile(filepath.Join(scriptagent.Build(r.tb), scriptagent.Command))
-	r.check(err)
+	r.Check(err)
 	sides := []func() time.Duration{r.timeRun, func() time.Duration { return r.timeDirect(agent) }}
 	var took [2][]time.Duration
 	for round := range 1 + r.rounds { // the first fills the caches
@@ -62,22 +62,22 @@ func (r *rig) timeDirect(agent []byte) time.Duration {
 			CPU: r.Getenv("PADDOCK_CONTROLLER_CPU_MILLIS") + "m", Mem: r.Getenv("PADDOCK_CONTROLLER_MEMORY_MIB") + "Mi",
 		}}},
 	})
-	r.check(err)
+	r.Check(err)
 	id := box.SandboxID
 	_, err = r.Master.WriteFile(ctx, id, "/tmp/repository.bundle", bytes.NewReader(r.bundle))
-	r.check(err)
+	r.Check(err)
 	_, err = r.Master.WriteFileWithOptions(ctx, id, "/tmp/agent", bytes.NewReader(agent), client.FileOptions{Mode: new(fs.FileMode(0o755))})
-	r.check(err)
-	r.check(r.exec(id, "/", client.ExecStreams{}, "git", "clone", "--quiet", "--branch=main", "/tmp/repository.bundle", "/tmp/checkout"))
+	r.Check(err)
+	r.Check(r.exec(id, "/", client.ExecStreams{}, "git", "clone", "--quiet", "--branch=main", "/tmp/repository.bundle", "/tmp/checkout"))
 	r.converse(id)
 	var bundle bytes.Buffer
-	r.check(r.exec(id, "/tmp/checkout", client.ExecStreams{Stdout: &bundle}, "sh", "-c",
+	r.Check(r.exec(id, "/tmp/checkout", client.ExecStreams{Stdout: &bundle}, "sh", "-c",
 		"git add --all && git -c user.name=a -c user.email=a@localhost -c maintenance.auto=false commit --quiet -m Save && git bundle create - origin/main..main"))
 	took := time.Since(began)
 	if !bytes.Contains(bundle.Bytes(), []byte("\nPACK")) {
 		r.tb.Fatalf("the peer made no bundle: %q", bundle.String())
 	}
-	r.check(r.Master.DeleteSandbox(ctx, id))
+	r.Check(r.Master.DeleteSandbox(ctx, id))
 	return took
 }
 
@@ -105,17 +105,17 @@ func (r *rig) converse(id string) {
 	type object = map[string]any
 	lines := bufio.NewReader(responses)
 	call := func(method string, params object) {
-		r.check(json.NewEncoder(requests).Encode(object{"jsonrpc": "2.0", "id": method, "method": method, "params": params}))
+		r.Check(json.NewEncoder(requests).Encode(object{"jsonrpc": "2.0", "id": method, "method": method, "params": params}))
 		var message struct{ ID string }
 		for message.ID != method {
 			line, err := lines.ReadBytes('\n')
-			r.check(err)
-			r.check(json.Unmarshal(line, &message))
+			r.Check(err)
+			r.Check(json.Unmarshal(line, &message))
 		}
 	}
 	call("initialize", object{"protocolVersion": 1})
 	call("session/new", object{"cwd": "/tmp/checkout"})
 	call("session/prompt", object{"prompt": []object{{"type": "text", "text": task}}})
-	r.check(requests.Close())
-	r.check(<-exited)
+	r.Check(requests.Close())
+	r.Check(<-exited)
 }

@@ -49,7 +49,7 @@ func measureEvents(r *rig) {
 	var events, signals []time.Duration
 	for range r.rounds {
 		_, err := r.API.SendMessage(ctx, id, fmt.Sprint("stamp ", samples, " ", spacing.Milliseconds()))
-		r.check(err)
+		r.Check(err)
 		for range samples {
 			select {
 			case d := <-delays:
@@ -78,21 +78,21 @@ func (r *rig) startWatcher() func() []time.Duration {
 		return err == nil
 	})
 	mutual, err := certs.Dir(filepath.Join(dir, "secrets", "control")).Controller("").ClientTLS()
-	r.check(err)
+	r.Check(err)
 	conn, err := controlclient.New(controlclient.Options{Address: control, TLS: mutual, Controller: "watcher"})
-	r.check(err)
-	r.tb.Cleanup(func() { r.check(conn.Close()) })
+	r.Check(err)
+	r.tb.Cleanup(func() { r.Check(conn.Close()) })
 
 	projects := 0
 	return func() (took []time.Duration) {
 		ctx, cancel := context.WithTimeout(r.tb.Context(), time.Minute)
 		defer cancel()
 		held, err := conn.AcquireLease(ctx, &controlpb.AcquireLeaseRequest{})
-		r.check(err)
+		r.Check(err)
 		watch, err := conn.Watch(ctx, &controlpb.WatchRequest{Epoch: held.GetLease().GetEpoch()})
-		r.check(err)
+		r.Check(err)
 		_, err = watch.Header()
-		r.check(err)
+		r.Check(err)
 		for range samples {
 			time.Sleep(spacing)
 			projects++
@@ -101,11 +101,11 @@ func (r *rig) startWatcher() func() []time.Duration {
 			for heard := new(controlpb.WatchResponse); err == nil && heard.GetOperationAvailable().GetOperationId() != change.Operation.ID; {
 				heard, err = watch.Recv()
 			}
-			r.check(err)
+			r.Check(err)
 			took = append(took, time.Since(began))
 		}
 		_, err = conn.ReleaseLease(ctx, &controlpb.ReleaseLeaseRequest{Epoch: held.GetLease().GetEpoch()})
-		r.check(err)
+		r.Check(err)
 		return took
 	}
 }

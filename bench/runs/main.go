@@ -8,10 +8,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
@@ -27,14 +25,9 @@ type family struct {
 
 var families = []family{{"direct", measureDirect}, {"events", measureEvents}, {"concurrent", measureConcurrent}, {"thread", measureThread}}
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "bench/runs:", err)
-		os.Exit(1)
-	}
-}
+func main() { bench.Main("bench/runs", run) }
 
-func run() error {
+func run(ctx context.Context) error {
 	var o options
 	flags := flag.NewFlagSet("runs", flag.ExitOnError) // the default set gets the flags of package testing
 	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
@@ -55,8 +48,6 @@ func run() error {
 		chosen = append(chosen, families[i])
 	}
 
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	var figures []bench.Figure
 	for _, f := range chosen {
 		err := cluster.Standalone(ctx, func(tb cluster.TB) {

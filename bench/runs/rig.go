@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -39,17 +37,11 @@ func newRig(tb cluster.TB, o options, figures *[]bench.Figure) *rig {
 	service.Git(tb, r.Git.Dir(cluster.Repo), "bundle", "create", path, "main")
 	var err error
 	r.bundle, err = os.ReadFile(path)
-	r.check(err)
+	r.Check(err)
 	upload, err := r.API.Upload(tb.Context(), bytes.NewReader(r.bundle), int64(len(r.bundle)))
-	r.check(err)
+	r.Check(err)
 	r.repository = upload.URL
 	return r
-}
-
-func (r *rig) check(err error) {
-	if err != nil {
-		r.tb.Fatal(err)
-	}
 }
 
 func (r *rig) submit(script string, keepOpen bool) (id string) {
@@ -57,14 +49,14 @@ func (r *rig) submit(script string, keepOpen bool) (id string) {
 		Repository: r.repository, Ref: "main", Agent: cluster.Agent, Model: cluster.Model, Template: cluster.Template,
 		Prompt: script, KeepOpen: keepOpen, CPUMillis: r.cpuMillis,
 	})
-	r.check(err)
+	r.Check(err)
 	return run.ID
 }
 
 // awaitRevision returns when the run has delivered a bundle.
 func (r *rig) awaitRevision(id string) workspaces.Run {
 	run, err := r.API.WaitRun(r.tb.Context(), id)
-	r.check(err)
+	r.Check(err)
 	if !run.Succeeded() || run.Delivery.Revision.Bundle == nil {
 		r.tb.Fatalf("run %s delivered no bundle: %+v, error %+v", id, run, run.Error)
 	}
@@ -77,7 +69,7 @@ func (r *rig) awaitIdle(id string) {
 
 func (r *rig) end(id string) {
 	_, err := r.API.EndRun(r.tb.Context(), id)
-	r.check(err)
+	r.Check(err)
 }
 
 func (r *rig) cubeletMetric(series string) float64 {
@@ -100,9 +92,6 @@ func (r *rig) median(name string, all []time.Duration, note string) {
 
 // peakMB returns the most resident memory that a process has had, or 0 if it has exited.
 func peakMB(pid int) float64 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	number, _, _ := strings.Cut(rest, "kB")
-	kib, _ := strconv.ParseFloat(strings.TrimSpace(number), 64)
-	return kib * 1024 / 1e6
+	kib, _ := bench.PeakKiB(pid) // 0 if the process has exited
+	return float64(kib) * 1024 / 1e6
 }

@@ -24,7 +24,7 @@ func measureConcurrent(r *rig) {
 		r.end(id)
 	}
 	for _, id := range ids {
-		r.check(r.API.DownloadBundle(r.tb.Context(), r.awaitRevision(id), io.Discard))
+		r.Check(r.API.DownloadBundle(r.tb.Context(), r.awaitRevision(id), io.Discard))
 	}
 	r.report("runs.concurrent", float64(len(ids)), "count", 1, fmt.Sprintf("runs that were all open at once, and all delivered; %.1f s in total", time.Since(began).Seconds()))
 	r.report("runs.controller_mb", peakMB(r.Process("controller").PID), "MB", 1, "peak resident memory of the controller with those runs; bound 200")
@@ -52,8 +52,8 @@ func (r *rig) follow(records int) (peak float64) {
 	cmd := r.Command("run", "logs", "-f", id)
 	cmd.Cancel = nil // a slow machine may need longer than the cluster allows a command
 	stdout, err := cmd.StdoutPipe()
-	r.check(err)
-	r.check(cmd.Start())
+	r.Check(err)
+	r.Check(cmd.Start())
 	defer context.AfterFunc(r.tb.Context(), func() { _ = cmd.Process.Kill() })()
 	seen := 0
 	for lines := bufio.NewScanner(stdout); lines.Scan(); {
@@ -63,7 +63,7 @@ func (r *rig) follow(records int) (peak float64) {
 			}
 		}
 	}
-	r.check(cmd.Wait())
+	r.Check(cmd.Wait())
 	if seen != records {
 		r.tb.Fatalf("the client printed %d of %d records in order", seen, records)
 	}

@@ -16,13 +16,7 @@ import (
 // firstCommand times a create and /bin/true in the new sandbox, then deletes the sandbox. If warm, it waits for a full
 // pool before and after, so that no sample pays for a refill that another caused.
 func (r *rig) firstCommand(ctx context.Context, warm bool, into *samples) error {
-	awaitPool := func() error {
-		if !warm {
-			return nil
-		}
-		return r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", 1)
-	}
-	if err := awaitPool(); err != nil {
+	if err := r.awaitPool(ctx, warm); err != nil {
 		return err
 	}
 	var box client.SandboxResponse
@@ -37,7 +31,7 @@ func (r *rig) firstCommand(ctx context.Context, warm bool, into *samples) error 
 	if _, cold := box.ExtInfo["step-runtime"]; cold == warm {
 		return fmt.Errorf("sandbox %s: started cold: %t, but the pool is on: %t", box.SandboxID, cold, warm)
 	}
-	return errors.Join(r.api.DeleteSandbox(ctx, box.SandboxID), awaitPool())
+	return errors.Join(r.api.DeleteSandbox(ctx, box.SandboxID), r.awaitPool(ctx, warm))
 }
 
 func measureFirstCommand(ctx context.Context, r *rig) error {

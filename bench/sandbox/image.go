@@ -10,39 +10,16 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/google/go-containerregistry/pkg/name"
-	"github.com/google/go-containerregistry/pkg/v1/empty"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/remote"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
+	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/service"
 )
 
 // push makes an image of one layer and puts it where the rig's Paddock finds it.
 func push(ctx context.Context, image string, files tarball.Opener) error {
-	layer, err := tarball.LayerFromOpener(files, tarball.WithCompressionLevel(gzip.NoCompression))
-	if err != nil {
-		return err
-	}
-	img, err := mutate.AppendLayers(empty.Image, layer)
-	if err != nil {
-		return err
-	}
-	config, err := img.ConfigFile()
-	if err != nil {
-		return err
-	}
-	config = config.DeepCopy()
-	config.OS, config.Architecture = "linux", "amd64"
-	if img, err = mutate.ConfigFile(img, config); err != nil {
-		return err
-	}
-	ref, err := name.ParseReference(image, name.Insecure)
-	if err != nil {
-		return err
-	}
-	return remote.Write(ref, img, remote.WithContext(ctx))
+	return ociimage.Push(ctx, image, files, gzip.NoCompression, v1.Config{})
 }
 
 // unpack writes the files of a layer into a new directory.

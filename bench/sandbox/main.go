@@ -10,12 +10,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -65,14 +63,9 @@ var families = []family{
 	{"leaks", false, measureLeaks},
 }
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1)
-	}
-}
+func main() { bench.Main("Error", run) }
 
-func run() (err error) {
+func run(ctx context.Context) (err error) {
 	o := options{figures: new([]bench.Figure)}
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
 	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default all)")
@@ -111,8 +104,6 @@ func run() (err error) {
 			return err
 		}
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	// A family that fails does not cost the figures of the others.
 	var errs []error
 	for _, f := range chosen {

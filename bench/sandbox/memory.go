@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
@@ -61,10 +62,8 @@ func measureIdle(ctx context.Context, r *rig) (err error) {
 			return err
 		}
 	}
-	slices.Sort(ours)
-	slices.Sort(theirs)
-	r.report("sandbox.idle_overhead_mb", float64(ours[r.rounds/2])/mb, "MB", r.rounds, "all that the cgroup of an idle sandbox is charged")
-	r.report("sandbox.idle_runtime_mb", float64(theirs[r.rounds/2])/mb, "MB", r.rounds, "the peer: runsc alone, with sleep in place of the guest")
+	r.report("sandbox.idle_overhead_mb", float64(bench.Median(ours))/mb, "MB", r.rounds, "all that the cgroup of an idle sandbox is charged")
+	r.report("sandbox.idle_runtime_mb", float64(bench.Median(theirs))/mb, "MB", r.rounds, "the peer: runsc alone, with sleep in place of the guest")
 	return nil
 }
 
@@ -102,9 +101,7 @@ func measureDensity(ctx context.Context, r *rig) error {
 			limit = "a failed create, NOT by memory: " + err.Error()
 			break
 		}
-		for _, box := range made.Data {
-			ids = append(ids, box.SandboxID)
-		}
+		ids = append(ids, idsOf(made)...)
 		if err := weigh(); err != nil {
 			return err
 		}

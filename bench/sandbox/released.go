@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
@@ -70,7 +70,7 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err 
 			}
 			for turn := range 2 * o.rounds {
 				for _, b := range builds { // neither is timed while a pool is refilled
-					if err := b.awaitPool(ctx, warm); err != nil {
+					if err := b.rig.awaitPool(ctx, warm); err != nil {
 						return err
 					}
 				}
@@ -88,13 +88,6 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err 
 		})
 	})
 	return builds, err
-}
-
-func (b *build) awaitPool(ctx context.Context, warm bool) error {
-	if !warm {
-		return nil
-	}
-	return b.rig.awaitGauge(ctx, "paddock_warm_ready_sandboxes", 1)
 }
 
 func (b *build) sample(ctx context.Context, warm bool) error {
@@ -118,7 +111,4 @@ func (b *build) sample(ctx context.Context, warm bool) error {
 	return b.rig.api.DeleteSandbox(ctx, box.SandboxID)
 }
 
-func (b *build) idleMB() float64 {
-	slices.Sort(b.idle)
-	return float64(b.idle[len(b.idle)/2]) / mb
-}
+func (b *build) idleMB() float64 { return float64(bench.Median(b.idle)) / mb }

@@ -180,6 +180,14 @@ func (r *rig) awaitGauge(ctx context.Context, name string, value int) error {
 	})
 }
 
+// awaitPool waits for a warm sandbox, if the pool is on.
+func (r *rig) awaitPool(ctx context.Context, warm bool) error {
+	if !warm {
+		return nil
+	}
+	return r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", 1)
+}
+
 func poll(ctx context.Context, every time.Duration, ok func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTime)
 	defer cancel()

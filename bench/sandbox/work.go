@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/sandbox"
+	"github.com/paddock-dev/paddock/test/ociimage"
 )
 
 // workPackages are added to Debian's smallest image.
@@ -88,7 +89,7 @@ func measureWork(ctx context.Context, r *rig) (err error) {
 	if err != nil {
 		return fmt.Errorf("scripts/image.sh: %w", err)
 	}
-	files := func() (io.ReadCloser, error) { return os.Open(strings.TrimSpace(string(archive))) }
+	files := ociimage.File(strings.TrimSpace(string(archive)))
 	root, image := filepath.Join(r.dir, "root"), r.image+"-work"
 	if err := errors.Join(unpack(ctx, files, root), push(ctx, image, files)); err != nil {
 		return err

@@ -12,9 +12,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -34,16 +32,13 @@ func main() {
 	flag.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
 	flag.StringVar(&o.bin, "bin", "bin", "directory of paddock-guest")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	figures, err := measure(ctx, o)
-	if err == nil {
-		err = bench.Print(os.Stdout, *asJSON, figures...)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1) //nolint:gocritic // stop frees nothing that the exit does not
-	}
+	bench.Main("Error", func(ctx context.Context) error {
+		figures, err := measure(ctx, o)
+		if err != nil {
+			return err
+		}
+		return bench.Print(os.Stdout, *asJSON, figures...)
+	})
 }
 
 const fleet = 8
@@ -56,7 +51,7 @@ func measure(ctx context.Context, o options) (list []bench.Figure, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, r.close()) }()
+	defer func() { err = errors.Join(err, r.ends.Close()) }()
 	if err := r.ready(ctx, 1, r.host("first")); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/images"
@@ -47,13 +48,12 @@ const (
 
 // rig is everything but the hosts' runtimes.
 type rig struct {
-	dir   string
-	cfg   config.Config
-	api   *client.Client
-	ref   string // of the image, without its tag
-	stop  context.CancelFunc
-	run   sync.WaitGroup
-	close func() error
+	dir  string
+	cfg  config.Config
+	api  *client.Client
+	ref  string // of the image, without its tag
+	run  sync.WaitGroup
+	ends bench.Cleanups
 
 	centre *prometheus.Registry
 	hosts  map[string]*benchHost
@@ -67,31 +67,23 @@ func newRig(ctx context.Context, o options) (_ *rig, err error) {
 		return nil, err
 	}
 	r := &rig{dir: dir, hosts: map[string]*benchHost{}, centre: telemetry.NewRegistry()}
-	var undo []func() error
-	undo = append(undo, func() error { return os.RemoveAll(dir) })
-	r.close = func() error {
-		var errs []error
-		for i := len(undo) - 1; i >= 0; i-- {
-			errs = append(errs, undo[i]())
-		}
-		return errors.Join(errs...)
-	}
+	r.ends.Add(func() error { return os.RemoveAll(dir) })
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, r.close())
+			err = errors.Join(err, r.ends.Close())
 		}
 	}()
 	images, err := r.openRegistry(ctx)
 	if err != nil {
 		return nil, err
 	}
-	undo = append(undo, func() error { images.Close(); return nil })
+	r.ends.Add(func() error { images.Close(); return nil })
 	guest, err := filepath.Abs(filepath.Join(o.bin, "paddock-guest"))
 	if err != nil {
 		return nil, err
 	}
 	front, centre := newFront(), newFront()
-	undo = append(undo, func() error { front.Close(); centre.Close(); return nil })
+	r.ends.Add(func() error { front.Close(); centre.Close(); return nil })
 	c := config.Default()
 	c.DataDir = dir
 	c.Auth = config.Auth{APIKey: apiKey, CallbackToken: roleToken, HostToken: hostToken}
@@ -104,7 +96,7 @@ func newRig(ctx context.Context, o options) (_ *rig, err error) {
 	if err != nil {
 		return nil, err
 	}
-	undo = append(undo, db.Close)
+	r.ends.Add(db.Close)
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	m, err := master.New(master.Deps{Config: c, Store: db, Log: log, Metrics: telemetry.NewRegistry()})
 	if err != nil {
@@ -117,11 +109,10 @@ func newRig(ctx context.Context, o options) (_ *rig, err error) {
 	front.show(m.Handler())
 	centre.show(tc.Handler())
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	r.stop = stop
 	failed := make(chan error, 2)
 	r.run.Go(func() { failed <- m.Run(running) })
 	r.run.Go(func() { failed <- tc.Run(running) })
-	undo = append(undo, func() error {
+	r.ends.Add(func() error {
 		for _, h := range r.hosts {
 			h.end()
 		}

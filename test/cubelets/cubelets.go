@@ -6,6 +6,7 @@
 package cubelets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
@@ -55,9 +57,7 @@ type Fleet struct {
 
 // Start returns once every host has registered and reported.
 func Start(ctx context.Context, o Options) (_ *Fleet, err error) {
-	if o.Every == 0 {
-		o.Every = time.Second
-	}
+	o.Every = cmp.Or(o.Every, time.Second)
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	f := &Fleet{o: o, cancel: cancel}
 	defer func() {
@@ -182,12 +182,7 @@ func (h *Host) CreateSandbox(ctx context.Context, q *hostpb.CreateSandboxRequest
 	if err != nil {
 		return nil, err
 	}
-	if wait > 0 {
-		select {
-		case <-ctx.Done(): // a real host goes on for a while as well
-		case <-time.After(wait):
-		}
-	}
+	_ = backoff.Sleep(ctx, wait) // a real host completes a cancelled create as well
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.creating--

@@ -4,16 +4,14 @@
 package main
 
 import (
+	"compress/gzip"
+	"context"
 	"fmt"
 	"os"
-	"runtime"
 
-	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/empty"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/remote"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/paddock-dev/paddock/test/ociimage"
 )
 
 func main() {
@@ -21,34 +19,9 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: pushimage ROOTFS.tar REFERENCE")
 		os.Exit(2)
 	}
-	if err := push(os.Args[1], os.Args[2]); err != nil {
+	config := v1.Config{Cmd: []string{"/bin/bash"}, Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+	if err := ociimage.Push(context.Background(), os.Args[2], ociimage.File(os.Args[1]), gzip.BestSpeed, config); err != nil {
 		fmt.Fprintln(os.Stderr, "pushimage:", err)
 		os.Exit(1)
 	}
-}
-
-func push(tar, reference string) error {
-	ref, err := name.ParseReference(reference, name.Insecure)
-	if err != nil {
-		return err
-	}
-	layer, err := tarball.LayerFromFile(tar, tarball.WithCompressionLevel(1))
-	if err != nil {
-		return err
-	}
-	image, err := mutate.AppendLayers(empty.Image, layer)
-	if err != nil {
-		return err
-	}
-	file, err := image.ConfigFile()
-	if err != nil {
-		return err
-	}
-	file = file.DeepCopy()
-	file.OS, file.Architecture = "linux", runtime.GOARCH
-	file.Config = v1.Config{Cmd: []string{"/bin/bash"}, Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
-	if image, err = mutate.ConfigFile(image, file); err != nil {
-		return err
-	}
-	return remote.Write(ref, image)
 }

@@ -9,9 +9,7 @@ import (
 func BusyboxImage(tb testing.TB, registry string, applets ...string) (reference string) {
 	tb.Helper()
 	program, err := os.ReadFile(Busybox(tb))
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	files := []File{
 		{Name: "tmp/", Mode: 0o1777},
 		{Name: "root/", Mode: 0o700},

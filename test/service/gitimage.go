@@ -26,9 +26,7 @@ var libraryPath = regexp.MustCompile(`(?m)(/\S+) \(0x`)
 func GitImage(tb testing.TB, registry string, more ...File) (reference string) {
 	tb.Helper()
 	reference, err := PushGitImage(registry, more...)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return reference
 }
 
@@ -110,9 +108,7 @@ func gitFiles() ([]File, error) {
 func AgentCache(tb testing.TB) string {
 	tb.Helper()
 	goMod, err := output("go", "env", "GOMOD")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	cache := filepath.Join(filepath.Dir(goMod), ".cache")
 	if _, err := os.Stat(filepath.Join(cache, "paddock", "npm")); err != nil {
 		tb.Fatalf("the known agents are missing: run make setup: %v", err)

@@ -52,9 +52,7 @@ func NewGitServer(tb testing.TB) *GitServer {
 	tb.Helper()
 	tier.Integration(tb)
 	git, err := Program("git")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	s := &GitServer{root: tb.TempDir(), Username: "robot", Password: "git-" + rand.Text()}
 	backend := &cgi.Handler{
 		Path: git, Args: []string{"http-backend"}, Stderr: io.Discard,
@@ -73,9 +71,7 @@ func NewGitServer(tb testing.TB) *GitServer {
 	server.StartTLS()
 	tb.Cleanup(server.Close)
 	s.Host, s.CAFile = server.Listener.Addr().String(), filepath.Join(s.root, "ca.pem")
-	if err := os.WriteFile(s.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o644); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, os.WriteFile(s.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o644))
 	return s
 }
 
@@ -91,9 +87,7 @@ func (s *GitServer) Create(tb testing.TB, name string, files map[string]string) 
 	tb.Helper()
 	Git(tb, s.root, "init", "--quiet", "--initial-branch=main", name)
 	for path, text := range files {
-		if err := os.WriteFile(filepath.Join(s.Dir(name), path), []byte(text), 0o644); err != nil {
-			tb.Fatal(err)
-		}
+		must(tb, os.WriteFile(filepath.Join(s.Dir(name), path), []byte(text), 0o644))
 	}
 	if len(files) > 0 {
 		Git(tb, s.Dir(name), "add", ".")

@@ -3,6 +3,7 @@ package service
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"os/exec"
@@ -56,18 +57,14 @@ func ForeignIndex(tb testing.TB, registry, repository string, files ...File) (re
 		Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: "s390x"}},
 	})
 	ref := parse(tb, registry, repository)
-	if err := remote.WriteIndex(ref, index); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, remote.WriteIndex(ref, index))
 	return ref.Name()
 }
 
 func image(tb testing.TB, architecture string, files []File) v1.Image {
 	tb.Helper()
 	img, err := buildImage(architecture, files)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return img
 }
 
@@ -142,8 +139,7 @@ func archive(files []File) ([]byte, error) {
 
 func header(f File) *tar.Header {
 	if f.Header != nil {
-		h := *f.Header
-		return &h
+		return new(*f.Header)
 	}
 	h := &tar.Header{Name: f.Name, Mode: f.Mode, ModTime: made, Typeflag: tar.TypeReg}
 	switch {
@@ -151,9 +147,7 @@ func header(f File) *tar.Header {
 		h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, f.Link, 0o777
 	case strings.HasSuffix(f.Name, "/"):
 		h.Typeflag = tar.TypeDir
-		if h.Mode == 0 {
-			h.Mode = 0o755
-		}
+		h.Mode = cmp.Or(h.Mode, 0o755)
 	case h.Mode == 0:
 		h.Mode = 0o644
 	}
@@ -163,17 +157,13 @@ func header(f File) *tar.Header {
 func push(tb testing.TB, registry, repository string, img v1.Image) string {
 	tb.Helper()
 	ref := parse(tb, registry, repository)
-	if err := remote.Write(ref, img); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, remote.Write(ref, img))
 	return ref.Name()
 }
 
 func parse(tb testing.TB, registry, repository string) name.Reference {
 	tb.Helper()
 	ref, err := name.ParseReference(registry+"/"+repository, name.Insecure)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return ref
 }

@@ -2,8 +2,6 @@ package service
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -65,9 +64,7 @@ func MariaDB(tb testing.TB) (dsn string) {
 	tb.Helper()
 	tier.Integration(tb)
 	m, err := shared()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return m.database(tb)
 }
 
@@ -79,9 +76,7 @@ func KeptMariaDB(tb testing.TB) (dsn string) {
 	if err == nil {
 		_, dsn, err = m.create()
 	}
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return dsn
 }
 
@@ -97,48 +92,34 @@ func OwnMariaDB(tb testing.TB) *MariaDBServer {
 	tb.Helper()
 	tier.Integration(tb)
 	m, err := launchMariaDB()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := m.p.stop(); err != nil {
-			tb.Error(err)
-		}
-	})
+	must(tb, err)
+	cleanUp(tb, func() error { return m.p.stop() }) // Start replaces m.p
 	return &MariaDBServer{DSN: m.database(tb), m: m}
 }
 
 // SQL runs statements as the server's root user.
 func (s *MariaDBServer) SQL(tb testing.TB, statements string) {
 	tb.Helper()
-	if err := s.m.sql(tb.Context(), statements); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, s.m.sql(tb.Context(), statements))
 }
 
 // Stop ends the server and keeps its files.
 func (s *MariaDBServer) Stop(tb testing.TB) {
 	tb.Helper()
-	if err := s.m.p.pause(); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, s.m.p.pause())
 }
 
 // Kill is Stop by SIGKILL, so the next Start has to recover the files.
 func (s *MariaDBServer) Kill(tb testing.TB) {
 	tb.Helper()
-	if err := s.m.p.kill(); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, s.m.p.kill())
 	s.Stop(tb)
 }
 
 // Start runs the server again, on the same port and files, with further flags of mariadbd.
 func (s *MariaDBServer) Start(tb testing.TB, flags ...string) {
 	tb.Helper()
-	if err := s.m.run(flags...); err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, s.m.run(flags...))
 }
 
 // LaunchMariaDB starts a server for a program that is no test, with further flags of
@@ -239,15 +220,11 @@ func (m *mariaDB) socket() string { return filepath.Join(m.dir, "s.sock") }
 func (m *mariaDB) database(tb testing.TB) string {
 	tb.Helper()
 	name, dsn, err := m.create()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
+	must(tb, err)
+	cleanUp(tb, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
 		defer cancel()
-		if err := m.sql(ctx, "DROP DATABASE "+name); err != nil {
-			tb.Error(err)
-		}
+		return m.sql(ctx, "DROP DATABASE "+name)
 	})
 	return dsn
 }
@@ -277,8 +254,4 @@ func (m *mariaDB) sql(ctx context.Context, statements string) error {
 }
 
 // word returns 24 random hex digits.
-func word() string {
-	var b [12]byte
-	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
-	return hex.EncodeToString(b[:])
-}
+func word() string { return id.Secret("", 12) }

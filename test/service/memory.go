@@ -33,13 +33,7 @@ func databaseRoot() string {
 func SQLiteFile(tb testing.TB) string {
 	tb.Helper()
 	dir, err := os.MkdirTemp(databaseRoot(), "paddock-sqlite-")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := os.RemoveAll(dir); err != nil {
-			tb.Error(err)
-		}
-	})
+	must(tb, err)
+	cleanUp(tb, func() error { return os.RemoveAll(dir) })
 	return filepath.Join(dir, "paddock.db")
 }

@@ -23,13 +23,11 @@ var reservations sync.Map
 func FreeAddr(tb testing.TB) string {
 	tb.Helper()
 	port, err := freePort()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return loopback(port)
+	must(tb, err)
+	return address(port)
 }
 
-func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+func address(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
 func freePort() (port int, err error) {
 	for range 100 {
@@ -50,7 +48,7 @@ func reserve(port int) error {
 	reservations.Store(port, lock)
 	// Not tried by listening: a child that is forked meanwhile would hold the
 	// port until its exec.
-	conn, err := net.DialTimeout("tcp", loopback(port), readyWithin)
+	conn, err := net.DialTimeout("tcp", address(port), readyWithin)
 	if err == nil {
 		_ = conn.Close() // nothing was written
 		return fmt.Errorf("port %d is in use", port)

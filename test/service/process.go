@@ -124,10 +124,8 @@ func (p *process) wait(ready func(ctx context.Context) error) error {
 		if status, gone := p.exited(); gone {
 			return fmt.Errorf("the server ended with status %s: %s", status, p.lastWords())
 		}
-		select {
-		case <-ctx.Done():
+		if poll.Wait(ctx) != nil { // a try may start a client
 			return fmt.Errorf("the server was not ready within %s: %w: %s", readyWithin, err, p.lastWords())
-		case <-time.After(poll.Next()): // a try may start a client
 		}
 	}
 }
@@ -146,9 +144,12 @@ func (p *process) lastWords() string {
 	return string(text[max(0, len(text)-2000):])
 }
 
+// commandFunc prepares dir for a server on port, and returns the variables and arguments that start it.
+type commandFunc func(dir string, port int) (env, args []string, err error)
+
 // launch makes a directory and starts a server in it, on another port if the
 // first is taken by then.
-func launch(name string, command func(dir string, port int) (env, args []string, err error), ready func(ctx context.Context, dir string, port int) error) (p *process, port int, err error) {
+func launch(name string, command commandFunc, ready func(ctx context.Context, dir string, port int) error) (p *process, port int, err error) {
 	for range startTries {
 		if p, port, err = launchOnce(name, command, ready); err == nil {
 			return p, port, nil
@@ -157,7 +158,7 @@ func launch(name string, command func(dir string, port int) (env, args []string,
 	return nil, 0, fmt.Errorf("%s: %w", name, err)
 }
 
-func launchOnce(name string, command func(dir string, port int) (env, args []string, err error), ready func(ctx context.Context, dir string, port int) error) (*process, int, error) {
+func launchOnce(name string, command commandFunc, ready func(ctx context.Context, dir string, port int) error) (*process, int, error) {
 	port, err := freePort()
 	if err != nil {
 		return nil, 0, err

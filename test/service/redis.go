@@ -19,14 +19,8 @@ func Redis(tb testing.TB) (addr string) {
 	tb.Helper()
 	tier.Integration(tb)
 	addr, stop, err := LaunchRedis()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := stop(); err != nil {
-			tb.Error(err)
-		}
-	})
+	must(tb, err)
+	cleanUp(tb, stop)
 	return addr
 }
 
@@ -52,9 +46,7 @@ func SecureRedis(tb testing.TB, c Certificate, lines ...string) (addr string) {
 	tb.Helper()
 	tier.Integration(tb)
 	server, err := Program("redis-server")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	command := func(dir string, port int) ([]string, []string, error) {
 		file := filepath.Join(dir, "redis.conf")
 		text := fmt.Sprintf("bind 127.0.0.1\nport 0\ntls-port %d\ndir %s\ntls-cert-file %s\ntls-key-file %s\ntls-ca-cert-file %[3]s\ntls-auth-clients no\ntls-replication yes\n%[5]s\n",
@@ -93,18 +85,10 @@ func pong(ctx context.Context, port int) error {
 }
 
 // run launches a server for one test and returns its address.
-func run(tb testing.TB, name string, command func(dir string, port int) (env, args []string, err error), ready func(ctx context.Context, dir string, port int) error) string {
+func run(tb testing.TB, name string, command commandFunc, ready func(ctx context.Context, dir string, port int) error) string {
 	tb.Helper()
 	p, port, err := launch(name, command, ready)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := p.stop(); err != nil {
-			tb.Error(err)
-		}
-	})
+	must(tb, err)
+	cleanUp(tb, p.stop)
 	return address(port)
 }
-
-func address(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -33,7 +33,7 @@ http:
 func Registry(tb testing.TB) (hostport string) {
 	tb.Helper()
 	tier.Integration(tb)
-	return run(tb, "registry", registryCommand, registryReady)
+	return run(tb, "registry", registryCommand(""), registryReady)
 }
 
 // SharedRegistry is like Registry, but one server lasts until the test process ends. Tests that
@@ -42,25 +42,26 @@ func SharedRegistry(tb testing.TB) (hostport string) {
 	tb.Helper()
 	tier.Integration(tb)
 	port, err := sharedRegistry()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return address(port)
 }
 
 var sharedRegistry = sync.OnceValues(func() (port int, err error) {
-	_, port, err = launch("registry", registryCommand, registryReady) // its keeper stops it
+	_, port, err = launch("registry", registryCommand(""), registryReady) // its keeper stops it
 	return port, err
 })
 
-func registryCommand(dir string, port int) (env, args []string, err error) {
-	server, err := Program("docker-registry")
-	if err != nil {
-		return nil, nil, err
+// registryCommand starts a registry with more lines at the end of its configuration.
+func registryCommand(more string) commandFunc {
+	return func(dir string, port int) (env, args []string, err error) {
+		server, err := Program("docker-registry")
+		if err != nil {
+			return nil, nil, err
+		}
+		file := filepath.Join(dir, "config.yml")
+		text := fmt.Sprintf(registryConfig, filepath.Join(dir, "data"), address(port)) + more
+		return nil, []string{server, "serve", file}, os.WriteFile(file, []byte(text), 0o600)
 	}
-	file := filepath.Join(dir, "config.yml")
-	text := fmt.Sprintf(registryConfig, filepath.Join(dir, "data"), address(port))
-	return nil, []string{server, "serve", file}, os.WriteFile(file, []byte(text), 0o600)
 }
 
 func registryReady(ctx context.Context, _ string, port int) error {
@@ -71,16 +72,8 @@ func registryReady(ctx context.Context, _ string, port int) error {
 func SecureRegistry(tb testing.TB, c Certificate) (hostport string) {
 	tb.Helper()
 	tier.Integration(tb)
-	server, err := Program("docker-registry")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	command := func(dir string, port int) ([]string, []string, error) {
-		file := filepath.Join(dir, "config.yml")
-		text := fmt.Sprintf(registryConfig+"  tls: {certificate: %s, key: %s, clientcas: [%[3]s]}\n", filepath.Join(dir, "data"), address(port), c.File, c.KeyFile)
-		return nil, []string{server, "serve", file}, os.WriteFile(file, []byte(text), 0o600)
-	}
-	return run(tb, "registry", command, c.handshake)
+	tls := fmt.Sprintf("  tls: {certificate: %s, key: %s, clientcas: [%[1]s]}\n", c.File, c.KeyFile)
+	return run(tb, "registry", registryCommand(tls), c.handshake)
 }
 
 // get asks for url and wants a 200.

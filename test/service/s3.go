@@ -29,9 +29,7 @@ func S3(tb testing.TB) S3Config {
 	tb.Helper()
 	tier.Integration(tb)
 	server, err := Program("versitygw")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	c := S3Config{Region: "us-east-1", Bucket: "paddock", AccessKey: "paddock", SecretKey: word()}
 	command := func(dir string, port int) ([]string, []string, error) {
 		data := filepath.Join(dir, "data")

@@ -41,9 +41,7 @@ func Busybox(tb testing.TB) string {
 	tb.Helper()
 	tier.Integration(tb)
 	path, err := Program("busybox")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	return path
 }
 
@@ -60,4 +58,20 @@ func Tool(elem ...string) string {
 		}
 	}
 	return ""
+}
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// cleanUp calls do when the test ends, and fails the test if do fails.
+func cleanUp(tb testing.TB, do func() error) {
+	tb.Cleanup(func() {
+		if err := do(); err != nil {
+			tb.Error(err)
+		}
+	})
 }

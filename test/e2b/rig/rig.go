@@ -5,21 +5,20 @@
 package rig
 
 import (
+	"compress/gzip"
 	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
+	"github.com/paddock-dev/paddock/test/ociimage"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -35,7 +34,11 @@ func AddBase(tb testing.TB, c *cluster.Cluster, flags ...string) {
 		tb.Fatalf("the E2B image is missing: run make setup: %v", err)
 	}
 	reference := c.Registry + "/e2b:latest"
-	if err := push(strings.TrimSpace(string(tar)), reference); err != nil {
+	config := v1.Config{
+		Cmd: []string{"/bin/sh", "-c", `echo "started by $(id -un) in $PWD"`}, WorkingDir: "/",
+		Env: []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
+	}
+	if err := ociimage.Push(tb.Context(), reference, ociimage.File(strings.TrimSpace(string(tar))), gzip.NoCompression, config); err != nil {
 		tb.Fatal(err)
 	}
 	c.AddTemplate("base", reference, flags...)
@@ -79,31 +82,6 @@ func stack(reference, base, top string) error {
 		return err
 	}
 	ref, err := name.ParseReference(reference, name.Insecure)
-	if err != nil {
-		return err
-	}
-	return remote.Write(ref, image)
-}
-
-func push(tar, reference string) error {
-	ref, err := name.ParseReference(reference, name.Insecure)
-	if err != nil {
-		return err
-	}
-	layer, err := tarball.LayerFromFile(tar, tarball.WithCompressionLevel(0))
-	if err != nil {
-		return err
-	}
-	image, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"},
-		Config: v1.Config{
-			Cmd: []string{"/bin/sh", "-c", `echo "started by $(id -un) in $PWD"`}, WorkingDir: "/",
-			Env: []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
-		},
-	})
-	if err == nil {
-		image, err = mutate.AppendLayers(image, layer)
-	}
 	if err != nil {
 		return err
 	}

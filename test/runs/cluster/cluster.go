@@ -85,7 +85,7 @@ func New(tb testing.TB, o Options) *Cluster {
 	c.Must("agent", "add", Agent, "--dir", scriptagent.Build(tb), "--", "scriptagent")
 	c.AddModel(Model, "openai", c.ModelURL, c.ModelKey)
 	_, err := c.API.PutCredential(tb.Context(), Credential, workspaces.CredentialRequest{Host: c.Git.Host, Username: c.Git.Username, Password: c.Git.Password})
-	c.check(err)
+	c.Check(err)
 	for _, name := range []string{Repo, PrivateRepo} {
 		c.Git.Create(tb, name, map[string]string{"README.md": "# App\n"})
 	}
@@ -101,7 +101,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	}
 	var err error
 	c.program, err = filepath.Abs(filepath.Join(cmp.Or(os.Getenv("PADDOCK_BIN"), service.Tool("..", "bin")), "paddock"))
-	c.check(err)
+	c.Check(err)
 	if _, err := os.Stat(c.program); err != nil {
 		tb.Fatalf("%v: run `make build`", err)
 	}
@@ -117,9 +117,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 	scheme, trust := "http://", (*tls.Config)(nil)
 	if o.TLS {
 		dir := config.TLSDir(c.DataDir)
-		c.check(mtls.EnsureCA(dir))
+		c.Check(mtls.EnsureCA(dir))
 		trust, err = client.TrustCA(filepath.Join(dir, mtls.CAFile))
-		c.check(err)
+		c.Check(err)
 		scheme, o.Env = "https://", append(o.Env, "PADDOCK_TLS=true")
 	}
 	c.CloudURL, c.web = scheme+cloud, &http.Client{Transport: &http.Transport{TLSClientConfig: trust}}
@@ -172,7 +172,8 @@ func (c *Cluster) AddModel(name, protocol, url, key string, flags ...string) {
 	c.succeed(c.Exec(cmd))
 }
 
-func (c *Cluster) check(err error) {
+// Check ends the test or benchmark if err is not nil.
+func (c *Cluster) Check(err error) {
 	c.tb.Helper()
 	if err != nil {
 		c.tb.Fatal(err)

@@ -97,12 +97,12 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 		old.Kill()
 	}
 	log, err := os.OpenFile(filepath.Join(c.Dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	c.check(err)
+	c.Check(err)
 	defer log.Close()
 	cmd := exec.Command(c.program, role)
 	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(c.env, env), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	c.check(cmd.Start())
+	c.Check(cmd.Start())
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)

@@ -54,7 +54,7 @@ func (c *Cluster) WaitOutput(id, text string) workspaces.Run {
 func (c *Cluster) Thread(id string) (entries []workspaces.Entry) {
 	c.tb.Helper()
 	for entry, err := range c.API.Thread(c.tb.Context(), id) {
-		c.check(err)
+		c.Check(err)
 		entries = append(entries, entry)
 	}
 	return entries
@@ -84,7 +84,7 @@ func (c *Cluster) Delivered(id, repo, path string) string {
 func (c *Cluster) CheckReleased() {
 	c.tb.Helper()
 	for run, err := range c.API.Runs(c.tb.Context()) {
-		c.check(err)
+		c.Check(err)
 		if run = c.WaitDone(run.ID); run.Residual {
 			c.tb.Errorf("run %s was abandoned: %+v", run.ID, run)
 		}

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // items numbers the messages and tool calls. Only one turn runs at a time.
@@ -118,14 +120,7 @@ func misbehave(ctx context.Context, verb, arg, line string) error {
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func pause(ctx context.Context, d time.Duration) bool { return backoff.Sleep(ctx, d) == nil }
 
 func toolCall(kind, title string, do func() error) error {
 	id, status := nextID(), "completed"
