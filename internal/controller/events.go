@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 const (
@@ -168,18 +169,18 @@ func explanation(r *nodelink.Result) *nodelink.Error {
 
 // acks sends acknowledgements beside the takeovers, so that the next batch does not wait for the Node.
 type acks struct {
-	due     trigger
+	due     wake.Signal
 	mu      sync.Mutex
 	through map[string]uint64 // by execution
 }
 
-func newAcks() *acks { return &acks{due: newTrigger(), through: map[string]uint64{}} }
+func newAcks() *acks { return &acks{due: wake.New(), through: map[string]uint64{}} }
 
 func (a *acks) add(executionID string, through uint64) {
 	a.mu.Lock()
 	a.through[executionID] = through
 	a.mu.Unlock()
-	a.due.fire()
+	a.due.Fire()
 }
 
 func (a *acks) send(ctx context.Context, l *link) error {

@@ -187,7 +187,7 @@ func (n *node) connectAndServe(ctx context.Context) (linked time.Time, err error
 	defer n.metrics.nodes.Dec()
 	n.update(func() { n.link, n.down = l, nil })
 	defer n.update(func() { n.link = nil })
-	n.bindings.fire()
+	n.bindings.Fire()
 
 	g, ctx := errgroup.WithContext(ctx)
 	context.AfterFunc(ctx, cancel)

@@ -233,7 +233,7 @@ func (o *operation) postpone(ctx context.Context, cause error) error {
 	}
 	_, err := o.cloud.DeferOperation(ctx, request)
 	if err == nil && !permanent {
-		time.AfterFunc(delay+10*time.Millisecond, o.operations.wake.fire) // Cloud does not signal a due retry
+		time.AfterFunc(delay+10*time.Millisecond, o.operations.wake.Fire) // Cloud does not signal a due retry
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func (t *term) claimWork(ctx context.Context) error {
 func (t *term) targetNode(target *pb.WorkTarget) (*node, error) {
 	n := t.findNode(target.GetSandboxInstanceId())
 	if n == nil { // the term has just begun, or the sandbox is being removed
-		t.sandboxes.fire()
+		t.sandboxes.Fire()
 		return nil, fault.New(fault.StaleSandbox, "workspace %s has no link to its Node", target.GetWorkspaceId())
 	}
 	return n, nil

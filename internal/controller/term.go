@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 const (
@@ -39,7 +40,7 @@ type term struct {
 	workers sync.WaitGroup
 
 	operations, work, commands, forceStops *pool
-	bindings, sandboxes                    trigger
+	bindings, sandboxes                    wake.Signal
 	draining                               atomic.Bool // Cloud is shutting down and asked for no more claims
 	creates                                *semaphore.Weighted
 	attempts                               attempts
@@ -51,7 +52,7 @@ type term struct {
 func newTerm(ctx context.Context, c *Controller, epoch int64, lose context.CancelCauseFunc) *term {
 	t := &term{
 		Controller: c, ctx: ctx, epoch: epoch, lose: lose, cloud: newCloud(c.conn, lose),
-		bindings: newTrigger(), sandboxes: newTrigger(), nodes: map[string]*node{},
+		bindings: wake.New(), sandboxes: wake.New(), nodes: map[string]*node{},
 		creates: semaphore.NewWeighted(int64(c.config.MaxCreates)),
 	}
 	t.operations = newPool(t, "operation", c.config.MaxOperations)
@@ -71,8 +72,8 @@ func (t *term) start() {
 	t.workers.Go(func() { t.watch(t.ctx) })
 }
 
-// poll calls f now, whenever wake fires, and at each interval.
-func (t *term) poll(what string, wake trigger, interval time.Duration, f func(context.Context) error) {
+// poll calls f now, whenever due fires, and at each interval.
+func (t *term) poll(what string, due wake.Signal, interval time.Duration, f func(context.Context) error) {
 	t.workers.Go(func() {
 		ticker := time.NewTicker(interval)
 		defer ticker.Stop()
@@ -84,7 +85,7 @@ func (t *term) poll(what string, wake trigger, interval time.Duration, f func(co
 			}
 			select {
 			case <-ctx.Done():
-			case <-wake:
+			case <-due:
 			case <-ticker.C:
 			}
 		}
@@ -112,8 +113,8 @@ func (t *term) receiveSignals(ctx context.Context, delays *backoff.Backoff) erro
 	if header, _ := stream.Header(); header != nil { // otherwise Recv reports the rejection
 		delays.Reset()
 		t.draining.Store(false)
-		for _, missed := range []trigger{t.sandboxes, t.operations.wake, t.work.wake, t.commands.wake, t.bindings, t.forceStops.wake} {
-			missed.fire()
+		for _, missed := range []wake.Signal{t.sandboxes, t.operations.wake, t.work.wake, t.commands.wake, t.bindings, t.forceStops.wake} {
+			missed.Fire()
 		}
 	}
 	for {
@@ -123,29 +124,17 @@ func (t *term) receiveSignals(ctx context.Context, delays *backoff.Backoff) erro
 		}
 		switch signal.GetSignal().(type) {
 		case *pb.WatchResponse_OperationAvailable:
-			t.operations.wake.fire()
+			t.operations.wake.Fire()
 		case *pb.WatchResponse_WorkAvailable:
-			t.work.wake.fire()
+			t.work.wake.Fire()
 		case *pb.WatchResponse_ThreadCommandAvailable:
-			t.commands.wake.fire()
+			t.commands.wake.Fire()
 		case *pb.WatchResponse_RuntimeControlChanged:
-			t.bindings.fire()
-			t.forceStops.wake.fire()
+			t.bindings.Fire()
+			t.forceStops.wake.Fire()
 		case *pb.WatchResponse_Drain:
 			t.draining.Store(true)
 		}
-	}
-}
-
-// trigger wakes one goroutine. Firing it several times before that wakes counts once.
-type trigger chan struct{}
-
-func newTrigger() trigger { return make(trigger, 1) }
-
-func (t trigger) fire() {
-	select {
-	case t <- struct{}{}:
-	default:
 	}
 }
 
@@ -154,14 +143,14 @@ type pool struct {
 	term  *term
 	item  string // what its ids name, for the log
 	limit int
-	wake  trigger // fires when a worker ends
+	wake  wake.Signal // fires when a worker ends
 
 	mu   sync.Mutex
 	busy map[string]struct{}
 }
 
 func newPool(t *term, item string, limit int) *pool {
-	return &pool{term: t, item: item, limit: limit, wake: newTrigger(), busy: map[string]struct{}{}}
+	return &pool{term: t, item: item, limit: limit, wake: wake.New(), busy: map[string]struct{}{}}
 }
 
 // skip returns the items that have a worker, and whether the pool is full.
@@ -191,7 +180,7 @@ func (p *pool) start(ctx context.Context, id string, work func() error) {
 		p.mu.Lock()
 		delete(p.busy, id)
 		p.mu.Unlock()
-		p.wake.fire()
+		p.wake.Fire()
 	})
 }
 

@@ -20,7 +20,7 @@ const (
 // RunCollector removes unused objects until ctx ends: periodically, and soon after this process
 // has deleted a run. Every cloud process may run it.
 func (s *Store) RunCollector(ctx context.Context) error {
-	deletions, stop := s.wakers.subscribe(runDeleted)
+	deletions, stop := s.wakers.Subscribe(runDeleted)
 	defer stop()
 	for {
 		began := time.Now()

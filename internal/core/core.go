@@ -24,6 +24,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
@@ -67,7 +68,7 @@ type Store struct {
 	// runs skip it, as their controller may expect from a server without S3.
 	DeliverOnDemand bool
 
-	wakers  wakers
+	wakers  wake.Topics[workspace.RunID] // notifies goroutines of this process's commits
 	users   gate
 	writers writers
 	cache   workspacedb.Cache // of groups

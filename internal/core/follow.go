@@ -10,7 +10,7 @@ import (
 // WatchRun returns a channel that has a value after this process has committed a change that may
 // concern the run. The commits of other processes are found only by polling.
 func (s *Store) WatchRun(id workspace.RunID) (changed <-chan struct{}, stop func()) {
-	return s.wakers.subscribe(id)
+	return s.wakers.Subscribe(id)
 }
 
 // RunProgress is a run with some of its entries, from one transaction.

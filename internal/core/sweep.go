@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -20,18 +21,12 @@ const (
 // Run sweeps until ctx ends. Every Cloud process may: what one has done is no
 // longer due for the others.
 func (s *Store) Run(ctx context.Context) error {
-	tick := time.NewTicker(sweepEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	periodic.Run(ctx, sweepEvery, func(ctx context.Context) {
 		if err := s.Sweep(ctx); err != nil && ctx.Err() == nil && s.Log != nil {
 			s.Log.WarnContext(ctx, "failed to sweep workspaces", "error", err)
 		}
-	}
+	})
+	return nil
 }
 
 // Sweep does once what no call is there for: it ends the waits of runs, brings

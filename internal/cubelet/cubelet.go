@@ -36,6 +36,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 // Deps holds the dependencies of a Cubelet.
@@ -86,7 +87,7 @@ type Cubelet struct {
 	baseCtx      context.Context // parent of background work; canceled at shutdown
 	cancelBase   context.CancelFunc
 	wg           sync.WaitGroup // tracks all background goroutines
-	heartbeatNow chan struct{}  // triggers an early heartbeat
+	heartbeatNow wake.Signal    // triggers an early heartbeat
 
 	reported chan struct{} // see Reported
 
@@ -124,7 +125,7 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		volumes:      volume.Store{Dir: filepath.Join(dir, "volumes")},
 		metrics:      newMetrics(d.Metrics),
 		gate:         newStartGate(startsPerCore*goruntime.NumCPU(), maxStartTurn),
-		heartbeatNow: make(chan struct{}, 1), reported: make(chan struct{}),
+		heartbeatNow: wake.New(), reported: make(chan struct{}),
 		sandboxes: map[string]*Instance{},
 		warm:      newWarmPool(), transitions: map[string]*transition{}, snapshots: map[string]*snapshot{},
 	}

@@ -81,12 +81,7 @@ func (c *Cubelet) wakeUnless(err error) <-chan struct{} {
 }
 
 // heartbeatSoon triggers an early heartbeat.
-func (c *Cubelet) heartbeatSoon() {
-	select {
-	case c.heartbeatNow <- struct{}{}:
-	default: // one is already pending
-	}
-}
+func (c *Cubelet) heartbeatSoon() { c.heartbeatNow.Fire() }
 
 func (c *Cubelet) heartbeat(ctx context.Context, client *cubeapi.HostClient, registered *bool, load *sysstat.CPUSampler) error {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/sandboxlog"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 )
 
 const (
@@ -15,25 +16,19 @@ const (
 
 // housekeep reserves revisions, trims logs and garbage-collects exited sandboxes until ctx ends.
 func (c *Cubelet) housekeep(ctx context.Context) {
-	tick := time.NewTicker(housekeepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			c.reserveRevisions()
-			for _, s := range c.instances() {
-				c.trimSandboxLog(ctx, s)
-				c.mu.Lock()
-				old := s.state == exited && now.Sub(s.status.EndedAt) > exitedRetention
-				c.mu.Unlock()
-				if old {
-					c.terminate(s, "the retention period for exited sandboxes expired", errDeleted)
-				}
+	periodic.Run(ctx, housekeepInterval, func(ctx context.Context) {
+		now := time.Now()
+		c.reserveRevisions()
+		for _, s := range c.instances() {
+			c.trimSandboxLog(ctx, s)
+			c.mu.Lock()
+			old := s.state == exited && now.Sub(s.status.EndedAt) > exitedRetention
+			c.mu.Unlock()
+			if old {
+				c.terminate(s, "the retention period for exited sandboxes expired", errDeleted)
 			}
 		}
-	}
+	})
 }
 
 func (c *Cubelet) trimSandboxLog(ctx context.Context, s *Instance) {

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 const (
@@ -111,14 +112,14 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 type warmPool struct {
 	demand    map[shape]demand
 	instances map[string]*Instance // by box ID, including those starting or being removed
-	wake      chan struct{}
+	wake      wake.Signal
 	notBefore time.Time // earliest time for the next refill
 
 	rejected map[string]string // the last logged reason why a configured template has no pool
 }
 
 func newWarmPool() warmPool {
-	return warmPool{demand: map[shape]demand{}, instances: map[string]*Instance{}, wake: make(chan struct{}, 1)}
+	return warmPool{demand: map[shape]demand{}, instances: map[string]*Instance{}, wake: wake.New()}
 }
 
 func (c *Cubelet) recordDemandLocked(e journal.Entry) {
@@ -140,12 +141,7 @@ func (c *Cubelet) recordDemandLocked(e journal.Entry) {
 }
 
 // wakeWarmPool triggers a refill.
-func (c *Cubelet) wakeWarmPool() {
-	select {
-	case c.warm.wake <- struct{}{}:
-	default: // one is already pending
-	}
-}
+func (c *Cubelet) wakeWarmPool() { c.warm.wake.Fire() }
 
 // takeWarmLocked removes the oldest idle warm sandbox that matches e from the pool and returns it,
 // or returns nil.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
 // LockName returns name in at most 64 characters, MySQL's limit: longer ones
@@ -123,12 +124,7 @@ func getLock(ctx context.Context, c *sql.Conn, name string, wait time.Duration) 
 // watchLock calls lose when the server says, or can no longer say, who has the
 // lock.
 func watchLock(held context.Context, lose context.CancelCauseFunc, c *sql.Conn, name string) {
-	for {
-		select {
-		case <-held.Done():
-			return
-		case <-time.After(lockWatch):
-		}
+	for backoff.Sleep(held, lockWatch) == nil {
 		// Not on held: its end must not break the connection under the question.
 		ask, cancel := context.WithTimeout(context.WithoutCancel(held), dialTime)
 		var ours sql.NullInt64
@@ -178,10 +174,8 @@ func (s *Store) fileLock(ctx context.Context, name string, wait time.Duration, f
 		if !time.Now().Before(deadline) {
 			return false, nil
 		}
-		select {
-		case <-ctx.Done():
-			return false, ctx.Err()
-		case <-time.After(10 * time.Millisecond):
+		if err := backoff.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return false, err
 		}
 	}
 }

@@ -108,12 +108,7 @@ func (s *Store) handle(ctx context.Context, m Message, until time.Time, handle f
 // keepClaim extends the claim and its expiry until ctx ends or the claim is
 // lost.
 func (s *Store) keepClaim(ctx context.Context, m Message, expiry *time.Timer) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(claimEvery):
-		}
+	for backoff.Sleep(ctx, claimEvery) == nil {
 		sent, n := time.Now(), int64(0)
 		bounded, cancel := context.WithTimeout(ctx, claimEvery)
 		err := s.Update(bounded, func(tx *Tx) (err error) {

@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -284,10 +285,8 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 		if err != nil || locked {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(lockPoll):
+		if err := backoff.Sleep(ctx, lockPoll); err != nil {
+			return err
 		}
 	}
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lease"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -48,7 +50,7 @@ type queue struct {
 	pace   pace
 	ctx    context.Context // of all builds
 	cancel context.CancelFunc
-	wake   chan struct{}
+	wake   wake.Signal
 
 	mu     sync.Mutex
 	handed map[template.JobID]handOver
@@ -80,7 +82,7 @@ type claim struct {
 }
 
 func newQueue(c *Center, limit int) *queue {
-	q := &queue{c: c, holder: id.New("tc-"), limit: max(1, limit), pace: usualPace, wake: make(chan struct{}, 1), handed: map[template.JobID]handOver{}, inHand: map[template.JobID]bool{}}
+	q := &queue{c: c, holder: id.New("tc-"), limit: max(1, limit), pace: usualPace, wake: wake.New(), handed: map[template.JobID]handOver{}, inHand: map[template.JobID]bool{}}
 	q.ctx, q.cancel = context.WithCancel(context.Background())
 	return q
 }
@@ -103,18 +105,11 @@ func (q *queue) hand(job template.JobID, h handOver) error {
 	case h.private:
 		return fault.New(fault.PeerUnavailable, "the template center already holds credentials for %d jobs", maxHanded)
 	}
-	q.rouse()
+	q.wake.Fire()
 	if known {
 		return fault.New(fault.AttemptInProgress, "job %s", job)
 	}
 	return nil
-}
-
-func (q *queue) rouse() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
 }
 
 // run claims and builds until ctx ends.
@@ -331,7 +326,7 @@ func (q *queue) begin(c claim) {
 			defer q.mu.Unlock()
 			delete(q.inHand, c.job.ID)
 			q.c.metrics.running.Set(float64(len(q.inHand)))
-			q.rouse()
+			q.wake.Fire()
 		}()
 		q.c.build(q.ctx, c)
 	})
@@ -362,12 +357,7 @@ func (q *queue) until(sent time.Time) time.Time {
 }
 
 func (q *queue) renew(ctx context.Context, c claim, cancel context.CancelCauseFunc, expiry *time.Timer) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(q.pace.renew):
-		}
+	for backoff.Sleep(ctx, q.pace.renew) == nil {
 		sent := time.Now()
 		bounded, done := context.WithTimeout(ctx, q.pace.leaseFor)
 		err := q.c.db.Update(bounded, func(tx *store.Tx) error {

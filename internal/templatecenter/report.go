@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -68,7 +69,7 @@ type teller struct {
 	posted   time.Time // on the board
 	sent     time.Time // to the master
 
-	wake   chan struct{}
+	wake   wake.Signal
 	quit   chan struct{}
 	ended  chan struct{}
 	closed sync.Once
@@ -76,7 +77,7 @@ type teller struct {
 
 // newTeller begins to tell. close ends it; cancel is called if the job is gone.
 func (c *Center) newTeller(ctx context.Context, j claim, cancel context.CancelCauseFunc) *teller {
-	t := &teller{c: c, jobID: string(j.job.ID), lease: j.Fence, ctx: ctx, cancel: cancel, wake: make(chan struct{}, 1), quit: make(chan struct{}), ended: make(chan struct{})}
+	t := &teller{c: c, jobID: string(j.job.ID), lease: j.Fence, ctx: ctx, cancel: cancel, wake: wake.New(), quit: make(chan struct{}), ended: make(chan struct{})}
 	go t.loop()
 	return t
 }
@@ -104,7 +105,7 @@ func (t *teller) event(e rootfs.Event) {
 	if e.Phase != t.current {
 		t.enter(e.Phase)
 	} else if time.Since(t.posted) >= boardEvery {
-		t.rouse()
+		t.wake.Fire()
 	}
 }
 
@@ -117,7 +118,7 @@ func (t *teller) steps(done, total int) {
 	from, to := percent[template.PhaseRunningSteps], percent[template.PhaseStoring]
 	t.now.Progress = max(t.now.Progress, from+(to-from)*done/total)
 	t.news++
-	t.rouse()
+	t.wake.Fire()
 }
 
 // eventAfterSteps is event for a built image, which is local and so is not pulled.
@@ -137,7 +138,7 @@ func (t *teller) enter(p template.Phase) {
 	t.now.Status, t.now.Phase, t.now.Progress = client.StatusRunning, cubeapi.Word(p), max(t.now.Progress, percent[p])
 	t.news++
 	t.phases, t.entered = append(t.phases, t.now), t.news
-	t.rouse()
+	t.wake.Fire()
 }
 
 // leave ends the current phase.
@@ -155,7 +156,7 @@ func (t *teller) identify(digest, spec string) {
 	defer t.mu.Unlock()
 	t.now.SourceImageDigest, t.now.SpecFingerprint = digest, spec
 	t.news++
-	t.rouse()
+	t.wake.Fire()
 }
 
 const (
@@ -176,7 +177,7 @@ func (t *teller) say(format string, args ...any) {
 		line = "further log lines from this builder were dropped"
 	}
 	t.lines = append(t.lines, cubeapi.LogEntry{AtMS: time.Now().UnixMilli(), Line: line})
-	t.rouse()
+	t.wake.Fire()
 }
 
 // withLines gives a report the lines that are not told yet, as many as one may
@@ -193,13 +194,6 @@ func (t *teller) toldLines(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines, t.lineNo = t.lines[n:], t.lineNo+int64(n)
-}
-
-func (t *teller) rouse() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
 }
 
 func (t *teller) loop() {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -229,26 +230,10 @@ func (c *Center) reserveUpload(ctx context.Context, u template.Upload) error {
 
 // keepTouching keeps the sweep from an arriving upload until stop is called.
 func (c *Center) keepTouching(ctx context.Context, key string) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(uploadBeat)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				// If this keeps failing, the sweep retires the upload and FinishUpload says so.
-				_ = c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.TouchUpload(ctx, tx, key) })
-			}
-		}
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
+	return periodic.Start(ctx, uploadBeat, func(ctx context.Context) {
+		// If this keeps failing, the sweep retires the upload and FinishUpload says so.
+		_ = c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.TouchUpload(ctx, tx, key) })
+	})
 }
 
 // useUpload returns an upload's row and restarts its time to live.

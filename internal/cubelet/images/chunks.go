@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 const (
@@ -85,8 +86,8 @@ type assembly struct {
 	sums  []artifact.Sum
 	file  *os.File
 
-	news  chan struct{} // wakes the proof
-	flush chan struct{} // wakes the disk
+	news  wake.Signal // wakes the proof
+	flush wake.Signal // wakes the disk
 
 	mu    sync.Mutex
 	have  []bool // in the file and verified
@@ -110,7 +111,7 @@ func (m *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 			_ = os.Remove(part) // a later start sweeps it otherwise
 		}
 	}()
-	a := &assembly{m: m, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, news: make(chan struct{}, 1), flush: make(chan struct{}, 1), have: make([]bool, len(sums)), at: map[artifact.Sum][]int{}}
+	a := &assembly{m: m, id: id, want: want, chunk: man.ChunkBytes, sums: sums, file: f, news: wake.New(), flush: wake.New(), have: make([]bool, len(sums)), at: map[artifact.Sum][]int{}}
 	if err := a.resume(); err != nil {
 		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
@@ -214,19 +215,12 @@ func (a *assembly) place(sum artifact.Sum, b []byte, to io.WriterAt) error {
 			a.wrote = 0
 		}
 		a.mu.Unlock()
-		rouse(a.news)
+		a.news.Fire()
 		if much {
-			rouse(a.flush)
+			a.flush.Fire()
 		}
 	}
 	return fail.Point("cubelet.artifact.chunk")
-}
-
-func rouse(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // it will look
-	}
 }
 
 // flushBehind lets the disk begin while the rest is on its way, so that little

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 )
 
 const (
@@ -100,18 +102,12 @@ func (p *Pool) budgetScript(spent bool, size int64) string {
 // GuardConntrack keeps sandboxes from filling the host's conntrack table, until
 // ctx ends. Call it once, after Open.
 func (p *Pool) GuardConntrack(ctx context.Context) {
-	tick := time.NewTicker(budgetInterval)
-	defer tick.Stop()
-	for failing := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	failing := false
+	periodic.Run(ctx, budgetInterval, func(ctx context.Context) {
 		err := p.checkBudget(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
 			p.Log.WarnContext(ctx, "failed to enforce the conntrack budget", slog.String("error", err.Error()))
 		}
 		failing = err != nil
-	}
+	})
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 )
 
 const (
@@ -40,18 +42,11 @@ func uplink() (name string, mtu int32) {
 // changes, the spares are replaced and changed is called. Networks in use keep
 // theirs, because a runtime reads it only at its start; the MSS clamp covers them.
 func (p *Pool) FollowMTU(ctx context.Context, changed func()) {
-	tick := time.NewTicker(mtuInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	periodic.Run(ctx, mtuInterval, func(ctx context.Context) {
 		if p.checkMTU(ctx) {
 			changed()
 		}
-	}
+	})
 }
 
 func (p *Pool) checkMTU(ctx context.Context) (changed bool) {
@@ -63,6 +58,6 @@ func (p *Pool) checkMTU(ctx context.Context) (changed bool) {
 	if err := p.dropSpares(func(s *spare) bool { return s.mtu != mtu }); err != nil {
 		p.Log.WarnContext(ctx, "failed to remove spare networks with the previous MTU", slog.String("error", err.Error()))
 	}
-	p.wakeRefill()
+	p.refill.Fire()
 	return true
 }

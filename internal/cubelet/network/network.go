@@ -26,6 +26,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 const (
@@ -58,8 +60,8 @@ type Pool struct {
 	changing sync.Mutex // held while rules are changed
 	batch    batcher
 	tracked  *tracked
-	refill   chan struct{} // wakes KeepSpares
-	mtu      atomic.Int32  // of new networks
+	refill   wake.Signal  // wakes KeepSpares
+	mtu      atomic.Int32 // of new networks
 
 	base     string      // the script of the table without policies; set by Open
 	watch    *tableWatch // set by Open
@@ -91,7 +93,7 @@ func (n Network) Path() string { return filepath.Join(namespaces, n.Name) }
 // no policy opens them in a private network.
 func New(tag string, subnet netip.Prefix, control ...uint16) *Pool {
 	p := &Pool{
-		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: make(chan struct{}, 1),
+		tag: tag, subnet: subnet.Masked(), control: control, tracked: newTracked(endConnections), refill: wake.New(),
 		used: map[int]bool{}, ruled: map[int]bool{}, next: firstSlot,
 		Log: slog.New(slog.DiscardHandler), timing: defaultTiming, flows: defaultFlows, resolvers: map[int]*resolver{},
 		budget: flowBudget{usage: conntrackUsage}, grants: map[int]sheet{},

@@ -124,15 +124,8 @@ func (p *Pool) takeSpare(n Network) *spare {
 		return nil
 	}
 	<-s.done
-	p.wakeRefill()
+	p.refill.Fire()
 	return s
-}
-
-func (p *Pool) wakeRefill() {
-	select {
-	case p.refill <- struct{}{}:
-	default:
-	}
 }
 
 // label writes the owner of a spare on its veth, for operators and for Unused.

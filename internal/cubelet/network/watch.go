@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 )
 
 const (
@@ -30,7 +31,7 @@ type tableWatch struct {
 	table   string
 	socket  *os.File
 	raw     syscall.RawConn
-	changed chan struct{} // signaled when damaged becomes true
+	changed wake.Signal // signaled when damaged becomes true
 
 	idle sync.RWMutex // shared by the pool's transactions while they run
 
@@ -50,7 +51,7 @@ func watchTable(table string) (*tableWatch, error) {
 	}
 	// With the default size, an overflow costs only a needless restore.
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, watchQueue)
-	w := &tableWatch{table: table, socket: os.NewFile(uintptr(fd), "nftables"), changed: make(chan struct{}, 1), buffer: make([]byte, watchBuffer)}
+	w := &tableWatch{table: table, socket: os.NewFile(uintptr(fd), "nftables"), changed: wake.New(), buffer: make([]byte, watchBuffer)}
 	if err = unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)}); err == nil {
 		w.raw, err = w.socket.SyscallConn()
 	}
@@ -156,10 +157,7 @@ func (w *tableWatch) drainLocked() {
 	})
 	if overflow || w.seen > w.own {
 		w.seen, w.damaged = min(w.seen, w.own), true
-		select {
-		case w.changed <- struct{}{}:
-		default:
-		}
+		w.changed.Fire()
 	}
 	if w.running == 0 {
 		w.seen, w.own = 0, 0

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/master/background"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -29,7 +29,7 @@ func (svc *Service) use(ctx context.Context, id string) (client hostpb.HostServi
 	ctx = context.WithoutCancel(ctx)
 	record := func(ctx context.Context) { svc.recordActivity(ctx, s.ID) }
 	record(ctx)
-	stop := background.Every(ctx, min(activityInterval, s.Life.Timeout/3+time.Millisecond), record)
+	stop := periodic.Start(ctx, min(activityInterval, s.Life.Timeout/3+time.Millisecond), record)
 	return client, s, func() { stop(); record(ctx) }, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -27,8 +28,8 @@ type Log struct {
 	db  *masterdb.DB
 	log *slog.Logger
 
-	wake    chan struct{} // holds a value while entries are pending
-	writing sync.Mutex    // held during a flush
+	wake    wake.Signal // holds a value while entries are pending
+	writing sync.Mutex  // held during a flush
 
 	mu      sync.Mutex
 	pending []template.AuditEntry // At is by this process's clock
@@ -36,7 +37,7 @@ type Log struct {
 
 // NewLog returns a Log. Its entries are written while Run runs.
 func NewLog(db *masterdb.DB, log *slog.Logger) *Log {
-	return &Log{db: db, log: log, wake: make(chan struct{}, 1)}
+	return &Log{db: db, log: log, wake: wake.New()}
 }
 
 // RecordAccess queues an entry. Its arguments are those of Record.
@@ -49,10 +50,7 @@ func (l *Log) RecordAccess(ctx context.Context, action, sandboxID string, detail
 	l.mu.Lock()
 	l.pending = append(l.pending, e)
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Fire()
 }
 
 // Run writes queued entries until ctx ends, and then the remaining ones.

@@ -13,12 +13,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
-	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -145,7 +145,7 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 // can recognize abandoned ones. Most creates finish before the first heartbeat.
 func (svc *Service) startHeartbeat(ctx context.Context, ids ...sandbox.ID) (stop func()) {
 	// A create that timed out still has to record its failure.
-	return background.Every(context.WithoutCancel(ctx), svc.Timings.Heartbeat, func(ctx context.Context) {
+	return periodic.Start(context.WithoutCancel(ctx), svc.Timings.Heartbeat, func(ctx context.Context) {
 		bounded, cancel := context.WithTimeout(ctx, svc.Timings.LostAfter)
 		defer cancel()
 		err := svc.DB.Update(bounded, func(tx *store.Tx) error {

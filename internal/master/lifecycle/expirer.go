@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -34,7 +34,7 @@ const deadlineInterval = 250 * time.Millisecond
 // Run expires E2B sandboxes between sweeps until ctx ends, because their clients count on the
 // second. The sweep repeats and reports whatever fails here.
 func (ex *Expirer) Run(ctx context.Context) {
-	defer background.Every(ctx, deadlineInterval, func(ctx context.Context) {
+	defer periodic.Start(ctx, deadlineInterval, func(ctx context.Context) {
 		list, err := masterdb.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 			return sandboxdb.ListPastDeadline(ctx, tx, sweep.BatchSize)
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -58,7 +59,7 @@ func New(c Config) *Dispatcher {
 
 // Handle registers the handler of a topic. It must be called before Run.
 func (d *Dispatcher) Handle(name string, workers int, handle func(context.Context, store.Message) error) {
-	d.topics = append(d.topics, &topic{name, workers, handle, make(chan struct{}, 1)})
+	d.topics = append(d.topics, &topic{name, workers, handle, wake.New()})
 }
 
 // Run delivers messages until ctx ends. One worker of each topic polls for messages
@@ -99,21 +100,14 @@ type topic struct {
 	name    string
 	workers int
 	handle  func(context.Context, store.Message) error
-	wake    chan struct{}
-}
-
-func (t *topic) notify() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
+	wake    wake.Signal
 }
 
 // Notify wakes the workers of a topic, after a commit that enqueued a message for it.
 func (d *Dispatcher) Notify(name string) {
 	for _, t := range d.topics {
 		if t.name == name {
-			t.notify()
+			t.wake.Fire()
 		}
 	}
 }
@@ -126,7 +120,7 @@ func (d *Dispatcher) deliverLoop(ctx context.Context, t *topic, polls bool) {
 		tick = ticker.C
 	}
 	handle := func(ctx context.Context, msg store.Message) error {
-		t.notify() // let another worker check for more
+		t.wake.Fire() // let another worker check for more
 		err := t.handle(telemetry.Join(ctx, map[string]string{traceParent: msg.Trace}), msg)
 		if err != nil && ctx.Err() == nil {
 			d.Log.InfoContext(ctx, "failed to deliver an outbox message; will retry", slog.String("topic", t.name), slog.String("key", msg.Key), slog.Int("attempt", msg.Attempts), slog.String("error", err.Error()))

@@ -14,9 +14,9 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
@@ -111,7 +111,7 @@ func (pl *Placer) Run(ctx context.Context) {
 	if pl.ruleFile.path == "" {
 		return
 	}
-	stop := background.Every(ctx, pl.Timings.ReloadInterval, func(context.Context) { pl.Reload(false) })
+	stop := periodic.Start(ctx, pl.Timings.ReloadInterval, func(context.Context) { pl.Reload(false) })
 	<-ctx.Done()
 	stop()
 }

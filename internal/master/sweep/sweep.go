@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -31,21 +32,16 @@ type Sweeper struct {
 	db       *store.Store
 	log      *slog.Logger
 	interval time.Duration
-	trigger  chan struct{}
+	trigger  wake.Signal
 }
 
 // New returns a Sweeper that waits for interval between sweeps.
 func New(db *store.Store, log *slog.Logger, interval time.Duration) *Sweeper {
-	return &Sweeper{StepTimeout: time.Minute, db: db, log: log, interval: interval, trigger: make(chan struct{}, 1)}
+	return &Sweeper{StepTimeout: time.Minute, db: db, log: log, interval: interval, trigger: wake.New()}
 }
 
 // Trigger starts the next sweep without waiting for the interval.
-func (s *Sweeper) Trigger() {
-	select {
-	case s.trigger <- struct{}{}:
-	default:
-	}
-}
+func (s *Sweeper) Trigger() { s.trigger.Fire() }
 
 // Run sweeps until ctx ends. The first sweep starts immediately, to pick up the work
 // that an earlier process left.

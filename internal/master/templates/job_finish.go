@@ -183,7 +183,7 @@ func (svc *Service) cancel(ctx context.Context, id template.JobID, request strin
 		return j, err
 	}
 	svc.dropCredentials(id)
-	svc.watchers.notify(id)
+	svc.watchers.Fire(id)
 	svc.Sweeper.Trigger()
 	return j, nil
 }

@@ -129,7 +129,7 @@ func (svc *Service) serveLogs(w http.ResponseWriter, r *http.Request) {
 	poll := time.NewTicker(logPollInterval)
 	defer poll.Stop()
 	id := template.JobID(r.PathValue("job_id"))
-	changed, stop := svc.watchers.watch(id)
+	changed, stop := svc.watchers.Subscribe(id)
 	defer stop()
 	for waiting := seconds > 0; ; {
 		resp, err := svc.readLog(r.Context(), id, after, int(limit))

@@ -45,7 +45,7 @@ func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.J
 	if err := checkReport(rep); err != nil {
 		return err
 	}
-	defer svc.watchers.notify(id)
+	defer svc.watchers.Fire(id)
 	switch rep.Status {
 	case "", client.StatusRunning:
 		return svc.reportProgress(ctx, id, rep)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
-	"github.com/paddock-dev/paddock/internal/master/background"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -46,7 +46,7 @@ func (svc *Service) startJob(ctx context.Context, id template.JobID, slots chan 
 		return
 	}
 	svc.Tasks.Go(ctx, func(ctx context.Context) {
-		defer svc.watchers.notify(id)
+		defer svc.watchers.Fire(id)
 		defer func() {
 			svc.mu.Lock()
 			defer svc.mu.Unlock()
@@ -192,7 +192,7 @@ func checkServable(a template.Artifact) error {
 // the job is canceled or marked as stalled.
 func (svc *Service) heartbeat(ctx context.Context, id template.JobID) (jobCtx context.Context, stop func()) {
 	jobCtx, stopWatching := svc.whileActive(ctx, id)
-	stopHeartbeat := background.Every(jobCtx, svc.Timings.JobHeartbeat, func(ctx context.Context) {
+	stopHeartbeat := periodic.Start(jobCtx, svc.Timings.JobHeartbeat, func(ctx context.Context) {
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 			j, err := templatedb.GetJob(ctx, tx, id)
 			if err == nil && j.State.Active() {
@@ -214,7 +214,7 @@ const cancelPollInterval = time.Second
 // watching the job.
 func (svc *Service) whileActive(ctx context.Context, id template.JobID) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := background.Every(ctx, min(cancelPollInterval, svc.Timings.JobHeartbeat), func(ctx context.Context) {
+	stop := periodic.Start(ctx, min(cancelPollInterval, svc.Timings.JobHeartbeat), func(ctx context.Context) {
 		j, err := svc.DB.Job(ctx, id)
 		if errors.Is(err, fault.JobNotFound) || err == nil && !j.State.Active() {
 			cancel()

@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -82,8 +83,8 @@ type Service struct {
 	migrateSlots    chan struct{} // limits concurrent migrations
 	uploadSlots     chan struct{} // limits concurrent uploads of guest agents
 
-	nextSandboxSweep atomic.Int64 // in Unix time; see sweepSandboxTemplates
-	watchers         jobWatchers
+	nextSandboxSweep atomic.Int64                // in Unix time; see sweepSandboxTemplates
+	watchers         wake.Topics[template.JobID] // wakes the long polls of a job's log; they poll for other processes' writes
 
 	mu          sync.Mutex
 	credentials map[template.JobID]credentials // of builds that no builder has started
