@@ -9,12 +9,8 @@ import (
 )
 
 // Authenticate returns the issued API key with the given secret, or fault.Unauthenticated.
-func (s *Store) Authenticate(ctx context.Context, secret string) (key tenantdb.Key, err error) {
+func (s *Store) Authenticate(ctx context.Context, secret string) (tenantdb.Key, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.CallTime, callTime))
 	defer cancel()
-	err = s.DB.View(ctx, func(tx *store.Tx) (err error) {
-		key, err = tenantdb.Authenticate(ctx, tx, secret)
-		return err
-	})
-	return key, err
+	return store.Read(ctx, s.DB, func(tx *store.Tx) (tenantdb.Key, error) { return tenantdb.Authenticate(ctx, tx, secret) })
 }

@@ -37,26 +37,25 @@ var sqliteDialect = dialect{
 	lower:     "LOWER(CAST(%s AS TEXT))",
 	maxConns:  8,
 	oneWriter: true,
-	unique: func(err error) bool {
-		var e *sqlite.Error
-		return errors.As(err, &e) && (e.Code() == sqlite3.SQLITE_CONSTRAINT_UNIQUE || e.Code() == sqlite3.SQLITE_CONSTRAINT_PRIMARYKEY)
-	},
-	null: func(err error) bool {
-		var e *sqlite.Error
-		return errors.As(err, &e) && e.Code() == sqlite3.SQLITE_CONSTRAINT_NOTNULL
-	},
-	again: func(err error) bool {
-		var e *sqlite.Error
-		return errors.As(err, &e) && (e.Code()&0xff == sqlite3.SQLITE_BUSY || e.Code()&0xff == sqlite3.SQLITE_LOCKED)
-	},
-	ours: func(err error) bool {
-		var e *sqlite.Error
-		return errors.As(err, &e) && (e.Code()&0xff == sqlite3.SQLITE_ERROR || e.Code()&0xff == sqlite3.SQLITE_CONSTRAINT)
-	},
-	full: func(err error) bool {
-		var e *sqlite.Error
-		return errors.As(err, &e) && e.Code()&0xff == sqlite3.SQLITE_FULL
-	},
+	unique:    sqliteError(extendedCode, sqlite3.SQLITE_CONSTRAINT_UNIQUE, sqlite3.SQLITE_CONSTRAINT_PRIMARYKEY),
+	null:      sqliteError(extendedCode, sqlite3.SQLITE_CONSTRAINT_NOTNULL),
+	again:     sqliteError(primaryCode, sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED),
+	ours:      sqliteError(primaryCode, sqlite3.SQLITE_ERROR, sqlite3.SQLITE_CONSTRAINT),
+	full:      sqliteError(primaryCode, sqlite3.SQLITE_FULL),
+}
+
+// Masks for SQLite's result codes.
+const (
+	primaryCode  = 0xff
+	extendedCode = ^0
+)
+
+// sqliteError returns a test for errors whose masked result code is one of codes.
+func sqliteError(mask int, codes ...int) func(error) bool {
+	return func(err error) bool {
+		e, ok := errors.AsType[*sqlite.Error](err)
+		return ok && slices.Contains(codes, e.Code()&mask)
+	}
 }
 
 var mysqlDialect = dialect{
@@ -69,26 +68,22 @@ var mysqlDialect = dialect{
 	now:       "CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS SIGNED)",
 	lower:     "CAST(LOWER(CONVERT(%s USING utf8mb4)) AS BINARY)",
 	maxConns:  32,
-	unique: func(err error) bool {
-		var e *mysql.MySQLError
-		return errors.As(err, &e) && e.Number == 1062
-	},
-	null: func(err error) bool {
-		var e *mysql.MySQLError
-		return errors.As(err, &e) && e.Number == 1048
-	},
-	again: func(err error) bool {
-		var e *mysql.MySQLError
-		return errors.As(err, &e) && (e.Number == 1213 || e.Number == 1205 || e.Number == 1020)
-	},
+	unique:    mysqlError(1062),
+	null:      mysqlError(1048),
+	again:     mysqlError(1213, 1205, 1020),
+	full:      mysqlError(1021, 1114),
 	ours: func(err error) bool {
-		var e *mysql.MySQLError
-		return errors.As(err, &e) && !slices.Contains(serverErrors, e.Number)
+		e, ok := errors.AsType[*mysql.MySQLError](err)
+		return ok && !slices.Contains(serverErrors, e.Number)
 	},
-	full: func(err error) bool {
-		var e *mysql.MySQLError
-		return errors.As(err, &e) && (e.Number == 1021 || e.Number == 1114)
-	},
+}
+
+// mysqlError returns a test for errors with one of these numbers.
+func mysqlError(numbers ...uint16) func(error) bool {
+	return func(err error) bool {
+		e, ok := errors.AsType[*mysql.MySQLError](err)
+		return ok && slices.Contains(numbers, e.Number)
+	}
 }
 
 // serverErrors say that the server cannot, whatever the statement: no room for

@@ -32,9 +32,7 @@ const (
 
 // Enqueue stores m with the transaction, to be delivered no sooner than after.
 func (tx *Tx) Enqueue(ctx context.Context, m Message, after time.Duration) error {
-	if m.Payload == nil {
-		m.Payload = []byte{}
-	}
+	m.Payload = NotNull(m.Payload)
 	// Behind every message of its key that is there: this transaction may have
 	// begun before the one that wrote it, or may be the same.
 	var last sql.NullInt64
@@ -181,9 +179,7 @@ func (s *Store) settle(ctx context.Context, m Message, failed error) error {
 // ForgetDead removes messages that were given up, and that were last tried
 // before the given time, at most limit.
 func (tx *Tx) ForgetDead(ctx context.Context, before time.Time, limit int) (int64, error) {
-	ids, err := Collect(ctx, tx, func(r Scanner) (id string, err error) {
-		return id, r.Scan(&id)
-	}, `SELECT id FROM outbox WHERE dead = 1 AND due_us < ? ORDER BY due_us LIMIT ?`, before.UnixMicro(), limit)
+	ids, err := Collect(ctx, tx, ScanValue[string], `SELECT id FROM outbox WHERE dead = 1 AND due_us < ? ORDER BY due_us LIMIT ?`, before.UnixMicro(), limit)
 	if err != nil {
 		return 0, err
 	}

@@ -26,9 +26,7 @@ type Submission struct {
 // that was kept for the same submission. Another content under the same id is
 // fault.SubmissionConflict. A do that fails leaves nothing.
 func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error)) ([]byte, error) {
-	if s.Fingerprint == nil {
-		s.Fingerprint = []byte{}
-	}
+	s.Fingerprint = NotNull(s.Fingerprint)
 	if tx.group == nil { // in a group, the unique key detects a repeat, which then runs alone
 		kept, found, err := tx.submission(ctx, s)
 		if err != nil || found {
@@ -48,9 +46,7 @@ func (tx *Tx) Once(ctx context.Context, s Submission, do func() ([]byte, error))
 		}
 		return nil, err
 	}
-	if answer == nil {
-		answer = []byte{}
-	}
+	answer = NotNull(answer)
 	// The same submission may have been committed by another call meanwhile:
 	// run again, this one finds its answer.
 	return answer, tx.InsertRow(ctx, ErrLostRace, insertAnswer, tx.answerArgs(Answer{s, answer})...)

@@ -360,10 +360,7 @@ func stillLocked(ctx context.Context) bool {
 }
 
 func (c *Center) row(ctx context.Context, id template.ArtifactID) (a template.Artifact, found bool, err error) {
-	err = c.db.View(ctx, func(tx *store.Tx) (err error) {
-		a, err = templatedb.GetArtifact(ctx, tx, id)
-		return err
-	})
+	a, err = store.Read(ctx, c.db, func(tx *store.Tx) (template.Artifact, error) { return templatedb.GetArtifact(ctx, tx, id) })
 	if errors.Is(err, fault.ArtifactNotFound) {
 		return a, false, nil
 	}

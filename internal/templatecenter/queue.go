@@ -441,11 +441,7 @@ func (q *queue) forgetBegun(ctx context.Context) error {
 		ids = append(ids, id)
 	}
 	q.mu.Unlock()
-	var still []template.Job
-	err := q.c.db.View(ctx, func(tx *store.Tx) (err error) {
-		still, err = templatedb.StillQueued(ctx, tx, ids)
-		return err
-	})
+	still, err := store.Read(ctx, q.c.db, func(tx *store.Tx) ([]template.Job, error) { return templatedb.StillQueued(ctx, tx, ids) })
 	if err != nil {
 		return err
 	}
@@ -460,11 +456,7 @@ func (q *queue) forgetBegun(ctx context.Context) error {
 }
 
 func (q *queue) measure(ctx context.Context) error {
-	var n int
-	err := q.c.db.View(ctx, func(tx *store.Tx) (err error) {
-		n, err = templatedb.QueueLen(ctx, tx)
-		return err
-	})
+	n, err := store.Read(ctx, q.c.db, func(tx *store.Tx) (int, error) { return templatedb.QueueLen(ctx, tx) })
 	if err == nil {
 		q.c.metrics.waiting.Set(float64(n))
 	}

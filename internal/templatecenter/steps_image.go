@@ -93,11 +93,7 @@ func (c *Center) storeSandboxImage(ctx context.Context, j claim, t *teller, im *
 // awaitJob waits for a job that distributes an image.
 func (c *Center) awaitJob(ctx context.Context, id template.JobID) error {
 	for poll := backoff.New(10*time.Millisecond, 100*time.Millisecond); ; {
-		var j template.Job
-		err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-			j, err = templatedb.GetJob(ctx, tx, id)
-			return err
-		})
+		j, err := store.Read(ctx, c.db, func(tx *store.Tx) (template.Job, error) { return templatedb.GetJob(ctx, tx, id) })
 		switch {
 		case err != nil || j.State == template.JobReady:
 			return err

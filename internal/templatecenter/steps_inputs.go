@@ -62,10 +62,8 @@ func (in *stepInputs) Base(ctx context.Context, s buildplan.Source) (*imagebuild
 }
 
 func (in *stepInputs) TemplateAliases(ctx context.Context) (aliases []string, err error) {
-	var newest []template.Definition
-	err = in.c.db.View(ctx, func(tx *store.Tx) (err error) {
-		newest, err = templatedb.PageOfDefinitions(ctx, tx, templatedb.Filter{Tenant: &in.tenant, Limit: maxSuggested})
-		return err
+	newest, err := store.Read(ctx, in.c.db, func(tx *store.Tx) ([]template.Definition, error) {
+		return templatedb.PageOfDefinitions(ctx, tx, templatedb.Filter{Tenant: &in.tenant, Limit: maxSuggested})
 	})
 	for _, d := range newest {
 		if d.Alias != "" {

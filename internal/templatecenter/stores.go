@@ -32,12 +32,9 @@ func (c *Center) absence(ctx context.Context, a template.Artifact, err error) er
 	if !errors.Is(err, fault.ArtifactNotFound) {
 		return err
 	}
-	var wrote string
-	if err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-		wrote, err = templatedb.StoreOf(ctx, tx, a.ID)
-		return err
-	}); err != nil {
-		return err
+	wrote, lookup := store.Read(ctx, c.db, func(tx *store.Tx) (string, error) { return templatedb.StoreOf(ctx, tx, a.ID) })
+	if lookup != nil {
+		return lookup
 	}
 	here, unnamed := c.keep.Identity(ctx)
 	if unnamed != nil {
@@ -65,11 +62,7 @@ func (c *Center) noteStores(ctx context.Context) error {
 	var errs []error
 	after := template.ArtifactID("")
 	for range sweepPages {
-		var list []template.Artifact
-		err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-			list, err = templatedb.Unnoted(ctx, tx, after, sweepLimit)
-			return err
-		})
+		list, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]template.Artifact, error) { return templatedb.Unnoted(ctx, tx, after, sweepLimit) })
 		if errs = append(errs, err); len(list) == 0 {
 			break
 		}
@@ -105,10 +98,8 @@ func (c *Center) noteSeen(ctx context.Context, a template.Artifact) error {
 // forgetStores removes the notes of artifacts that came to nothing: their builder
 // ended between noting and storing, and nobody made them since.
 func (c *Center) forgetStores(ctx context.Context) error {
-	var list []template.ArtifactID
-	err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.StrayStores(ctx, tx, tx.Now.Add(-orphanAfter), sweepLimit)
-		return err
+	list, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]template.ArtifactID, error) {
+		return templatedb.StrayStores(ctx, tx, tx.Now.Add(-orphanAfter), sweepLimit)
 	})
 	errs := []error{err}
 	for _, id := range list {

@@ -142,10 +142,8 @@ func (c *Center) endStalled(ctx context.Context, j template.Job, why string) err
 
 // finishDeletes removes artifacts whose delete was asked for and got lost.
 func (c *Center) finishDeletes(ctx context.Context) error {
-	var old []template.Artifact
-	err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-		old, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactDeleting}, ChangedBefore: tx.Now.Add(-deletingAfter), Limit: sweepLimit})
-		return err
+	old, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]template.Artifact, error) {
+		return templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactDeleting}, ChangedBefore: tx.Now.Add(-deletingAfter), Limit: sweepLimit})
 	})
 	errs := []error{err}
 	for _, a := range old {

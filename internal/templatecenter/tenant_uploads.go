@@ -62,10 +62,8 @@ func (c *Center) servePutUpload(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Center) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
-	var held []template.Upload
-	err := c.db.View(r.Context(), func(tx *store.Tx) (err error) {
-		held, err = templatedb.TenantUploads(r.Context(), tx, r.URL.Query().Get("tenant"))
-		return err
+	held, err := store.Read(r.Context(), c.db, func(tx *store.Tx) ([]template.Upload, error) {
+		return templatedb.TenantUploads(r.Context(), tx, r.URL.Query().Get("tenant"))
 	})
 	if err != nil {
 		serve.WriteError(w, r, err)
@@ -347,10 +345,8 @@ func (c *Center) removeUpload(ctx context.Context, key string, usedBy time.Time)
 
 // expireUploads removes uploads that are unused, replaced or abandoned.
 func (c *Center) expireUploads(ctx context.Context) error {
-	var list []template.Upload
-	err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = templatedb.ExpiredUploads(ctx, tx, tx.Now.Add(-c.cfg.TemplateCenter.UploadTTL), tx.Now.Add(-abandonedAfter), sweepLimit)
-		return err
+	list, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]template.Upload, error) {
+		return templatedb.ExpiredUploads(ctx, tx, tx.Now.Add(-c.cfg.TemplateCenter.UploadTTL), tx.Now.Add(-abandonedAfter), sweepLimit)
 	})
 	errs := []error{err}
 	for _, u := range list {
@@ -365,11 +361,7 @@ func (c *Center) removeOrphanUploads(ctx context.Context, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	var known []string
-	err := c.db.View(ctx, func(tx *store.Tx) (err error) {
-		known, err = templatedb.UploadKeys(ctx, tx)
-		return err
-	})
+	known, err := store.Read(ctx, c.db, func(tx *store.Tx) ([]string, error) { return templatedb.UploadKeys(ctx, tx) })
 	if err != nil {
 		return err
 	}

@@ -37,14 +37,12 @@ func (p *polling) published(signal workspace.Signal) (sent bool) {
 	return sent
 }
 
-func (h *Hub) queryWaiting(ctx context.Context) (list []workspace.Signal, err error) {
+func (h *Hub) queryWaiting(ctx context.Context) ([]workspace.Signal, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
-	err = h.options.DB.View(ctx, func(tx *store.Tx) (err error) {
-		list, err = workspacedb.ListWaiting(ctx, tx, pollLimit)
-		return err
+	return store.Read(ctx, h.options.DB, func(tx *store.Tx) ([]workspace.Signal, error) {
+		return workspacedb.ListWaiting(ctx, tx, pollLimit)
 	})
-	return list, err
 }
 
 // startPolling takes the baseline: what waited before the stream is not news.

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -17,7 +16,7 @@ import (
 
 // sweepAbandoned terminates creates whose heartbeat has stopped, because their master has.
 func (svc *Service) sweepAbandoned(ctx context.Context) error {
-	list, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 			States:        []sandbox.State{sandbox.Allocating, sandbox.Starting},
 			ChangedBefore: tx.Now.Add(-svc.Timings.LostAfter), Limit: sweep.BatchSize, OldestFirst: true,

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -57,7 +56,7 @@ func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
 	resp := client.HostListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	f, err := parseHostFilter(r)
 	if err == nil {
-		resp.Data, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Host, error) {
+		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Host, error) {
 			found := []client.Host{}
 			list, err := sandboxdb.ListHosts(r.Context(), tx)
 			for _, facts := range list {

@@ -8,7 +8,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -58,7 +57,7 @@ func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
 	}
 	var deleted []string
 	if err == nil && len(req.Warm) > 0 {
-		deleted, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
+		deleted, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
 			var names []string
 			for name := range req.Warm {
 				if names = append(names, name); len(names) == maxWarmChecked {

@@ -10,7 +10,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -64,7 +63,7 @@ func drainView(f host.Facts, now time.Time, left int) *client.HostDrain {
 }
 
 func (svc *Service) serveHost(w http.ResponseWriter, r *http.Request) {
-	h, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (client.Host, error) {
+	h, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (client.Host, error) {
 		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
 		return svc.hostView(f, tx.Now), err
 	})

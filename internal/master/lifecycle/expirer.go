@@ -35,7 +35,7 @@ const deadlineInterval = 250 * time.Millisecond
 // second. The sweep repeats and reports whatever fails here.
 func (ex *Expirer) Run(ctx context.Context) {
 	defer periodic.Start(ctx, deadlineInterval, func(ctx context.Context) {
-		list, err := masterdb.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+		list, err := store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 			return sandboxdb.ListPastDeadline(ctx, tx, sweep.BatchSize)
 		})
 		if err == nil {
@@ -54,7 +54,7 @@ type transitioner interface {
 
 // sweepExpired pauses or terminates the sandboxes whose idle timeout has passed.
 func (ex *Expirer) sweepExpired(ctx context.Context) error {
-	list, err := masterdb.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+	list, err := store.Read(ctx, ex.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 			States:    []sandbox.State{sandbox.Allocating, sandbox.Starting, sandbox.Running},
 			ExpiredBy: tx.Now, Limit: sweep.BatchSize, OldestFirst: true,

@@ -213,7 +213,7 @@ func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	var list []sandbox.Snapshot
 	if err == nil {
 		f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
-		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
+		list, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
 	}
 	if len(list) > limit {
 		list, resp.Next = list[:limit], string(list[limit-1].ID)

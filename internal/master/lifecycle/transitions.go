@@ -238,7 +238,7 @@ func StateError(s sandbox.Sandbox) error {
 
 // sweepTransitions enqueues stuck transitions that have no outbox message.
 func (svc *Service) sweepTransitions(ctx context.Context) error {
-	list, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
+	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{States: transitional, ChangedBefore: tx.Now.Add(-svc.Timings.TransitionStaleAfter), Limit: sweep.BatchSize, OldestFirst: true})
 	})
 	if err != nil || len(list) == 0 {

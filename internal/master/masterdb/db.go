@@ -66,15 +66,6 @@ func RetryConflicts(ctx context.Context, update func() error) error {
 	}
 }
 
-// Read returns the result of fn, run in a read-only transaction.
-func Read[T any](ctx context.Context, db *DB, fn func(tx *store.Tx) (T, error)) (result T, err error) {
-	err = db.View(ctx, func(tx *store.Tx) (err error) {
-		result, err = fn(tx)
-		return err
-	})
-	return result, err
-}
-
 // Holder returns the holder of the caller's submissions of one kind, so that each tenant has request
 // IDs of its own.
 func Holder(ctx context.Context, kind string) string {
@@ -86,7 +77,7 @@ func Holder(ctx context.Context, kind string) string {
 
 // Sandbox reads a sandbox in a transaction of its own.
 func (db *DB) Sandbox(ctx context.Context, id sandbox.ID) (sandbox.Sandbox, error) {
-	return Read(ctx, db, func(tx *store.Tx) (sandbox.Sandbox, error) { return sandboxdb.GetSandbox(ctx, tx, id) })
+	return store.Read(ctx, db, func(tx *store.Tx) (sandbox.Sandbox, error) { return sandboxdb.GetSandbox(ctx, tx, id) })
 }
 
 // ReadySnapshot returns a snapshot if it is ready for use.
@@ -103,15 +94,15 @@ func ReadySnapshot(ctx context.Context, tx *store.Tx, id sandbox.SnapshotID) (sa
 
 // Snapshot reads a snapshot in a transaction of its own.
 func (db *DB) Snapshot(ctx context.Context, id sandbox.SnapshotID) (sandbox.Snapshot, error) {
-	return Read(ctx, db, func(tx *store.Tx) (sandbox.Snapshot, error) { return sandboxdb.GetSnapshot(ctx, tx, id) })
+	return store.Read(ctx, db, func(tx *store.Tx) (sandbox.Snapshot, error) { return sandboxdb.GetSnapshot(ctx, tx, id) })
 }
 
 // Host reads a host in a transaction of its own.
 func (db *DB) Host(ctx context.Context, id host.ID) (host.Facts, error) {
-	return Read(ctx, db, func(tx *store.Tx) (host.Facts, error) { return sandboxdb.GetHost(ctx, tx, id) })
+	return store.Read(ctx, db, func(tx *store.Tx) (host.Facts, error) { return sandboxdb.GetHost(ctx, tx, id) })
 }
 
 // Job reads a template job in a transaction of its own.
 func (db *DB) Job(ctx context.Context, id template.JobID) (template.Job, error) {
-	return Read(ctx, db, func(tx *store.Tx) (template.Job, error) { return templatedb.GetJob(ctx, tx, id) })
+	return store.Read(ctx, db, func(tx *store.Tx) (template.Job, error) { return templatedb.GetJob(ctx, tx, id) })
 }

@@ -44,7 +44,7 @@ func (db *DB) TenantNamer(ctx context.Context) func(owner string) string {
 	names[auth.OperatorTenant] = db.OperatorTenant
 	return func(owner string) string {
 		if _, known := names[owner]; !known {
-			t, err := Read(ctx, db, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(ctx, tx, owner) })
+			t, err := store.Read(ctx, db, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(ctx, tx, owner) })
 			if names[owner] = t.Slug; err != nil {
 				names[owner] = owner
 			}

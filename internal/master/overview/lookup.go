@@ -30,7 +30,7 @@ func (svc Service) serveLookup(w http.ResponseWriter, r *http.Request) {
 	case text == "":
 		err = fault.New(fault.InvalidInput, "q is missing")
 	case !strings.ContainsFunc(text, func(r rune) bool { return r > '~' }): // IDs and names are ASCII, as are MySQL's columns for them
-		resp.Data, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.LookupMatch, error) { return svc.lookup(r.Context(), tx, text) })
+		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.LookupMatch, error) { return svc.lookup(r.Context(), tx, text) })
 	}
 	httpapi.Reply(w, r, resp, err)
 }

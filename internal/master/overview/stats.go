@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/create"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -37,7 +36,7 @@ func (svc Service) serveStats(w http.ResponseWriter, r *http.Request) {
 	if err != nil || window < steps || window > maxWindow {
 		err = fault.New(fault.InvalidInput, "window %.20q: must be %d to %d seconds", given, steps, maxWindow)
 	} else {
-		resp.Stats, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (s client.Stats, err error) {
+		resp.Stats, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (s client.Stats, err error) {
 			s.StepSeconds = (window + steps - 1) / steps
 			if err = svc.addTotals(r.Context(), tx, &s); err == nil {
 				err = addCreates(r.Context(), tx, &s)

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/scheduler/sim"
@@ -71,7 +70,7 @@ func (pl *Placer) abortTrace(ctx context.Context, err error) {
 }
 
 func (pl *Placer) readTracePage(ctx context.Context, after sandboxdb.AskedAfter, limit int) ([]sandboxdb.Asked, error) {
-	return masterdb.Read(ctx, pl.DB, func(tx *store.Tx) ([]sandboxdb.Asked, error) {
+	return store.Read(ctx, pl.DB, func(tx *store.Tx) ([]sandboxdb.Asked, error) {
 		return sandboxdb.ListAsked(ctx, tx, after, limit)
 	})
 }

@@ -43,7 +43,7 @@ func (rep Reporter) Routes() []httpapi.Route {
 
 func (rep Reporter) serveUsage(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
-	resp, err := masterdb.Read(ctx, rep.DB, func(tx *store.Tx) (client.TenantUsageResponse, error) { return rep.report(ctx, tx, r.URL.Query()) })
+	resp, err := store.Read(ctx, rep.DB, func(tx *store.Tx) (client.TenantUsageResponse, error) { return rep.report(ctx, tx, r.URL.Query()) })
 	resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
 	httpapi.Reply(w, r, resp, err)
 }

@@ -330,7 +330,7 @@ func (cl *Cleaner) cleanAll(ctx context.Context, list []template.Artifact) error
 }
 
 func (cl *Cleaner) purgeDeletedTemplates(ctx context.Context) error {
-	list, err := masterdb.Read(ctx, cl.DB, func(tx *store.Tx) ([]template.Definition, error) {
+	list, err := store.Read(ctx, cl.DB, func(tx *store.Tx) ([]template.Definition, error) {
 		return templatedb.DefinitionsIn(ctx, tx, template.Deleting, sweep.BatchSize)
 	})
 	errs := []error{err}

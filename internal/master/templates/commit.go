@@ -176,7 +176,7 @@ func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) e
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	n, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Snapshot, error) {
+	n, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Snapshot, error) {
 		return masterdb.ReadySnapshot(ctx, tx, sandbox.SnapshotID(id))
 	})
 	if err != nil {

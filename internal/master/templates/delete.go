@@ -299,7 +299,7 @@ func (svc *Service) awaitDelete(ctx context.Context, d deletion, sync bool) ([]c
 		return nil, ctx.Err()
 	case <-time.After(wait):
 	}
-	pending, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]client.PendingHost, error) {
+	pending, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]client.PendingHost, error) {
 		return pendingHosts(ctx, tx, d.artifact.ID)
 	})
 	if err == nil && len(pending) == 0 {

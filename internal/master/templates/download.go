@@ -97,7 +97,7 @@ func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) receipt(ctx context.Context, name string) (io.ReadCloser, error) {
-	d, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (template.Definition, error) {
+	d, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Definition, error) {
 		return masterdb.Template(ctx, tx, name)
 	})
 	switch {

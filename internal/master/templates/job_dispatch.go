@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
@@ -28,7 +27,7 @@ func (svc *Service) dispatch(ctx context.Context, msg store.Message) error {
 	if err == nil || fault.Of(err).Class.Retry && msg.Attempts < svc.Timings.DispatchAttempts {
 		return err
 	}
-	up, dbErr := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return templatedb.CentersUp(ctx, tx) })
+	up, dbErr := store.Read(ctx, svc.DB, func(tx *store.Tx) (bool, error) { return templatedb.CentersUp(ctx, tx) })
 	if up || dbErr != nil {
 		return dbErr // a template center will take it from the queue
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -83,7 +82,7 @@ func (svc *Service) stalledBuilds(ctx context.Context, after time.Duration) (old
 // sweepMigrations fails migrations whose heartbeat has stopped because their master or the template
 // center is gone.
 func (svc *Service) sweepMigrations(ctx context.Context) error {
-	list, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]template.Job, error) {
+	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]template.Job, error) {
 		return templatedb.ListJobs(ctx, tx, templatedb.JobFilter{States: []template.JobState{template.JobMigrating}, ChangedBefore: tx.Now.Add(-svc.Timings.MigrateStaleAfter), Limit: sweep.BatchSize})
 	})
 	errs := []error{err}

@@ -14,7 +14,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -64,7 +63,7 @@ func (svc *Service) serveMigrateJob(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
 		return
 	}
-	j, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
+	j, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
 		return visibleJob(r.Context(), tx, template.JobID(name))
 	})
 	if err == nil && j.Operation != template.OpMigrate {

@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -168,7 +167,7 @@ func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact
 // manifestOf returns the SHA-256 of an artifact's chunk manifest. Without it the host verifies the
 // whole file, which is slower but equally safe.
 func (dist *Distributor) manifestOf(ctx context.Context, id template.ArtifactID) string {
-	sum, err := masterdb.Read(ctx, dist.DB, func(tx *store.Tx) (string, error) { return templatedb.ManifestOf(ctx, tx, id) })
+	sum, err := store.Read(ctx, dist.DB, func(tx *store.Tx) (string, error) { return templatedb.ManifestOf(ctx, tx, id) })
 	if err != nil && ctx.Err() == nil {
 		dist.Log.WarnContext(ctx, "failed to read the chunk manifest's hash", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
 	}

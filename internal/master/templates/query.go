@@ -238,7 +238,7 @@ func (svc *Service) cachedPull(ctx context.Context, id template.JobID) (template
 }
 
 func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
-	j, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
+	j, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
 		return visibleJob(r.Context(), tx, template.JobID(r.PathValue("build_id")))
 	})
 	if err != nil {

@@ -317,7 +317,7 @@ func (rp *Repairer) repairArtifacts(ctx context.Context) error {
 	if !time.Now().Before(rp.nextScan) {
 		errs = append(errs, rp.scanStore(ctx))
 	}
-	lost, err := masterdb.Read(ctx, rp.DB, func(tx *store.Tx) ([]template.Artifact, error) {
+	lost, err := store.Read(ctx, rp.DB, func(tx *store.Tx) ([]template.Artifact, error) {
 		return templatedb.ArtifactsAfter(ctx, tx, rp.lastLost, repairBatchSize, template.ArtifactFailed)
 	})
 	errs = append(errs, err)
@@ -338,7 +338,7 @@ const maxScanErrors = 3
 // scanStore checks the next batch of artifacts in the store, in ID order, and waits for
 // ScanInterval after a full pass. It moves past an artifact that cannot be checked.
 func (rp *Repairer) scanStore(ctx context.Context) error {
-	list, err := masterdb.Read(ctx, rp.DB, func(tx *store.Tx) ([]template.Artifact, error) {
+	list, err := store.Read(ctx, rp.DB, func(tx *store.Tx) ([]template.Artifact, error) {
 		return templatedb.ArtifactsAfter(ctx, tx, rp.lastArtifact, repairBatchSize, template.ArtifactReady)
 	})
 	if err != nil {

@@ -123,11 +123,7 @@ func (svc *Service) sweepSandboxTemplates(ctx context.Context) error {
 		return nil
 	}
 	svc.nextSandboxSweep.Store(time.Now().Add(sandboxTemplateSweeps).Unix())
-	var surplus []template.ID
-	err := svc.DB.View(ctx, func(tx *store.Tx) (err error) {
-		surplus, err = surplusSandboxTemplates(ctx, tx)
-		return err
-	})
+	surplus, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]template.ID, error) { return surplusSandboxTemplates(ctx, tx) })
 	errs := []error{err}
 	for _, name := range surplus {
 		err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {

@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -156,7 +155,7 @@ func (svc *Service) sizeWarnings(ctx context.Context, stored []byte) (list []str
 	if !sandbox.HasUnit(k.WritableLayerSize) {
 		list = append(list, fmt.Sprintf("the writable layer size %s has no unit and counts in GiB: each sandbox gets %s", k.WritableLayerSize, sandbox.FormatBytes(size.DiskBytes)))
 	}
-	hosts, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.Facts, error) {
+	hosts, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]host.Facts, error) {
 		return sandboxdb.ListHosts(ctx, tx)
 	})
 	if err != nil { // a missing warning must not fail the request

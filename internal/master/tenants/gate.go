@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -53,7 +52,7 @@ func (svc *Service) Require(access httpapi.Access) func(http.Handler) http.Handl
 func (svc *Service) authenticate(r *http.Request, key string) (auth.Principal, error) {
 	configured := svc.Auth.APIKey != "" && auth.EqualSecret(key, svc.Auth.APIKey.Reveal())
 	if !configured && auth.IsIssuedKey(key) {
-		return masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (auth.Principal, error) { return svc.principalOf(r.Context(), tx, key) })
+		return store.Read(r.Context(), svc.DB, func(tx *store.Tx) (auth.Principal, error) { return svc.principalOf(r.Context(), tx, key) })
 	}
 	operator := auth.Operator()
 	operator.TenantName = svc.OperatorTenant
@@ -94,7 +93,7 @@ func (svc *Service) actFor(r *http.Request, p auth.Principal) (auth.Principal, e
 		return p, nil
 	}
 	runTemplates := r.Header.Get(cubeapi.HeaderRunTemplates)
-	t, err := masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(r.Context(), tx, owner) })
+	t, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return tenantdb.Get(r.Context(), tx, owner) })
 	switch unknown := errors.Is(err, fault.TenantNotFound); {
 	case unknown && runTemplates != "" && workspace.IsUUID(name):
 		// The controller's Cloud has a database of its own, so nothing can be granted here. It lets
@@ -143,7 +142,7 @@ func (svc *Service) cancelWhenInvalid(ctx context.Context, secret string, cancel
 			return
 		case <-tick.C:
 		}
-		_, err := masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (tenantdb.Key, error) { return tenantdb.Authenticate(ctx, tx, secret) })
+		_, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (tenantdb.Key, error) { return tenantdb.Authenticate(ctx, tx, secret) })
 		if errors.Is(err, fault.Unauthenticated) {
 			cancel()
 			return

@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -134,7 +133,7 @@ func (svc *Service) serveKeyList(w http.ResponseWriter, r *http.Request) {
 	}
 	resp := client.KeyListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	if err == nil {
-		resp.Data, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Key, error) {
+		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Key, error) {
 			return svc.listKeys(r.Context(), tx, r.URL.Query().Get("tenant"), cursor, limit+1)
 		})
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -79,7 +78,7 @@ func (svc *Service) serveGet(w http.ResponseWriter, r *http.Request) {
 	name := cmp.Or(r.URL.Query().Get("name"), p.Tenant, svc.OperatorTenant)
 	t, err := tenantdb.Tenant{}, notFound(name)
 	if p.Sees(svc.owner(idOf(name))) {
-		t, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return svc.byName(r.Context(), tx, name) })
+		t, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return svc.byName(r.Context(), tx, name) })
 	}
 	svc.respond(w, r, "", t, err)
 }
@@ -94,7 +93,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	}
 	var list []tenantdb.Tenant
 	if err == nil {
-		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]tenantdb.Tenant, error) {
+		list, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]tenantdb.Tenant, error) {
 			return tenantdb.List(r.Context(), tx, cursor, limit+2) // one of them may be the operator's record
 		})
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
@@ -125,7 +124,7 @@ func (svc *Service) serveGet(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) get(ctx context.Context, tenant, name string) (sandbox.Volume, error) {
-	return masterdb.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Volume, error) { return sandboxdb.GetVolume(ctx, tx, tenant, name) })
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Volume, error) { return sandboxdb.GetVolume(ctx, tx, tenant, name) })
 }
 
 func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
@@ -138,7 +137,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	}
 	var list []sandbox.Volume
 	if err == nil {
-		list, err = masterdb.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Volume, error) {
+		list, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Volume, error) {
 			return sandboxdb.ListVolumes(r.Context(), tx, f)
 		})
 	}

@@ -29,19 +29,14 @@ func digest(token string) []byte {
 	return sum[:]
 }
 
-func scanDigest(r store.Scanner) (d []byte, err error) {
-	err = r.Scan(&d)
-	return d, err
-}
-
 // Add stores the digest of a token. It also removes expired tokens, and those of the key's tokens
 // beyond MaxPerKey that expire first.
 func Add(ctx context.Context, tx *store.Tx, kind Kind, token, keyID string, expires time.Time) error {
-	expired, err := store.Collect(ctx, tx, scanDigest, `SELECT digest FROM console_token WHERE expires_us <= ? LIMIT ?`, tx.Now.UnixMicro(), pruneBatch)
+	expired, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT digest FROM console_token WHERE expires_us <= ? LIMIT ?`, tx.Now.UnixMicro(), pruneBatch)
 	if err != nil {
 		return err
 	}
-	excess, err := store.Collect(ctx, tx, scanDigest, `SELECT digest FROM console_token WHERE key_id = ? AND kind = ? ORDER BY expires_us DESC LIMIT ? OFFSET ?`,
+	excess, err := store.Collect(ctx, tx, store.ScanValue[[]byte], `SELECT digest FROM console_token WHERE key_id = ? AND kind = ? ORDER BY expires_us DESC LIMIT ? OFFSET ?`,
 		keyID, string(kind), pruneBatch, MaxPerKey-1)
 	if err != nil {
 		return err

@@ -174,10 +174,7 @@ func WishOf(ctx context.Context, tx *store.Tx, id host.ID) (host.Wish, error) {
 
 // CountOnHost returns how many sandboxes a host has or is to have.
 func CountOnHost(ctx context.Context, tx *store.Tx, id host.ID) (int, error) {
-	n, _, err := store.First(ctx, tx, func(r store.Scanner) (n int, err error) {
-		err = r.Scan(&n)
-		return n, err
-	}, `SELECT COUNT(*) FROM sandbox WHERE host_id = ? AND state <> ?`, []byte(id), string(sandbox.Terminated))
+	n, _, err := store.First(ctx, tx, store.ScanValue[int], `SELECT COUNT(*) FROM sandbox WHERE host_id = ? AND state <> ?`, []byte(id), string(sandbox.Terminated))
 	return n, err
 }
 

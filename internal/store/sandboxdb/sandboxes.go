@@ -35,12 +35,8 @@ func AddSandbox(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 	if err != nil {
 		return s, err
 	}
-	if s.Request == nil {
-		s.Request = []byte{}
-	}
-	if s.Life.Network == nil {
-		s.Life.Network = []byte{}
-	}
+	s.Request = store.NotNull(s.Request)
+	s.Life.Network = store.NotNull(s.Life.Network)
 	s.Life.OnTimeout = cmp.Or(s.Life.OnTimeout, sandbox.Kill)
 	wish, err := wishOf(s)
 	if err != nil {
@@ -145,10 +141,8 @@ func (f Filter) where(ctx context.Context, tx *store.Tx) (where []string, args [
 	where, args = f.Owners.where(ctx, "tenant")
 	where = append(where, "1 = 1")
 	if len(f.States) > 0 {
-		where = append(where, "state IN (?"+strings.Repeat(", ?", len(f.States)-1)+")")
-		for _, s := range f.States {
-			args = append(args, string(s))
-		}
+		where = append(where, "state IN ("+store.Marks(len(f.States))+")")
+		args = append(args, store.Strings(f.States)...)
 	}
 	if f.HostID != "" {
 		where, args = append(where, "host_id = ?"), append(args, []byte(f.HostID))
@@ -224,10 +218,7 @@ func labelled(labels map[string]string) (where []string, args []any, err error) 
 // CountByHost returns how many sandboxes of a tenant with all of these labels each
 // host has, or is about to have.
 func CountByHost(ctx context.Context, tx *store.Tx, tenant string, labels map[string]string) (map[host.ID]int, error) {
-	args := []any{}
-	for _, s := range holding {
-		args = append(args, string(s))
-	}
+	args := store.Strings(holding)
 	where, more, err := labelled(labels)
 	if err != nil {
 		return nil, err
@@ -266,9 +257,7 @@ type Placed struct {
 func ListPlaced(ctx context.Context, tx *store.Tx, states []sandbox.State) ([]Placed, error) {
 	where, args := Owners{}.where(ctx, "tenant")
 	where = append(where, "state IN ("+store.Marks(len(states))+")")
-	for _, s := range states {
-		args = append(args, string(s))
-	}
+	args = append(args, store.Strings(states)...)
 	return store.Collect(ctx, tx, func(r store.Scanner) (p Placed, err error) {
 		return p, r.Scan(&p.ID, &p.HostID, &p.IP)
 	}, `SELECT id, host_id, ip FROM sandbox WHERE `+strings.Join(where, " AND ")+` ORDER BY id`, args...)
@@ -374,10 +363,7 @@ func SetTimeout(ctx context.Context, tx *store.Tx, s sandbox.Sandbox) (sandbox.S
 
 // changed writes columns of a row that is still as s has it.
 func changed(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, set string, args ...any) (sandbox.Sandbox, error) {
-	n, err := tx.Exec(ctx, `UPDATE sandbox`+tx.ByKey()+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
+	err := tx.ExecVersioned(ctx, `UPDATE sandbox`+tx.ByKey()+` SET version = version + 1, changed_us = ?, `+set+` WHERE id = ? AND state = ? AND version = ?`, slices.Concat([]any{tx.Now.UnixMicro()}, args, []any{string(s.ID), string(s.State), s.Version})...)
 	if err != nil {
 		return s, fmt.Errorf("sandbox %s: %w", s.ID, err)
 	}

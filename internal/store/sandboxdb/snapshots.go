@@ -19,9 +19,7 @@ const snapshotColumns = `id, name, sandbox_id, template_id, artifact_id, host_id
 // AddSnapshot stores a new snapshot in its first state.
 func AddSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot) (sandbox.Snapshot, error) {
 	s.State, s.Version, s.CreatedAt, s.ChangedAt = sandbox.SnapshotMachine.Initial(), 1, tx.Now, tx.Now
-	if s.Request == nil {
-		s.Request = []byte{}
-	}
+	s.Request = store.NotNull(s.Request)
 	return s, tx.Insert(ctx, fault.New(fault.AlreadyExists, "snapshot %s", s.ID),
 		`INSERT INTO snapshot (`+snapshotColumns+`) VALUES (`+store.Marks(17)+`)`,
 		string(s.ID), []byte(s.Name), string(s.SandboxID), string(s.TemplateID), string(s.ArtifactID), []byte(s.HostID), string(s.State), s.Version, s.Driver, s.WithMemory, s.Bytes, s.Request, []byte(s.Error), micros(s.ExpiresAt),
@@ -71,9 +69,7 @@ func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandb
 	and := func(text string, arg any) { where, args = append(where, text), append(args, arg) }
 	if len(f.States) > 0 {
 		where = append(where, "state IN ("+store.Marks(len(f.States))+")")
-		for _, s := range f.States {
-			args = append(args, string(s))
-		}
+		args = append(args, store.Strings(f.States)...)
 	}
 	if f.HostID != "" {
 		and("host_id = ?", []byte(f.HostID))
@@ -112,11 +108,8 @@ func MoveSnapshot(ctx context.Context, tx *store.Tx, s sandbox.Snapshot, on sand
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %w", s.ID, err)
 	}
-	n, err := tx.Exec(ctx, `UPDATE snapshot`+tx.ByKey()+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
+	err = tx.ExecVersioned(ctx, `UPDATE snapshot`+tx.ByKey()+` SET state = ?, version = version + 1, driver = ?, with_memory = ?, size_bytes = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), s.Driver, s.WithMemory, s.Bytes, []byte(fault.Clip(s.Error, maxReason)), tx.Now.UnixMicro(), string(s.ID), string(s.State), s.Version)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
 	if err != nil {
 		return s, fmt.Errorf("snapshot %s: %s: %w", s.ID, on, err)
 	}

@@ -111,10 +111,7 @@ func HoldVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, holder sand
 }
 
 func writeVolume(ctx context.Context, tx *store.Tx, v sandbox.Volume, statement string, args ...any) error {
-	n, err := tx.Exec(ctx, statement+sameVolume, append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
+	err := tx.ExecVersioned(ctx, statement+sameVolume, append(args, []byte(v.Tenant), []byte(v.Name), v.Version, v.CreatedAt.UnixMicro())...)
 	if err != nil {
 		return fmt.Errorf("volume %s: %w", v.Name, err)
 	}

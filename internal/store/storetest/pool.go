@@ -60,10 +60,7 @@ func withStore(dsn string, migrate bool, fn func(context.Context, *store.Tx) err
 
 // deleteRows empties every table except those that record the migrations.
 func deleteRows(ctx context.Context, tx *store.Tx) error {
-	tables, err := store.Collect(ctx, tx, func(r store.Scanner) (name string, err error) {
-		err = r.Scan(&name)
-		return name, err
-	}, `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name NOT IN ('schema_step', 'goose_db_version')`)
+	tables, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name NOT IN ('schema_step', 'goose_db_version')`)
 	if err == nil {
 		_, err = tx.Exec(ctx, `SET foreign_key_checks = 0`)
 	}

@@ -62,9 +62,7 @@ func ListArtifacts(ctx context.Context, tx *store.Tx, f ArtifactFilter) ([]templ
 	where, args := []string{"1 = 1"}, []any{}
 	if len(f.States) > 0 {
 		where = append(where, in("state", len(f.States)))
-		for _, s := range f.States {
-			args = append(args, string(s))
-		}
+		args = append(args, store.Strings(f.States)...)
 	}
 	if !f.ChangedBefore.IsZero() {
 		where, args = append(where, "changed_us < ?"), append(args, f.ChangedBefore.UnixMicro())
@@ -83,11 +81,8 @@ func MoveArtifact(ctx context.Context, tx *store.Tx, a template.Artifact, on tem
 	if err != nil {
 		return a, err
 	}
-	n, err := tx.Exec(ctx, `UPDATE artifact SET state = ?, version = version + 1, sha256 = ?, size_bytes = ?, backend = ?, location = ?, token = ?, image_config = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
+	err = tx.ExecVersioned(ctx, `UPDATE artifact SET state = ?, version = version + 1, sha256 = ?, size_bytes = ?, backend = ?, location = ?, token = ?, image_config = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), []byte(a.SHA256), a.SizeBytes, a.Backend, []byte(a.Location), []byte(a.Token), config, []byte(a.Error), tx.Now.UnixMicro(), string(a.ID), string(a.State), a.Version)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
 	if err != nil {
 		return a, fmt.Errorf("artifact %s: %s: %w", a.ID, on, err)
 	}
@@ -141,12 +136,7 @@ func PutPlacement(ctx context.Context, tx *store.Tx, id template.ArtifactID, h h
 
 // ListPlacements returns who holds an artifact.
 func ListPlacements(ctx context.Context, tx *store.Tx, id template.ArtifactID) ([]template.Placement, error) {
-	return store.Collect(ctx, tx, func(r store.Scanner) (p template.Placement, err error) {
-		var created int64
-		err = r.Scan(&p.ArtifactID, &p.HostID, &created)
-		p.CreatedAt = time.UnixMicro(created)
-		return p, err
-	}, `SELECT artifact_id, host_id, created_us FROM placement WHERE artifact_id = ? ORDER BY host_id`, string(id))
+	return store.Collect(ctx, tx, scanPlacement, `SELECT artifact_id, host_id, created_us FROM placement WHERE artifact_id = ? ORDER BY host_id`, string(id))
 }
 
 // DeletePlacement notes that a host holds an artifact no longer.

@@ -95,14 +95,10 @@ func ForgetAudit(ctx context.Context, tx *store.Tx, before time.Time, limit int)
 
 // forget deletes the rows that a query of ids finds.
 func forget(ctx context.Context, tx *store.Tx, limit int, find, remove string, args ...any) (int, error) {
-	ids, err := store.Collect(ctx, tx, func(r store.Scanner) (id string, err error) { return id, r.Scan(&id) }, find, append(args, limitOf(limit))...)
+	ids, err := store.Collect(ctx, tx, store.ScanValue[string], find, append(args, limitOf(limit))...)
 	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
-	rest := make([]any, len(ids))
-	for i, id := range ids {
-		rest[i] = id
-	}
-	_, err = tx.Exec(ctx, strings.Replace(remove, "id = ?", in("id", len(ids)), 1), rest...)
+	_, err = tx.Exec(ctx, strings.Replace(remove, "id = ?", in("id", len(ids)), 1), store.Strings(ids)...)
 	return len(ids), err
 }

@@ -23,7 +23,7 @@ func AddDefinition(ctx context.Context, tx *store.Tx, d template.Definition) (te
 	d.State, d.Version, d.Alias, d.CreatedAt, d.ChangedAt = template.Definitions.Initial(), 1, "", tx.Now, tx.Now
 	return d, tx.Insert(ctx, fault.New(fault.AlreadyExists, "template %s", d.ID),
 		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), bytesOf(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro(), []byte(d.Tenant), d.Shared)
+		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), store.NotNull(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro(), []byte(d.Tenant), d.Shared)
 }
 
 func scanDefinition(r store.Scanner) (d template.Definition, err error) {
@@ -47,12 +47,8 @@ func GetDefinition(ctx context.Context, tx *store.Tx, id template.ID) (template.
 // DeletedAmong returns those of the IDs, which must not be empty, that belong neither to a template
 // that is staying nor to a job that will make one.
 func DeletedAmong(ctx context.Context, tx *store.Tx, ids []string) (deleted []string, _ error) {
-	args := []any{string(template.Deleting)}
-	for _, id := range ids {
-		args = append(args, id)
-	}
-	scan := func(r store.Scanner) (id string, err error) { return id, r.Scan(&id) }
-	staying, err := store.Collect(ctx, tx, scan, `SELECT id FROM definition WHERE state <> ? AND `+in("id", len(ids)), args...)
+	args := append([]any{string(template.Deleting)}, store.Strings(ids)...)
+	staying, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT id FROM definition WHERE state <> ? AND `+in("id", len(ids)), args...)
 	if err != nil {
 		return nil, err
 	}
@@ -123,11 +119,8 @@ func MoveDefinition(ctx context.Context, tx *store.Tx, d template.Definition, on
 	if err != nil {
 		return d, fmt.Errorf("template %s: %w", d.ID, err)
 	}
-	n, err := tx.Exec(ctx, `UPDATE definition SET state = ?, version = version + 1, artifact_id = ?, job_id = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
+	err = tx.ExecVersioned(ctx, `UPDATE definition SET state = ?, version = version + 1, artifact_id = ?, job_id = ?, error = ?, changed_us = ? WHERE id = ? AND state = ? AND version = ?`,
 		string(to), string(d.ArtifactID), string(d.JobID), []byte(d.Error), tx.Now.UnixMicro(), string(d.ID), string(d.State), d.Version)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
 	if err != nil {
 		return d, fmt.Errorf("template %s: %s: %w", d.ID, on, err)
 	}
@@ -250,11 +243,8 @@ func MoveReplica(ctx context.Context, tx *store.Tx, p template.Replica, on templ
 	if to == template.ReplicaReady {
 		p.Phase = "" // it is at nothing
 	}
-	n, err := tx.Exec(ctx, `UPDATE replica SET state = ?, version = version + 1, artifact_id = ?, job_id = ?, error = ?, changed_us = ?, phase = ? WHERE template_id = ? AND host_id = ? AND state = ? AND version = ?`,
+	err = tx.ExecVersioned(ctx, `UPDATE replica SET state = ?, version = version + 1, artifact_id = ?, job_id = ?, error = ?, changed_us = ?, phase = ? WHERE template_id = ? AND host_id = ? AND state = ? AND version = ?`,
 		string(to), string(p.ArtifactID), string(p.JobID), []byte(p.Error), tx.Now.UnixMicro(), string(p.Phase), string(p.TemplateID), []byte(p.HostID), string(p.State), p.Version)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
 	if err != nil {
 		return p, fmt.Errorf("replica of %s on %s: %s: %w", p.TemplateID, p.HostID, on, err)
 	}

@@ -55,7 +55,7 @@ func jobArgs(j template.Job) ([]any, error) {
 	plan, err := json.Marshal(j.Plan)
 	return []any{
 		string(j.ID), string(j.TemplateID), []byte(j.RequestID), string(j.Operation), j.AttemptNo, string(j.RetryOf), []byte(j.Alias), string(j.State), j.Version, string(j.Phase), j.Progress,
-		[]byte(j.Error), j.ErrorCode, bytesOf(j.Request), bytesOf(j.Result), pull, times, []byte(j.ImageRef), []byte(j.Digest), string(j.ArtifactID), []byte(j.Spec), j.Expected, j.Ready, j.Failed,
+		[]byte(j.Error), j.ErrorCode, store.NotNull(j.Request), store.NotNull(j.Result), pull, times, []byte(j.ImageRef), []byte(j.Digest), string(j.ArtifactID), []byte(j.Spec), j.Expected, j.Ready, j.Failed,
 		j.CreatedAt.UnixMicro(), j.ChangedAt.UnixMicro(), j.Priority, plan, j.SpecKey, []byte(j.Tenant), []byte(j.Requester),
 	}, err
 }
@@ -66,14 +66,6 @@ func jobBlobs(j template.Job) (pull, times []byte, err error) {
 	}
 	times, err = json.Marshal(j.PhaseTimes)
 	return pull, times, err
-}
-
-// bytesOf keeps NULL out of the columns: nothing is an empty value.
-func bytesOf(b []byte) []byte {
-	if b == nil {
-		return []byte{}
-	}
-	return b
 }
 
 func scanJob(r store.Scanner) (j template.Job, err error) {
@@ -153,9 +145,7 @@ func ListJobs(ctx context.Context, tx *store.Tx, f JobFilter) ([]template.Job, e
 	where, args := []string{"1 = 1"}, []any{}
 	if len(f.States) > 0 {
 		where = append(where, in("state", len(f.States)))
-		for _, s := range f.States {
-			args = append(args, string(s))
-		}
+		args = append(args, store.Strings(f.States)...)
 	}
 	if f.TemplateID != "" {
 		where, args = append(where, "template_id = ?"), append(args, string(f.TemplateID))
@@ -218,12 +208,9 @@ func writeJob(ctx context.Context, tx *store.Tx, j template.Job, to template.Job
 	if err != nil {
 		return j, err
 	}
-	n, err := tx.Exec(ctx, `UPDATE job`+tx.ByKey()+` SET state = ?, version = version + 1, phase = ?, progress = CASE WHEN progress > ? THEN progress ELSE ? END, error = ?, error_code = ?, result = ?, pull = ?, phase_times = ?, digest = ?, artifact_id = ?, spec = ?, expected_hosts = ?, ready_hosts = ?, failed_hosts = ?, changed_us = ?, plan = ?, spec_key = CASE WHEN ? THEN spec_key ELSE NULL END WHERE id = ? AND state = ? AND version = ?`,
-		string(to), string(j.Phase), j.Progress, j.Progress, []byte(j.Error), j.ErrorCode, bytesOf(j.Result), pull, times, []byte(j.Digest), string(j.ArtifactID), []byte(j.Spec), j.Expected, j.Ready, j.Failed, tx.Now.UnixMicro(), plan, to.Active(),
+	err = tx.ExecVersioned(ctx, `UPDATE job`+tx.ByKey()+` SET state = ?, version = version + 1, phase = ?, progress = CASE WHEN progress > ? THEN progress ELSE ? END, error = ?, error_code = ?, result = ?, pull = ?, phase_times = ?, digest = ?, artifact_id = ?, spec = ?, expected_hosts = ?, ready_hosts = ?, failed_hosts = ?, changed_us = ?, plan = ?, spec_key = CASE WHEN ? THEN spec_key ELSE NULL END WHERE id = ? AND state = ? AND version = ?`,
+		string(to), string(j.Phase), j.Progress, j.Progress, []byte(j.Error), j.ErrorCode, store.NotNull(j.Result), pull, times, []byte(j.Digest), string(j.ArtifactID), []byte(j.Spec), j.Expected, j.Ready, j.Failed, tx.Now.UnixMicro(), plan, to.Active(),
 		string(j.ID), string(j.State), j.Version)
-	if err == nil && n == 0 {
-		err = fault.VersionConflict
-	}
 	if err == nil {
 		_, err = tx.Row(ctx, `SELECT progress FROM job WHERE id = ?`, []any{string(j.ID)}, &j.Progress)
 	}
@@ -238,7 +225,7 @@ func writeJob(ctx context.Context, tx *store.Tx, j template.Job, to template.Job
 // nothing any more, at most limit: no template came of them, or a later job was
 // at work on it since.
 func ForgetFailed(ctx context.Context, tx *store.Tx, before time.Time, limit int) (int, error) {
-	old, err := store.Collect(ctx, tx, scanJobID, `SELECT id FROM job WHERE state = ? AND changed_us < ?
+	old, err := store.Collect(ctx, tx, store.ScanValue[template.JobID], `SELECT id FROM job WHERE state = ? AND changed_us < ?
 		AND (NOT EXISTS (SELECT 1 FROM definition d WHERE d.id = job.template_id) OR EXISTS (SELECT 1 FROM job n WHERE n.template_id = job.template_id AND n.attempt_no > job.attempt_no))
 		ORDER BY changed_us LIMIT ?`,
 		string(template.JobFailed), before.UnixMicro(), limitOf(limit))
@@ -260,11 +247,9 @@ func ForgetFailed(ctx context.Context, tx *store.Tx, before time.Time, limit int
 	return len(old), forgetWaitingTags(ctx, tx)
 }
 
-func scanJobID(r store.Scanner) (id template.JobID, err error) { return id, r.Scan(&id) }
-
 // DeleteJobs removes a template's jobs, with their logs and leases.
 func DeleteJobs(ctx context.Context, tx *store.Tx, id template.ID) error {
-	jobs, err := store.Collect(ctx, tx, scanJobID, `SELECT id FROM job WHERE template_id = ?`, string(id))
+	jobs, err := store.Collect(ctx, tx, store.ScanValue[template.JobID], `SELECT id FROM job WHERE template_id = ?`, string(id))
 	if err != nil {
 		return err
 	}

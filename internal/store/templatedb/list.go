@@ -48,9 +48,7 @@ func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.
 	}
 	if len(f.States) > 0 {
 		where += " AND " + in("state", len(f.States))
-		for _, s := range f.States {
-			args = append(args, string(s))
-		}
+		args = append(args, store.Strings(f.States)...)
 	}
 	if f.InstanceType != "" {
 		where, args = where+" AND instance_type = ?", append(args, []byte(f.InstanceType))
@@ -90,20 +88,21 @@ func PageOfPending(ctx context.Context, tx *store.Tx, f Filter) ([]template.Job,
 
 // Backends returns where the bytes of artifacts are.
 func Backends(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
+	return byArtifact(ctx, tx, `SELECT id, backend FROM artifact`, "id", ids)
+}
+
+// byArtifact runs a query of an artifact ID and a text, for the rows whose idColumn is among ids.
+func byArtifact(ctx context.Context, tx *store.Tx, query, idColumn string, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
 	found := map[template.ArtifactID]string{}
 	if len(ids) == 0 {
 		return found, nil
 	}
-	args := make([]any, len(ids))
-	for i, id := range ids {
-		args[i] = string(id)
-	}
 	_, err := store.Collect(ctx, tx, func(r store.Scanner) (struct{}, error) {
 		var id template.ArtifactID
-		var backend string
-		err := r.Scan(&id, &backend)
-		found[id] = backend
+		var text string
+		err := r.Scan(&id, &text)
+		found[id] = text
 		return struct{}{}, err
-	}, `SELECT id, backend FROM artifact WHERE `+in("id", len(ids)), args...)
+	}, query+` WHERE `+in(idColumn, len(ids)), store.Strings(ids)...)
 	return found, err
 }

@@ -55,11 +55,7 @@ func StillQueued(ctx context.Context, tx *store.Tx, ids []template.JobID) ([]tem
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	args := make([]any, len(ids))
-	for i, id := range ids {
-		args[i] = string(id)
-	}
-	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE `+in("id", len(ids))+` AND `+queued, args...)
+	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE `+in("id", len(ids))+` AND `+queued, store.Strings(ids)...)
 }
 
 // HoldOf returns who has a job's build in hand, and the lease that says so.

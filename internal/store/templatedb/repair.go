@@ -13,10 +13,7 @@ import (
 // after the given one, by id, at most limit: whoever goes through all of them
 // goes on from the last.
 func DefinitionsAfter(ctx context.Context, tx *store.Tx, after template.ID, limit int, states ...template.State) ([]template.Definition, error) {
-	args := []any{string(after)}
-	for _, s := range states {
-		args = append(args, string(s))
-	}
+	args := append([]any{string(after)}, store.Strings(states)...)
 	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE id > ? AND `+in("state", len(states))+` ORDER BY id LIMIT ?`, append(args, limitOf(limit))...)
 }
 

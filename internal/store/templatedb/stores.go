@@ -34,7 +34,7 @@ func ForgetStore(ctx context.Context, tx *store.Tx, id template.ArtifactID) erro
 // StrayStores returns artifacts of which it was noted before the given time where
 // they are, and which there are not.
 func StrayStores(ctx context.Context, tx *store.Tx, before time.Time, limit int) ([]template.ArtifactID, error) {
-	return store.Collect(ctx, tx, func(r store.Scanner) (id template.ArtifactID, err error) { return id, r.Scan(&id) },
+	return store.Collect(ctx, tx, store.ScanValue[template.ArtifactID],
 		`SELECT artifact_id FROM artifact_store WHERE noted_us < ? AND NOT EXISTS (SELECT 1 FROM artifact a WHERE a.id = artifact_store.artifact_id) ORDER BY artifact_id LIMIT ?`, before.UnixMicro(), limitOf(limit))
 }
 

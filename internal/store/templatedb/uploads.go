@@ -99,5 +99,5 @@ func RemoveUpload(ctx context.Context, tx *store.Tx, key string) error {
 
 // UploadKeys returns the store keys of all uploads.
 func UploadKeys(ctx context.Context, tx *store.Tx) ([]string, error) {
-	return store.Collect(ctx, tx, func(r store.Scanner) (key string, err error) { return key, r.Scan(&key) }, `SELECT object_key FROM template_upload`)
+	return store.Collect(ctx, tx, store.ScanValue[string], `SELECT object_key FROM template_upload`)
 }

@@ -18,20 +18,5 @@ func PutVersion(ctx context.Context, tx *store.Tx, id template.ArtifactID, guest
 
 // Versions returns which guest each artifact has inside, of those that are known.
 func Versions(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
-	found := map[template.ArtifactID]string{}
-	if len(ids) == 0 {
-		return found, nil
-	}
-	args := make([]any, len(ids))
-	for i, id := range ids {
-		args[i] = string(id)
-	}
-	_, err := store.Collect(ctx, tx, func(r store.Scanner) (struct{}, error) {
-		var id template.ArtifactID
-		var guest string
-		err := r.Scan(&id, &guest)
-		found[id] = guest
-		return struct{}{}, err
-	}, `SELECT artifact_id, guest FROM artifact_version WHERE `+in("artifact_id", len(ids)), args...)
-	return found, err
+	return byArtifact(ctx, tx, `SELECT artifact_id, guest FROM artifact_version`, "artifact_id", ids)
 }

@@ -56,10 +56,7 @@ func Lock(ctx context.Context, tx *store.Tx, id string) error {
 
 // List returns at most limit tenants that are not deleted, with IDs greater than after, by ID.
 func List(ctx context.Context, tx *store.Tx, after string, limit int) ([]Tenant, error) {
-	ids, err := store.Collect(ctx, tx, func(r store.Scanner) (id string, err error) {
-		err = r.Scan(&id)
-		return id, err
-	}, `SELECT t.id FROM tenant t LEFT JOIN tenant_settings s ON s.tenant_id = t.id
+	ids, err := store.Collect(ctx, tx, store.ScanValue[string], `SELECT t.id FROM tenant t LEFT JOIN tenant_settings s ON s.tenant_id = t.id
 		WHERE t.id > ? AND COALESCE(s.deleted_us, 0) = 0 ORDER BY t.id LIMIT ?`, after, limit)
 	list := make([]Tenant, len(ids))
 	for i := 0; i < len(ids) && err == nil; i++ {

@@ -109,10 +109,7 @@ const entryBytes = 1 << 20
 func (u *Unit) Entries(ctx context.Context, r *workspace.Run, after int64, limit int) ([]*workspace.Entry, error) {
 	const next = `WHERE id > ? AND id <= ? ORDER BY id LIMIT ?`
 	from, to := entryKey(r.ID, after), entryKey(r.ID, r.Thread.Length)
-	sizes, err := store.Collect(ctx, u.tx, func(s store.Scanner) (size int, err error) {
-		err = s.Scan(&size)
-		return size, err
-	}, `SELECT LENGTH(body) FROM thread_entry `+next, from, to, limit)
+	sizes, err := store.Collect(ctx, u.tx, store.ScanValue[int], `SELECT LENGTH(body) FROM thread_entry `+next, from, to, limit)
 	n := 0
 	for total := 0; n < len(sizes) && (n == 0 || total+sizes[n] <= entryBytes); n++ {
 		total += sizes[n]
@@ -188,11 +185,7 @@ func values[I ~string](ids []I) (args []any) {
 }
 
 func ids[I ~string](ctx context.Context, u *Unit, query string, args ...any) ([]I, error) {
-	return store.Collect(ctx, u.tx, func(s store.Scanner) (I, error) {
-		var id string
-		err := s.Scan(&id)
-		return I(id), err
-	}, query, args...)
+	return store.Collect(ctx, u.tx, store.ScanValue[I], query, args...)
 }
 
 // LiveWorkspaces returns a Project's, in the order in which they are locked.
