@@ -20,6 +20,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // Info is what is known of a key without reading it.
@@ -235,10 +236,7 @@ func (d *Dir) Remove(_ context.Context, key string) error {
 	if err == nil {
 		return nil
 	}
-	if err = d.refused(err, key); errors.Is(err, fault.ArtifactNotFound) {
-		return nil
-	}
-	return err
+	return ignore.Error(d.refused(err, key), fault.ArtifactNotFound)
 }
 
 // Free returns the bytes that may still be stored.

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/nodelink"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 )
 
@@ -94,10 +95,7 @@ func (n *node) reportDisconnected(ctx context.Context) error {
 	err := n.withRecord(ctx, func(record *pb.NodeRecord) (*pb.NodeRecord, error) {
 		return n.reportStatus(ctx, record, pb.NodeConnection_NODE_CONNECTION_DISCONNECTED)
 	})
-	if errors.Is(err, fault.StaleNode) { // it has ended, which says more
-		return nil
-	}
-	return err
+	return ignore.Error(err, fault.StaleNode) // it has ended, which says more
 }
 
 // sendHeartbeats tells Cloud that the Node responds, for as long as it does.

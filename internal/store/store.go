@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // Options say which database to open.
@@ -83,10 +84,7 @@ func (s *Store) Close() error {
 	if s.locks != nil {
 		err = errors.Join(err, s.brief.Close(), s.locks.Close())
 	}
-	if errors.Is(err, driver.ErrBadConn) {
-		return nil // the server closed first
-	}
-	return err
+	return ignore.Error(err, driver.ErrBadConn) // the server closed first
 }
 
 // Dialect returns sqlite or mysql.

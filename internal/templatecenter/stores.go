@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -78,7 +79,7 @@ func (c *Center) noteSeen(ctx context.Context, a template.Artifact) error {
 	info, legacy, err := c.statBytes(ctx, objectKey(a.ID))
 	switch {
 	case err != nil:
-		return ignoreAbsent(err)
+		return ignore.Error(err, fault.ArtifactNotFound)
 	case info.Size != a.SizeBytes:
 		return nil
 	}
@@ -88,7 +89,8 @@ func (c *Center) noteSeen(ctx context.Context, a template.Artifact) error {
 			return err // deleted meanwhile
 		}
 		if legacy {
-			return ignoreUnnamed(c.noteStore(ctx, a.ID, c.legacy))
+			// The earlier directory may predate store names.
+			return ignore.Error(c.noteStore(ctx, a.ID, c.legacy), fault.StoreUnavailable)
 		}
 		return c.noteStore(ctx, a.ID, c.keep)
 	})
@@ -113,12 +115,4 @@ func (c *Center) forgetStores(ctx context.Context) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
-}
-
-// ignoreUnnamed: a directory of before may be older than names are.
-func ignoreUnnamed(err error) error {
-	if errors.Is(err, fault.StoreUnavailable) {
-		return nil
-	}
-	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/artifact"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -187,7 +188,7 @@ func (c *Center) removeOrphan(ctx context.Context, key string) error {
 			return err
 		}
 		if i, err := c.keep.Stat(ctx, key); err != nil || time.Since(i.Modified) <= orphanAfter {
-			return ignoreAbsent(err)
+			return ignore.Error(err, fault.ArtifactNotFound)
 		}
 		c.log.WarnContext(ctx, "removing orphaned artifact data", slog.String("key", key))
 		if err := c.keep.Remove(ctx, key); err != nil {
@@ -227,12 +228,5 @@ func (c *Center) abortUploadsOf(ctx context.Context, id template.ArtifactID) err
 	}
 	// A server's clock may be ahead of ours.
 	_, err := s.AbortUploads(ctx, time.Now().Add(uploadAfter), func(key string) bool { return key == objectKey(id) })
-	return err
-}
-
-func ignoreAbsent(err error) error {
-	if errors.Is(err, fault.ArtifactNotFound) {
-		return nil
-	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -71,10 +72,7 @@ func Mount(ctx context.Context, mux *http.ServeMux, o Options) error {
 func ensureTenant(ctx context.Context, o Options) error {
 	by := core.Caller{User: workspace.UserID(o.API.User), Key: uuid.NewString()}
 	_, err := core.Ask(ctx, o.Store, by, core.CreateTenant{Name: o.API.Tenant, Slug: o.API.Tenant})
-	if errors.Is(err, fault.AlreadyExists) {
-		return nil
-	}
-	return err
+	return ignore.Error(err, fault.AlreadyExists)
 }
 
 // Document returns the OpenAPI document of the API, as YAML.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 const root = "/sys/fs/cgroup"
@@ -154,12 +155,7 @@ func (g *Group) MemoryLimit() int64 {
 
 // optional passes over a file that is absent where the kernel does not count
 // swap.
-func optional(err error) error {
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return err
-}
+func optional(err error) error { return ignore.NotExist(err) }
 
 // Weigh says how much CPU time the group gets beside others when there is not
 // enough: percent of what others get.
@@ -361,8 +357,5 @@ func (g *Group) rmdir() error {
 }
 
 func rmdir(folder string) error {
-	if err := os.Remove(folder); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ignore.NotExist(os.Remove(folder))
 }

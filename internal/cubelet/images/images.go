@@ -28,6 +28,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/template"
 )
@@ -173,17 +174,10 @@ func (m *Store) dropOld() error {
 	errs := []error{err}
 	for _, path := range parts {
 		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) > partKept {
-			errs = append(errs, ignoreAbsent(os.Remove(path)))
+			errs = append(errs, ignore.NotExist(os.Remove(path)))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func ignoreAbsent(err error) error {
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return err
 }
 
 // held returns what was verified of the image of id. Only its size is looked
@@ -315,7 +309,7 @@ func (m *Store) fetch(ctx context.Context, r *hostpb.EnsureArtifactRequest, want
 // one keep that one.
 func (m *Store) keep(id, part string, p proof, man *artifact.Manifest) error {
 	for _, path := range []string{m.Path(id), m.manifest(id)} {
-		if err := os.Remove(path); ignoreAbsent(err) != nil {
+		if err := os.Remove(path); ignore.NotExist(err) != nil {
 			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 		}
 	}
@@ -360,7 +354,7 @@ func (m *Store) Remove(id string) error {
 		return err
 	}
 	for _, path := range append(parts, m.Path(id), m.manifest(id), m.proof(id)) {
-		if err := os.Remove(path); ignoreAbsent(err) != nil {
+		if err := os.Remove(path); ignore.NotExist(err) != nil {
 			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 		}
 	}

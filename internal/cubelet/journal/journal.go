@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/durable"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // EntryFile is the name of the entry in the directory of a box.
@@ -42,10 +43,7 @@ func (j Journal) Sync(box string) error {
 	if err == nil {
 		err = errors.Join(f.Sync(), f.Close(), durable.SyncDir(j.Path(box)))
 	}
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return err
+	return ignore.NotExist(err)
 }
 
 func (j Journal) write(e Entry, replace func(path string, b []byte) error) error {

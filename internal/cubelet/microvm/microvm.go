@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // MinMemBytes is the smallest memory limit that holds QEMU, a kernel and some work.
@@ -190,8 +191,5 @@ func (d *Driver) Reclaim(ctx context.Context, keep func(id string) bool) error {
 
 // Close removes the driver's directory; it fails while sandboxes are left.
 func (d *Driver) Close() error {
-	if err := os.Remove(d.root); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ignore.NotExist(os.Remove(d.root))
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // Table is the mounts below one directory. It is safe for concurrent use.
@@ -193,10 +194,7 @@ func detach(target string) error {
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("unmount %s: %w", target, err)
 	}
-	if err := os.Remove(target); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ignore.NotExist(os.Remove(target))
 }
 
 // DetachBelow unmounts everything below dir, at once even when it is in use:

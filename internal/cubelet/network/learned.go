@@ -14,6 +14,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
@@ -145,10 +146,7 @@ func (s addressSets) remove() error {
 		c.DelSet(s.denied)
 		return nil
 	})
-	if errors.Is(err, unix.ENOENT) {
-		return nil
-	}
-	return err
+	return ignore.Error(err, unix.ENOENT)
 }
 
 // change takes the sets from before to next, which must differ, in one transaction.

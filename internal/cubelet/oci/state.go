@@ -20,6 +20,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/treetar"
 )
 
@@ -133,10 +134,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 }
 
 func remove(file string) error {
-	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ignore.NotExist(os.Remove(file))
 }
 
 // command runs one command of the runtime's.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // What the runtime keeps in its root for a sandbox.
@@ -106,9 +107,7 @@ func (d *Driver) forget(id string) error {
 func (d *Driver) remove(names ...string) error {
 	var errs []error
 	for _, name := range names {
-		if err := os.Remove(filepath.Join(d.root, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, err)
-		}
+		errs = append(errs, ignore.NotExist(os.Remove(filepath.Join(d.root, name))))
 	}
 	return errors.Join(errs...)
 }
@@ -149,10 +148,7 @@ func (d *Driver) Close() error {
 	if err := os.Remove(pinned); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if err := os.Remove(d.root); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return ignore.NotExist(os.Remove(d.root))
 }
 
 // kill ends the processes of every sandbox that which names, and waits until

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
@@ -16,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -138,10 +138,7 @@ func (svc *Service) follow(ctx context.Context, id sandbox.ID) (sandbox.Sandbox,
 			return s, host.Facts{}, fault.New(fault.SandboxNotFound, "sandbox %s of this request ended: %s", id, s.Reason)
 		default:
 			f, err := svc.DB.Host(ctx, s.HostID)
-			if errors.Is(err, fault.HostUnknown) {
-				err = nil
-			}
-			return s, f, err
+			return s, f, ignore.Error(err, fault.HostUnknown)
 		}
 		if err := retry.Wait(ctx); err != nil {
 			return s, host.Facts{}, err

@@ -21,6 +21,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -272,10 +273,7 @@ func (cl *Cleaner) deleteFromStore(ctx context.Context, msg store.Message) error
 	ctx, cancel := context.WithTimeout(ctx, centerCallTimeout)
 	defer cancel()
 	err := cl.Center.DeleteArtifact(ctx, msg.Key)
-	if errors.Is(err, fault.StateConflict) {
-		return nil // the artifact is in use again
-	}
-	return err
+	return ignore.Error(err, fault.StateConflict) // the artifact is in use again
 }
 
 // sweepDeletes continues the deletes that were waiting for a host.

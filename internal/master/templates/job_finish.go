@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -121,10 +122,7 @@ func (svc *Service) cleanUpAborted(ctx context.Context, id template.JobID) error
 		return rollBack(ctx, tx, j)
 	})
 	svc.Sweeper.Trigger()
-	if errors.Is(err, fault.JobNotFound) {
-		return nil // the template was deleted, with all its rows
-	}
-	return err
+	return ignore.Error(err, fault.JobNotFound) // the template was deleted, with all its rows
 }
 
 // rollBack undoes a failed job. An unpublished template loses its replicas; an existing one keeps

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -99,10 +100,7 @@ func (svc *Service) failStalled(ctx context.Context, j template.Job, cause error
 		_, err := templatedb.MoveJob(ctx, tx, j, template.OnJobStalled)
 		return err
 	})
-	if errors.Is(err, fault.VersionConflict) {
-		return nil
-	}
-	return err
+	return ignore.Error(err, fault.VersionConflict)
 }
 
 // sweepQueued dispatches long-queued jobs again, because a restarted template center has lost their

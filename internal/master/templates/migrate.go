@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -341,16 +342,9 @@ func (svc *Service) restoreBackup(a template.Artifact) error {
 	}
 	file := dir.Location(artifactKey(a.ID))
 	if _, err := os.Lstat(file); err == nil {
-		return ignoreNotExist(os.Remove(svc.backupPath(a)))
+		return ignore.NotExist(os.Remove(svc.backupPath(a)))
 	}
-	return ignoreNotExist(os.Rename(svc.backupPath(a), file))
-}
-
-func ignoreNotExist(err error) error {
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return err
+	return ignore.NotExist(os.Rename(svc.backupPath(a), file))
 }
 
 // finishMigration completes the job, with a warning if manual cleanup is needed.

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -95,10 +96,7 @@ func (svc *Service) finishRemoval(ctx context.Context, v sandbox.Volume) error {
 		_, err := sandboxdb.MoveVolume(ctx, tx, v, sandbox.OnVolumeRemoved)
 		return err
 	})
-	if errors.Is(err, fault.VersionConflict) {
-		return nil // a concurrent removal deleted the row; nothing else changes it in this state
-	}
-	return err
+	return ignore.Error(err, fault.VersionConflict) // a concurrent removal deleted the row; nothing else changes it in this state
 }
 
 // removeFromHost returns nil if the host confirms the removal, or if the volume has no registered

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -39,10 +40,7 @@ var errKnown = errors.New("the decision is already stored")
 func AddDecision(ctx context.Context, tx *store.Tx, d Decision) error {
 	err := tx.InsertRow(ctx, errKnown, `INSERT INTO decision (sandbox_id, attempt, at_us, kind, host_id, body) VALUES (?, ?, ?, ?, ?, ?)`,
 		string(d.SandboxID), d.Attempt, d.At.UnixMicro(), string(d.Kind), []byte(d.HostID), d.Body)
-	if errors.Is(err, errKnown) {
-		return nil
-	}
-	return err
+	return ignore.Error(err, errKnown)
 }
 
 func scanDecision(r store.Scanner) (d Decision, err error) {

@@ -9,13 +9,13 @@ package workspacedb
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
 	"slices"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -96,10 +96,7 @@ func (u *Unit) Damage() iter.Seq[error] { return maps.Values(u.damaged) }
 // PassOver returns err unless it is of a damaged row, which must hold up no other
 // item of a list or a queue.
 func PassOver(err error) error {
-	if errors.Is(err, fault.RecordDamaged) {
-		return nil
-	}
-	return err
+	return ignore.Error(err, fault.RecordDamaged)
 }
 
 // Table keeps the records of one type by ids of one type.

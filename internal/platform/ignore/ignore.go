@@ -1,0 +1,18 @@
+// Package ignore drops the one error that a caller expects.
+package ignore
+
+import (
+	"errors"
+	"io/fs"
+)
+
+// Error returns nil if err is target, as errors.Is decides, and otherwise err.
+func Error(err, target error) error {
+	if errors.Is(err, target) {
+		return nil
+	}
+	return err
+}
+
+// NotExist returns nil if err says that a file does not exist, and otherwise err.
+func NotExist(err error) error { return Error(err, fs.ErrNotExist) }
