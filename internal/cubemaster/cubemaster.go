@@ -4,6 +4,7 @@
 package cubemaster
 
 import (
+	"cmp"
 	"io"
 	"log/slog"
 	"net/http"
@@ -125,10 +126,5 @@ func writeFailure(w http.ResponseWriter, r *http.Request, err error) {
 
 // success returns the envelope of a response. It repeats the caller's request ID, if there is one.
 func success(r *http.Request, requestID string) client.Envelope {
-	for _, id := range []string{requestID, r.URL.Query().Get("requestID")} {
-		if id != "" {
-			return cubeapi.OK(id)
-		}
-	}
-	return cubeapi.OK(logs.RequestID(r.Context()))
+	return cubeapi.OK(cmp.Or(requestID, r.URL.Query().Get("requestID"), logs.RequestID(r.Context())))
 }

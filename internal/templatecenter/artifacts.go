@@ -133,11 +133,7 @@ func (c *Center) serveDelete(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = c.delete(r.Context(), template.ArtifactID(req.ArtifactID))
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.TCAnswer{Status: "deleted", ArtifactID: req.ArtifactID})
+	serve.Reply(w, r, cubeapi.TCAnswer{Status: "deleted", ArtifactID: req.ArtifactID}, err)
 }
 
 // delete removes an artifact that the master has released: its hosts are clean.

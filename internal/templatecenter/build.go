@@ -52,11 +52,7 @@ func (c *Center) serveBuild(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = c.accept(r.Context(), req)
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, cubeapi.TCAnswer{Status: "accepted", JobID: req.JobID})
+	serve.Reply(w, r, cubeapi.TCAnswer{Status: "accepted", JobID: req.JobID}, err)
 }
 
 // accept refuses what is not a job of the master's: fault.InvalidInput for a

@@ -1,6 +1,7 @@
 package templatecenter
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -58,11 +59,7 @@ func (c *Center) serveCompat(w http.ResponseWriter, r *http.Request) {
 			return err
 		})
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	serve.Reply(w, r, answer, err)
 }
 
 var usable = []template.State{template.Ready, template.PartiallyReady}
@@ -159,14 +156,8 @@ func (c *Center) serveCompatDo(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		answer.Updated, err = c.compatDo(r.Context(), req)
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	if req.RequestID != "" {
-		answer.RequestID = req.RequestID
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	answer.RequestID = cmp.Or(req.RequestID, answer.RequestID)
+	serve.Reply(w, r, answer, err)
 }
 
 func (c *Center) compatDo(ctx context.Context, req client.CompatRequest) (updated int, err error) {

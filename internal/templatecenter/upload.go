@@ -91,15 +91,7 @@ func (c *Center) rowOf(ctx context.Context, id string) (a template.Artifact, err
 func (c *Center) serveStat(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	answer, err := c.stat(r.Context(), q.Get("artifact_id"), q.Get("verify") == "true")
-	c.answer(w, r, answer, err)
-}
-
-func (c *Center) answer(w http.ResponseWriter, r *http.Request, answer cubeapi.TCArtifactAnswer, err error) {
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, answer)
+	serve.Reply(w, r, answer, err)
 }
 
 func (c *Center) shown(id template.ArtifactID, status string) cubeapi.TCArtifactAnswer {
@@ -160,7 +152,7 @@ func (c *Center) serveMove(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		answer, err = c.move(r.Context(), req.ArtifactID)
 	}
-	c.answer(w, r, answer, err)
+	serve.Reply(w, r, answer, err)
 }
 
 // move copies the bytes to the store. Those of before go once the row says that
@@ -254,7 +246,7 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 // disk.
 func (c *Center) serveUpload(w http.ResponseWriter, r *http.Request) {
 	answer, err := c.upload(r)
-	c.answer(w, r, answer, err)
+	serve.Reply(w, r, answer, err)
 }
 
 // upload reads a form of artifact_id, an optional receipt, and file, in this

@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 const directoryTimeout = 30 * time.Second
@@ -19,7 +20,7 @@ const directoryTimeout = 30 * time.Second
 func (svc *Service) serveDirectory(w http.ResponseWriter, r *http.Request) {
 	page, err := svc.listDirectory(r)
 	if err != nil {
-		httpapi.Reply(w, r, nil, err)
+		serve.Reply(w, r, nil, err)
 		return
 	}
 	resp := client.DirectoryResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.DirectoryEntry{}}
@@ -35,7 +36,7 @@ func (svc *Service) serveDirectory(w http.ResponseWriter, r *http.Request) {
 			resp.Next = entry.Name
 		}
 	}
-	httpapi.Reply(w, r, resp, nil)
+	serve.Reply(w, r, resp, nil)
 }
 
 func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryResponse, error) {

@@ -30,7 +30,7 @@ func (svc *Service) serveRoute(w http.ResponseWriter, r *http.Request) {
 }
 
 func respondRoute(w http.ResponseWriter, r *http.Request, route cubeapi.Route, err error) {
-	httpapi.Reply(w, r, cubeapi.RouteAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Route: &route}, err)
+	serve.Reply(w, r, cubeapi.RouteAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Route: &route}, err)
 }
 
 func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Route, err error) {

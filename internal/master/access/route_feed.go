@@ -12,6 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -119,7 +120,7 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 // serveRouteEvents is a long poll for the changes after a proxy's position in the feed.
 func (svc *Service) serveRouteEvents(w http.ResponseWriter, r *http.Request) {
 	resp, err := svc.routeEvents(r)
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) routeEvents(r *http.Request) (a cubeapi.RouteEvents, err error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -37,7 +38,7 @@ func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		resp.Data, resp.Partial, err = svc.usage(r.Context(), ids)
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // usage queries the hosts of the given sandboxes, or of all running ones. partial lists the hosts

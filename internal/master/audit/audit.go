@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -195,7 +196,7 @@ func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
 			resp.Data[i].Tenant = nameOf(e.Tenant)
 		}
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (l *Log) Routes() []httpapi.Route {

@@ -74,7 +74,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		resp, err = svc.create(r.Context(), jobOf(r), req)
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRequest) (resp cubeapi.BuildSandboxResponse, err error) {
@@ -196,7 +196,7 @@ func (svc *Service) serveRelease(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = svc.release(r.Context(), jobOf(r), req)
 	}
-	httpapi.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
+	serve.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
 }
 
 func (svc *Service) release(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRelease) error {

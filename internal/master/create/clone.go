@@ -27,10 +27,7 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	var req client.CloneRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
-	}
-	if err == nil {
-		err = spec.CheckRequestID(req.RequestID)
+		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
 	}
 	if err == nil && (req.Count < 0 || req.Count > client.MaxBatch) {
 		err = fault.New(fault.InvalidInput, "count %d: must be 1 to %d", req.Count, client.MaxBatch)

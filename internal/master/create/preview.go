@@ -26,7 +26,7 @@ func (svc *Service) servePreview(w http.ResponseWriter, r *http.Request) {
 	}
 	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
 	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) preview(ctx context.Context, req client.SandboxCreateRequest) (a client.PreviewResponse, err error) {

@@ -35,7 +35,7 @@ func (svc *Service) serveJoinToken(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		resp.JoinToken, err = svc.createJoinToken(r.Context(), req)
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func checkTokenRequest(req client.JoinTokenRequest) error {
@@ -80,7 +80,7 @@ func (svc *Service) serveCertificate(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		resp.Certificate, resp.CA, err = svc.certify(audit.AsComponent(r.Context(), "join"), req, r.RemoteAddr)
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) certify(ctx context.Context, req cubeapi.HostCertificateRequest, from string) (certificate, ca string, err error) {

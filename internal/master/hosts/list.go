@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -73,5 +74,5 @@ func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
 	if f.limit > 0 && len(resp.Data) > f.limit {
 		resp.Data, resp.Next = resp.Data[:f.limit], resp.Data[f.limit-1].NodeID
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }

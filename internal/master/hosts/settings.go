@@ -255,5 +255,5 @@ func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
 		}
 		return err
 	})
-	httpapi.Reply(w, r, client.HostDrainResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: view}, err)
+	serve.Reply(w, r, client.HostDrainResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: view}, err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -26,9 +27,7 @@ func (svc *Service) hostView(f host.Facts, now time.Time) client.Host {
 			Creating: f.Usage.Creating, CreateLimit: f.Usage.CreateLimit, MaxSandboxes: f.Usage.MaxSandboxes,
 		},
 	}
-	if !f.RegisteredAt.IsZero() {
-		h.RegisteredAt = httpapi.Timestamp(f.RegisteredAt)
-	}
+	h.RegisteredAt = httpapi.OptionalTimestamp(f.RegisteredAt)
 	if f.Wish.Drain.Asked() {
 		h.Drain = drainView(f, now, f.Sandboxes)
 	}
@@ -56,9 +55,7 @@ func drainView(f host.Facts, now time.Time, left int) *client.HostDrain {
 	if d.Asked() {
 		view.RequestedAt = httpapi.Timestamp(d.AskedAt)
 	}
-	if !d.Deadline.IsZero() {
-		view.DeadlineAt = httpapi.Timestamp(d.Deadline)
-	}
+	view.DeadlineAt = httpapi.OptionalTimestamp(d.Deadline)
 	return view
 }
 
@@ -71,5 +68,5 @@ func (svc *Service) serveHost(w http.ResponseWriter, r *http.Request) {
 }
 
 func respondHost(w http.ResponseWriter, r *http.Request, h client.Host, err error) {
-	httpapi.Reply(w, r, client.HostResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h}, err)
+	serve.Reply(w, r, client.HostResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h}, err)
 }

@@ -28,12 +28,21 @@ type Cursor struct {
 	Pending bool `json:",omitempty"`
 }
 
-func (c Cursor) String() string {
-	b, err := json.Marshal(c)
+func (c Cursor) String() string { return EncodeCursor(c) }
+
+// EncodeCursor encodes a position in a list, which consists of times, strings and flags.
+func EncodeCursor(position any) string {
+	b, err := json.Marshal(position)
 	if err != nil {
-		panic(err) // these fields always encode
+		panic(err) // such fields always encode
 	}
 	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+// DecodeCursor reverses EncodeCursor, and reports whether the cursor was well formed.
+func DecodeCursor(given string, position any) bool {
+	b, err := base64.RawURLEncoding.DecodeString(given)
+	return err == nil && json.Unmarshal(b, position) == nil
 }
 
 // ParsePage returns the page size and the cursor of a list request.
@@ -42,11 +51,7 @@ func ParsePage(r *http.Request) (limit int, after Cursor, err error) {
 		return 0, after, err
 	}
 	if given := r.URL.Query().Get("cursor"); given != "" {
-		b, err := base64.RawURLEncoding.DecodeString(given)
-		if err == nil {
-			err = json.Unmarshal(b, &after)
-		}
-		if err != nil || after.ID == "" || after.At.IsZero() {
+		if !DecodeCursor(given, &after) || after.ID == "" || after.At.IsZero() {
 			return 0, after, fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"time"
@@ -31,27 +32,15 @@ func RequestID(r *http.Request) string { return logs.RequestID(r.Context()) }
 
 // ResponseID returns the request ID given in the body, or else a generated one.
 func ResponseID(r *http.Request, given string) string {
-	if given != "" {
-		return given
-	}
-	if own := RequestID(r); own != "" {
-		return own
+	if known := cmp.Or(given, RequestID(r)); known != "" {
+		return known
 	}
 	return id.New("req-")
 }
 
 // Respond sends err, or an envelope with no data.
 func Respond(w http.ResponseWriter, r *http.Request, id string, err error) {
-	Reply(w, r, cubeapi.OK(ResponseID(r, id)), err)
-}
-
-// Reply sends err, or body as JSON.
-func Reply(w http.ResponseWriter, r *http.Request, body any, err error) {
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	serve.WriteJSON(w, http.StatusOK, body)
+	serve.Reply(w, r, cubeapi.OK(ResponseID(r, id)), err)
 }
 
 // Clip shortens an error message to the length that a row stores.
@@ -59,3 +48,11 @@ func Clip(s string) string { return fault.Clip(s, maxStoredError) }
 
 // Timestamp formats a time for a response.
 func Timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// OptionalTimestamp is Timestamp, but empty for the zero time.
+func OptionalTimestamp(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return Timestamp(t)
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -31,7 +32,7 @@ func (svc *Service) serveInfo(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	resp, err := svc.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false")
 	resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // info describes a sandbox from its row and, with inspect, from what its host reports now.

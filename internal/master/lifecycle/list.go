@@ -2,8 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
@@ -17,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -65,11 +64,7 @@ func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 		}
 	}
 	if given := q.Get("cursor"); given != "" {
-		b, err := base64.RawURLEncoding.DecodeString(given)
-		if err == nil {
-			err = json.Unmarshal(b, &f.After)
-		}
-		if err != nil || f.After.ID == "" || f.After.At.IsZero() {
+		if !httpapi.DecodeCursor(given, &f.After) || f.After.ID == "" || f.After.At.IsZero() {
 			return f, "", fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 		}
 	}
@@ -91,11 +86,7 @@ func parseOrder(q url.Values, f *sandboxdb.Filter) (err error) {
 
 // cursorAfter returns the cursor of the page that follows s.
 func cursorAfter(s sandbox.Sandbox) string {
-	b, err := json.Marshal(sandboxdb.Place{At: s.CreatedAt, ID: s.ID})
-	if err != nil {
-		panic(err) // a time and a string always encode
-	}
-	return base64.RawURLEncoding.EncodeToString(b)
+	return httpapi.EncodeCursor(sandboxdb.Place{At: s.CreatedAt, ID: s.ID})
 }
 
 // serveList returns a page of sandboxes, ordered by creation so that a cursor stays valid while
@@ -125,7 +116,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	for _, s := range page {
 		resp.Data = append(resp.Data, sandboxView(s, nameOf(s.Tenant)))
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // filteredTemplate returns the ID that a list's template_id means. An ID also matches a deleted

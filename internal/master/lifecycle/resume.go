@@ -36,10 +36,7 @@ func (svc *Service) serveResume(w http.ResponseWriter, r *http.Request) {
 
 func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req client.ResumeRequest, unknown []string, err error) {
 	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
-	}
-	if err == nil {
-		err = spec.CheckTimeout(req.Timeout)
+		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckTimeout(req.Timeout))
 	}
 	if err == nil && req.Reason != "" && req.Reason != cubeapi.ReasonTraffic {
 		err = fault.New(fault.InvalidInput, "reason %.64q: must be %s or empty", req.Reason, cubeapi.ReasonTraffic)

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -20,10 +21,7 @@ func (svc *Service) serveRollback(w http.ResponseWriter, r *http.Request) {
 	var req client.RollbackRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
-	}
-	if err == nil {
-		err = spec.CheckSnapshotID(req.SnapshotID)
+		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckSnapshotID(req.SnapshotID))
 	}
 	var s sandbox.Sandbox
 	if err == nil {

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -61,10 +62,7 @@ func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	var req client.SnapshotRequest
 	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
 	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
-	}
-	if err == nil {
-		err = spec.CheckRequestID(req.RequestID)
+		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
 	}
 	if err == nil && (len(req.Name) > maxSnapshotName || !spec.IsName(req.Name)) {
 		err = fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, maxSnapshotName)
@@ -222,7 +220,7 @@ func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	for _, n := range list {
 		resp.Data = append(resp.Data, snapshotView(n, nameOf(n.Tenant)))
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveSnapshotInfo(w http.ResponseWriter, r *http.Request) {
@@ -253,7 +251,7 @@ func (svc *Service) serveSnapshotDelete(w http.ResponseWriter, r *http.Request) 
 	}
 	resp := cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
 	resp.Warnings = warnings
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // DeleteSnapshot deletes a snapshot. If its host cannot remove it now, hostErr is the cause and the

@@ -25,14 +25,10 @@ func (svc *Service) respondSandbox(w http.ResponseWriter, r *http.Request, id st
 }
 
 func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {
-	end := ""
-	if !s.ExpiresAt.IsZero() {
-		end = httpapi.Timestamp(s.ExpiresAt)
-	}
 	l := s.Life
 	view := client.Sandbox{
 		Generation: int64(l.Generation), Timeout: spec.NoTimeout, OnTimeout: string(l.OnTimeout), AutoResume: l.AutoResume, Driver: l.Driver, SnapshotID: string(l.Snapshot), Memory: l.WithMemory, SavedBytes: l.KeptBytes,
-		EndAt: end, SandboxID: string(s.ID), Tenant: tenant, Status: cubeapi.SandboxStatus.Word(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
+		EndAt: httpapi.OptionalTimestamp(s.ExpiresAt), SandboxID: string(s.ID), Tenant: tenant, Status: cubeapi.SandboxStatus.Word(s.State), HostID: string(s.HostID), TemplateID: string(s.TemplateID), SandboxIP: s.IP,
 		MilliCPU: s.Resources.MilliCPU, MemBytes: s.Resources.MemBytes, DiskBytes: s.Resources.DiskBytes, Labels: s.Metadata, Reason: s.Reason, CreatedAt: httpapi.Timestamp(s.CreatedAt),
 	}
 	view.NamedVolumes = spec.NamedVolumes(s)

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -32,7 +33,7 @@ func (svc Service) serveLookup(w http.ResponseWriter, r *http.Request) {
 	case !strings.ContainsFunc(text, func(r rune) bool { return r > '~' }): // IDs and names are ASCII, as are MySQL's columns for them
 		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.LookupMatch, error) { return svc.lookup(r.Context(), tx, text) })
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // matches collects the results of the reads of a lookup.

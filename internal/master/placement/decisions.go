@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -155,7 +156,7 @@ func affinityView(a *scheduler.Affinity) *client.AffinityTerms {
 
 func (pl *Placer) serveDecisions(w http.ResponseWriter, r *http.Request) {
 	list, err := pl.decisionsOf(r.Context(), r.URL.Query().Get("sandbox_id"))
-	httpapi.Reply(w, r, client.DecisionsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list}, err)
+	serve.Reply(w, r, client.DecisionsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list}, err)
 }
 
 func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]client.Decision, error) {

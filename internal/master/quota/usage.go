@@ -17,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
@@ -45,7 +46,7 @@ func (rep Reporter) serveUsage(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	resp, err := store.Read(ctx, rep.DB, func(tx *store.Tx) (client.TenantUsageResponse, error) { return rep.report(ctx, tx, r.URL.Query()) })
 	resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func parseRange(q url.Values, now time.Time) (from, to time.Time, err error) {

@@ -33,7 +33,7 @@ func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
 		})
 	}
 	svc.nameOwners(r.Context(), &resp.Template)
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // setAlias sets or clears a template's alias, taking it from another template if necessary. Only a

@@ -75,7 +75,7 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 		resp.Job = &client.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
 		return err
 	})
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 const receiptTimeout = 2 * time.Minute

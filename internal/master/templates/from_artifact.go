@@ -69,7 +69,7 @@ func (svc *Service) serveTemplateCreate(w http.ResponseWriter, r *http.Request) 
 		resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), j.Request)...)
 	}
 	svc.nameOwners(r.Context(), &resp.Template)
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // createTemplate submits a job that starts at distribution, and waits for it. Crash recovery,

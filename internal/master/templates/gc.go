@@ -87,7 +87,7 @@ func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // sweepGC runs the periodic garbage collection if it is due. It finds what jobs leave behind when

@@ -38,7 +38,7 @@ func (svc *Service) serveReport(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = svc.report(r.Context(), template.JobID(r.PathValue("job_id")), rep)
 	}
-	httpapi.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
+	serve.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
 }
 
 func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.JobReport) error {

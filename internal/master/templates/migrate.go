@@ -54,7 +54,7 @@ func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
 			resp.Job = jobView(j)
 		}
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // serveMigrateJob is serveJob restricted to migrations.

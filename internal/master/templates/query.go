@@ -68,7 +68,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 		page[i] = &resp.Data[i]
 	}
 	svc.nameOwners(r.Context(), page...)
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {

@@ -56,7 +56,7 @@ func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
 			resp.Job = jobView(j)
 		}
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func checkRedo(r *client.RedoRequest) error {

@@ -29,7 +29,7 @@ func (svc *Service) serveShare(w http.ResponseWriter, r *http.Request) {
 		})
 	}
 	svc.nameOwners(r.Context(), &resp.Template)
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // setShared shares a template or stops sharing it. The call is idempotent.

@@ -69,7 +69,7 @@ func (svc *Service) serveTags(w http.ResponseWriter, r *http.Request, change tag
 			return err
 		})
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func assignTags(ctx context.Context, tx *store.Tx, req client.TagRequest) error {

@@ -25,7 +25,7 @@ func (svc *Service) serveGetUpload(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
 	defer cancel()
 	u, err := svc.Center.GetUpload(ctx, callerTenant(ctx), ref)
-	httpapi.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
+	serve.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
 }
 
 // servePutUpload streams the body to the template center, which asks for it only after it has
@@ -41,7 +41,7 @@ func (svc *Service) servePutUpload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	u, err := svc.Center.PutUpload(r.Context(), callerTenant(r.Context()), ref, r.Body, r.ContentLength)
-	httpapi.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
+	serve.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
 }
 
 // checkUploads fails unless the tenant has every upload. Call it in the transaction that adds the
@@ -62,7 +62,7 @@ func (svc *Service) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
 	defer cancel()
 	limits, err := svc.Center.UploadLimits(ctx, callerTenant(ctx))
-	httpapi.Reply(w, r, client.UploadLimitsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Limits: limits}, err)
+	serve.Reply(w, r, client.UploadLimitsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Limits: limits}, err)
 }
 
 var uploadedImageForm = lazyregexp.New(`^` + client.UploadRefPrefix + `[\w./:-]{1,200}@(sha256:[0-9a-f]{64})$`)

@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 )
@@ -31,9 +32,7 @@ var keyIDForm = regexp.MustCompile(`^key-[0-9a-f]{12}$`)
 
 func viewKey(k tenantdb.Key, tenant string, now time.Time) client.Key {
 	out := client.Key{ID: k.ID, Tenant: tenant, Role: string(k.Role), Name: k.Name, User: k.User, Status: client.KeyActive, CreatedAt: httpapi.Timestamp(k.CreatedAt)}
-	if !k.ExpiresAt.IsZero() {
-		out.ExpiresAt = httpapi.Timestamp(k.ExpiresAt)
-	}
+	out.ExpiresAt = httpapi.OptionalTimestamp(k.ExpiresAt)
 	switch {
 	case !k.RevokedAt.IsZero():
 		out.Status, out.RevokedAt = client.KeyRevoked, httpapi.Timestamp(k.RevokedAt)
@@ -45,7 +44,7 @@ func viewKey(k tenantdb.Key, tenant string, now time.Time) client.Key {
 
 func respondKey(w http.ResponseWriter, r *http.Request, requestID string, k client.Key, err error) {
 	w.Header().Set("Cache-Control", "no-store")
-	httpapi.Reply(w, r, client.KeyResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Key: &k}, err)
+	serve.Reply(w, r, client.KeyResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Key: &k}, err)
 }
 
 func (svc *Service) checkKeyRequest(req client.KeyCreateRequest) error {
@@ -140,7 +139,7 @@ func (svc *Service) serveKeyList(w http.ResponseWriter, r *http.Request) {
 	if len(resp.Data) > limit {
 		resp.Data, resp.Next = resp.Data[:limit], resp.Data[limit-1].ID
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) listKeys(ctx context.Context, tx *store.Tx, tenant, after string, limit int) ([]client.Key, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/workspace"
@@ -22,14 +23,12 @@ import (
 
 func (svc *Service) view(t tenantdb.Tenant) client.Tenant {
 	out := client.Tenant{ID: t.ID, Name: t.Slug, Operator: t.ID == svc.operatorID, Grants: client.TenantGrants(t.Grants), Quota: client.TenantQuota(t.Quota)}
-	if !t.CreatedAt.IsZero() {
-		out.CreatedAt = httpapi.Timestamp(t.CreatedAt)
-	}
+	out.CreatedAt = httpapi.OptionalTimestamp(t.CreatedAt)
 	return out
 }
 
 func (svc *Service) respond(w http.ResponseWriter, r *http.Request, requestID string, t tenantdb.Tenant, err error) {
-	httpapi.Reply(w, r, client.TenantResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Tenant: new(svc.view(t))}, err)
+	serve.Reply(w, r, client.TenantResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Tenant: new(svc.view(t))}, err)
 }
 
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
@@ -107,7 +106,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	for _, t := range list {
 		resp.Data = append(resp.Data, svc.view(t))
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 // afterOperator is the cursor of a page that ends with the operator's tenant. It sorts before every ID.

@@ -8,6 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 func (svc *Service) serveWhoAmI(w http.ResponseWriter, r *http.Request) {
@@ -16,5 +17,5 @@ func (svc *Service) serveWhoAmI(w http.ResponseWriter, r *http.Request) {
 	if key := auth.APIKeyOf(r.Header); key != "" {
 		caller.KeyID = auth.KeyID(key)
 	}
-	httpapi.Reply(w, r, client.CallerResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Caller: caller}, nil)
+	serve.Reply(w, r, client.CallerResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Caller: caller}, nil)
 }

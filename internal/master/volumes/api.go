@@ -67,7 +67,7 @@ func view(v sandbox.Volume, tenant string) client.NamedVolume {
 func respond(w http.ResponseWriter, r *http.Request, requestID string, v sandbox.Volume, err error, warnings ...string) {
 	resp := client.VolumeResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Volume: new(view(v, auth.PrincipalOf(r.Context()).TenantName))}
 	resp.Warnings = warnings
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
@@ -148,7 +148,7 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	for _, v := range list {
 		resp.Data = append(resp.Data, view(v, nameOf(v.Tenant)))
 	}
-	httpapi.Reply(w, r, resp, err)
+	serve.Reply(w, r, resp, err)
 }
 
 func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
