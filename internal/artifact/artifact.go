@@ -156,7 +156,9 @@ func (d *Dir) copy(ctx context.Context, key, path string) (err error) {
 	return os.Remove(path)
 }
 
-// readerWith ends a copy with its context.
+// ReaderWith returns a reader that fails once ctx has ended, which ends a copy.
+func ReaderWith(ctx context.Context, r io.Reader) io.Reader { return readerWith{ctx, r} }
+
 type readerWith struct {
 	ctx context.Context
 	r   io.Reader

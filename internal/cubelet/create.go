@@ -68,18 +68,7 @@ func (s *Instance) cleaningUp(c *Cubelet) bool {
 // startCreate runs the create in the background. Several callers may wait for it, so it has its own
 // context, which ends on timeout, delete, shutdown or when the last caller leaves.
 func (c *Cubelet) startCreate(ctx context.Context, s *Instance) {
-	opCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit())
-	opCtx, abort := context.WithCancelCause(opCtx)
-	c.mu.Lock()
-	s.abort = abort
-	if s.removing {
-		abort(errDeleted)
-	}
-	c.mu.Unlock()
-	stopAfter := context.AfterFunc(c.baseCtx, func() { abort(errStopping) })
-	c.wg.Go(func() {
-		defer cancel()
-		defer stopAfter()
+	c.goOperation(ctx, s, c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(opCtx context.Context) {
 		start := time.Now()
 		s.opMu.Lock()
 		err := c.timed(s, "total", func() error { return c.runCreate(opCtx, s) })
@@ -91,6 +80,25 @@ func (c *Cubelet) startCreate(ctx context.Context, s *Instance) {
 			c.metrics.create.Observe(time.Since(start).Seconds())
 		}
 		c.finishCreate(opCtx, s, err)
+	})
+}
+
+// goOperation runs do in the background. Its context outlives ctx, and ends after limit, on a
+// delete of s, on shutdown or when s.abort is called.
+func (c *Cubelet) goOperation(ctx context.Context, s *Instance, limit time.Duration, do func(opCtx context.Context)) {
+	opCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	opCtx, abort := context.WithCancelCause(opCtx)
+	c.mu.Lock()
+	s.abort = abort
+	if s.removing {
+		abort(errDeleted)
+	}
+	c.mu.Unlock()
+	stopAfter := context.AfterFunc(c.baseCtx, func() { abort(errStopping) })
+	c.wg.Go(func() {
+		defer cancel()
+		defer stopAfter()
+		do(opCtx)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
@@ -50,11 +51,8 @@ func (c *Cubelet) requestTransitionLocked(id string, phase journal.Phase, genera
 		return s, nil, false, fault.New(fault.StaleGeneration, "sandbox %s is %s in generation %d; a different transition needs a newer generation", id, s.state, current)
 	case s.state == target && phase != journal.RollingBack:
 		return s, c.beginTransitionLocked(s, phase, generation), true, nil // only the generation changes
-	}
-	for _, allowed := range from {
-		if s.state == allowed {
-			return s, c.beginTransitionLocked(s, phase, generation), true, nil
-		}
+	case slices.Contains(from, s.state):
+		return s, c.beginTransitionLocked(s, phase, generation), true, nil
 	}
 	return s, nil, false, fault.New(fault.SandboxNotReady, "sandbox %s is %s %s", id, s.state, s.reason)
 }
@@ -69,18 +67,7 @@ func (c *Cubelet) beginTransitionLocked(s *Instance, phase journal.Phase, genera
 // runTransition runs do in the background and completes t with its result. The transition continues
 // if its caller leaves; a timeout, a delete or a shutdown aborts it.
 func (c *Cubelet) runTransition(ctx context.Context, s *Instance, t *transition, limit time.Duration, do func(context.Context) error) {
-	opCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
-	opCtx, abort := context.WithCancelCause(opCtx)
-	c.mu.Lock()
-	s.abort = abort
-	if s.removing {
-		abort(errDeleted)
-	}
-	c.mu.Unlock()
-	stopAfter := context.AfterFunc(c.baseCtx, func() { abort(errStopping) })
-	c.wg.Go(func() {
-		defer cancel()
-		defer stopAfter()
+	c.goOperation(ctx, s, limit, func(opCtx context.Context) {
 		err := do(opCtx)
 		if err != nil {
 			c.log.WarnContext(opCtx, "sandbox transition failed", slog.String("sandbox_id", s.id), slog.String("way", string(t.phase)), slog.Int64("generation", t.generation), slog.String("error", err.Error()))

@@ -54,7 +54,7 @@ func (c *Center) withLayer(ctx context.Context, a template.Artifact, use func(wr
 
 // scratchFile returns a file without a name in the work directory, if that has room for size bytes.
 func (c *Center) scratchFile(ctx context.Context, size int64) (*os.File, error) {
-	if err := c.scratchRoom(ctx, size); err != nil {
+	if err := c.scratchRoom(ctx, "upload", size); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(rootfs.Target(c.cfg.TemplateCenter.WorkDir, rand.Text()), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)

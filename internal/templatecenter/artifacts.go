@@ -1,6 +1,7 @@
 package templatecenter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -83,10 +84,7 @@ func (c *Center) admitted(r *http.Request) (a template.Artifact, err error) {
 	if err := template.CheckID(id); err != nil {
 		return a, err
 	}
-	given := r.Header.Get(cubeapi.HeaderArtifactToken)
-	if given == "" {
-		given = r.URL.Query().Get("token")
-	}
+	given := cmp.Or(r.Header.Get(cubeapi.HeaderArtifactToken), r.URL.Query().Get("token"))
 	if given == "" {
 		return a, fault.New(fault.TokenRejected, "download of artifact %s", id)
 	}

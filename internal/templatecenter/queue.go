@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -436,10 +437,7 @@ func (q *queue) giveBack(ctx context.Context, c claim) bool {
 // forgetBegun drops what was handed over of jobs that wait no more.
 func (q *queue) forgetBegun(ctx context.Context) error {
 	q.mu.Lock()
-	ids := make([]template.JobID, 0, len(q.handed))
-	for id := range q.handed {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(q.handed))
 	q.mu.Unlock()
 	still, err := store.Read(ctx, q.c.db, func(tx *store.Tx) ([]template.Job, error) { return templatedb.StillQueued(ctx, tx, ids) })
 	if err != nil {

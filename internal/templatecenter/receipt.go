@@ -50,18 +50,9 @@ func (c *Center) serveReceipt(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Center) giveReceipt(w http.ResponseWriter, r *http.Request, id string) error {
-	if err := template.CheckID(id); err != nil {
-		return err
-	}
-	if _, err := c.bytes(); err != nil {
-		return err
-	}
-	a, found, err := c.row(r.Context(), template.ArtifactID(id))
+	a, err := c.rowOf(r.Context(), id)
 	if err != nil {
 		return err
-	}
-	if !found {
-		return fault.New(fault.ArtifactNotFound, "artifact %q", id)
 	}
 	data, info, err := c.openBytes(r.Context(), receiptKey(a.ID))
 	if err != nil {

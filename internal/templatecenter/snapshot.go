@@ -18,7 +18,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -70,7 +69,7 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 		return err
 	}
 	defer root.Close()
-	layer, err := l.add(&checkedReader{in: root, check: func() error { return c.workRoom(ctx, client.SnapshotRefPrefix+string(id)) }}, types.OCIUncompressedLayer)
+	layer, err := l.add(&checkedReader{in: root, check: func() error { return c.scratchRoom(ctx, client.SnapshotRefPrefix+string(id), checkEvery) }}, types.OCIUncompressedLayer)
 	if err != nil {
 		return err
 	}
@@ -115,21 +114,6 @@ const (
 	checkEvery  = 8 << 20
 	workReserve = 256 << 20 // the database may be on the same disk
 )
-
-// workRoom returns fault.DiskFull unless the work directory can take the next part of a root.
-func (c *Center) workRoom(ctx context.Context, ref string) error {
-	dir, free := c.cfg.TemplateCenter.WorkDir, c.free
-	if free == nil {
-		free = rootfs.FreeBytes
-	}
-	return rootfs.Room(ctx, c.cache, ref, dir, workReserve+checkEvery, func() (int64, error) {
-		n, err := free(dir)
-		if err != nil {
-			return 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")
-		}
-		return n, nil
-	})
-}
 
 // checkedReader calls check before every checkEvery bytes, and fails with it.
 type checkedReader struct {

@@ -65,7 +65,7 @@ func (c *Center) trySteps(ctx context.Context, j claim, req client.FromImageRequ
 	defer func() { err = errors.Join(err, inputs.close(), os.RemoveAll(spool)) }()
 	im, err := imagebuild.Build(ctx, imagebuild.Job{
 		Spec: *req.Build, Secrets: j.hand.secrets, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Dir: spool,
-		Room:   func(ctx context.Context) error { return c.workRoom(ctx, req.SourceImageRef) },
+		Room:   func(ctx context.Context) error { return c.scratchRoom(ctx, req.SourceImageRef, checkEvery) },
 		Inputs: inputs, Cache: stepCache{c, j.job.Tenant},
 		NewSandbox: func(ctx context.Context, root imagebuild.Root) (imagebuild.Sandbox, error) {
 			return c.newBuildSandbox(ctx, j, t, root)

@@ -103,11 +103,11 @@ func (c *Center) receiveUpload(ctx context.Context, u template.Upload, body io.R
 		return u, fault.New(fault.UploadTooLarge, "upload %s has %d bytes; the limit is %d MiB", u.Ref, u.Size, limit)
 	}
 	return c.storeUpload(ctx, u, func(file string) (string, error) {
-		if err := c.scratchRoom(ctx, u.Size); err != nil {
+		if err := c.scratchRoom(ctx, "upload", u.Size); err != nil {
 			return "", err
 		}
 		// Other uploads and builds fill the same disk meanwhile.
-		sum, size, err := save(ctx, file, &checkedReader{in: body, check: func() error { return c.scratchRoom(ctx, 0) }}, u.Size)
+		sum, size, err := save(ctx, file, &checkedReader{in: body, check: func() error { return c.scratchRoom(ctx, "upload", 0) }}, u.Size)
 		switch want, addressed := strings.CutPrefix(u.Ref, template.DigestPrefix); {
 		case errors.Is(err, fault.DiskFull):
 			return "", fault.New(fault.DiskFull, "upload %s: templatecenter.work_dir is full", u.Ref)
@@ -122,13 +122,13 @@ func (c *Center) receiveUpload(ctx context.Context, u template.Upload, body io.R
 	})
 }
 
-// scratchRoom returns fault.DiskFull unless the work directory can take size more bytes.
-func (c *Center) scratchRoom(ctx context.Context, size int64) error {
+// scratchRoom returns fault.DiskFull unless the work directory can take size more bytes for ref.
+func (c *Center) scratchRoom(ctx context.Context, ref string, size int64) error {
 	dir, free := c.cfg.TemplateCenter.WorkDir, c.free
 	if free == nil {
 		free = rootfs.FreeBytes
 	}
-	return rootfs.Room(ctx, c.cache, "upload", dir, workReserve+size, func() (int64, error) {
+	return rootfs.Room(ctx, c.cache, ref, dir, workReserve+size, func() (int64, error) {
 		n, err := free(dir)
 		if err != nil {
 			return 0, fault.Wrap(fault.DataDirUnusable, err, "templatecenter.work_dir")

@@ -126,21 +126,8 @@ func (c *Center) stat(ctx context.Context, id string, verify bool) (s cubeapi.TC
 // sumOf reads data to its end.
 func sumOf(ctx context.Context, data io.Reader) (sum string, size int64, err error) {
 	h := sha256.New()
-	size, err = io.Copy(h, untilDone{ctx, data})
+	size, err = io.Copy(h, artifact.ReaderWith(ctx, data))
 	return hex.EncodeToString(h.Sum(nil)), size, err
-}
-
-// untilDone ends a copy with its context.
-type untilDone struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (r untilDone) Read(b []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.r.Read(b)
 }
 
 // serveMove makes the store have an artifact's bytes that are in the directory
@@ -157,7 +144,12 @@ func (c *Center) serveMove(w http.ResponseWriter, r *http.Request) {
 
 // move copies the bytes to the store. Those of before go once the row says that
 // they are in the store: until then both are there. It may be asked again.
-func (c *Center) move(ctx context.Context, id string) (s cubeapi.TCArtifactAnswer, err error) {
+func (c *Center) move(ctx context.Context, id string) (cubeapi.TCArtifactAnswer, error) {
+	return c.withReady(ctx, id, c.moveLocked)
+}
+
+// withReady calls do with the row of a ready artifact, under the lock of its bytes.
+func (c *Center) withReady(ctx context.Context, id string, do func(context.Context, template.Artifact) (cubeapi.TCArtifactAnswer, error)) (s cubeapi.TCArtifactAnswer, err error) {
 	a, err := c.rowOf(ctx, id)
 	if err != nil {
 		return s, err
@@ -169,7 +161,7 @@ func (c *Center) move(ctx context.Context, id string) (s cubeapi.TCArtifactAnswe
 		if a.State != template.ArtifactReady {
 			return fault.New(fault.StateConflict, "artifact %s is %s", a.ID, a.State)
 		}
-		s, err = c.moveLocked(ctx, a)
+		s, err = do(ctx, a)
 		return err
 	})
 	if err == nil && !locked {
@@ -264,24 +256,9 @@ func (c *Center) upload(r *http.Request) (s cubeapi.TCArtifactAnswer, err error)
 	if err != nil {
 		return s, fault.Wrap(fault.InvalidInput, err, "field artifact_id")
 	}
-	a, err := c.rowOf(r.Context(), string(id))
-	if err != nil {
-		return s, err
-	}
-	locked, err := c.db.WithLock(r.Context(), lockOf(a.ID), moveWait, func(ctx context.Context) error {
-		if a, err = c.rowOf(ctx, string(id)); err != nil {
-			return err
-		}
-		if a.State != template.ArtifactReady {
-			return fault.New(fault.StateConflict, "artifact %s is %s", a.ID, a.State)
-		}
-		s, err = c.uploadLocked(ctx, form, a)
-		return err
+	return c.withReady(r.Context(), string(id), func(ctx context.Context, a template.Artifact) (cubeapi.TCArtifactAnswer, error) {
+		return c.uploadLocked(ctx, form, a)
 	})
-	if err == nil && !locked {
-		err = fault.New(fault.PeerUnavailable, "artifact %s is being built or removed", a.ID)
-	}
-	return s, err
 }
 
 // nextPart returns the next part of a form, which must have one of the names.

@@ -80,11 +80,7 @@ func (g *Group) stat(controller, key string) int64 {
 
 // number reads a file that holds one; 0 when there is none.
 func (g *Group) number(controller, file string) int64 {
-	b, err := os.ReadFile(filepath.Join(g.folder(controller), file))
-	if err != nil {
-		return 0
-	}
-	n, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64) // "max" is no number
+	n, _ := strconv.ParseInt(read(g.folder(controller), file), 10, 64) // "max" is no number
 	return n
 }
 

@@ -2,7 +2,6 @@ package guestclient
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"strings"
 	"syscall"
@@ -18,11 +17,7 @@ const startTag = "start"
 
 // Start starts a process as user and returns its event stream.
 func (g *Client) Start(ctx context.Context, m *envdpb.StartRequest, user string) (*connect.ServerStreamForClient[envdpb.StartResponse], error) {
-	r := connect.NewRequest(m)
-	if user != "" {
-		r.Header().Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user+":")))
-	}
-	stream, err := g.rpc.Start(ctx, r)
+	stream, err := g.rpc.Start(ctx, requestAs(user, m))
 	return stream, RPCFault(err)
 }
 

@@ -57,7 +57,3 @@ func withTables(size int64) int64 {
 	const least = 2 << 20
 	return (size + size/16 + least) &^ 4095
 }
-
-// Detach unmounts what is at target and removes the directory; one that is not
-// mounted is only removed.
-func Detach(target string) error { return detach(target) }

@@ -68,7 +68,7 @@ func (t *Table) Release(name string) error {
 	if busy {
 		return nil
 	}
-	if err := detach(filepath.Join(t.dir, name)); err != nil {
+	if err := Detach(filepath.Join(t.dir, name)); err != nil {
 		t.ref(name, 1)
 		return err
 	}
@@ -95,7 +95,7 @@ func (t *Table) Sweep() error {
 			continue
 		}
 		// Files that something else put there are no reason to fail.
-		if err := detach(filepath.Join(t.dir, e.Name())); !errors.Is(err, unix.ENOTEMPTY) {
+		if err := Detach(filepath.Join(t.dir, e.Name())); !errors.Is(err, unix.ENOTEMPTY) {
 			errs = append(errs, err)
 		}
 	}
@@ -179,9 +179,9 @@ func loop(image *os.File, path string, flags uint32) (*os.File, error) {
 	}
 }
 
-// detach unmounts target and removes its directory; one that is not mounted is
+// Detach unmounts target and removes its directory; one that is not mounted is
 // only removed. A sandbox that is just dying may hold it for a moment.
-func detach(target string) error {
+func Detach(target string) error {
 	var err error
 	retry := backoff.New(time.Millisecond, 50*time.Millisecond)
 	for range 100 { // about 5 s in total
