@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -100,10 +101,5 @@ func checkPermit(p permit, asked time.Time) error {
 
 // isAny reports whether err has one of the codes.
 func isAny(err error, codes ...*fault.Code) bool {
-	for _, code := range codes {
-		if errors.Is(err, code) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(codes, func(code *fault.Code) bool { return errors.Is(err, code) })
 }

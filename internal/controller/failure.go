@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -36,9 +37,7 @@ func nodeFailure(e *nodelink.Error) failure {
 	if !codeForm.MatchString(f.Code) {
 		f.Code = fault.NodeFailed.Name
 	}
-	if f.Message == "" {
-		f.Message = "the Node gave no details"
-	}
+	f.Message = cmp.Or(f.Message, "the Node gave no details")
 	return f
 }
 

@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"maps"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/images"
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
@@ -19,11 +20,7 @@ func (c *Cubelet) RemoveArtifact(ctx context.Context, id string) error {
 	}
 	c.mu.Lock()
 	c.removeStartsLocked(func(k *cachedStart) bool { return k.artifact == id })
-	for s := range c.warm.demand {
-		if s.artifact == id {
-			delete(c.warm.demand, s)
-		}
-	}
+	maps.DeleteFunc(c.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
 	c.mu.Unlock()
 	if !c.evictWarm(ctx.Done(), "the template is being removed", func(e journal.Spec) bool { return e.ArtifactID == id }) {
 		return ctx.Err()

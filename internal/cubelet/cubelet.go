@@ -13,10 +13,12 @@ package cubelet
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	goruntime "runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -226,9 +228,5 @@ func (c *Cubelet) Run(ctx context.Context) error {
 func (c *Cubelet) instances() []*Instance {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	list := make([]*Instance, 0, len(c.sandboxes))
-	for _, s := range c.sandboxes {
-		list = append(list, s)
-	}
-	return list
+	return slices.AppendSeq(make([]*Instance, 0, len(c.sandboxes)), maps.Values(c.sandboxes))
 }

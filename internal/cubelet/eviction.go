@@ -3,6 +3,7 @@ package cubelet
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
@@ -91,11 +92,7 @@ func (c *Cubelet) evictWarm(done <-chan struct{}, reason string, match func(jour
 func (c *Cubelet) shrinkWarm(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for s, d := range c.warm.demand {
-		if d.floor == 0 && now.Sub(d.last) > demandRetention {
-			delete(c.warm.demand, s)
-		}
-	}
+	maps.DeleteFunc(c.warm.demand, func(_ shape, d demand) bool { return d.floor == 0 && now.Sub(d.last) > demandRetention })
 	keep := poolTargets(c.warm.demand, now, c.cfg.Cubelet.Warm)
 	for _, w := range c.warm.instances {
 		if w.removing {

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -19,12 +20,7 @@ var ownPrefixes = []string{"kubernetes.io/", "topology.kubernetes.io/", "cube.cl
 // ReservedLabel reports whether a key means something to the system itself, so
 // that nobody may set it by hand.
 func ReservedLabel(key string) bool {
-	for _, p := range ownPrefixes {
-		if strings.HasPrefix(key, p) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ownPrefixes, func(p string) bool { return strings.HasPrefix(key, p) })
 }
 
 // CheckLabels refuses labels that no selector could name.

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
@@ -32,10 +33,7 @@ func (d Domain) Wildcard() bool { return strings.HasPrefix(string(d), "*.") }
 
 // In reports whether one of the patterns matches d.
 func (d Domain) In(patterns []Domain) bool {
-	for _, p := range patterns {
-		if p == d || p.Wildcard() && strings.HasSuffix(string(d), string(p[1:])) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(patterns, func(p Domain) bool {
+		return p == d || p.Wildcard() && strings.HasSuffix(string(d), string(p[1:]))
+	})
 }

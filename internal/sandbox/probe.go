@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"strings"
@@ -66,9 +67,7 @@ func (p *Probe) Defaults() {
 	set(&p.Timeout, probeTimeout)
 	set(&p.Period, min(probePeriod, p.Timeout))
 	set(&p.TryTimeout, min(probeTry, p.Timeout))
-	if p.Successes == 0 {
-		p.Successes = 1
-	}
+	p.Successes = cmp.Or(p.Successes, 1)
 	if p.Failures == 0 && p.Period > 0 {
 		p.Failures = int(min(maxProbeCount, (p.Timeout+p.Period-1)/p.Period))
 	}

@@ -250,9 +250,7 @@ func (s *Scheduler) compileLimits(c Config, f *faults) {
 		}
 	}
 	l.Masters = max(1, l.Masters)
-	if l.SandboxShare == 0 {
-		l.SandboxShare = 1
-	}
+	l.SandboxShare = cmp.Or(l.SandboxShare, 1)
 	for _, kind := range slices.Sorted(maps.Keys(l.MaxByType)) {
 		if l.MaxByType[kind] < 0 {
 			f.bad("node_max_mvm_num_conf.%s %d: must not be negative", kind, l.MaxByType[kind])

@@ -195,8 +195,7 @@ func (r *Rules) check(in *reader) {
 
 // leaves takes the fault of a part apart.
 func leaves(err error) []error {
-	var whole *fault.Error
-	if errors.As(err, &whole) {
+	if whole, ok := errors.AsType[*fault.Error](err); ok {
 		err = whole.Cause
 	}
 	var list interface{ Unwrap() []error }

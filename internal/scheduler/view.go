@@ -400,12 +400,3 @@ func (v *View) Serves(kind string) bool {
 	_, ok := v.tags.get(tag{kind: tagType, value: kind})
 	return ok
 }
-
-// Holders returns how many hosts hold an artifact.
-func (v *View) Holders(artifact string) int {
-	s, _ := v.tags.get(tag{kind: tagArtifact, value: artifact})
-	if s == nil {
-		return 0
-	}
-	return s.n
-}

@@ -23,10 +23,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if err := errors.Join(sandbox.CheckID(r.GetSandboxId()), template.CheckID(r.GetArtifactId())); err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	hostname := r.GetHostname()
-	if hostname == "" {
-		hostname = r.GetSandboxId()
-	}
+	hostname := cmp.Or(r.GetHostname(), r.GetSandboxId())
 	res := r.GetResources()
 	if res.GetMilliCpu() <= 0 || res.GetMemBytes() < cubelet.MinMemBytes || r.GetWritableBytes() < cubelet.MinWritableBytes || res.GetDiskBytes() < 0 {
 		return nil, serve.GRPCError(fault.New(fault.InvalidInput, "sandbox %s: CPU must be positive, memory at least %d MiB, and the writable layer at least %d MiB", r.GetSandboxId(), cubelet.MinMemBytes>>20, cubelet.MinWritableBytes>>20))

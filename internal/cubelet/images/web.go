@@ -207,8 +207,7 @@ func refused(answer *http.Response, id string) error {
 
 // bare takes the URL out of a client's error: it may carry a token.
 func bare(err error) error {
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		return u.Err
 	}
 	return err

@@ -52,10 +52,7 @@ func conntrackUsage() (count, size int64, err error) {
 // flowFloor is how many flows a sandbox may always have open, begin at once, and
 // begin per minute. Closed ones stay for two minutes, so that is 4 times as many entries.
 func (p *Pool) flowFloor() int64 {
-	size := p.budget.size.Load()
-	if size == 0 {
-		size = usualTableSize
-	}
+	size := cmp.Or(p.budget.size.Load(), usualTableSize)
 	return max(minFlowFloor, size/16/int64(max(1, p.MaxSandboxes)))
 }
 

@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -202,12 +203,7 @@ func dump[T any](read func() ([]T, error)) (list []T, err error) {
 }
 
 func covers(list []netip.Prefix, ip netip.Addr) bool {
-	for _, d := range list {
-		if d.Contains(ip) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(list, func(d netip.Prefix) bool { return d.Contains(ip) })
 }
 
 // Create makes what Reserve chose, or answers ErrTaken.

@@ -109,12 +109,7 @@ var (
 )
 
 func within(ip netip.Prefix, nets []netip.Prefix) bool {
-	for _, n := range nets {
-		if n.Bits() <= ip.Bits() && n.Contains(ip.Addr()) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(nets, func(n netip.Prefix) bool { return n.Bits() <= ip.Bits() && n.Contains(ip.Addr()) })
 }
 
 // reduce drops what another entry covers: the kernel takes no set whose

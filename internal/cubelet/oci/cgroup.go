@@ -1,6 +1,7 @@
 package oci
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -17,9 +18,7 @@ func removeStrayCgroups(id string) error {
 	for line := range strings.Lines(string(b)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		hierarchy, own, _ := strings.Cut(rest, ":")
-		if hierarchy == "" {
-			hierarchy = "unified"
-		}
+		hierarchy = cmp.Or(hierarchy, "unified")
 		dir := filepath.Join(cgroupRoot, strings.TrimPrefix(hierarchy, "name="), own, id)
 		if _, absent := os.Stat(dir); absent == nil {
 			err = errors.Join(err, remove(dir))

@@ -113,9 +113,7 @@ func batchResponse(mode string, members []*member) client.SandboxBatchResponse {
 
 // newBatch validates a request and splits it into members.
 func (svc *Service) newBatch(ctx context.Context, req *client.SandboxBatchRequest) (*batch, error) {
-	if req.Mode == "" {
-		req.Mode = client.BatchAll
-	}
+	req.Mode = cmp.Or(req.Mode, client.BatchAll)
 	b := &batch{allOrNothing: req.Mode == client.BatchAll, rules: svc.Placer.Rules.Load()}
 	n := max(req.Count, len(req.Requests))
 	switch {

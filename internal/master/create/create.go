@@ -66,8 +66,7 @@ func (svc *Service) observeCreate(start time.Time, err error) {
 // respondCreateError sends a create's error. If no host was found, it includes which plugins
 // dropped how many hosts.
 func respondCreateError(w http.ResponseWriter, r *http.Request, err error) {
-	var u *unplaced
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*unplaced](err); ok {
 		serve.WriteErrorWith(w, r, err, u.view())
 		return
 	}

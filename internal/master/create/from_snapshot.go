@@ -50,9 +50,7 @@ func (p *plan) inherit() error {
 		policy := *r.Network
 		policy.AllowPublicTraffic, r.Network = was.Network.AllowPublicTraffic, &policy
 	}
-	if r.Timeout == nil {
-		r.Timeout = was.Timeout
-	}
+	r.Timeout = cmp.Or(r.Timeout, was.Timeout)
 	r.OnTimeout, r.Driver, r.InstanceType = cmp.Or(r.OnTimeout, was.OnTimeout), cmp.Or(r.Driver, p.from.Driver), cmp.Or(r.InstanceType, was.InstanceType)
 	r.AutoResume, r.Secure = r.AutoResume || was.AutoResume, cmp.Or(r.Secure, was.Secure)
 	r.Envs, r.Annotations = overlay(was.Envs, r.Envs), overlay(was.Annotations, r.Annotations)

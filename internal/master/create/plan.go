@@ -317,12 +317,8 @@ func mergeNetwork(t, r *client.NetworkConfig) *client.NetworkConfig {
 		return cmp.Or(r, t)
 	}
 	all := *t
-	if r.AllowInternetAccess != nil {
-		all.AllowInternetAccess = r.AllowInternetAccess
-	}
-	if r.AllowPublicTraffic != nil {
-		all.AllowPublicTraffic = r.AllowPublicTraffic
-	}
+	all.AllowInternetAccess = cmp.Or(r.AllowInternetAccess, all.AllowInternetAccess)
+	all.AllowPublicTraffic = cmp.Or(r.AllowPublicTraffic, all.AllowPublicTraffic)
 	all.MaskRequestHost = cmp.Or(r.MaskRequestHost, t.MaskRequestHost)
 	all.AllowOut, all.DenyOut = slices.Concat(t.AllowOut, r.AllowOut), slices.Concat(t.DenyOut, r.DenyOut)
 	return &all

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -81,9 +82,7 @@ func (svc *Service) finishSnapshot(ctx context.Context, n sandbox.Snapshot, made
 			return err
 		}
 		next.Bytes, next.WithMemory = made.GetSizeBytes(), made.GetWithMemory()
-		if made.GetDriver() != "" {
-			next.Driver = made.GetDriver()
-		}
+		next.Driver = cmp.Or(made.GetDriver(), next.Driver)
 		next, err = sandboxdb.MoveSnapshot(ctx, tx, next, sandbox.OnSnapKept)
 		return err
 	})

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -152,9 +153,7 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 	l := &s.Life
 	l.Wish, s.Reason = sandbox.Wish{}, ""
 	l.Generation = max(l.Generation, sandbox.Generation(reported.GetGeneration()))
-	if reported.GetDriver() != "" {
-		l.Driver = reported.GetDriver()
-	}
+	l.Driver = cmp.Or(reported.GetDriver(), l.Driver)
 	if what, failed := failureReasons[on]; failed && cause != nil {
 		s.Reason = what + ": " + cause.Error()
 	}

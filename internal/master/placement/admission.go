@@ -141,8 +141,7 @@ func (g *AdmissionQueue) enqueue(ctx context.Context, tenant, kind string, n, pl
 	ticket := scheduler.Ticket{ID: strconv.FormatUint(g.tickets, 10), Tenant: tenant, InstanceType: kind, Cost: float64(n)}
 	ticket.Deadline, _ = ctx.Deadline()
 	if err := g.queue.Push(ticket, now); err != nil {
-		var busy *scheduler.BusyError
-		if errors.As(err, &busy) {
+		if busy, ok := errors.AsType[*scheduler.BusyError](err); ok {
 			g.metrics.shed.WithLabelValues(busy.Reason).Inc()
 		}
 		return "", nil, err

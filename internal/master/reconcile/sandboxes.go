@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,11 +60,7 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 			errs = append(errs, rc.removeOrphan(ctx, f, id))
 		}
 	}
-	for key := range rc.seen {
-		if !present[key] {
-			delete(rc.seen, key)
-		}
-	}
+	maps.DeleteFunc(rc.seen, func(key string, _ time.Time) bool { return !present[key] })
 	return errors.Join(errs...)
 }
 
@@ -102,10 +100,7 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Facts) ([]string
 	}
 	orphans, err := rc.reconcileSnapshots(ctx, f, client)
 	errs = append(errs, err)
-	for id := range onHost {
-		orphans = append(orphans, id)
-	}
-	return orphans, errors.Join(errs...)
+	return slices.AppendSeq(orphans, maps.Keys(onHost)), errors.Join(errs...)
 }
 
 // removeOrphan removes a sandbox or snapshot that has had no row for longer than a create may take

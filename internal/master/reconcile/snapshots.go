@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/host"
@@ -48,10 +50,7 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Facts, clie
 			delete(onHost, string(n.ID))
 		}
 	}
-	for id := range onHost {
-		orphans = append(orphans, id)
-	}
-	return orphans, errors.Join(errs...)
+	return slices.AppendSeq(orphans, maps.Keys(onHost)), errors.Join(errs...)
 }
 
 func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) error {

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -32,9 +33,7 @@ func NormalizeNetwork(current, old *client.NetworkConfig) (one, none *client.Net
 	if current != nil && old != nil {
 		return nil, nil, fault.New(fault.InvalidInput, "cube_network_config and cubevs_context name the same field: set only one")
 	}
-	if current == nil {
-		current = old
-	}
+	current = cmp.Or(current, old)
 	if current == nil {
 		return nil, nil, nil
 	}

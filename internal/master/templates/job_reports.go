@@ -1,6 +1,7 @@
 package templates
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -157,12 +158,8 @@ func (svc *Service) reportProgress(ctx context.Context, id template.JobID, rep c
 }
 
 func recordDigests(j *template.Job, rep cubeapi.JobReport) {
-	if rep.SourceImageDigest != "" {
-		j.Digest = rep.SourceImageDigest
-	}
-	if rep.SpecFingerprint != "" {
-		j.Spec = rep.SpecFingerprint
-	}
+	j.Digest = cmp.Or(rep.SourceImageDigest, j.Digest)
+	j.Spec = cmp.Or(rep.SpecFingerprint, j.Spec)
 }
 
 // enterPhase moves a job to phase. Progress never decreases.
@@ -189,10 +186,7 @@ func (svc *Service) reportFailed(ctx context.Context, id template.JobID, rep cub
 		case !isBuilding(j.State):
 			return fault.New(fault.StateConflict, "job %s is %s and cannot become %s", j.ID, cubeapi.JobStatus[j.State], rep.Status)
 		}
-		j.Error, j.ErrorCode = httpapi.Clip(rep.ErrorMessage), rep.ErrorCode
-		if j.ErrorCode == "" {
-			j.ErrorCode = fault.BuildFailed.Name
-		}
+		j.Error, j.ErrorCode = httpapi.Clip(rep.ErrorMessage), cmp.Or(rep.ErrorCode, fault.BuildFailed.Name)
 		rep := dropLoggedLines(&j, rep)
 		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobFailed); err != nil {
 			return err

@@ -64,14 +64,9 @@ func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 // normalizeSpec fills in defaults and runs every validation that does not need the database, except
 // that of the image.
 func normalizeSpec(r *client.FromImageRequest) error {
-	set := func(s *string, v string) {
-		if *s == "" {
-			*s = v
-		}
-	}
-	set(&r.InstanceType, "cubebox")
-	set(&r.NetworkType, "tap")
-	set(&r.WritableLayerSize, "1Gi")
+	r.InstanceType = cmp.Or(r.InstanceType, "cubebox")
+	r.NetworkType = cmp.Or(r.NetworkType, "tap")
+	r.WritableLayerSize = cmp.Or(r.WritableLayerSize, "1Gi")
 	if err := spec.CheckRequestID(r.RequestID); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package templates
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -252,8 +253,6 @@ func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
 	case template.JobFailed:
 		resp.Status = "error"
 	}
-	if resp.Message == "" {
-		resp.Message = cubeapi.Phases.Word(j.Phase)
-	}
+	resp.Message = cmp.Or(resp.Message, cubeapi.Phases.Word(j.Phase))
 	serve.WriteJSON(w, http.StatusOK, resp)
 }

@@ -1,6 +1,7 @@
 package runtimetest
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"os"
@@ -119,10 +120,7 @@ func newSandbox(tb testing.TB, o Options, p parts) runtime.Sandbox {
 	root, err := p.mounts.Acquire("image", p.image)
 	check(err)
 	check(p.nets.Create(net))
-	limits := cgroup.Limits{MemBytes: o.MemBytes, PIDs: o.PIDs}
-	if limits.MemBytes == 0 {
-		limits.MemBytes = 256 << 20
-	}
+	limits := cgroup.Limits{MemBytes: cmp.Or(o.MemBytes, 256<<20), PIDs: o.PIDs}
 	memBytes := limits.MemBytes
 	if supervisor, ok := p.driver.(runtime.Supervisor); ok {
 		limits.MemBytes += supervisor.Headroom(memBytes)
@@ -142,9 +140,7 @@ func newSandbox(tb testing.TB, o Options, p parts) runtime.Sandbox {
 	}
 	s.Layer, s.Privileges, s.Mounts, s.OpenFiles = o.Layer, o.Privileges, o.Mounts, o.OpenFiles
 	s.Image, s.MemBytes, s.PIDs = p.image, memBytes, limits.PIDs
-	if s.WritableBytes == 0 {
-		s.WritableBytes = 64 << 20
-	}
+	s.WritableBytes = cmp.Or(s.WritableBytes, 64<<20)
 	return s
 }
 
