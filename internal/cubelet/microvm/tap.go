@@ -4,13 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm/vminit"
 )
 
@@ -81,13 +80,7 @@ func redirect(from, to netlink.Link) error {
 
 // inNamespace runs do on a thread that enters a network namespace and ends there.
 func inNamespace(path string, do func() error) error {
-	var thread errgroup.Group
-	thread.Go(func() error {
-		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() { // the main thread cannot end: hold it, and take another
-			defer runtime.UnlockOSThread()
-			return inNamespace(path, do)
-		}
+	return child.OnDisposableThread(func() error {
 		ns, err := netns.GetFromPath(path)
 		if err != nil {
 			return err
@@ -97,5 +90,4 @@ func inNamespace(path string, do func() error) error {
 		}
 		return do()
 	})
-	return thread.Wait()
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
@@ -48,29 +49,16 @@ func bounded(ctx context.Context, what string, do func(context.Context) error) e
 // apart runs do on a thread of its own in new namespaces. What do makes there
 // ends with the thread.
 func apart(flags int, do func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() {
-			// The first thread does not end before the process, and /proc/self
-			// shows what it sees. While it waits here, another is taken.
-			defer runtime.UnlockOSThread()
-			done <- apart(flags, do)
-			return
-		}
-		// Not unlocked: the thread leaves the machine's namespaces and must end
-		// with this goroutine.
+	return child.OnDisposableThread(func() error {
 		err := unix.Unshare(flags)
 		if err == nil && flags&unix.CLONE_NEWNS != 0 {
 			err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
 		}
 		if err != nil {
-			done <- fmt.Errorf("new namespaces: %w", err)
-			return
+			return fmt.Errorf("new namespaces: %w", err)
 		}
-		done <- do()
-	}()
-	return <-done
+		return do()
+	})
 }
 
 // Namespaces makes one of each kind that a sandbox has.
