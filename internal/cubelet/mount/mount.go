@@ -183,8 +183,8 @@ func loop(image *os.File, path string, flags uint32) (*os.File, error) {
 // only removed. A sandbox that is just dying may hold it for a moment.
 func Detach(target string) error {
 	var err error
-	retry := backoff.New(time.Millisecond, 50*time.Millisecond)
-	for range 100 { // about 5 s in total
+	retry := backoff.New(time.Millisecond, 10*time.Millisecond)
+	for range 500 { // about 5 s in total
 		err = unix.Unmount(target, 0)
 		if !errors.Is(err, unix.EBUSY) {
 			break
