@@ -44,7 +44,7 @@ func main() {
 	only := flag.String("only", "", "measure on sqlite or mariadb only")
 	flag.Parse()
 	o.sqlite, o.mysq = *only != "mariadb", *only != "sqlite"
-	bench.Main("Error", func(ctx context.Context) error {
+	bench.Main("bench/create", func(ctx context.Context) error {
 		switch {
 		case *role == "master":
 			return master(ctx, o.profile)

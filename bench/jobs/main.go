@@ -29,7 +29,7 @@ func main() {
 	each := flag.Int("each", 40, "submits of each client and round")
 	reads := flag.Duration("reads", 2*time.Second, "time of reading in each round")
 	flag.Parse()
-	bench.Main("Error", func(ctx context.Context) error {
+	bench.Main("bench/jobs", func(ctx context.Context) error {
 		if *n < 1 || *each < 1 || *reads <= 0 {
 			return fmt.Errorf("-n %d -each %d -reads %s: all must be above 0", *n, *each, *reads)
 		}

@@ -41,7 +41,7 @@ func main() {
 	flag.StringVar(&job.dir, "dir", "", "of the child")
 	flag.Int64Var(&job.bytes, "bytes", 0, "of the child")
 	flag.Parse()
-	bench.Main("Error", func(ctx context.Context) error {
+	bench.Main("bench/rootfs", func(ctx context.Context) error {
 		if job.what != "" {
 			job.profile = o.profile
 			return job.run(ctx)

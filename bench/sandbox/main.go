@@ -63,7 +63,7 @@ var families = []family{
 	{"leaks", false, measureLeaks},
 }
 
-func main() { bench.Main("Error", run) }
+func main() { bench.Main("bench/sandbox", run) }
 
 func run(ctx context.Context) (err error) {
 	o := options{figures: new([]bench.Figure)}

@@ -32,7 +32,7 @@ func main() {
 	flag.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
 	flag.StringVar(&o.bin, "bin", "bin", "directory of paddock-guest")
 	flag.Parse()
-	bench.Main("Error", func(ctx context.Context) error {
+	bench.Main("bench/templates", func(ctx context.Context) error {
 		figures, err := measure(ctx, o)
 		if err != nil {
 			return err

@@ -20,6 +20,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
@@ -144,7 +145,7 @@ func (d *Dir) copy(ctx context.Context, key, path string) (err error) {
 	if err := unix.Flock(int(out.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return err
 	}
-	if _, err := io.Copy(out, readerWith{ctx, in}); err != nil {
+	if _, err := io.Copy(out, ctxio.Reader(ctx, in)); err != nil {
 		return err
 	}
 	if err := errors.Join(out.Chmod(0o600), out.Sync()); err != nil {
@@ -154,21 +155,6 @@ func (d *Dir) copy(ctx context.Context, key, path string) (err error) {
 		return err
 	}
 	return os.Remove(path)
-}
-
-// ReaderWith returns a reader that fails once ctx has ended, which ends a copy.
-func ReaderWith(ctx context.Context, r io.Reader) io.Reader { return readerWith{ctx, r} }
-
-type readerWith struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (r readerWith) Read(b []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.r.Read(b)
 }
 
 func syncPath(path string) error {

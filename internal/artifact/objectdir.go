@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
@@ -210,6 +211,6 @@ func measure(ctx context.Context, file string) (size uint64, sha256hex string, _
 		return size, string(recorded), nil
 	}
 	digest := sha256.New()
-	_, err = io.Copy(digest, readerWith{ctx, f})
+	_, err = io.Copy(digest, ctxio.Reader(ctx, f))
 	return size, hex.EncodeToString(digest.Sum(nil)), err
 }

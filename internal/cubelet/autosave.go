@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubelet/durable"
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 )
 
@@ -59,7 +59,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 	if err == nil {
 		err = os.Rename(filepath.Join(dir, savedstate.LayerFile), c.autosavePath(s))
 	}
-	return errors.Join(err, thawErr, os.RemoveAll(dir), durable.SyncDir(c.boxDir(s)))
+	return errors.Join(err, thawErr, os.RemoveAll(dir), atomicfile.SyncDir(c.boxDir(s)))
 }
 
 // seedAutosave makes the saved state that s starts from its first autosave.

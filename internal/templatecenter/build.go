@@ -178,7 +178,7 @@ func (c *Center) build(ctx context.Context, j claim) {
 		c.queue.release(ctx, j.Fence)
 	} // else whoever is next gives the master the time of a lease to come back
 	c.metrics.build.WithLabelValues(outcome).Observe(time.Since(began).Seconds())
-	if err := c.board.Clear(context.WithoutCancel(ctx), j.job.ID); err != nil {
+	if err := c.pulls.Clear(context.WithoutCancel(ctx), j.job.ID); err != nil {
 		c.log.DebugContext(ctx, "failed to update the progress cache", slog.String("error", err.Error()))
 	}
 }

@@ -38,7 +38,7 @@ import (
 func TestAJobBecomesAnArtifact(t *testing.T) {
 	databases(t, func(t *testing.T, db *store.Store) {
 		board := &progress.Memory{}
-		r := newRig(t, db, func(d *templatecenter.Deps) { d.Board = board })
+		r := newRig(t, db, func(d *templatecenter.Deps) { d.Progress = board })
 		b := r.job(r.image("app", "1"))
 		r.submit(b)
 		out := r.master.outcome(b.JobID)

@@ -56,8 +56,8 @@ type accounted interface {
 	identified
 }
 
-// Board shows how far pulls are to whoever looks. Losing it breaks nothing.
-type Board interface {
+// ProgressCache publishes the progress of pulls. Losing it breaks nothing.
+type ProgressCache interface {
 	Put(ctx context.Context, id template.JobID, p template.Pull) error
 	Clear(ctx context.Context, id template.JobID) error
 }
@@ -68,8 +68,8 @@ type Deps struct {
 	Store   *store.Store
 	Log     *slog.Logger
 	Metrics *prometheus.Registry
-	// Board may be nil: then it is the Redis of the configuration, if any.
-	Board Board
+	// Progress defaults to the configured Redis, if there is one.
+	Progress ProgressCache
 	// Free returns the bytes free in a directory; nil asks the system.
 	Free func(dir string) (int64, error)
 	TLS  *mtls.Keyring // nil: plain text
@@ -81,7 +81,7 @@ type Center struct {
 	db      *store.Store
 	log     *slog.Logger
 	report  *cubeapi.ReportClient
-	board   Board
+	pulls   ProgressCache
 	free    func(dir string) (int64, error)
 	metrics metrics
 	handler http.Handler
@@ -105,17 +105,17 @@ type Center struct {
 // New returns a template centre. It does no I/O: Open or Run does.
 func New(d Deps) (*Center, error) {
 	c := &Center{
-		cfg: d.Config, db: d.Store, log: d.Log, board: d.Board, free: d.Free,
+		cfg: d.Config, db: d.Store, log: d.Log, pulls: d.Progress, free: d.Free,
 		report:  cubeapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS()),
 		metrics: newMetrics(d.Metrics), registries: source.NewRegistries(d.Config.TemplateCenter),
 		measuring: make(chan struct{}, maxMeasuring),
 	}
-	if c.board == nil && d.Config.Redis.Enabled() {
+	if c.pulls == nil && d.Config.Redis.Enabled() {
 		r := progress.NewRedis(d.Config.Redis)
-		c.board, c.closes = r, append(c.closes, r)
+		c.pulls, c.closes = r, append(c.closes, r)
 	}
-	if c.board == nil {
-		c.board = &progress.Memory{}
+	if c.pulls == nil {
+		c.pulls = &progress.Memory{}
 	}
 	c.queue = newQueue(c, d.Config.TemplateCenter.MaxConcurrentBuilds)
 	c.handler = c.routes(d.Metrics)

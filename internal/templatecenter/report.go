@@ -66,7 +66,7 @@ type teller struct {
 	span     trace.Span
 	pull     template.Pull
 	pullFrom time.Time
-	posted   time.Time // on the board
+	posted   time.Time // to the progress cache
 	sent     time.Time // to the master
 
 	wake   wake.Signal
@@ -265,7 +265,7 @@ func (t *teller) tell(beat bool) {
 	}
 }
 
-// post puts the pull on the board.
+// post publishes the progress of the pull.
 func (t *teller) post() {
 	t.mu.Lock()
 	p, due := t.pull, time.Since(t.posted) >= boardEvery
@@ -276,7 +276,7 @@ func (t *teller) post() {
 	if !due || p == (template.Pull{}) {
 		return
 	}
-	if err := t.c.board.Put(t.ctx, template.JobID(t.jobID), p); err != nil && t.ctx.Err() == nil {
+	if err := t.c.pulls.Put(t.ctx, template.JobID(t.jobID), p); err != nil && t.ctx.Err() == nil {
 		t.c.log.DebugContext(t.ctx, "failed to update the progress cache", slog.String("error", err.Error()))
 	}
 }

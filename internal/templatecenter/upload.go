@@ -18,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/rootfs"
@@ -126,7 +127,7 @@ func (c *Center) stat(ctx context.Context, id string, verify bool) (s cubeapi.TC
 // sumOf reads data to its end.
 func sumOf(ctx context.Context, data io.Reader) (sum string, size int64, err error) {
 	h := sha256.New()
-	size, err = io.Copy(h, artifact.ReaderWith(ctx, data))
+	size, err = io.Copy(h, ctxio.Reader(ctx, data))
 	return hex.EncodeToString(h.Sum(nil)), size, err
 }
 

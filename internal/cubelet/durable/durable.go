@@ -1,11 +1,13 @@
-// Package durable writes files of a host so that they are there, whole, after
-// a crash of the machine. It must never know what is in them.
+// Package durable writes a host's files so that they survive a machine crash. Unlike atomicfile it
+// uses a fixed temporary name, so repeated crashes leave at most one stray file for each path.
 package durable
 
 import (
 	"errors"
 	"os"
 	"path/filepath"
+
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 )
 
 // Replace makes b the contents of the file at path: a crash leaves the old ones
@@ -22,14 +24,5 @@ func Replace(path string, b []byte) error {
 	if err := os.Rename(path+".new", path); err != nil {
 		return err
 	}
-	return SyncDir(filepath.Dir(path))
-}
-
-// SyncDir makes what was renamed in a directory, or removed from it, last.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.SyncDir(filepath.Dir(path))
 }

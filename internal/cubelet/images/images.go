@@ -27,6 +27,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
@@ -329,7 +330,7 @@ func (m *Store) keep(id, part string, p proof, man *artifact.Manifest) error {
 	if err := os.Rename(part, m.Path(id)); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
-	return durable.SyncDir(m.dir)
+	return atomicfile.SyncDir(m.dir)
 }
 
 func (m *Store) prove(id string, p proof) error {

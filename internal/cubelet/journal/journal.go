@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/durable"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
@@ -41,7 +42,7 @@ func (j Journal) PutNoSync(e Entry) error {
 func (j Journal) Sync(box string) error {
 	f, err := os.Open(filepath.Join(j.Path(box), EntryFile))
 	if err == nil {
-		err = errors.Join(f.Sync(), f.Close(), durable.SyncDir(j.Path(box)))
+		err = errors.Join(f.Sync(), f.Close(), atomicfile.SyncDir(j.Path(box)))
 	}
 	return ignore.NotExist(err)
 }

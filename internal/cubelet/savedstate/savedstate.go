@@ -15,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/cubelet/durable"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 )
 
 // Names of and in a saved state directory. The layer holds all file changes. The memory image holds
@@ -64,7 +65,7 @@ func Commit(s *State, draft, path string, metadata any) (err error) {
 		err = os.Rename(draft, path)
 	}
 	if err == nil {
-		err = durable.SyncDir(filepath.Dir(path))
+		err = atomicfile.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "%s", path)

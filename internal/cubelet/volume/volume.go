@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paddock-dev/paddock/internal/cubelet/durable"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
@@ -48,7 +48,7 @@ func (s Store) path(id string) string { return filepath.Join(s.Dir, id+imageSuff
 
 // Open removes the drafts of interrupted creates and returns the size of each volume.
 func (s Store) Open() (sizes map[string]int64, err error) {
-	if err := errors.Join(os.MkdirAll(s.Dir, 0o700), durable.SyncDir(filepath.Dir(s.Dir))); err != nil {
+	if err := errors.Join(os.MkdirAll(s.Dir, 0o700), atomicfile.SyncDir(filepath.Dir(s.Dir))); err != nil {
 		return nil, err
 	}
 	entries, err := os.ReadDir(s.Dir)
@@ -104,7 +104,7 @@ func (s Store) Create(id string, size int64) (err error) {
 	if err != nil {
 		return errors.Join(err, os.Remove(draft))
 	}
-	return durable.SyncDir(s.Dir)
+	return atomicfile.SyncDir(s.Dir)
 }
 
 // format writes a file system that fits in size bytes with its tables and its journal.
@@ -155,5 +155,5 @@ func (s Store) Remove(id string) error {
 	if err := os.Remove(s.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return durable.SyncDir(s.Dir)
+	return atomicfile.SyncDir(s.Dir)
 }

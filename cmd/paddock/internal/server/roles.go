@@ -348,7 +348,7 @@ func (p *process) openCenter(ctx context.Context, l net.Listener) error {
 	}
 	d := templatecenter.Deps{Config: p.cfg, TLS: p.controlKeys, Store: db, Log: p.log.With("role", "templatecenter"), Metrics: p.metrics}
 	if p.progress != nil {
-		d.Board = p.progress
+		d.Progress = p.progress
 	}
 	c, err := templatecenter.Open(d)
 	if err != nil {
@@ -359,7 +359,7 @@ func (p *process) openCenter(ctx context.Context, l net.Listener) error {
 }
 
 func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
-	port := l.Addr().(*net.TCPAddr).Port
+	port := l.Addr().(*net.TCPAddr).Port // serve.Listen uses TCP
 	refused, err := p.openRenewer()
 	if err != nil {
 		return err
