@@ -109,7 +109,6 @@ func endConnections(ips []netip.Addr) error {
 
 // untracked reports whether err says that this kernel tracks no connections.
 func untracked(err error) bool {
-	return slices.ContainsFunc([]error{unix.ENOENT, unix.EOPNOTSUPP, unix.EPROTONOSUPPORT, unix.EAFNOSUPPORT}, func(e error) bool {
-		return errors.Is(err, e)
-	})
+	unsupported := []error{unix.ENOENT, unix.EOPNOTSUPP, unix.EPROTONOSUPPORT, unix.EAFNOSUPPORT}
+	return slices.ContainsFunc(unsupported, func(e error) bool { return errors.Is(err, e) })
 }

@@ -20,14 +20,13 @@ func (svc *Service) hostView(f host.Facts, now time.Time) client.Host {
 	h := client.Host{
 		NodeID: string(f.ID), HostIP: f.IP, GRPCPort: f.GRPCPort, InstanceType: f.InstanceType, Zone: f.Zone, ClusterLabel: f.ClusterLabel, Labels: f.Labels, OperatorLabels: f.Wish.Labels, Version: f.Registration.Version,
 		Health: string(health), Reason: unschedulableReason(f, health, now), Cordoned: f.Cordoned, Capacity: client.Resources(f.Capacity), Allocatable: client.Resources(f.Allocatable), Allocated: client.Resources(f.Allocated), Sandboxes: f.Sandboxes, Artifacts: f.Artifacts,
-		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeardAt),
+		CPUUtil: f.CPUUtil, Revision: f.Usage.Revision, HeartbeatAt: httpapi.Timestamp(f.HeardAt), RegisteredAt: httpapi.OptionalTimestamp(f.RegisteredAt),
 		Drivers: f.OfferedDrivers(), DefaultDriver: cmp.Or(f.DefaultDriver, host.DriverRunsc),
 		Usage: client.HostUsage{
 			CPUType: f.Usage.CPUType, CPULoad: f.Usage.CPULoad, MemUsedMiB: f.Usage.MemUsedBytes >> 20, DataDisk: f.Usage.DataDisk, StorageDisk: f.Usage.StorageDisk, SysDisk: f.Usage.SysDisk,
 			Creating: f.Usage.Creating, CreateLimit: f.Usage.CreateLimit, MaxSandboxes: f.Usage.MaxSandboxes,
 		},
 	}
-	h.RegisteredAt = httpapi.OptionalTimestamp(f.RegisteredAt)
 	if f.Wish.Drain.Asked() {
 		h.Drain = drainView(f, now, f.Sandboxes)
 	}

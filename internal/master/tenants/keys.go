@@ -31,8 +31,10 @@ const (
 var keyIDForm = regexp.MustCompile(`^key-[0-9a-f]{12}$`)
 
 func viewKey(k tenantdb.Key, tenant string, now time.Time) client.Key {
-	out := client.Key{ID: k.ID, Tenant: tenant, Role: string(k.Role), Name: k.Name, User: k.User, Status: client.KeyActive, CreatedAt: httpapi.Timestamp(k.CreatedAt)}
-	out.ExpiresAt = httpapi.OptionalTimestamp(k.ExpiresAt)
+	out := client.Key{
+		ID: k.ID, Tenant: tenant, Role: string(k.Role), Name: k.Name, User: k.User, Status: client.KeyActive,
+		CreatedAt: httpapi.Timestamp(k.CreatedAt), ExpiresAt: httpapi.OptionalTimestamp(k.ExpiresAt),
+	}
 	switch {
 	case !k.RevokedAt.IsZero():
 		out.Status, out.RevokedAt = client.KeyRevoked, httpapi.Timestamp(k.RevokedAt)

@@ -22,9 +22,10 @@ import (
 )
 
 func (svc *Service) view(t tenantdb.Tenant) client.Tenant {
-	out := client.Tenant{ID: t.ID, Name: t.Slug, Operator: t.ID == svc.operatorID, Grants: client.TenantGrants(t.Grants), Quota: client.TenantQuota(t.Quota)}
-	out.CreatedAt = httpapi.OptionalTimestamp(t.CreatedAt)
-	return out
+	return client.Tenant{
+		ID: t.ID, Name: t.Slug, Operator: t.ID == svc.operatorID, Grants: client.TenantGrants(t.Grants), Quota: client.TenantQuota(t.Quota),
+		CreatedAt: httpapi.OptionalTimestamp(t.CreatedAt),
+	}
 }
 
 func (svc *Service) respond(w http.ResponseWriter, r *http.Request, requestID string, t tenantdb.Tenant, err error) {
