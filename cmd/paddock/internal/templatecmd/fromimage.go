@@ -1,7 +1,9 @@
 package templatecmd
 
 import (
+	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,6 +28,12 @@ func fromImageCommand(a *cli.App) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.SourceImageRef == "" {
 				return fault.New(fault.InvalidInput, "--image is missing")
+			}
+			if first, _, ok := strings.Cut(r.SourceImageRef, "/"); ok && strings.Trim(first, ".") == "" {
+				return &fault.Error{
+					Code: fault.InvalidInput, Message: fmt.Sprintf("--image %.200q is a path, not an image name", r.SourceImageRef),
+					Remedy: "use docker-archive:FILE for an archive, or oci:DIRECTORY for an OCI layout",
+				}
 			}
 			local := localimage.IsLocal(r.SourceImageRef)
 			if local && (r.RegistryUsername != "" || r.RegistryPassword != "" || common.passwordIn) {
