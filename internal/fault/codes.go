@@ -21,7 +21,7 @@ var (
 	LeaseHeld          = code("lease_held", ClassSuperseded, 0, "another holder, or another instance of this holder, has an unexpired lease", "wait until the lease expires or is released")
 	StoreUnavailable   = code("store_unavailable", ClassUnavailable, 0, "the database or the artifact store is unavailable", "check that the one that the message names is running and reachable: see `database.dsn` and `artifact_store`")
 	SchemaUnknown      = code("schema_unknown", ClassUnavailable, 0, "the database has migrations that this version does not know, or that differ from its own", "run the newer version of Paddock, or restore a backup that matches this version")
-	PeerUnavailable    = code("peer_unavailable", ClassUnavailable, 0, "another Paddock role is unreachable or did not respond", "start that role and check its address in the configuration")
+	PeerUnavailable    = code("peer_unavailable", ClassUnavailable, 0, "another Paddock role is unreachable or did not respond", "start that role (`paddock up` starts them all), and check its address in the configuration")
 
 	// Start and configuration.
 	BadConfig       = code("bad_config", ClassInvalid, 0, "the configuration is invalid", "correct each setting that the message lists")
@@ -36,7 +36,7 @@ var (
 
 	// Templates.
 	ImageRefInvalid     = code("image_ref_invalid", ClassInvalid, 0, "the image reference is invalid", "use the form registry/name:tag or registry/name@sha256:digest")
-	ImageNotFound       = code("image_not_found", ClassNotFound, 0, "the image does not exist in the registry, layout or archive", "check the name and tag, and that the image was pushed")
+	ImageNotFound       = code("image_not_found", ClassNotFound, 0, "the image does not exist in the registry, layout or archive", "check the image's name and tag, or its path, and that it was pushed or saved")
 	ImageDenied         = code("image_denied", ClassForbidden, 0, "access to the image was denied", "pass --registry-username and --registry-password-stdin, or run `docker login`")
 	ImagePlatform       = code("image_platform", ClassInvalid, 0, "the image has no variant for this platform", "push a variant for the platform that the message names")
 	ImageInvalid        = code("image_invalid", ClassInvalid, 0, "the image's manifest, config or layers are malformed", "rebuild and push the image")
@@ -97,7 +97,7 @@ var (
 	ArtifactCorrupt     = code("artifact_corrupt", ClassInternal, 0, "the artifact does not match its recorded sha256 or size", "rebuild the template, and check the artifact store's disk")
 
 	// Sandboxes and hosts.
-	NoHost               = code("no_host", ClassUnavailable, 130598, "no host is eligible for the sandbox", "start a cubelet; `paddock host list` shows each host's state")
+	NoHost               = code("no_host", ClassUnavailable, 130598, "no host is eligible for the sandbox", "`paddock host list` shows each host's state; uncordon a host, or start a cubelet")
 	NoCapacity           = code("no_capacity", ClassUnavailable, 130597, "no eligible host has enough free capacity", "delete sandboxes, request fewer resources, or add a host")
 	InsufficientCapacity = code("insufficient_capacity", ClassExhausted, 130480, "the host rejected the request because it lacks capacity", "retry; a new sandbox is scheduled on another host, but a paused one can resume only when its own host has capacity")
 	HostBusy             = code("host_busy", ClassExhausted, 130513, "the host has reached its limit of concurrent creates", "retry; if it persists, raise cubelet.create_concurrency or the host's quota")

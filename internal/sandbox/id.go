@@ -13,7 +13,7 @@ var idForm = lazyregexp.New(`^i[0-9a-f]{24}$`)
 // names, and the runtime matches them by prefix, so all have one length.
 func CheckID(id string) error {
 	if !idForm.MatchString(id) {
-		return fault.New(fault.InvalidInput, "sandbox id %.128q: must be i followed by 24 hexadecimal digits", id)
+		return fault.New(fault.InvalidInput, "sandbox id %.128q: must be the letter i followed by 24 hexadecimal digits", id)
 	}
 	return nil
 }

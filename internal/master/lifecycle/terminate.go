@@ -165,7 +165,7 @@ func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {
 		return err
 	}
 	if s.State == sandbox.Terminated {
-		return fault.New(fault.SandboxNotFound, "sandbox %s ended: %s", id, s.Reason)
+		return fault.New(fault.SandboxNotFound, "sandbox %s has terminated (reason: %s)", id, s.Reason)
 	}
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
 		if s, err = svc.TerminateTx(ctx, tx, id, ReasonRequest, outboxDelay); err != nil {

@@ -231,7 +231,7 @@ func (svc *Service) awaitStable(ctx context.Context, id sandbox.ID) (sandbox.San
 // StateError returns the error for an operation that the sandbox's state does not allow.
 func StateError(s sandbox.Sandbox) error {
 	if s.State == sandbox.Terminating || s.State == sandbox.Terminated {
-		return fault.New(fault.SandboxGone, "sandbox %s ended: %s", s.ID, s.Reason)
+		return fault.New(fault.SandboxGone, "sandbox %s has terminated (reason: %s)", s.ID, s.Reason)
 	}
 	return fault.New(fault.SandboxNotReady, "sandbox %s is %s", s.ID, sandbox.Describe(s.State, s.Reason))
 }

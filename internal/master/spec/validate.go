@@ -191,7 +191,7 @@ func CheckSnapshotID(id string) error {
 		return fault.New(fault.InvalidInput, "snapshot_id is missing")
 	}
 	if !snapshotForm.MatchString(id) {
-		return fault.New(fault.InvalidInput, "%.64q is not a snapshot id", id)
+		return fault.New(fault.InvalidInput, "%.64q is not a snapshot id; `paddock snapshot list` shows the ids", id)
 	}
 	return nil
 }

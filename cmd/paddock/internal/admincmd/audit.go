@@ -44,7 +44,7 @@ func AuditCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&subject, "subject", "", "show only entries for this template, artifact or host ID")
+	c.Flags().StringVar(&subject, "subject", "", "show only entries whose SUBJECT is exactly this, such as the ID of a template (not its alias)")
 	c.Flags().IntVar(&limit, "limit", 100, "maximum number of entries to show")
 	return c
 }

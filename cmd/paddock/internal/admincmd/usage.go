@@ -19,7 +19,7 @@ func UsageCommand(a *cli.App) *cobra.Command {
 	var q client.TenantUsageQuery
 	c := &cobra.Command{
 		Use: "usage [TENANT]", Short: "Show tenants' running time, current use and quotas", Args: cli.Args(0, 1),
-		Long: "Show how long each tenant's sandboxes ran in a range of time, and what the tenant holds now against its quota.\nOnly an operator key sees other tenants than its own.",
+		Long: "Show how long each tenant's sandboxes ran in a range of time, and what the tenant holds now against its quota.\nOnly an operator key can see other tenants.",
 		Example: `  paddock usage
   paddock usage acme --from 2026-03-01 --to 2026-04-01 -o json
   paddock usage --from 24h`,
@@ -77,7 +77,7 @@ func (r usageReport) print(w io.Writer) {
 	for _, u := range r.Tenants {
 		cli.Printf(w, "%s\t%.1f\t%.1f\t%.1f\t%.1f\n", u.Tenant, u.SandboxSeconds, u.CPUSeconds, u.MemoryGiBSeconds, u.DiskGiBSeconds)
 	}
-	fmt.Fprintln(w, "\nNow, as use/limit:\nTENANT\tSANDBOXES\tCPU\tMEMORY_MIB\tDISK_MIB")
+	fmt.Fprintln(w, "\nCurrent use (used/limit):\nTENANT\tSANDBOXES\tCPU\tMEMORY_MIB\tDISK_MIB")
 	for _, u := range r.Tenants {
 		now, limit := u.Current, u.Quota
 		cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", u.Tenant, ofLimit(now.Sandboxes, limit.Sandboxes, count), ofLimit(now.CPUMillis, limit.CPUMillis, cores),

@@ -85,7 +85,7 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Show(list, func(w io.Writer) {
 				endLine := tenantColumn(w, list, func(s client.Snapshot) string { return s.Tenant })
-				fmt.Fprint(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tMEMORY\tMIB\tCREATED_AT\tERROR")
+				fmt.Fprint(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tERROR")
 				endLine("TENANT")
 				for _, s := range list {
 					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))

@@ -152,7 +152,7 @@ func printSchedule(w io.Writer, a client.ScheduleResponse) {
 		}
 	}
 	if len(a.Rejected) > 0 {
-		fmt.Fprint(w, "\nOUT\tBY\tBECAUSE\n")
+		fmt.Fprint(w, "\nDROPPED\tBY\tREASON\n")
 		for _, o := range a.Rejected {
 			cli.Printf(w, "%s\t%s\t%s\n", o.HostID, o.Plugin, o.Reason)
 		}

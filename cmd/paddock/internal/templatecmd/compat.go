@@ -37,7 +37,7 @@ the current version for a template whose version is unknown.`,
 }
 
 func printCompat(w io.Writer, report client.CompatReport) {
-	fmt.Fprintln(w, "TEMPLATE_ID\tOVERALL\tNODE_ID\tSTATUS\tGUEST\tGUEST_OF_TODAY\tAGENT")
+	fmt.Fprintln(w, "TEMPLATE_ID\tOVERALL\tNODE_ID\tSTATUS\tGUEST\tCURRENT_GUEST\tAGENT")
 	short := func(s string) string { return cli.OrDash(s[:min(len(s), 12)]) }
 	for _, t := range report.Templates {
 		for _, n := range t.Nodes {
