@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -170,8 +172,18 @@ func TestWritable(t *testing.T) {
 func scribble(t *testing.T, path string) {
 	t.Helper()
 	at, end := mountAs(t, path, "loop")
-	defer end()
-	for i := range 500 { // splits a leaf of the htree
+	defer func() {
+		end()
+		if out, err := run(t, "debugfs", "-R", "stat /d1000/new-file-499", path); err != nil || !strings.Contains(string(out), "Size: 20000") {
+			t.Errorf("the changes did not reach the image: %v\n%s", err, out)
+		}
+	}()
+	// Any sandbox that starts now copies the mount into its namespace. Do so on every run.
+	holder := exec.CommandContext(t.Context(), "sleep", "600")
+	holder.SysProcAttr = &unix.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
+	must(t, holder.Start())
+	t.Cleanup(func() { _ = holder.Wait() }) // killed when the test ends
+	for i := range 500 {                    // splits a leaf of the htree
 		must(t, os.WriteFile(fmt.Sprintf("%s/d1000/new-file-%d", at, i), make([]byte, 20000), 0o644))
 	}
 	for i := range 300 {

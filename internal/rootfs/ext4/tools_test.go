@@ -220,13 +220,20 @@ func mountAs(t testing.TB, path, options string) (at string, end func()) {
 		t.Fatalf("mount: %v\n%s", err, out)
 	}
 	return at, func() {
-		// A child that a parallel test has just forked holds this test's open files until its
-		// exec. A lazy unmount would return before the image is written.
+		// Unmounting writes nothing back while another mount namespace has a copy of the mount,
+		// but a read-only remount does. Both are busy while a child that a parallel test has just
+		// forked holds this test's open files.
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		err := syscall.Unmount(at, 0)
+		unmount := func() error {
+			if err := syscall.Mount("", at, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""); err != nil {
+				return err
+			}
+			return syscall.Unmount(at, 0)
+		}
+		err := unmount()
 		for retry := backoff.New(time.Millisecond, time.Second); errors.Is(err, syscall.EBUSY) && retry.Wait(ctx) == nil; {
-			err = syscall.Unmount(at, 0)
+			err = unmount()
 		}
 		if err != nil {
 			t.Errorf("unmount %s: %v", at, err)
