@@ -174,7 +174,7 @@ func scribble(t *testing.T, path string) {
 	at, end := mountAs(t, path, "loop")
 	defer func() {
 		end()
-		if out, err := run(t, "debugfs", "-R", "stat /d1000/new-file-499", path); err != nil || !strings.Contains(string(out), "Size: 20000") {
+		if out, err := run(t, "debugfs", "-R", "stat /d1000/new-file-499", path); err != nil || !strings.Contains(out, "Size: 20000") {
 			t.Errorf("the changes did not reach the image: %v\n%s", err, out)
 		}
 	}()
