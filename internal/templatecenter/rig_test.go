@@ -431,7 +431,12 @@ func (r *rig) update(fn func(ctx context.Context, tx *store.Tx) error) {
 // submit hands a job over and expects it to be taken.
 func (r *rig) submit(b cubeapi.TCBuildRequest) {
 	r.t.Helper()
-	if err := r.client.Build(r.t.Context(), b); err != nil {
+	err := r.client.Build(r.t.Context(), b)
+	// The center also polls for queued jobs, so it may have finished this one already.
+	if errors.Is(err, fault.JobNotFound) && r.jobRow(b.JobID).State != template.JobQueued {
+		return
+	}
+	if err != nil {
 		r.t.Fatal(err)
 	}
 }
