@@ -97,10 +97,13 @@ func (s *Instance) WatchLimits(ctx context.Context) func() string {
 		return kills, err == nil
 	}
 	start := time.Now()
-	recent := func(since time.Duration) bool { return since > 0 && since <= time.Since(start) }
 	before, known := count()
 	return func() string {
 		events := s.limitEvents(ctx, enforcerTimeout)
+		// The events' ages are as of the query above. A later reading of the clock would take in
+		// events from before start.
+		elapsed := time.Since(start)
+		recent := func(since time.Duration) bool { return since > 0 && since <= elapsed }
 		now, _ := count() // 0 if unknown
 		switch {
 		case known && now > before, recent(events.SinceOOM):
