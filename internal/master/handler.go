@@ -19,19 +19,11 @@ import (
 
 // routes returns every route of the API.
 func (m *Master) routes(center *url.URL, metrics http.Handler) []httpapi.Route {
-	own := []httpapi.Route{
-		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMasterHealth, Tag: "health", Summary: "Liveness check.", Out: openapi.JSON(client.Envelope{})},
-			Handler:   m.serveHealth,
-		},
-		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathMetrics, Tag: "health", Summary: "Metrics in the Prometheus text format.", Out: openapi.Bytes("text/plain")},
-			Handler:   metrics.ServeHTTP,
-		},
-		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathOpenAPI, Tag: "health", Summary: "This document.", Out: openapi.Bytes("application/yaml")},
-		},
-	}
+	own := httpapi.Tagged("health",
+		httpapi.Public.Route("GET", cubeapi.PathMasterHealth, "Liveness check.", httpapi.NoBody(serveHealth)),
+		httpapi.Public.Route("GET", cubeapi.PathMetrics, "Metrics in the Prometheus text format.", httpapi.Handler{Serve: metrics.ServeHTTP, Out: openapi.Bytes("text/plain")}),
+		httpapi.Public.Route("GET", cubeapi.PathOpenAPI, "This document.", httpapi.Handler{Out: openapi.Bytes("application/yaml")}),
+	)
 	return slices.Concat(
 		m.templates.Routes(center), m.templates.TagRoutes(), m.builds.Routes(), m.gc.Routes(), m.create.Routes(), m.lifecycle.Routes(), m.access.Routes(),
 		m.volumes.Routes(), m.placer.Routes(), m.hosts.Routes(), m.tenants.Routes(), quota.Reporter{DB: m.db}.Routes(), m.audit.Routes(), m.overview.Routes(), own,
@@ -94,6 +86,4 @@ func (m *Master) newHandler(d Deps) (http.Handler, error) {
 }
 
 // serveHealth does not use the database, whose outage must not get this process killed.
-func (m *Master) serveHealth(w http.ResponseWriter, r *http.Request) {
-	serve.WriteJSON(w, http.StatusOK, cubeapi.OK(httpapi.RequestID(r)))
-}
+func serveHealth(r *http.Request) (client.Envelope, error) { return httpapi.OK(r, ""), nil }

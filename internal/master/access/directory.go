@@ -7,23 +7,20 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 const directoryTimeout = 30 * time.Second
 
-func (svc *Service) serveDirectory(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveDirectory(r *http.Request) (resp client.DirectoryResponse, err error) {
 	page, err := svc.listDirectory(r)
 	if err != nil {
-		serve.Reply(w, r, nil, err)
-		return
+		return resp, err
 	}
-	resp := client.DirectoryResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.DirectoryEntry{}}
+	resp = client.DirectoryResponse{Envelope: httpapi.OK(r, ""), Data: []client.DirectoryEntry{}}
 	for _, e := range page.GetEntries() {
 		entry := client.DirectoryEntry{
 			Name: e.GetName(), Type: e.GetType(), SizeBytes: e.GetSizeBytes(), Mode: fmt.Sprintf("%03o", e.GetMode()),
@@ -36,7 +33,7 @@ func (svc *Service) serveDirectory(w http.ResponseWriter, r *http.Request) {
 			resp.Next = entry.Name
 		}
 	}
-	serve.Reply(w, r, resp, nil)
+	return resp, nil
 }
 
 func (svc *Service) listDirectory(r *http.Request) (*hostpb.ListDirectoryResponse, error) {

@@ -37,20 +37,20 @@ const (
 
 // serveExec runs a command and streams its events as JSON lines. An error before the first line
 // sets the HTTP status; a later one is sent as a line.
-func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveExec(w http.ResponseWriter, r *http.Request) error {
 	c, err := readExec(r)
 	if err == nil {
 		err = checkExec(c.ExecRequest)
 	}
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), c.timeout())
 	defer cancel()
 	if err := svc.exec(ctx, w, r, c); err != nil {
-		serve.WriteError(w, r, cmp.Or(c.timedOut(ctx), err))
+		return cmp.Or(c.timedOut(ctx), err)
 	}
+	return nil
 }
 
 // command is an exec request with its input.

@@ -18,35 +18,26 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
-	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	var client hostpb.HostServiceClient
-	var s sandbox.Sandbox
-	err := checkFileQuery(q)
-	if err == nil {
-		var done func()
-		if client, s, done, err = svc.use(r.Context(), q.Get("sandbox_id")); err == nil {
-			defer done()
-			svc.Audit.RecordAccess(audit.For(r.Context(), s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
-		}
+func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) error {
+	ctx, q := r.Context(), r.URL.Query()
+	if err := checkFileQuery(q); err != nil {
+		return err
 	}
-	var stream hostpb.HostService_ReadFileClient
-	if err == nil {
-		stream, err = client.ReadFile(r.Context(), &hostpb.ReadFileRequest{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"})
-		err = hostconn.Error(r.Context(), err, s.HostID)
-	}
-	var first *hostpb.ReadFileResponse
-	if err == nil {
-		first, err = stream.Recv()
-		err = hostconn.Error(r.Context(), err, s.HostID)
-	}
+	client, s, done, err := svc.use(ctx, q.Get("sandbox_id"))
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
+	}
+	defer done()
+	svc.Audit.RecordAccess(audit.For(ctx, s.Tenant), audit.ActionFileRead, q.Get("sandbox_id"), "path", q.Get("path"), "user", q.Get("user"))
+	stream, err := client.ReadFile(ctx, &hostpb.ReadFileRequest{SandboxId: q.Get("sandbox_id"), Path: q.Get("path"), User: q.Get("user"), Archive: q.Get("archive") == "true"})
+	if err != nil {
+		return hostconn.Error(ctx, err, s.HostID)
+	}
+	first, err := stream.Recv()
+	if err != nil {
+		return hostconn.Error(ctx, err, s.HostID)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if first.Mode != nil {
@@ -57,10 +48,10 @@ func (svc *Service) serveRead(w http.ResponseWriter, r *http.Request) {
 	}
 	for e := first; ; {
 		if _, err := w.Write(e.GetData()); err != nil {
-			return // the client disconnected
+			return nil //nolint:nilerr // the client disconnected
 		}
 		if e, err = stream.Recv(); errors.Is(err, io.EOF) {
-			return
+			return nil
 		} else if err != nil {
 			panic(http.ErrAbortHandler) // a truncated file must not look complete
 		}
@@ -98,20 +89,16 @@ func writeTarget(q url.Values) (*hostpb.WriteFileTarget, error) {
 	return t, nil
 }
 
-func (svc *Service) serveWrite(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveWrite(r *http.Request) (resp client.FileResponse, err error) {
 	target, err := writeTarget(r.URL.Query())
-	var resp *hostpb.WriteFileResponse
-	if err == nil {
-		resp, err = svc.write(r.Context(), target, r.Body)
-	}
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
 	}
-	serve.WriteJSON(w, http.StatusOK, client.FileResponse{
-		Envelope: cubeapi.OK(httpapi.RequestID(r)), Path: cmp.Or(resp.GetPath(), target.GetPath()),
-		WrittenBytes: resp.GetWrittenBytes(), ModeSupported: resp.GetModeSupported(),
-	})
+	written, err := svc.write(r.Context(), target, r.Body)
+	return client.FileResponse{
+		Envelope: httpapi.OK(r, ""), Path: cmp.Or(written.GetPath(), target.GetPath()),
+		WrittenBytes: written.GetWrittenBytes(), ModeSupported: written.GetModeSupported(),
+	}, err
 }
 
 func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, data io.Reader) (*hostpb.WriteFileResponse, error) {

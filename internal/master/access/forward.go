@@ -17,20 +17,16 @@ import (
 
 // serveForward proxies one connection to a sandbox's port. An error before it opens sets the HTTP
 // status; a later one aborts the response.
-func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveForward(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	port, err := strconv.Atoi(q.Get("port"))
 	switch {
 	case r.Header.Get("Content-Type") != cubeapi.ContentForward:
-		err = fault.New(fault.InvalidInput, "content type %.100q: must be %s", r.Header.Get("Content-Type"), cubeapi.ContentForward)
+		return fault.New(fault.InvalidInput, "content type %.100q: must be %s", r.Header.Get("Content-Type"), cubeapi.ContentForward)
 	case err != nil || port < 1 || port > 65535:
-		err = fault.New(fault.InvalidInput, "port %.20q: must be 1 to 65535", q.Get("port"))
-	default:
-		err = svc.Forward(w, r, q.Get("sandbox_id"), int32(port)) //nolint:gosec // it was checked
+		return fault.New(fault.InvalidInput, "port %.20q: must be 1 to 65535", q.Get("port"))
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-	}
+	return svc.Forward(w, r, q.Get("sandbox_id"), int32(port)) //nolint:gosec // it was checked
 }
 
 // Forward connects a request to a sandbox's port. It returns an error only if nothing was sent to w yet.

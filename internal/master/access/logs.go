@@ -10,32 +10,25 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 )
 
 const maxTail = 1 << 20 // lines
 
 // serveSandboxLogs streams the output of a sandbox's start command. An error before the first byte
 // sets the HTTP status; a later one aborts the response.
-func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) {
-	if err := svc.sandboxLogs(w, r); err != nil {
-		serve.WriteError(w, r, err)
-	}
-}
-
-func (svc *Service) sandboxLogs(w http.ResponseWriter, r *http.Request) error {
+func (svc *Service) serveSandboxLogs(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	tail, follow := 0, false
+	var tail int
 	var err error
 	if given := q.Get("tail"); given != "" {
 		if tail, err = strconv.Atoi(given); err != nil || tail < 0 || tail > maxTail {
 			return fault.New(fault.InvalidInput, "tail %.20q: must be 0 to %d lines", given, maxTail)
 		}
 	}
-	if given := q.Get("follow"); given != "" {
-		if follow, err = strconv.ParseBool(given); err != nil {
-			return fault.New(fault.InvalidInput, "follow %.20q: must be true or false", given)
-		}
+	follow, err := httpapi.ParseBool(q, "follow")
+	if err != nil {
+		return err
 	}
 	client, at, err := svc.liveHost(r.Context(), q.Get("sandbox_id"))
 	if err != nil {

@@ -13,24 +13,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-func (svc *Service) serveRoute(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveRoute(r *http.Request) (resp cubeapi.RouteAnswer, err error) {
 	given := r.URL.Query().Get("sandbox_id")
-	err := spec.CheckSandboxID(given)
-	var route cubeapi.Route
-	if err == nil {
-		route, err = svc.viewRoute(r.Context(), sandbox.ID(given))
+	if err := spec.CheckSandboxID(given); err != nil {
+		return resp, err
 	}
-	respondRoute(w, r, route, err)
-}
-
-func respondRoute(w http.ResponseWriter, r *http.Request, route cubeapi.Route, err error) {
-	serve.Reply(w, r, cubeapi.RouteAnswer{Envelope: cubeapi.OK(httpapi.RequestID(r)), Route: &route}, err)
+	route, err := svc.viewRoute(r.Context(), sandbox.ID(given))
+	return cubeapi.RouteAnswer{Envelope: httpapi.OK(r, ""), Route: &route}, err
 }
 
 func (svc *Service) viewRoute(ctx context.Context, id sandbox.ID) (route cubeapi.Route, err error) {
@@ -94,18 +88,13 @@ func optedOutOfToken(s sandbox.Sandbox) bool {
 }
 
 // serveWake resumes a paused sandbox for which a proxy has received traffic.
-func (svc *Service) serveWake(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.WakeRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
+func (svc *Service) serveWake(r *http.Request, req cubeapi.WakeRequest) (resp cubeapi.RouteAnswer, err error) {
+	if err := spec.CheckSandboxID(req.SandboxID); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		_, _, err = svc.Lifecycle.Resume(r.Context(), client.ResumeRequest{SandboxID: req.SandboxID, Reason: cubeapi.ReasonTraffic})
+	if _, _, err := svc.Lifecycle.Resume(r.Context(), client.ResumeRequest{SandboxID: req.SandboxID, Reason: cubeapi.ReasonTraffic}); err != nil {
+		return resp, err
 	}
-	var route cubeapi.Route
-	if err == nil {
-		route, err = svc.viewRoute(r.Context(), sandbox.ID(req.SandboxID))
-	}
-	respondRoute(w, r, route, err)
+	route, err := svc.viewRoute(r.Context(), sandbox.ID(req.SandboxID))
+	return cubeapi.RouteAnswer{Envelope: httpapi.OK(r, ""), Route: &route}, err
 }

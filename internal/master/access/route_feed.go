@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -12,7 +13,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -118,29 +118,19 @@ func (svc *Service) pollChanges(ctx context.Context) error {
 }
 
 // serveRouteEvents is a long poll for the changes after a proxy's position in the feed.
-func (svc *Service) serveRouteEvents(w http.ResponseWriter, r *http.Request) {
-	resp, err := svc.routeEvents(r)
-	serve.Reply(w, r, resp, err)
-}
-
-func (svc *Service) routeEvents(r *http.Request) (a cubeapi.RouteEvents, err error) {
+func (svc *Service) serveRouteEvents(r *http.Request) (a cubeapi.RouteEvents, err error) {
 	q := r.URL.Query()
-	after, err := strconv.ParseInt(q.Get("after"), 10, 64)
-	if q.Get("after") == "" {
-		after, err = 0, nil
-	}
+	after, err := strconv.ParseInt(cmp.Or(q.Get("after"), "0"), 10, 64)
 	if err != nil || after < 0 {
 		return a, fault.New(fault.InvalidInput, "after %.20q: must be a number returned by this feed", q.Get("after"))
 	}
-	wait := 0
-	if given := q.Get("wait"); given != "" {
-		if wait, err = strconv.Atoi(given); err != nil || wait < 0 {
-			return a, fault.New(fault.InvalidInput, "wait %.20q: must be a number of seconds", given)
-		}
+	wait, err := strconv.Atoi(cmp.Or(q.Get("wait"), "0"))
+	if err != nil || wait < 0 {
+		return a, fault.New(fault.InvalidInput, "wait %.20q: must be a number of seconds", q.Get("wait"))
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), min(feedMaxWait, time.Duration(wait)*time.Second+time.Millisecond))
 	defer cancel()
-	a = cubeapi.RouteEvents{Envelope: cubeapi.OK(httpapi.RequestID(r)), Feed: svc.feed.id, SandboxIDs: []string{}}
+	a = cubeapi.RouteEvents{Envelope: httpapi.OK(r, ""), Feed: svc.feed.id, SandboxIDs: []string{}}
 	for {
 		if err := svc.pollChanges(context.WithoutCancel(r.Context())); err != nil {
 			return a, err

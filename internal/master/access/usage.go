@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -17,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -25,10 +23,9 @@ import (
 
 const maxUsageIDs = 1000
 
-func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
-	resp := client.UsageResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+func (svc *Service) serveUsage(r *http.Request) (resp client.UsageResponse, err error) {
+	resp.Envelope = httpapi.OK(r, "")
 	ids := r.URL.Query()["sandbox_id"]
-	var err error
 	for _, id := range ids {
 		err = errors.Join(err, spec.CheckSandboxID(id))
 	}
@@ -38,7 +35,7 @@ func (svc *Service) serveUsage(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		resp.Data, resp.Partial, err = svc.usage(r.Context(), ids)
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 // usage queries the hosts of the given sandboxes, or of all running ones. partial lists the hosts

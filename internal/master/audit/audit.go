@@ -15,8 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
-	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -167,44 +165,39 @@ func parseFilter(r *http.Request) (templatedb.AuditFilter, error) {
 	return f, cmp.Or(errs[:]...)
 }
 
-func (l *Log) serveAudit(w http.ResponseWriter, r *http.Request) {
-	resp := client.AuditResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.AuditEntry{}}
-	l.flush(r.Context())
-	limit, after, err := httpapi.ParsePage(r)
-	var f templatedb.AuditFilter
-	if err == nil {
-		f, err = parseFilter(r)
+func (l *Log) serveAudit(r *http.Request) (resp client.AuditResponse, err error) {
+	ctx := r.Context()
+	l.flush(ctx)
+	limit, after, pageErr := httpapi.ParsePage(r)
+	f, err := parseFilter(r)
+	if err := cmp.Or(pageErr, err); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		err = l.db.View(r.Context(), func(tx *store.Tx) error {
-			list, err := templatedb.ListAudit(r.Context(), tx, f, after.Place, limit+1)
-			resp.Data = resp.Data[:0]
-			for i, e := range list {
-				if i == limit {
-					last := list[limit-1]
-					resp.NextCursor = httpapi.Cursor{Place: templatedb.Place{At: last.At, ID: last.ID}}.String()
-					break
-				}
-				resp.Data = append(resp.Data, client.AuditEntry{ID: e.ID, Tenant: e.Tenant, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
-			}
-			return err
-		})
+	list, err := store.Read(ctx, l.db, func(tx *store.Tx) ([]template.AuditEntry, error) {
+		return templatedb.ListAudit(ctx, tx, f, after.Place, limit+1)
+	})
+	resp = client.AuditResponse{Envelope: httpapi.OK(r, ""), Data: []client.AuditEntry{}}
+	if len(list) > limit {
+		last := list[limit-1]
+		list, resp.NextCursor = list[:limit], httpapi.Cursor{Place: templatedb.Place{At: last.At, ID: last.ID}}.String()
 	}
-	nameOf := l.db.TenantNamer(r.Context())
-	for i, e := range resp.Data {
+	nameOf := l.db.TenantNamer(ctx)
+	for _, e := range list {
 		if e.Tenant != auth.OperatorTenant {
-			resp.Data[i].Tenant = nameOf(e.Tenant)
+			e.Tenant = nameOf(e.Tenant)
 		}
+		resp.Data = append(resp.Data, client.AuditEntry{ID: e.ID, Tenant: e.Tenant, At: httpapi.Timestamp(e.At), Actor: e.Actor, Action: e.Action, Subject: e.Subject, RequestID: e.RequestID, Detail: e.Detail})
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 func (l *Log) Routes() []httpapi.Route {
-	return []httpapi.Route{
-		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathAudit, Tag: "audit", Summary: "List audit log entries, newest first.", Params: []openapi.Param{httpapi.Query("subject", "filter by template, alias, sandbox or host"), httpapi.Query("action", "filter by the start of the action, such as sandbox."), httpapi.Query("actor", "filter by the start of the actor, such as a key's ID"), httpapi.SearchParam("the subject, action, actor, request ID or detail"), httpapi.Query("since", "filter by earliest time, in RFC 3339"), httpapi.Query("until", "omit entries at or after this time"), httpapi.LimitParam, httpapi.CursorParam}, Out: openapi.JSON(client.AuditResponse{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Read,
-			Handler:   l.serveAudit,
-		},
-	}
+	return httpapi.Tagged("audit",
+		httpapi.Read.Route("GET", cubeapi.PathAudit, "List audit log entries, newest first.", httpapi.NoBody(l.serveAudit),
+			httpapi.Query("subject", "filter by template, alias, sandbox or host"),
+			httpapi.Query("action", "filter by the start of the action, such as sandbox."),
+			httpapi.Query("actor", "filter by the start of the actor, such as a key's ID"),
+			httpapi.SearchParam("the subject, action, actor, request ID or detail"), httpapi.Query("since", "filter by earliest time, in RFC 3339"),
+			httpapi.Query("until", "omit entries at or after this time"), httpapi.LimitParam, httpapi.CursorParam),
+	)
 }

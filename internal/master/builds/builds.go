@@ -22,7 +22,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/templates"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -48,36 +47,21 @@ type Service struct {
 }
 
 func (svc *Service) Routes() []httpapi.Route {
-	return []httpapi.Route{
-		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathBuildSandbox, Tag: "templates", Summary: "Creates the sandbox of a build stage for the template center.", In: openapi.JSON(cubeapi.BuildSandboxRequest{}), Out: openapi.JSON(cubeapi.BuildSandboxResponse{}), Security: httpapi.AuthRoleToken},
-			Handler:   svc.serveCreate,
-		},
-		{
-			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathBuildSandbox, Tag: "templates", Summary: "Deletes a build's sandbox, or keeps it for debugging.", In: openapi.JSON(cubeapi.BuildSandboxRelease{}), Out: openapi.JSON(cubeapi.TCAnswer{}), Security: httpapi.AuthRoleToken},
-			Handler:   svc.serveRelease,
-		},
-		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathBuildGuest, Tag: "templates", Summary: "Connects the template center to the guest of a build's sandbox.", Params: []openapi.Param{httpapi.Required("sandbox_id")}, In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Security: httpapi.AuthRoleToken},
-			Handler:   svc.serveGuest,
-			Mode:      httpapi.FullDuplex,
-		},
-	}
+	return httpapi.Tagged("templates",
+		httpapi.RoleToken.Route("POST", cubeapi.PathBuildSandbox, "Creates the sandbox of a build stage for the template center.",
+			httpapi.JSON(httpapi.Lenient, svc.serveCreate)),
+		httpapi.RoleToken.Route("DELETE", cubeapi.PathBuildSandbox, "Deletes a build's sandbox, or keeps it for debugging.",
+			httpapi.JSON(httpapi.Lenient, svc.serveRelease)),
+		httpapi.RoleToken.Route("POST", cubeapi.PathBuildGuest, "Connects the template center to the guest of a build's sandbox.",
+			httpapi.Handler{Serve: httpapi.OrError(svc.serveGuest), In: openapi.Bytes(cubeapi.ContentForward), Out: openapi.Bytes("application/octet-stream"), Mode: httpapi.FullDuplex},
+			httpapi.Required("sandbox_id")),
+	)
 }
 
 func jobOf(r *http.Request) template.JobID { return template.JobID(r.PathValue("job_id")) }
 
-func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.BuildSandboxRequest
-	var resp cubeapi.BuildSandboxResponse
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		resp, err = svc.create(r.Context(), jobOf(r), req)
-	}
-	serve.Reply(w, r, resp, err)
-}
-
-func (svc *Service) create(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRequest) (resp cubeapi.BuildSandboxResponse, err error) {
+func (svc *Service) serveCreate(r *http.Request, req cubeapi.BuildSandboxRequest) (resp cubeapi.BuildSandboxResponse, err error) {
+	ctx, job := r.Context(), jobOf(r)
 	if req.ExtraBytes < 0 || req.ExtraBytes > maxExtraBytes {
 		return resp, fault.New(fault.InvalidInput, "extra_bytes %d is out of range", req.ExtraBytes)
 	}
@@ -190,13 +174,8 @@ func sandboxOf(ctx context.Context, tx *store.Tx, job template.JobID, id string)
 	return s, err
 }
 
-func (svc *Service) serveRelease(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.BuildSandboxRelease
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = svc.release(r.Context(), jobOf(r), req)
-	}
-	serve.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
+func (svc *Service) serveRelease(r *http.Request, req cubeapi.BuildSandboxRelease) (cubeapi.TCAnswer, error) {
+	return cubeapi.TCAnswer{Status: "ok"}, svc.release(r.Context(), jobOf(r), req)
 }
 
 func (svc *Service) release(ctx context.Context, job template.JobID, req cubeapi.BuildSandboxRelease) error {
@@ -227,7 +206,7 @@ func (svc *Service) release(ctx context.Context, job template.JobID, req cubeapi
 	return svc.Lifecycle.ConfirmRemoval(ctx, sandbox.ID(req.SandboxID))
 }
 
-func (svc *Service) serveGuest(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveGuest(w http.ResponseWriter, r *http.Request) error {
 	id := r.URL.Query().Get("sandbox_id")
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		_, _, err := activeBuild(r.Context(), tx, jobOf(r))
@@ -236,10 +215,8 @@ func (svc *Service) serveGuest(w http.ResponseWriter, r *http.Request) {
 		}
 		return err
 	})
-	if err == nil {
-		err = svc.Access.Forward(w, r, id, spec.GuestPort)
-	}
 	if err != nil {
-		serve.WriteError(w, r, err)
+		return err
 	}
+	return svc.Access.Forward(w, r, id, spec.GuestPort)
 }

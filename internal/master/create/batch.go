@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -66,7 +65,7 @@ type member struct {
 func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxBatchRequest
-	unknown, err := serve.ReadJSONWarn(r, maxBatchBody, &req)
+	r, err := httpapi.Warn.UpTo(maxBatchBody).Read(r, &req)
 	var queue string
 	if err == nil {
 		queue, err = queueOf(r, &req.SandboxCreateRequest)
@@ -77,18 +76,17 @@ func (svc *Service) serveBatch(w http.ResponseWriter, r *http.Request) {
 		err = svc.explainRevoked(r.Context(), req.RequestID, err)
 	}
 	svc.observeCreate(start, err)
-	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), unknown, err)
+	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err)
 }
 
-func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, unknown []string, err error) {
+func respondBatch(w http.ResponseWriter, r *http.Request, requestID string, resp client.SandboxBatchResponse, err error) {
 	switch {
 	case err != nil && len(resp.Data) > 0:
 		serve.WriteErrorWith(w, r, err, resp)
 	case err != nil:
 		respondCreateError(w, r, err)
 	default:
-		resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, requestID))
-		resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+		resp.Envelope = httpapi.OK(r, requestID)
 		serve.WriteJSON(w, http.StatusOK, resp)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -25,7 +24,7 @@ import (
 func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.CloneRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
+	r, err := httpapi.Warn.Read(r, &req)
 	if err == nil {
 		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
 	}
@@ -43,7 +42,7 @@ func (svc *Service) serveClone(w http.ResponseWriter, r *http.Request) {
 		members, err = svc.clone(r, req)
 	}
 	svc.observeCreate(start, err)
-	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), unknown, err)
+	respondBatch(w, r, req.RequestID, batchResponse(req.Mode, members), err)
 }
 
 func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, error) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -28,7 +27,7 @@ import (
 func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	var req client.SandboxCreateRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
+	r, err := httpapi.Warn.Read(r, &req)
 	var s sandbox.Sandbox
 	var created *hostpb.Sandbox
 	var f host.Facts
@@ -50,8 +49,7 @@ func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
 		ext["step-"+step] = fmt.Sprintf("%.1f", float64(us)/1000)
 	}
 	view := lifecycle.ViewWithTokens(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
-	resp := client.SandboxResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
-	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	resp := client.SandboxResponse{Envelope: httpapi.OK(r, req.RequestID), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, ExtInfo: ext, Sandbox: &view}
 	serve.WriteJSON(w, http.StatusOK, resp)
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/placement"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -105,31 +104,21 @@ func (svc *Service) dryRun(r *http.Request, req client.SandboxCreateRequest, see
 }
 
 // serveSchedule reports where a create would be placed, and why other hosts were dropped.
-func (svc *Service) serveSchedule(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveSchedule(r *http.Request, req client.SandboxCreateRequest) (resp client.ScheduleResponse, err error) {
 	start := time.Now()
-	var req client.SandboxCreateRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var limit int
-	var seed uint64
-	if err == nil {
-		limit, _, err = httpapi.ParsePage(r)
+	limit, _, pageErr := httpapi.ParsePage(r)
+	seed, err := seedOf(r)
+	if err := cmp.Or(pageErr, err); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		seed, err = seedOf(r)
-	}
-	var d dryRun
-	if err == nil {
-		d, err = svc.dryRun(r, req, seed)
-	}
+	d, err := svc.dryRun(r, req, seed)
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
 	}
-	resp := d.response(limit, r.URL.Query()["host"])
-	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	resp = d.response(limit, r.URL.Query()["host"])
+	resp.Envelope = httpapi.OK(r, req.RequestID)
 	resp.Cost = client.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
-	serve.WriteJSON(w, http.StatusOK, resp)
+	return resp, nil
 }
 
 func seedOf(r *http.Request) (uint64, error) {
@@ -181,23 +170,10 @@ func (d *dryRun) response(limit int, only []string) client.ScheduleResponse {
 }
 
 // serveFakeCreate is the dry run in CubeSandbox's format.
-func (svc *Service) serveFakeCreate(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveFakeCreate(r *http.Request, req client.SandboxCreateRequest) (resp cubeapi.FakeCreateAnswer, err error) {
 	start := time.Now()
-	var req client.SandboxCreateRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var d dryRun
-	if err == nil {
-		d, err = svc.dryRun(r, req, rand.Uint64())
-	}
-	if err == nil {
-		err = d.rejection
-	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	resp := cubeapi.FakeCreateAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), HostID: string(d.host.ID), HostIP: d.host.IP}
-	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
+	d, err := svc.dryRun(r, req, rand.Uint64())
+	resp = cubeapi.FakeCreateAnswer{Envelope: httpapi.OK(r, req.RequestID), HostID: string(d.host.ID), HostIP: d.host.IP}
 	resp.Cost = client.Cost{Select: d.took.Microseconds(), All: time.Since(start).Microseconds()}
-	serve.WriteJSON(w, http.StatusOK, resp)
+	return resp, cmp.Or(err, d.rejection)
 }

@@ -2,7 +2,6 @@ package create
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,27 +9,13 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 // servePreview reports what a create would do, without creating anything or calling a host.
-func (svc *Service) servePreview(w http.ResponseWriter, r *http.Request) {
-	var req client.SandboxCreateRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var resp client.PreviewResponse
-	if err == nil {
-		resp, err = svc.preview(r.Context(), req)
-	}
-	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	resp.Warnings = httpapi.UnknownFieldWarnings(unknown)
-	serve.Reply(w, r, resp, err)
-}
-
-func (svc *Service) preview(ctx context.Context, req client.SandboxCreateRequest) (a client.PreviewResponse, err error) {
-	p, err := svc.dryPlan(ctx, req)
+func (svc *Service) servePreview(r *http.Request, req client.SandboxCreateRequest) (a client.PreviewResponse, err error) {
+	p, err := svc.dryPlan(r.Context(), req)
 	if err != nil {
 		return a, err
 	}
@@ -40,7 +25,7 @@ func (svc *Service) preview(ctx context.Context, req client.SandboxCreateRequest
 	if err != nil {
 		return a, fault.Wrap(fault.Internal, err, "preview")
 	}
-	return client.PreviewResponse{APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
+	return client.PreviewResponse{Envelope: httpapi.OK(r, req.RequestID), APIRequest: &req, MergedRequest: p.merged(), CubeletRequest: host}, nil
 }
 
 // merged returns the request with its template's values filled in.

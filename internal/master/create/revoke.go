@@ -14,25 +14,19 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
 
-func (svc *Service) serveRevoke(w http.ResponseWriter, r *http.Request) {
-	var req client.SandboxRevokeRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = cmp.Or(spec.CheckRequestID(req.RequestID), spec.CheckRequestID(req.CreateRequestID))
+func (svc *Service) serveRevoke(r *http.Request, req client.SandboxRevokeRequest) (resp client.Envelope, err error) {
+	if err := cmp.Or(spec.CheckRequestID(req.RequestID), spec.CheckRequestID(req.CreateRequestID)); err != nil {
+		return resp, err
 	}
-	if err == nil && req.CreateRequestID == "" {
-		err = fault.New(fault.InvalidInput, "create_request_id is missing")
+	if req.CreateRequestID == "" {
+		return resp, fault.New(fault.InvalidInput, "create_request_id is missing")
 	}
-	if err == nil {
-		err = svc.revoke(r.Context(), req.CreateRequestID)
-	}
-	httpapi.Respond(w, r, req.RequestID, err)
+	return httpapi.OK(r, req.RequestID), svc.revoke(r.Context(), req.CreateRequestID)
 }
 
 // revoke writes a tombstone for a request ID and terminates the request's sandboxes, in one

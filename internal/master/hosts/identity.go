@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -34,11 +35,10 @@ func (svc *Service) admit(r *http.Request, tx *store.Tx, id host.ID) error {
 	return sandboxdb.PutIdentity(r.Context(), tx, i) // it did not join; from now on no token can take its id
 }
 
-func (svc *Service) serveRevoke(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveRevoke(r *http.Request) (client.Envelope, error) {
 	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
 	if svc.TLS == nil {
-		httpapi.Respond(w, r, "", &fault.Error{Code: fault.Unsupported, Message: "without TLS, hosts share one token and cannot be revoked", Remedy: "set tls.enabled on every role, or change auth.host_token"})
-		return
+		return client.Envelope{}, &fault.Error{Code: fault.Unsupported, Message: "without TLS, hosts share one token and cannot be revoked", Remedy: "set tls.enabled on every role, or change auth.host_token"}
 	}
 	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		i, err := sandboxdb.LockIdentity(ctx, tx, id)
@@ -60,7 +60,7 @@ func (svc *Service) serveRevoke(w http.ResponseWriter, r *http.Request) {
 		return audit.Record(ctx, tx, audit.ActionHostRevoke, string(id))
 	})
 	svc.Fleet.Invalidate()
-	httpapi.Respond(w, r, "", err)
+	return httpapi.OK(r, ""), err
 }
 
 // revoke also deletes the tokens with which the host could replace its key.
@@ -81,9 +81,9 @@ func (svc *Service) revokeRemoved(ctx context.Context, tx *store.Tx, id host.ID)
 	return revoke(ctx, tx, i)
 }
 
-func (svc *Service) serveReadmit(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveReadmit(r *http.Request) (client.Envelope, error) {
 	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
-	httpapi.Respond(w, r, "", svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+	return httpapi.OK(r, ""), svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
 		i, err := sandboxdb.LockIdentity(ctx, tx, id)
 		if err != nil {
 			return err
@@ -95,5 +95,5 @@ func (svc *Service) serveReadmit(w http.ResponseWriter, r *http.Request) {
 			return err
 		}
 		return audit.Record(ctx, tx, audit.ActionHostReadmit, string(id))
-	}))
+	})
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -28,14 +27,24 @@ const (
 	maxJoinBytes        = 8 << 10 // the request needs no credential
 )
 
-func (svc *Service) serveJoinToken(w http.ResponseWriter, r *http.Request) {
-	var req client.JoinTokenRequest
-	resp := client.JoinTokenResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	err := serve.ReadOptionalJSON(r, maxJoinBytes, &req)
-	if err == nil {
-		resp.JoinToken, err = svc.createJoinToken(r.Context(), req)
+func (svc *Service) serveJoinToken(r *http.Request, req client.JoinTokenRequest) (resp client.JoinTokenResponse, err error) {
+	if err := checkTokenRequest(req); err != nil {
+		return resp, err
 	}
-	serve.Reply(w, r, resp, err)
+	secret, err := svc.TLS.NewJoinToken()
+	if err != nil {
+		return resp, err
+	}
+	ctx := r.Context()
+	token, uses := client.JoinToken{Token: secret.Reveal(), Master: svc.MasterURL}, max(req.Uses, 1)
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		token.ExpiresAt = tx.Now.Add(time.Duration(cmp.Or(req.TTLSeconds, defaultTokenSeconds)) * time.Second).UTC()
+		if err := sandboxdb.AddJoinToken(ctx, tx, mtls.Digest([]byte(token.Token)), host.ID(req.NodeID), uses, token.ExpiresAt); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionHostToken, cmp.Or(req.NodeID, "*"), "uses", strconv.Itoa(uses), "expires", token.ExpiresAt.Format(time.RFC3339))
+	})
+	return client.JoinTokenResponse{Envelope: httpapi.OK(r, ""), JoinToken: token}, err
 }
 
 func checkTokenRequest(req client.JoinTokenRequest) error {
@@ -52,60 +61,31 @@ func checkTokenRequest(req client.JoinTokenRequest) error {
 	return mtls.CheckHostID(req.NodeID)
 }
 
-func (svc *Service) createJoinToken(ctx context.Context, req client.JoinTokenRequest) (client.JoinToken, error) {
-	if err := checkTokenRequest(req); err != nil {
-		return client.JoinToken{}, err
-	}
-	secret, err := svc.TLS.NewJoinToken()
-	if err != nil {
-		return client.JoinToken{}, err
-	}
-	token, uses := client.JoinToken{Token: secret.Reveal(), Master: svc.MasterURL}, max(req.Uses, 1)
-	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		token.ExpiresAt = tx.Now.Add(time.Duration(cmp.Or(req.TTLSeconds, defaultTokenSeconds)) * time.Second).UTC()
-		if err := sandboxdb.AddJoinToken(ctx, tx, mtls.Digest([]byte(token.Token)), host.ID(req.NodeID), uses, token.ExpiresAt); err != nil {
-			return err
-		}
-		return audit.Record(ctx, tx, audit.ActionHostToken, cmp.Or(req.NodeID, "*"), "uses", strconv.Itoa(uses), "expires", token.ExpiresAt.Format(time.RFC3339))
-	})
-	return token, err
-}
-
 // serveCertificate joins a host or renews its certificate. A renewal needs only the signature of the
 // host's key, so a host that was off until its certificate expired recovers by itself.
-func (svc *Service) serveCertificate(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.HostCertificateRequest
-	resp := cubeapi.HostCertificateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	err := serve.ReadJSON(r, maxJoinBytes, &req)
-	if err == nil {
-		resp.Certificate, resp.CA, err = svc.certify(audit.AsComponent(r.Context(), "join"), req, r.RemoteAddr)
-	}
-	serve.Reply(w, r, resp, err)
-}
-
-func (svc *Service) certify(ctx context.Context, req cubeapi.HostCertificateRequest, from string) (certificate, ca string, err error) {
+func (svc *Service) serveCertificate(r *http.Request, req cubeapi.HostCertificateRequest) (resp cubeapi.HostCertificateResponse, err error) {
 	csr, err := mtls.ParseHostRequest(req.CSR)
 	if err == nil {
 		err = svc.TLS.CanIssue()
 	}
 	if err != nil {
-		return "", "", err
+		return resp, err
 	}
-	id := host.ID(csr.HostID)
+	ctx := audit.AsComponent(r.Context(), "join")
 	if req.Token == "" {
 		err = svc.DB.View(ctx, func(tx *store.Tx) error {
-			i, err := sandboxdb.GetIdentity(ctx, tx, id)
+			i, err := sandboxdb.GetIdentity(ctx, tx, host.ID(csr.HostID))
 			return cmp.Or(err, i.Admit(csr.KeySHA256))
 		})
 	} else {
 		standing := svc.isStandingToken(ctx, req.Token)
-		err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return join(ctx, tx, csr, req.Token, standing, from) })
+		err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error { return join(ctx, tx, csr, req.Token, standing, r.RemoteAddr) })
 	}
 	if err != nil {
-		return "", "", err
+		return resp, err
 	}
 	issued, trusted, err := svc.TLS.IssueHost(csr)
-	return string(issued), string(trusted), err
+	return cubeapi.HostCertificateResponse{Envelope: httpapi.OK(r, ""), Certificate: string(issued), CA: string(trusted)}, err
 }
 
 // isStandingToken reports whether token is the one in this master's configuration.

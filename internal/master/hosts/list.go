@@ -7,11 +7,9 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -53,8 +51,8 @@ func (f hostFilter) matches(h client.Host) bool {
 		slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), f.text) })
 }
 
-func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
-	resp := client.HostListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+func (svc *Service) serveHosts(r *http.Request) (client.HostListResponse, error) {
+	resp := client.HostListResponse{Envelope: httpapi.OK(r, "")}
 	f, err := parseHostFilter(r)
 	if err == nil {
 		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Host, error) {
@@ -74,5 +72,5 @@ func (svc *Service) serveHosts(w http.ResponseWriter, r *http.Request) {
 	if f.limit > 0 && len(resp.Data) > f.limit {
 		resp.Data, resp.Next = resp.Data[:f.limit], resp.Data[f.limit-1].NodeID
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }

@@ -1,15 +1,16 @@
 package hosts
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/volumes"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -18,76 +19,61 @@ import (
 // maxWarmChecked bounds the query for a host's warm templates. A cubelet has no more pools than this.
 const maxWarmChecked = 256
 
-func (svc *Service) serveRegister(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.HostRegisterRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = checkRegistration(req)
+func (svc *Service) serveRegister(r *http.Request, req cubeapi.HostRegisterRequest) (resp client.Envelope, err error) {
+	if err := checkRegistration(req); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
-			if err := svc.admit(r, tx, host.ID(req.NodeID)); err != nil {
-				return err
-			}
-			if err := volumes.HostRegistered(r.Context(), tx, host.ID(req.NodeID)); err != nil {
-				return err
-			}
-			return sandboxdb.PutHost(r.Context(), tx, host.Registration{
-				ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
-				Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
-				Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
-				VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))),
-			})
+	err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
+		if err := svc.admit(r, tx, host.ID(req.NodeID)); err != nil {
+			return err
+		}
+		if err := volumes.HostRegistered(r.Context(), tx, host.ID(req.NodeID)); err != nil {
+			return err
+		}
+		return sandboxdb.PutHost(r.Context(), tx, host.Registration{
+			ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
+			Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
+			Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
+			VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))),
 		})
-	}
+	})
 	svc.Fleet.Invalidate()
-	httpapi.Respond(w, r, req.RequestID, err)
+	return httpapi.OK(r, req.RequestID), err
 }
 
 // serveHeartbeat stores a host's status and responds with its desired quota and warm templates.
-func (svc *Service) serveHeartbeat(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.HostStatusRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = checkStatus(req)
+func (svc *Service) serveHeartbeat(r *http.Request, req cubeapi.HostStatusRequest) (resp cubeapi.HostStatusAnswer, err error) {
+	if err := checkStatus(req); err != nil {
+		return resp, err
 	}
-	var warm []cubeapi.WarmTemplate
-	if err == nil {
-		warm, err = svc.ResolveWarmTemplates(r.Context(), req.KeepWarm)
-	}
+	ctx, id, status := r.Context(), host.ID(r.PathValue("node_id")), statusOf(req)
+	warm, err := svc.ResolveWarmTemplates(ctx, req.KeepWarm)
 	var deleted []string
 	if err == nil && len(req.Warm) > 0 {
-		deleted, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]string, error) {
-			var names []string
-			for name := range req.Warm {
-				if names = append(names, name); len(names) == maxWarmChecked {
-					break
-				}
-			}
-			return templatedb.DeletedAmong(r.Context(), tx, names)
-		})
-	}
-	id := host.ID(r.PathValue("node_id"))
-	status := statusOf(req)
-	var desired host.Wish
-	if err == nil {
-		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) (err error) {
-			if err := svc.admit(r, tx, id); err != nil {
-				return err
-			}
-			status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
-			if err = sandboxdb.HeardHost(r.Context(), tx, id, status); err == nil {
-				desired, err = sandboxdb.WishOf(r.Context(), tx, id)
-			}
-			return err
+		names := slices.Collect(maps.Keys(req.Warm))
+		deleted, err = store.Read(ctx, svc.DB, func(tx *store.Tx) ([]string, error) {
+			return templatedb.DeletedAmong(ctx, tx, names[:min(len(names), maxWarmChecked)])
 		})
 	}
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
+	}
+	var desired host.Wish
+	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) (err error) {
+		if err := svc.admit(r, tx, id); err != nil {
+			return err
+		}
+		status.Usage.MetricAt = tx.Now.Add(-time.Duration(req.MetricAgeMS) * time.Millisecond)
+		if err = sandboxdb.HeardHost(ctx, tx, id, status); err == nil {
+			desired, err = sandboxdb.WishOf(ctx, tx, id)
+		}
+		return err
+	})
+	if err != nil {
+		return resp, err
 	}
 	svc.Fleet.ObserveHeartbeat(id, status)
-	serve.WriteJSON(w, http.StatusOK, cubeapi.HostStatusAnswer{Envelope: cubeapi.OK(httpapi.ResponseID(r, req.RequestID)), Quota: &desired.Quota, Warm: warm, DeletedTemplates: deleted})
+	return cubeapi.HostStatusAnswer{Envelope: httpapi.OK(r, req.RequestID), Quota: &desired.Quota, Warm: warm, DeletedTemplates: deleted}, nil
 }
 
 func statusOf(q cubeapi.HostStatusRequest) host.Status {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -19,18 +20,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 )
 
-func (svc *Service) serveHostRemove(w http.ResponseWriter, r *http.Request) {
-	force := false
-	var err error
-	if given := r.URL.Query().Get("force"); given != "" {
-		if force, err = strconv.ParseBool(given); err != nil {
-			err = fault.New(fault.InvalidInput, "force %.20q: must be true or false", given)
-		}
+func (svc *Service) serveHostRemove(r *http.Request) (resp client.Envelope, err error) {
+	force, err := httpapi.ParseBool(r.URL.Query(), "force")
+	if err != nil {
+		return resp, err
 	}
-	if err == nil {
-		err = svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force)
-	}
-	httpapi.Respond(w, r, "", err)
+	return httpapi.OK(r, ""), svc.removeHost(r.Context(), host.ID(r.PathValue("node_id")), force)
 }
 
 // checkRemovable rejects the removal of a host that is schedulable or not empty. With force the

@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -11,13 +10,11 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -35,17 +32,11 @@ const (
 	drainListed = 100
 )
 
-// serveSettings applies a change to a host's desired settings and responds with the host.
-func (svc *Service) serveSettings(w http.ResponseWriter, r *http.Request, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) {
-	f, now, err := svc.updateSettings(r.Context(), host.ID(r.PathValue("node_id")), action, change)
-	respondHost(w, r, svc.hostView(f, now), err)
-}
-
-// updateSettings changes a host's desired settings and audits the change with the detail that it
-// returns. change runs again after a conflict.
-func (svc *Service) updateSettings(ctx context.Context, id host.ID, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) (f host.Facts, now time.Time, err error) {
+// updateSettings changes the desired settings of the request's host, audits the change with the
+// detail that it returns, and responds with the host. change runs again after a conflict.
+func (svc *Service) updateSettings(r *http.Request, action string, change func(f *host.Facts, now time.Time) (detail []string, err error)) (resp client.HostResponse, err error) {
+	ctx, id := r.Context(), host.ID(r.PathValue("node_id"))
 	err = svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		now = tx.Now
 		was, err := sandboxdb.GetHost(ctx, tx, id)
 		if err != nil {
 			return err
@@ -60,22 +51,22 @@ func (svc *Service) updateSettings(ctx context.Context, id host.ID, action strin
 		if err := audit.Record(ctx, tx, action, string(id), detail...); err != nil {
 			return err
 		}
-		f, err = sandboxdb.GetHost(ctx, tx, id)
+		resp, err = svc.hostResponse(r, tx)
 		return err
 	})
 	svc.Fleet.Invalidate()
-	return f, now, err
+	return resp, err
 }
 
 // serveCordon cordons a host, which keeps new sandboxes and templates away, or uncordons it and
 // cancels its drain.
-func (svc *Service) serveCordon(cordoned bool) http.HandlerFunc {
+func (svc *Service) serveCordon(cordoned bool) func(*http.Request) (client.HostResponse, error) {
 	action := audit.ActionHostCordon
 	if !cordoned {
 		action = audit.ActionHostUncordon
 	}
-	return func(w http.ResponseWriter, r *http.Request) {
-		svc.serveSettings(w, r, action, func(f *host.Facts, _ time.Time) ([]string, error) {
+	return func(r *http.Request) (client.HostResponse, error) {
+		return svc.updateSettings(r, action, func(f *host.Facts, _ time.Time) ([]string, error) {
 			f.Cordoned = cordoned
 			if !cordoned {
 				f.Wish.Drain = host.Drain{}
@@ -87,17 +78,11 @@ func (svc *Service) serveCordon(cordoned bool) http.HandlerFunc {
 
 // serveHostLabels changes a host's operator labels. They override the labels in the host's own
 // configuration.
-func (svc *Service) serveHostLabels(w http.ResponseWriter, r *http.Request) {
-	var req client.HostLabelsRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = checkLabelChange(req)
+func (svc *Service) serveHostLabels(r *http.Request, req client.HostLabelsRequest) (resp client.HostResponse, err error) {
+	if err := checkLabelChange(req); err != nil {
+		return resp, err
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	svc.serveSettings(w, r, audit.ActionHostLabel, func(f *host.Facts, _ time.Time) ([]string, error) {
+	return svc.updateSettings(r, audit.ActionHostLabel, func(f *host.Facts, _ time.Time) ([]string, error) {
 		labels := map[string]string{}
 		maps.Copy(labels, f.Wish.Labels)
 		for _, key := range req.Remove {
@@ -146,14 +131,9 @@ func pairs(m map[string]string) string {
 
 // serveHostQuota replaces a host's quota if it has the expected revision. The host receives it with
 // its next heartbeat.
-func (svc *Service) serveHostQuota(w http.ResponseWriter, r *http.Request) {
-	var req client.HostQuotaRequest
-	if err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req); err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
+func (svc *Service) serveHostQuota(r *http.Request, req client.HostQuotaRequest) (client.HostResponse, error) {
 	var conflict error // hidden from UpdateWithRetry, which would retry it
-	f, now, err := svc.updateSettings(r.Context(), host.ID(r.PathValue("node_id")), audit.ActionHostQuota, func(f *host.Facts, _ time.Time) ([]string, error) {
+	resp, err := svc.updateSettings(r, audit.ActionHostQuota, func(f *host.Facts, _ time.Time) ([]string, error) {
 		if err := checkQuota(req, f.Capacity); err != nil {
 			return nil, err
 		}
@@ -175,7 +155,7 @@ func (svc *Service) serveHostQuota(w http.ResponseWriter, r *http.Request) {
 	if errors.Is(err, errStaleQuota) {
 		err = conflict
 	}
-	respondHost(w, r, svc.hostView(f, now), err)
+	return resp, err
 }
 
 var errStaleQuota = errors.New("stale quota revision")
@@ -212,32 +192,26 @@ func checkQuota(q client.HostQuotaRequest, capacity host.Resources) error {
 
 // serveHostDrain cordons a host and, with force, schedules the termination of what remains at the
 // deadline. The drain is stored, so any master can finish it.
-func (svc *Service) serveHostDrain(w http.ResponseWriter, r *http.Request) {
-	var req client.HostDrainRequest
-	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
-	if limit := int64(maxDrain / time.Second); err == nil && (req.DeadlineSeconds < 0 || req.DeadlineSeconds > limit) {
-		err = fault.New(fault.InvalidInput, "deadline_seconds %d: must be 0 to %d", req.DeadlineSeconds, limit)
+func (svc *Service) serveHostDrain(r *http.Request, req client.HostDrainRequest) (resp client.HostDrainResponse, err error) {
+	if limit := int64(maxDrain / time.Second); req.DeadlineSeconds < 0 || req.DeadlineSeconds > limit {
+		return resp, fault.New(fault.InvalidInput, "deadline_seconds %d: must be 0 to %d", req.DeadlineSeconds, limit)
 	}
-	id := host.ID(r.PathValue("node_id"))
-	if err == nil {
-		_, _, err = svc.updateSettings(r.Context(), id, audit.ActionHostDrain, func(f *host.Facts, now time.Time) ([]string, error) {
-			d := host.Drain{AskedAt: now, Force: req.Force}
-			if req.DeadlineSeconds > 0 {
-				d.Deadline = now.Add(time.Duration(req.DeadlineSeconds) * time.Second)
-			}
-			f.Cordoned, f.Wish.Drain = true, d
-			return []string{"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10), "force", strconv.FormatBool(req.Force)}, nil
-		})
-	}
+	_, err = svc.updateSettings(r, audit.ActionHostDrain, func(f *host.Facts, now time.Time) ([]string, error) {
+		d := host.Drain{AskedAt: now, Force: req.Force}
+		if req.DeadlineSeconds > 0 {
+			d.Deadline = now.Add(time.Duration(req.DeadlineSeconds) * time.Second)
+		}
+		f.Cordoned, f.Wish.Drain = true, d
+		return []string{"deadline_seconds", strconv.FormatInt(req.DeadlineSeconds, 10), "force", strconv.FormatBool(req.Force)}, nil
+	})
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
 	}
 	svc.Sweeper.Trigger()
-	svc.serveDrainState(w, r)
+	return svc.serveDrainState(r)
 }
 
-func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveDrainState(r *http.Request) (client.HostDrainResponse, error) {
 	var view *client.HostDrain
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
@@ -255,5 +229,5 @@ func (svc *Service) serveDrainState(w http.ResponseWriter, r *http.Request) {
 		}
 		return err
 	})
-	serve.Reply(w, r, client.HostDrainResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: view}, err)
+	return client.HostDrainResponse{Envelope: httpapi.OK(r, ""), Data: view}, err
 }

@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -58,14 +56,12 @@ func drainView(f host.Facts, now time.Time, left int) *client.HostDrain {
 	return view
 }
 
-func (svc *Service) serveHost(w http.ResponseWriter, r *http.Request) {
-	h, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (client.Host, error) {
-		f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
-		return svc.hostView(f, tx.Now), err
-	})
-	respondHost(w, r, h, err)
+func (svc *Service) serveHost(r *http.Request) (client.HostResponse, error) {
+	return store.Read(r.Context(), svc.DB, func(tx *store.Tx) (client.HostResponse, error) { return svc.hostResponse(r, tx) })
 }
 
-func respondHost(w http.ResponseWriter, r *http.Request, h client.Host, err error) {
-	serve.Reply(w, r, client.HostResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: &h}, err)
+// hostResponse reads the host that the request's path names.
+func (svc *Service) hostResponse(r *http.Request, tx *store.Tx) (client.HostResponse, error) {
+	f, err := sandboxdb.GetHost(r.Context(), tx, host.ID(r.PathValue("node_id")))
+	return client.HostResponse{Envelope: httpapi.OK(r, ""), Data: new(svc.hostView(f, tx.Now))}, err
 }

@@ -18,6 +18,9 @@ const (
 	maxPageSize     = 1000
 )
 
+// ErrCursor rejects the cursor of a list request.
+var ErrCursor = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
+
 // endOfTime is later than any row.
 var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -52,20 +55,23 @@ func ParsePage(r *http.Request) (limit int, after Cursor, err error) {
 	}
 	if given := r.URL.Query().Get("cursor"); given != "" {
 		if !DecodeCursor(given, &after) || after.ID == "" || after.At.IsZero() {
-			return 0, after, fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
+			return 0, after, ErrCursor
 		}
 	}
 	return limit, after, nil
 }
 
 // ParseLimit returns the page size that a request asks for.
-func ParseLimit(r *http.Request) (limit int, err error) {
+func ParseLimit(r *http.Request) (int, error) { return ParseLimitUpTo(r, defaultPageSize, maxPageSize) }
+
+// ParseLimitUpTo is ParseLimit with another default and maximum.
+func ParseLimitUpTo(r *http.Request, usual, most int) (limit int, err error) {
 	given := r.URL.Query().Get("limit")
 	if given == "" {
-		return defaultPageSize, nil
+		return usual, nil
 	}
-	if limit, err = strconv.Atoi(given); err != nil || limit < 1 || limit > maxPageSize {
-		return 0, fault.New(fault.InvalidInput, "limit %.20q: must be 1 to %d", given, maxPageSize)
+	if limit, err = strconv.Atoi(given); err != nil || limit < 1 || limit > most {
+		return 0, fault.New(fault.InvalidInput, "limit %.20q: must be 1 to %d", given, most)
 	}
 	return limit, nil
 }

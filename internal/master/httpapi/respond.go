@@ -6,11 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 )
 
 // MaxBodyBytes bounds an ordinary request body.
@@ -36,11 +34,6 @@ func ResponseID(r *http.Request, given string) string {
 		return known
 	}
 	return id.New("req-")
-}
-
-// Respond sends err, or an envelope with no data.
-func Respond(w http.ResponseWriter, r *http.Request, id string, err error) {
-	serve.Reply(w, r, cubeapi.OK(ResponseID(r, id)), err)
 }
 
 // Clip shortens an error message to the length that a row stores.

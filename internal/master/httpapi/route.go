@@ -26,19 +26,44 @@ type Route struct {
 	openapi.Operation
 	Handler http.HandlerFunc
 	Mode    Mode
-	Access  Access // for AuthAPIKey only
+	Access  Access
 }
 
-// Access is the least that a key needs to call a route. The zero value admits only operators.
+// Access is the least that a caller needs for a route. The zero value admits only operators.
 type Access int
 
-// The access levels of routes. Read and Write also need the tenant's grant for sandboxes.
+// The access levels of routes. Read and Write also need the tenant's grant for sandboxes. The levels
+// from RoleToken on take another credential than an API key, or none.
 const (
 	Operator Access = iota // operator keys
 	Write                  // also member keys
 	Read                   // also read-only keys; the handler withholds tokens and signed links from them
 	AnyKey                 // every valid key, whatever its tenant's grants
+	RoleToken
+	JobToken
+	HostToken
+	ArtifactToken
+	Public
 )
+
+var schemes = [...]string{
+	Operator: AuthAPIKey, Write: AuthAPIKey, Read: AuthAPIKey, AnyKey: AuthAPIKey,
+	RoleToken: AuthRoleToken, JobToken: AuthJobToken, HostToken: AuthHostToken, ArtifactToken: AuthArtifactToken, Public: "",
+}
+
+// Route returns a route with this access level.
+func (a Access) Route(method, path, summary string, h Handler, params ...openapi.Param) Route {
+	op := openapi.Operation{Method: method, Path: path, Summary: summary, Params: params, In: h.In, Out: h.Out, Status: h.Status, Security: schemes[a]}
+	return Route{Operation: op, Handler: h.Serve, Mode: h.Mode, Access: a}
+}
+
+// Tagged puts routes into one section of the OpenAPI document.
+func Tagged(tag string, routes ...Route) []Route {
+	for i := range routes {
+		routes[i].Tag = tag
+	}
+	return routes
+}
 
 // Mode is how a route is served.
 type Mode int
@@ -56,6 +81,9 @@ var (
 	CursorParam = Query("cursor", "the value of next_cursor from the previous page")
 )
 
+// NextParam is the cursor of the lists whose responses call it next.
+var NextParam = Query("cursor", "the value of next from the previous page")
+
 // TenantParam narrows a list that an operator key gets for all tenants.
 var TenantParam = Query("tenant", "filter by tenant name or ID")
 
@@ -65,6 +93,16 @@ var OwnParam = openapi.Param{Name: "own", What: "true: filter by the key's own t
 // Query describes an optional query parameter.
 func Query(name, description string) openapi.Param {
 	return openapi.Param{Name: name, What: description}
+}
+
+// Integer is Query for a number.
+func Integer(name, description string) openapi.Param {
+	return openapi.Param{Name: name, What: description, Type: "integer"}
+}
+
+// Boolean is Query for true or false.
+func Boolean(name, description string) openapi.Param {
+	return openapi.Param{Name: name, What: description, Type: "boolean"}
 }
 
 // Required describes a required query parameter.

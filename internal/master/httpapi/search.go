@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -35,4 +37,13 @@ func ParseTime(q url.Values, name string) (t time.Time, err error) {
 		}
 	}
 	return t, nil
+}
+
+// ParseBool returns a parameter that is true or false, and false if it is absent.
+func ParseBool(q url.Values, name string) (bool, error) {
+	b, err := strconv.ParseBool(cmp.Or(q.Get(name), "false"))
+	if err != nil {
+		return false, fault.New(fault.InvalidInput, "%s %.20q: must be true or false", name, q.Get(name))
+	}
+	return b, nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -18,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -28,15 +26,10 @@ import (
 // inspectTimeout bounds the host call of an info request. After it, the stored state is shown.
 const inspectTimeout = 2 * time.Second
 
-func (svc *Service) serveInfo(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	resp, err := svc.info(r.Context(), q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false")
-	resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
-	serve.Reply(w, r, resp, err)
-}
-
-// info describes a sandbox from its row and, with inspect, from what its host reports now.
-func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (resp client.SandboxResponse, err error) {
+// serveInfo describes a sandbox from its row and, with inspect, from what its host reports now.
+func (svc *Service) serveInfo(r *http.Request) (resp client.SandboxResponse, err error) {
+	ctx, q := r.Context(), r.URL.Query()
+	id, tokens, inspect := q.Get("sandbox_id"), q.Get("tokens") == "true", q.Get("inspect") != "false"
 	if err := spec.CheckSandboxID(id); err != nil {
 		return resp, err
 	}
@@ -74,7 +67,7 @@ func (svc *Service) info(ctx context.Context, id string, tokens, inspect bool) (
 			view.StartExit.EndedAt = httpapi.Timestamp(at.AsTime())
 		}
 	}
-	return client.SandboxResponse{SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view}, nil
+	return client.SandboxResponse{Envelope: httpapi.OK(r, ""), SandboxID: id, SandboxIP: s.IP, HostID: string(s.HostID), HostIP: f.IP, Sandbox: &view}, nil
 }
 
 // inspect asks the host about s and returns the current row. If the host reports that

@@ -15,7 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -65,7 +64,7 @@ func parseFilter(r *http.Request) (f sandboxdb.Filter, name string, err error) {
 	}
 	if given := q.Get("cursor"); given != "" {
 		if !httpapi.DecodeCursor(given, &f.After) || f.After.ID == "" || f.After.At.IsZero() {
-			return f, "", fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
+			return f, "", httpapi.ErrCursor
 		}
 	}
 	if f.Search, err = httpapi.ParseText(q, "q"); err != nil {
@@ -91,32 +90,33 @@ func cursorAfter(s sandbox.Sandbox) string {
 
 // serveList returns a page of sandboxes, ordered by creation so that a cursor stays valid while
 // others are created and deleted.
-func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
-	resp := client.SandboxListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Sandbox{}}
+func (svc *Service) serveList(r *http.Request) (client.SandboxListResponse, error) {
+	resp := client.SandboxListResponse{Envelope: httpapi.OK(r, ""), Data: []client.Sandbox{}}
 	f, name, err := parseFilter(r)
+	if err != nil {
+		return resp, err
+	}
 	f.Owners = svc.DB.Owners(r.URL.Query().Get("tenant"))
 	var page []sandbox.Sandbox
-	if err == nil {
-		err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
-			var possible bool
-			if r.URL.Query().Get("count") == "true" {
-				resp.Total = new(int64)
-			}
-			if f.TemplateID, possible, err = filteredTemplate(r.Context(), tx, name); !possible {
-				return err
-			}
-			page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f)
-			if err == nil && resp.Total != nil {
-				*resp.Total, err = sandboxdb.CountSandboxes(r.Context(), tx, f)
-			}
+	err = svc.DB.View(r.Context(), func(tx *store.Tx) (err error) {
+		var possible bool
+		if r.URL.Query().Get("count") == "true" {
+			resp.Total = new(int64)
+		}
+		if f.TemplateID, possible, err = filteredTemplate(r.Context(), tx, name); !possible {
 			return err
-		})
-	}
+		}
+		page, resp.Next, resp.Partial, err = svc.sandboxPage(r.Context(), tx, f)
+		if err == nil && resp.Total != nil {
+			*resp.Total, err = sandboxdb.CountSandboxes(r.Context(), tx, f)
+		}
+		return err
+	})
 	nameOf := svc.DB.TenantNamer(r.Context())
 	for _, s := range page {
 		resp.Data = append(resp.Data, sandboxView(s, nameOf(s.Tenant)))
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 // filteredTemplate returns the ID that a list's template_id means. An ID also matches a deleted

@@ -7,9 +7,6 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
@@ -17,29 +14,16 @@ import (
 // alreadyDone is the prefix of the warning for a request that had nothing to do. Clients match it.
 const alreadyDone = "already done: "
 
-func (svc *Service) servePause(w http.ResponseWriter, r *http.Request) {
-	var req client.PauseRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.LegacySandboxID)
+func (svc *Service) servePause(r *http.Request, req client.PauseRequest) (resp client.SandboxResponse, err error) {
+	id, err := parseSandboxID(req.SandboxID, req.LegacySandboxID)
+	if err != nil {
+		return resp, err
 	}
-	svc.respondPause(w, r, req, unknown, err)
-}
-
-func (svc *Service) respondPause(w http.ResponseWriter, r *http.Request, req client.PauseRequest, unknown []string, err error) {
-	var s sandbox.Sandbox
-	var already bool
-	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
-	}
-	if err == nil {
-		s, already, err = svc.pause(r.Context(), sandbox.ID(req.SandboxID), req.Memory)
-	}
-	warnings := httpapi.UnknownFieldWarnings(unknown)
+	s, already, err := svc.pause(r.Context(), id, req.Memory)
 	if already {
-		warnings = append(warnings, alreadyDone+"the sandbox is paused")
+		return svc.sandboxResponse(r, req.RequestID, s, err, alreadyDone+"the sandbox is paused")
 	}
-	svc.respondSandbox(w, r, req.RequestID, s, err, warnings...)
+	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
 // pause saves a sandbox on its host and returns when it is paused. It first waits for any

@@ -12,10 +12,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/grants"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -25,32 +23,20 @@ import (
 // further traffic does not postpone it.
 const minWakeSeconds = 300
 
-func (svc *Service) serveResume(w http.ResponseWriter, r *http.Request) {
-	var req client.ResumeRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		req.SandboxID, err = spec.MergeAlias("sandbox_id", req.SandboxID, "sandboxID", req.LegacySandboxID)
+func (svc *Service) serveResume(r *http.Request, req client.ResumeRequest) (resp client.SandboxResponse, err error) {
+	id, err := parseSandboxID(req.SandboxID, req.LegacySandboxID)
+	if err := cmp.Or(err, spec.CheckTimeout(req.Timeout)); err != nil {
+		return resp, err
 	}
-	svc.respondResume(w, r, req, unknown, err)
-}
-
-func (svc *Service) respondResume(w http.ResponseWriter, r *http.Request, req client.ResumeRequest, unknown []string, err error) {
-	if err == nil {
-		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckTimeout(req.Timeout))
+	if req.Reason != "" && req.Reason != cubeapi.ReasonTraffic {
+		return resp, fault.New(fault.InvalidInput, "reason %.64q: must be %s or empty", req.Reason, cubeapi.ReasonTraffic)
 	}
-	if err == nil && req.Reason != "" && req.Reason != cubeapi.ReasonTraffic {
-		err = fault.New(fault.InvalidInput, "reason %.64q: must be %s or empty", req.Reason, cubeapi.ReasonTraffic)
-	}
-	var s sandbox.Sandbox
-	var already bool
-	if err == nil {
-		s, already, err = svc.Resume(r.Context(), req)
-	}
-	warnings := httpapi.UnknownFieldWarnings(unknown)
+	req.SandboxID = string(id)
+	s, already, err := svc.Resume(r.Context(), req)
 	if already {
-		warnings = append(warnings, alreadyDone+"the sandbox is running")
+		return svc.sandboxResponse(r, req.RequestID, s, err, alreadyDone+"the sandbox is running")
 	}
-	svc.respondSandbox(w, r, req.RequestID, s, err, warnings...)
+	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
 // Resume resumes a sandbox on the host that has its saved state, and returns when it is usable. It

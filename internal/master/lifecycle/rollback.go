@@ -9,25 +9,18 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/grants"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
-func (svc *Service) serveRollback(w http.ResponseWriter, r *http.Request) {
-	var req client.RollbackRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckSnapshotID(req.SnapshotID))
+func (svc *Service) serveRollback(r *http.Request, req client.RollbackRequest) (resp client.SandboxResponse, err error) {
+	if err := cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckSnapshotID(req.SnapshotID)); err != nil {
+		return resp, err
 	}
-	var s sandbox.Sandbox
-	if err == nil {
-		s, err = svc.rollback(r.Context(), sandbox.ID(req.SandboxID), sandbox.SnapshotID(req.SnapshotID))
-	}
-	svc.respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	s, err := svc.rollback(r.Context(), sandbox.ID(req.SandboxID), sandbox.SnapshotID(req.SnapshotID))
+	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
 // rollback restores a running sandbox to one of its snapshots, or to the snapshot that it was

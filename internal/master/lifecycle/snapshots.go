@@ -24,7 +24,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -47,31 +46,22 @@ func snapshotView(n sandbox.Snapshot, tenant string) client.Snapshot {
 	}
 }
 
-func (svc *Service) respondSnapshot(w http.ResponseWriter, r *http.Request, id string, n sandbox.Snapshot, err error, warnings ...string) {
+func (svc *Service) snapshotResponse(r *http.Request, id string, n sandbox.Snapshot, err error) (client.SnapshotResponse, error) {
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return client.SnapshotResponse{}, err
 	}
-	view := snapshotView(n, svc.DB.TenantNamer(r.Context())(n.Tenant))
-	resp := client.SnapshotResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Snapshot: &view}
-	resp.Warnings = warnings
-	serve.WriteJSON(w, http.StatusOK, resp)
+	return client.SnapshotResponse{Envelope: httpapi.OK(r, id), Snapshot: new(snapshotView(n, svc.DB.TenantNamer(r.Context())(n.Tenant)))}, nil
 }
 
-func (svc *Service) serveSnapshot(w http.ResponseWriter, r *http.Request) {
-	var req client.SnapshotRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID))
+func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (resp client.SnapshotResponse, err error) {
+	if err := cmp.Or(spec.CheckSandboxID(req.SandboxID), spec.CheckRequestID(req.RequestID)); err != nil {
+		return resp, err
 	}
-	if err == nil && (len(req.Name) > maxSnapshotName || !spec.IsName(req.Name)) {
-		err = fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, maxSnapshotName)
+	if len(req.Name) > maxSnapshotName || !spec.IsName(req.Name) {
+		return resp, fault.New(fault.InvalidInput, "name %.64q: must be text of at most %d bytes", req.Name, maxSnapshotName)
 	}
-	var n sandbox.Snapshot
-	if err == nil {
-		n, err = svc.CreateSnapshot(r.Context(), req, 0)
-	}
-	svc.respondSnapshot(w, r, req.RequestID, n, err, httpapi.UnknownFieldWarnings(unknown)...)
+	n, err := svc.CreateSnapshot(r.Context(), req, 0)
+	return svc.snapshotResponse(r, req.RequestID, n, err)
 }
 
 // CreateSnapshot snapshots a sandbox and returns when the snapshot is ready. A positive ttl makes
@@ -198,21 +188,19 @@ func (svc *Service) earlierSnapshot(ctx context.Context, sub store.Submission) (
 	}
 }
 
-func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveSnapshots(r *http.Request) (client.SnapshotListResponse, error) {
 	q := r.URL.Query()
-	resp := client.SnapshotListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Snapshot{}}
+	resp := client.SnapshotListResponse{Envelope: httpapi.OK(r, ""), Data: []client.Snapshot{}}
 	f := sandboxdb.SnapshotFilter{SandboxID: sandbox.ID(q.Get("sandbox_id")), NamePrefix: q.Get("name_prefix"), After: sandbox.SnapshotID(q.Get("cursor")), States: masterdb.ListedSnapshotStates}
 	limit, err := httpapi.ParseLimit(r)
-	if err == nil && f.After != "" {
-		if spec.CheckSnapshotID(string(f.After)) != nil {
-			err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
-		}
+	if err != nil {
+		return resp, err
 	}
-	var list []sandbox.Snapshot
-	if err == nil {
-		f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
-		list, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
+	if f.After != "" && spec.CheckSnapshotID(string(f.After)) != nil {
+		return resp, httpapi.ErrCursor
 	}
+	f.Owners, f.Limit = svc.DB.ListedOwners(r.Context(), q), limit+1
+	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Snapshot, error) { return sandboxdb.ListSnapshots(r.Context(), tx, f) })
 	if len(list) > limit {
 		list, resp.Next = list[:limit], string(list[limit-1].ID)
 	}
@@ -220,38 +208,30 @@ func (svc *Service) serveSnapshots(w http.ResponseWriter, r *http.Request) {
 	for _, n := range list {
 		resp.Data = append(resp.Data, snapshotView(n, nameOf(n.Tenant)))
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
-func (svc *Service) serveSnapshotInfo(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveSnapshotInfo(r *http.Request) (resp client.SnapshotResponse, err error) {
 	given := r.URL.Query().Get("snapshot_id")
-	err := spec.CheckSnapshotID(given)
-	var n sandbox.Snapshot
-	if err == nil {
-		n, err = svc.DB.Snapshot(r.Context(), sandbox.SnapshotID(given))
+	if err := spec.CheckSnapshotID(given); err != nil {
+		return resp, err
 	}
+	n, err := svc.DB.Snapshot(r.Context(), sandbox.SnapshotID(given))
 	if err == nil && n.State == sandbox.SnapGone {
 		err = fault.New(fault.SnapshotNotFound, "snapshot %s was deleted", n.ID)
 	}
-	svc.respondSnapshot(w, r, "", n, err)
+	return svc.snapshotResponse(r, "", n, err)
 }
 
-func (svc *Service) serveSnapshotDelete(w http.ResponseWriter, r *http.Request) {
-	var req client.SnapshotDeleteRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = spec.CheckSnapshotID(req.SnapshotID)
+func (svc *Service) serveSnapshotDelete(r *http.Request, req client.SnapshotDeleteRequest) (resp client.Envelope, err error) {
+	if err := spec.CheckSnapshotID(req.SnapshotID); err != nil {
+		return resp, err
 	}
-	var warnings []string
-	if err == nil {
-		var hostErr error
-		if hostErr, err = svc.DeleteSnapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID)); hostErr != nil {
-			warnings = append(warnings, "the snapshot is still on its host; the removal will be retried: "+hostErr.Error())
-		}
+	hostErr, err := svc.DeleteSnapshot(r.Context(), sandbox.SnapshotID(req.SnapshotID))
+	if hostErr != nil {
+		return httpapi.OK(r, req.RequestID, "the snapshot is still on its host; the removal will be retried: "+hostErr.Error()), err
 	}
-	resp := cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	resp.Warnings = warnings
-	serve.Reply(w, r, resp, err)
+	return httpapi.OK(r, req.RequestID), err
 }
 
 // DeleteSnapshot deletes a snapshot. If its host cannot remove it now, hostErr is the cause and the

@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -147,16 +146,11 @@ func (svc *Service) markTerminated(ctx context.Context, id sandbox.ID) error {
 
 // serveDelete responds when the sandbox is gone. If the host does not respond, it returns that
 // error and the outbox continues the delete.
-func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
-	var req client.SandboxDeleteRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = spec.CheckSandboxID(req.SandboxID)
+func (svc *Service) serveDelete(r *http.Request, req client.SandboxDeleteRequest) (resp client.Envelope, err error) {
+	if err := spec.CheckSandboxID(req.SandboxID); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		err = svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID))
-	}
-	httpapi.Respond(w, r, req.RequestID, err)
+	return httpapi.OK(r, req.RequestID), svc.deleteSandbox(r.Context(), sandbox.ID(req.SandboxID))
 }
 
 func (svc *Service) deleteSandbox(ctx context.Context, id sandbox.ID) error {

@@ -13,7 +13,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -29,25 +28,19 @@ const (
 	activityBatch = 500
 )
 
-func (svc *Service) serveTimeout(w http.ResponseWriter, r *http.Request) {
-	var req client.TimeoutRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var id sandbox.ID
-	if err == nil {
-		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
+func (svc *Service) serveTimeout(r *http.Request, req client.TimeoutRequest) (resp client.SandboxResponse, err error) {
+	id, err := parseSandboxID(req.SandboxID, req.LegacySandboxID)
+	if err != nil {
+		return resp, err
 	}
-	switch {
-	case err != nil:
-	case req.Timeout < spec.NoTimeout || req.Timeout > spec.MaxTimeoutSeconds:
-		err = fault.New(fault.InvalidInput, "timeout %d: must be 0 to %d seconds, or %d for no timeout", req.Timeout, int64(spec.MaxTimeoutSeconds), spec.NoTimeout)
-	default:
-		err = spec.CheckOnTimeout(req.OnTimeout)
+	if req.Timeout < spec.NoTimeout || req.Timeout > spec.MaxTimeoutSeconds {
+		return resp, fault.New(fault.InvalidInput, "timeout %d: must be 0 to %d seconds, or %d for no timeout", req.Timeout, int64(spec.MaxTimeoutSeconds), spec.NoTimeout)
 	}
-	var s sandbox.Sandbox
-	if err == nil {
-		s, err = svc.setTimeout(r.Context(), id, req)
+	if err := spec.CheckOnTimeout(req.OnTimeout); err != nil {
+		return resp, err
 	}
-	svc.respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	s, err := svc.setTimeout(r.Context(), id, req)
+	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
 // parseSandboxID returns the ID given as sandbox_id or as its alias sandboxID.
@@ -126,21 +119,16 @@ func (svc *Service) extendTimeout(ctx context.Context, id sandbox.ID, seconds in
 	})
 }
 
-func (svc *Service) serveRefresh(w http.ResponseWriter, r *http.Request) {
-	var req client.RefreshRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var id sandbox.ID
-	if err == nil {
-		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
+func (svc *Service) serveRefresh(r *http.Request, req client.RefreshRequest) (resp client.SandboxResponse, err error) {
+	id, err := parseSandboxID(req.SandboxID, req.LegacySandboxID)
+	if err != nil {
+		return resp, err
 	}
-	if err == nil && (req.Duration < spec.NoTimeout || req.Duration > maxRefresh) {
-		err = fault.New(fault.InvalidInput, "duration %d: must be 0 to %d seconds, or %d for no expiry", req.Duration, maxRefresh, spec.NoTimeout)
+	if req.Duration < spec.NoTimeout || req.Duration > maxRefresh {
+		return resp, fault.New(fault.InvalidInput, "duration %d: must be 0 to %d seconds, or %d for no expiry", req.Duration, maxRefresh, spec.NoTimeout)
 	}
-	var s sandbox.Sandbox
-	if err == nil {
-		s, err = svc.refresh(r.Context(), id, req.Duration)
-	}
-	svc.respondSandbox(w, r, req.RequestID, s, err, httpapi.UnknownFieldWarnings(unknown)...)
+	s, err := svc.refresh(r.Context(), id, req.Duration)
+	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
 // refresh postpones the expiry to at least the given time from now. 0 means the sandbox's timeout.
@@ -164,25 +152,20 @@ func (svc *Service) refresh(ctx context.Context, id sandbox.ID, seconds int64) (
 }
 
 // serveActivity restarts the idle timers of the sandboxes that a proxy reports as used.
-func (svc *Service) serveActivity(w http.ResponseWriter, r *http.Request) {
-	var req cubeapi.ActivityRequest
-	err := serve.ReadJSON(r, maxActivityBytes, &req)
-	if err == nil && len(req.Seen) > cubeapi.MaxSeen {
-		err = fault.New(fault.InvalidInput, "%d sandboxes; the limit is %d", len(req.Seen), cubeapi.MaxSeen)
+func (svc *Service) serveActivity(r *http.Request, req cubeapi.ActivityRequest) (resp client.Envelope, err error) {
+	if len(req.Seen) > cubeapi.MaxSeen {
+		return resp, fault.New(fault.InvalidInput, "%d sandboxes; the limit is %d", len(req.Seen), cubeapi.MaxSeen)
 	}
 	for _, s := range req.Seen {
-		if err == nil {
-			err = spec.CheckSandboxID(s.SandboxID)
+		if err := spec.CheckSandboxID(s.SandboxID); err != nil {
+			return resp, err
 		}
-		if err == nil && s.AgoUS < 0 {
-			err = fault.New(fault.InvalidInput, "at_us_ago %d of sandbox %s: must not be negative", s.AgoUS, s.SandboxID)
+		if s.AgoUS < 0 {
+			return resp, fault.New(fault.InvalidInput, "at_us_ago %d of sandbox %s: must not be negative", s.AgoUS, s.SandboxID)
 		}
 	}
 	for part := range slices.Chunk(req.Seen, activityBatch) {
-		if err != nil {
-			break
-		}
-		err = svc.DB.Update(r.Context(), func(tx *store.Tx) error {
+		err := svc.DB.Update(r.Context(), func(tx *store.Tx) error {
 			for _, s := range part {
 				used := tx.Now.Add(-time.Duration(min(s.AgoUS, maxActivityAge)) * time.Microsecond)
 				if err := sandboxdb.PutOff(r.Context(), tx, sandbox.ID(s.SandboxID), used); err != nil {
@@ -191,8 +174,11 @@ func (svc *Service) serveActivity(w http.ResponseWriter, r *http.Request) {
 			}
 			return nil
 		})
+		if err != nil {
+			return resp, err
+		}
 	}
-	httpapi.Respond(w, r, "", err)
+	return httpapi.OK(r, ""), nil
 }
 
 // pauseAttemptsExhausted reports whether a timed-out sandbox has reached master.pause_attempts.

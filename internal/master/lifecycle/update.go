@@ -16,10 +16,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/grants"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -30,46 +28,36 @@ const (
 	actionResume = "resume"
 )
 
-func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
-	var req client.SandboxUpdateRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	var id sandbox.ID
-	if err == nil {
-		id, err = parseSandboxID(req.SandboxID, req.LegacySandboxID)
+func (svc *Service) serveUpdate(r *http.Request, req client.SandboxUpdateRequest) (resp client.SandboxResponse, err error) {
+	id, err := parseSandboxID(req.SandboxID, req.LegacySandboxID)
+	if err != nil {
+		return resp, err
 	}
-	if err == nil && req.LegacyAction != "" {
-		svc.serveAction(w, r, id, req, unknown)
-		return
+	if req.LegacyAction != "" {
+		return svc.serveAction(r, id, req)
 	}
-	if err == nil {
-		err = checkUpdate(&req)
+	if err := checkUpdate(&req); err != nil {
+		return resp, err
 	}
-	var s sandbox.Sandbox
-	warnings := httpapi.UnknownFieldWarnings(unknown)
-	if err == nil {
-		var hostErr error
-		if s, hostErr, err = svc.updateSandbox(r.Context(), id, req); hostErr != nil {
-			warnings = append(warnings, "the host has not applied the change yet; it will be retried: "+hostErr.Error())
-		}
+	s, hostErr, err := svc.updateSandbox(r.Context(), id, req)
+	if hostErr != nil {
+		return svc.sandboxResponse(r, req.RequestID, s, err, "the host has not applied the change yet; it will be retried: "+hostErr.Error())
 	}
-	svc.respondSandbox(w, r, req.RequestID, s, err, warnings...)
+	return svc.sandboxResponse(r, req.RequestID, s, err)
 }
 
 // serveAction handles pause and resume sent as the action of an update, as CubeSandbox's clients
 // do.
-func (svc *Service) serveAction(w http.ResponseWriter, r *http.Request, id sandbox.ID, req client.SandboxUpdateRequest, unknown []string) {
-	if req.Network != nil || req.Ports != nil || req.Labels != nil {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.LegacyAction))
-		return
+func (svc *Service) serveAction(r *http.Request, id sandbox.ID, req client.SandboxUpdateRequest) (resp client.SandboxResponse, err error) {
+	switch {
+	case req.Network != nil || req.Ports != nil || req.Labels != nil:
+		return resp, fault.New(fault.InvalidInput, "action %.64q cannot be combined with other changes", req.LegacyAction)
+	case req.LegacyAction == actionPause:
+		return svc.servePause(r, client.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)})
+	case req.LegacyAction == actionResume:
+		return svc.serveResume(r, client.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)})
 	}
-	switch req.LegacyAction {
-	case actionPause:
-		svc.respondPause(w, r, client.PauseRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
-	case actionResume:
-		svc.respondResume(w, r, client.ResumeRequest{RequestID: req.RequestID, SandboxID: string(id)}, unknown, nil)
-	default:
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "action %.64q: must be %s or %s", req.LegacyAction, actionPause, actionResume))
-	}
+	return resp, fault.New(fault.InvalidInput, "action %.64q: must be %s or %s", req.LegacyAction, actionPause, actionResume)
 }
 
 func checkUpdate(r *client.SandboxUpdateRequest) (err error) {

@@ -8,20 +8,16 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// respondSandbox responds to a call that changed a sandbox.
-func (svc *Service) respondSandbox(w http.ResponseWriter, r *http.Request, id string, s sandbox.Sandbox, err error, warnings ...string) {
+// sandboxResponse is the response to a call that changed a sandbox, or failed with err.
+func (svc *Service) sandboxResponse(r *http.Request, id string, s sandbox.Sandbox, err error, warnings ...string) (client.SandboxResponse, error) {
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return client.SandboxResponse{}, err
 	}
 	view := sandboxView(s, svc.DB.TenantNamer(r.Context())(s.Tenant))
-	resp := client.SandboxResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}
-	resp.Warnings = warnings
-	serve.WriteJSON(w, http.StatusOK, resp)
+	return client.SandboxResponse{Envelope: httpapi.OK(r, id, warnings...), SandboxID: string(s.ID), SandboxIP: s.IP, HostID: string(s.HostID), Sandbox: &view}, nil
 }
 
 func sandboxView(s sandbox.Sandbox, tenant string) client.Sandbox {

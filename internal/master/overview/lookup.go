@@ -7,13 +7,11 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -23,8 +21,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-func (svc Service) serveLookup(w http.ResponseWriter, r *http.Request) {
-	resp := client.LookupResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.LookupMatch{}}
+func (svc Service) serveLookup(r *http.Request) (client.LookupResponse, error) {
+	resp := client.LookupResponse{Envelope: httpapi.OK(r, ""), Data: []client.LookupMatch{}}
 	text, err := httpapi.ParseText(r.URL.Query(), "q")
 	switch {
 	case err != nil:
@@ -33,7 +31,7 @@ func (svc Service) serveLookup(w http.ResponseWriter, r *http.Request) {
 	case !strings.ContainsFunc(text, func(r rune) bool { return r > '~' }): // IDs and names are ASCII, as are MySQL's columns for them
 		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.LookupMatch, error) { return svc.lookup(r.Context(), tx, text) })
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 // matches collects the results of the reads of a lookup.

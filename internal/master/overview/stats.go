@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 )
@@ -30,22 +29,20 @@ const (
 
 var failureReasons = sandboxdb.FailureReasons{lifecycle.ReasonFailedPrefix, create.ReasonLost}
 
-func (svc Service) serveStats(w http.ResponseWriter, r *http.Request) {
-	resp := client.StatsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+func (svc Service) serveStats(r *http.Request) (resp client.StatsResponse, err error) {
 	given := cmp.Or(r.URL.Query().Get("window"), "3600")
 	window, err := strconv.ParseInt(given, 10, 64)
 	if err != nil || window < steps || window > maxWindow {
-		err = fault.New(fault.InvalidInput, "window %.20q: must be %d to %d seconds", given, steps, maxWindow)
-	} else {
-		resp.Stats, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (s client.Stats, err error) {
-			s.StepSeconds = (window + steps - 1) / steps
-			if err = svc.addTotals(r.Context(), tx, &s); err == nil {
-				err = addCreates(r.Context(), tx, &s)
-			}
-			return s, err
-		})
+		return resp, fault.New(fault.InvalidInput, "window %.20q: must be %d to %d seconds", given, steps, maxWindow)
 	}
-	serve.Reply(w, r, resp, err)
+	stats, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (s client.Stats, err error) {
+		s.StepSeconds = (window + steps - 1) / steps
+		if err = svc.addTotals(r.Context(), tx, &s); err == nil {
+			err = addCreates(r.Context(), tx, &s)
+		}
+		return s, err
+	})
+	return client.StatsResponse{Envelope: httpapi.OK(r, ""), Stats: stats}, err
 }
 
 func add(sum *client.Amounts, r host.Resources) {

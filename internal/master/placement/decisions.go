@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -154,28 +152,20 @@ func affinityView(a *scheduler.Affinity) *client.AffinityTerms {
 	return &out
 }
 
-func (pl *Placer) serveDecisions(w http.ResponseWriter, r *http.Request) {
-	list, err := pl.decisionsOf(r.Context(), r.URL.Query().Get("sandbox_id"))
-	serve.Reply(w, r, client.DecisionsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: list}, err)
-}
-
-func (pl *Placer) decisionsOf(ctx context.Context, id string) ([]client.Decision, error) {
+func (pl *Placer) serveDecisions(r *http.Request) (resp client.DecisionsResponse, err error) {
+	ctx, id := r.Context(), r.URL.Query().Get("sandbox_id")
 	if err := spec.CheckSandboxID(id); err != nil {
-		return nil, err
+		return resp, err
 	}
-	list := []client.Decision{}
-	err := pl.DB.View(ctx, func(tx *store.Tx) error {
+	stored, err := store.Read(ctx, pl.DB, func(tx *store.Tx) ([]sandboxdb.Decision, error) {
 		if _, err := sandboxdb.GetSandbox(ctx, tx, sandbox.ID(id)); err != nil {
-			return err
+			return nil, err
 		}
-		stored, err := sandboxdb.ListDecisions(ctx, tx, sandbox.ID(id))
-		list = list[:0]
-		for _, k := range stored {
-			var d client.Decision
-			err = errors.Join(err, json.Unmarshal(k.Body, &d))
-			list = append(list, d)
-		}
-		return err
+		return sandboxdb.ListDecisions(ctx, tx, sandbox.ID(id))
 	})
-	return list, err
+	list := make([]client.Decision, len(stored))
+	for i, k := range stored {
+		err = errors.Join(err, json.Unmarshal(k.Body, &list[i]))
+	}
+	return client.DecisionsResponse{Envelope: httpapi.OK(r, ""), Data: list}, err
 }

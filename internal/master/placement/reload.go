@@ -12,12 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
 
@@ -167,18 +165,14 @@ func (f *ruleFile) markValid(outcome string) {
 	}
 }
 
-func (pl *Placer) serveSchedulerConfig(w http.ResponseWriter, r *http.Request) {
+func (pl *Placer) serveSchedulerConfig(r *http.Request) (client.SchedulerConfigResponse, error) {
 	f, now := pl.ruleFile, pl.Rules.Load()
 	text, err := now.document.YAML()
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
 	c := client.SchedulerConfig{Path: f.path, Hash: now.hash, Since: now.since.UTC().Format(time.RFC3339), Valid: true, Warnings: now.warnings, Rules: string(text)}
 	f.mu.Lock()
 	if f.failed != nil {
 		c.Valid, c.Error, c.ErrorAt = false, f.failed.Error(), f.failedAt.UTC().Format(time.RFC3339)
 	}
 	f.mu.Unlock()
-	serve.WriteJSON(w, http.StatusOK, client.SchedulerConfigResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Config: c})
+	return client.SchedulerConfigResponse{Envelope: httpapi.OK(r, ""), Config: c}, err
 }

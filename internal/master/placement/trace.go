@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 	"github.com/paddock-dev/paddock/internal/scheduler/sim"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -26,15 +25,14 @@ const (
 )
 
 // serveTrace streams recorded creates as a trace, in the order of their first decision.
-func (pl *Placer) serveTrace(w http.ResponseWriter, r *http.Request) {
+func (pl *Placer) serveTrace(w http.ResponseWriter, r *http.Request) error {
 	since, limit, err := parseWindow(r)
 	var page []sandboxdb.Asked
 	if err == nil {
 		page, err = pl.readTracePage(r.Context(), sandboxdb.AskedAfter{At: since}, min(limit, tracePage))
 	}
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines := json.NewEncoder(w)
@@ -55,12 +53,13 @@ func (pl *Placer) serveTrace(w http.ResponseWriter, r *http.Request) {
 		limit -= len(page)
 		last := page[len(page)-1]
 		if limit == 0 || len(page) < tracePage {
-			return
+			break
 		}
 		if page, err = pl.readTracePage(r.Context(), sandboxdb.AskedAfter{At: last.At, ID: last.SandboxID}, min(limit, tracePage)); err != nil {
 			pl.abortTrace(r.Context(), err)
 		}
 	}
+	return nil
 }
 
 // abortTrace aborts a response that has started: a truncated trace must not look complete.
@@ -82,13 +81,8 @@ func parseWindow(r *http.Request) (since time.Time, limit int, err error) {
 			return since, 0, fault.New(fault.InvalidInput, "since %.40q: must be a time such as 2026-01-02T15:04:05Z", given)
 		}
 	}
-	since, limit = since.Truncate(time.Microsecond), defaultTraceLimit
-	if given := q.Get("limit"); given != "" {
-		if limit, err = strconv.Atoi(given); err != nil || limit < 1 || limit > maxTraceLimit {
-			return since, 0, fault.New(fault.InvalidInput, "limit %.20q: must be 1 to %d", given, maxTraceLimit)
-		}
-	}
-	return since, limit, nil
+	limit, err = httpapi.ParseLimitUpTo(r, defaultTraceLimit, maxTraceLimit)
+	return since.Truncate(time.Microsecond), limit, err
 }
 
 // eventOf converts a create to a simulator event. One that never ran has no lifetime, and the
@@ -122,14 +116,14 @@ func eventOf(a sandboxdb.Asked, start time.Time) (sim.Event, error) {
 }
 
 // serveFleet streams the hosts in the simulator's format, without their sandboxes.
-func (pl *Placer) serveFleet(w http.ResponseWriter, r *http.Request) {
+func (pl *Placer) serveFleet(w http.ResponseWriter, r *http.Request) error {
 	v, _, err := pl.Fleet.View(r.Context())
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	if err := sim.WriteFleet(w, v.Hosts()); err != nil {
 		pl.Log.WarnContext(r.Context(), "aborted a fleet export", slog.String("error", err.Error()))
 	}
+	return nil
 }

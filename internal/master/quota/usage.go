@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
@@ -35,31 +34,26 @@ func (rep Reporter) Routes() []httpapi.Route {
 		httpapi.Query("from", "start of the range, in RFC 3339; the default is 30 days before its end"),
 		httpapi.Query("to", "end of the range, exclusive, in RFC 3339; the default and the latest is now"), httpapi.TenantParam,
 	}
-	return []httpapi.Route{{
-		Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathUsage, Tag: "tenants", Summary: "Report each tenant's running time in a range, and its current use and quota. Only an operator key sees other tenants.", Params: params, Out: openapi.JSON(client.TenantUsageResponse{}), Security: httpapi.AuthAPIKey},
-		Access:    httpapi.AnyKey, // the runs of a tenant without the grant for sandboxes count too
-		Handler:   rep.serveUsage,
-	}}
+	return httpapi.Tagged("tenants",
+		// The runs of a tenant without the grant for sandboxes count too.
+		httpapi.AnyKey.Route("GET", cubeapi.PathUsage, "Report each tenant's running time in a range, and its current use and quota. Only an operator key sees other tenants.",
+			httpapi.NoBody(rep.serveUsage), params...),
+	)
 }
 
-func (rep Reporter) serveUsage(w http.ResponseWriter, r *http.Request) {
+func (rep Reporter) serveUsage(r *http.Request) (client.TenantUsageResponse, error) {
 	ctx := r.Context()
 	resp, err := store.Read(ctx, rep.DB, func(tx *store.Tx) (client.TenantUsageResponse, error) { return rep.report(ctx, tx, r.URL.Query()) })
-	resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
-	serve.Reply(w, r, resp, err)
+	resp.Envelope = httpapi.OK(r, "")
+	return resp, err
 }
 
 func parseRange(q url.Values, now time.Time) (from, to time.Time, err error) {
 	parse := func(name string, absent time.Time) (time.Time, error) {
-		given := q.Get(name)
-		if given == "" {
+		if q.Get(name) == "" {
 			return absent, nil
 		}
-		t, err := time.Parse(time.RFC3339Nano, given)
-		if err != nil {
-			return t, fault.New(fault.InvalidInput, "%s %.64q: must be an RFC 3339 time", name, given)
-		}
-		return t, nil
+		return httpapi.ParseTime(q, name)
 	}
 	if to, err = parse("to", now); err != nil {
 		return from, to, err

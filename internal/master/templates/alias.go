@@ -5,35 +5,22 @@ import (
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func (svc *Service) serveAlias(w http.ResponseWriter, r *http.Request) {
-	var req client.AliasRequest
-	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req) // an empty body clears the alias, like null
-	if err == nil && req.Alias != "" {
-		err = template.CheckAlias(req.Alias)
+func (svc *Service) serveAlias(r *http.Request, req client.AliasRequest) (resp client.TemplateResponse, err error) {
+	if req.Alias != "" { // an empty body clears the alias, like null
+		if err := template.CheckAlias(req.Alias); err != nil {
+			return resp, err
+		}
 	}
-	resp := client.TemplateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	if err == nil {
-		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
-			d, err := setAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)
-			if err != nil {
-				return err
-			}
-			resp.Template, err = templateDetail(r.Context(), tx, d, false)
-			return err
-		})
-	}
-	svc.nameOwners(r.Context(), &resp.Template)
-	serve.Reply(w, r, resp, err)
+	return svc.changeTemplate(r, func(tx *store.Tx) (template.Definition, error) {
+		return setAlias(r.Context(), tx, r.PathValue("template_id"), req.Alias)
+	})
 }
 
 // setAlias sets or clears a template's alias, taking it from another template if necessary. Only a

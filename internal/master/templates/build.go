@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -24,9 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func (svc *Service) serveBuild(w http.ResponseWriter, r *http.Request) {
-	var b client.BuildRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &b)
+func (svc *Service) serveBuild(r *http.Request, b client.BuildRequest) (resp client.JobResponse, err error) {
 	req := client.FromImageRequest{
 		RequestID: httpapi.ResponseID(r, b.RequestID), Build: &b.Build, BuildSecrets: b.Secrets, SourceImageRef: client.BuildRefPrefix + "dockerfile",
 		RegistryUsername: b.RegistryUsername, RegistryPassword: b.RegistryPassword, Alias: b.Alias, InstanceType: b.InstanceType, Driver: b.Driver,
@@ -36,17 +33,14 @@ func (svc *Service) serveBuild(w http.ResponseWriter, r *http.Request) {
 	if b.Build.Dockerfile == "" {
 		req.SourceImageRef = client.BuildRefPrefix + "steps"
 	}
-	if err == nil {
-		err = cmp.Or(spec.CheckBuildSpec(&b.Build, b.Secrets), normalizeSpec(&req))
+	if err := cmp.Or(spec.CheckBuildSpec(&b.Build, b.Secrets), normalizeSpec(&req)); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		_, err = buildplan.Parse(b.Build)
+	if _, err := buildplan.Parse(b.Build); err != nil {
+		return resp, err
 	}
-	var j template.Job
-	if err == nil {
-		j, err = svc.submit(r.Context(), callerTenant(r.Context()), req)
-	}
-	svc.respondJob(w, r, req.RequestID, j, err, httpapi.UnknownFieldWarnings(unknown)...)
+	j, err := svc.submit(r.Context(), callerTenant(r.Context()), req)
+	return svc.jobResponse(r, req.RequestID, j, err)
 }
 
 // uploadsOf returns the uploads that a build refers to.

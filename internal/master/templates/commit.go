@@ -16,7 +16,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/spec"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -29,18 +28,13 @@ const commitRequestPrefix = "commit:"
 
 // serveCommit creates a template from the disk of a sandbox or snapshot. It submits a build with
 // the snapshot as its image, and responds with the job.
-func (svc *Service) serveCommit(w http.ResponseWriter, r *http.Request) {
-	var req client.CommitRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		req.RequestID = httpapi.ResponseID(r, req.RequestID)
-		err = checkCommit(req)
+func (svc *Service) serveCommit(r *http.Request, req client.CommitRequest) (resp client.JobResponse, err error) {
+	req.RequestID = httpapi.ResponseID(r, req.RequestID)
+	if err := checkCommit(req); err != nil {
+		return resp, err
 	}
-	var j template.Job
-	if err == nil {
-		j, err = svc.commit(r.Context(), req)
-	}
-	svc.respondJob(w, r, req.RequestID, j, err, httpapi.UnknownFieldWarnings(unknown)...)
+	j, err := svc.commit(r.Context(), req)
+	return svc.jobResponse(r, req.RequestID, j, err)
 }
 
 func checkCommit(r client.CommitRequest) error {
@@ -163,13 +157,7 @@ func (svc *Service) releaseCommitSnapshot(ctx context.Context, tx *store.Tx, j t
 
 // serveSnapshotRoot streams a snapshot's root file system to the template center as a tar archive.
 // An error after the first byte aborts the connection.
-func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) {
-	if err := svc.streamSnapshotRoot(w, r); err != nil {
-		serve.WriteError(w, r, err)
-	}
-}
-
-func (svc *Service) streamSnapshotRoot(w http.ResponseWriter, r *http.Request) error {
+func (svc *Service) serveSnapshotRoot(w http.ResponseWriter, r *http.Request) error {
 	id := r.URL.Query().Get("snapshot_id")
 	if err := spec.CheckSnapshotID(id); err != nil {
 		return err

@@ -50,7 +50,7 @@ func (svc *Service) serveTemplateDelete(w http.ResponseWriter, r *http.Request) 
 	if resp.Outcome == client.DeletePending {
 		status = http.StatusAccepted
 	}
-	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
+	resp.Envelope = httpapi.OK(r, req.RequestID)
 	serve.WriteJSON(w, status, resp)
 }
 

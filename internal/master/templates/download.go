@@ -55,19 +55,17 @@ func (b *bufferPool) Get() []byte {
 
 func (b *bufferPool) Put(p []byte) { b.pool.Put(&p) }
 
-func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveArtifact(r *http.Request) (resp client.JobResponse, err error) {
 	q := r.URL.Query()
 	id := q.Get("artifact_id")
 	if id == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "artifact_id is required"))
-		return
+		return resp, fault.New(fault.InvalidInput, "artifact_id is required")
 	}
 	if q.Get("link") == "true" && !auth.PrincipalOf(r.Context()).CanWrite() {
-		serve.WriteError(w, r, fault.New(fault.PermissionDenied, "a read-only key cannot get a download link"))
-		return
+		return resp, fault.New(fault.PermissionDenied, "a read-only key cannot get a download link")
 	}
-	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
+	resp.Envelope = httpapi.OK(r, "")
+	err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		a, err := visibleArtifact(r.Context(), tx, template.ArtifactID(id))
 		if err == nil && q.Get("link") == "true" {
 			resp.Download, err = svc.Distributor.downloadLink(a, tx.Now)
@@ -75,25 +73,25 @@ func (svc *Service) serveArtifact(w http.ResponseWriter, r *http.Request) {
 		resp.Job = &client.Job{ArtifactID: id, ArtifactStatus: cubeapi.ArtifactStatus.Word(a.State), Artifact: artifactView(a)}
 		return err
 	})
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 const receiptTimeout = 2 * time.Minute
 
 // serveReceipt relays a template's build receipt from the template center.
-func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveReceipt(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), receiptTimeout)
 	defer cancel()
 	receipt, err := svc.receipt(ctx, r.PathValue("template_id"))
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
 	}
 	defer receipt.Close()
 	w.Header().Set("Content-Type", "application/json")
 	if _, err := io.Copy(w, receipt); err != nil {
 		panic(http.ErrAbortHandler) // a truncated receipt must not look complete
 	}
+	return nil
 }
 
 func (svc *Service) receipt(ctx context.Context, name string) (io.ReadCloser, error) {

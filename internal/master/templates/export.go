@@ -10,22 +10,19 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
 // serveExport relays a template's image from the template center.
-func (svc *Service) serveExport(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveExport(w http.ResponseWriter, r *http.Request) error {
 	d, err := svc.admitExport(r.Context(), r.PathValue("template_id"))
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
 	}
 	image, size, err := svc.Center.Export(r.Context(), string(d.ID), r.URL.Query().Get("name"))
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return err
 	}
 	defer image.Close()
 	w.Header().Set("Content-Type", "application/x-tar")
@@ -33,6 +30,7 @@ func (svc *Service) serveExport(w http.ResponseWriter, r *http.Request) {
 	if _, err := io.Copy(w, image); err != nil {
 		panic(http.ErrAbortHandler) // a truncated image must not look complete
 	}
+	return nil
 }
 
 // admitExport resolves a template that the caller owns, and records the export. As with download

@@ -18,8 +18,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
-	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -72,22 +70,16 @@ func (gc *Collector) SweepSteps() []sweep.Step {
 	}
 }
 
-func (gc *Collector) serveGC(w http.ResponseWriter, r *http.Request) {
-	var req client.GCRequest
-	err := serve.ReadOptionalJSON(r, httpapi.MaxBodyBytes, &req)
-	var resp client.GCResponse
-	if err == nil {
-		var locked bool
-		locked, err = gc.DB.WithLock(r.Context(), gcLock, gcLockWait, func(ctx context.Context) (err error) {
-			resp, err = gc.collect(ctx, req.DryRun)
-			return err
-		})
-		if err == nil && !locked {
-			err = fault.New(fault.StateConflict, "garbage collection is already running on another master")
-		}
+func (gc *Collector) serveGC(r *http.Request, req client.GCRequest) (resp client.GCResponse, err error) {
+	locked, err := gc.DB.WithLock(r.Context(), gcLock, gcLockWait, func(ctx context.Context) (err error) {
+		resp, err = gc.collect(ctx, req.DryRun)
+		return err
+	})
+	if err == nil && !locked {
+		err = fault.New(fault.StateConflict, "garbage collection is already running on another master")
 	}
-	resp.Envelope = cubeapi.OK(httpapi.ResponseID(r, req.RequestID))
-	serve.Reply(w, r, resp, err)
+	resp.Envelope = httpapi.OK(r, req.RequestID)
+	return resp, err
 }
 
 // sweepGC runs the periodic garbage collection if it is due. It finds what jobs leave behind when
@@ -283,11 +275,8 @@ func (gc *Collector) ifOrphaned(ctx context.Context, id template.ArtifactID, fn 
 }
 
 func (gc *Collector) Routes() []httpapi.Route {
-	return []httpapi.Route{
-		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathTemplateGC, Tag: "templates", Summary: "Garbage collects unused artifacts, or lists them in a dry run.", In: openapi.Body{Value: client.GCRequest{}, Optional: true}, Out: openapi.JSON(client.GCResponse{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Operator,
-			Handler:   gc.serveGC,
-		},
-	}
+	return httpapi.Tagged("templates",
+		httpapi.Operator.Route("POST", cubeapi.PathTemplateGC, "Garbage collects unused artifacts, or lists them in a dry run.",
+			httpapi.JSON(httpapi.Optional, gc.serveGC)),
+	)
 }

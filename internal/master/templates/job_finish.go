@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -146,9 +147,9 @@ func rollBack(ctx context.Context, tx *store.Tx, j template.Job) error {
 	return releaseIfUnused(ctx, tx, j.ArtifactID)
 }
 
-func (svc *Service) serveCancel(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveCancel(r *http.Request) (client.JobResponse, error) {
 	j, err := svc.cancel(r.Context(), template.JobID(r.PathValue("job_id")), httpapi.RequestID(r))
-	svc.respondJob(w, r, httpapi.RequestID(r), j, err)
+	return svc.jobResponse(r, "", j, err)
 }
 
 // cancel cancels a job in any phase and rolls back its rows. The job's worker notices at its next

@@ -138,7 +138,7 @@ func (svc *Service) serveLogs(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if !waiting || resp.Ended || len(resp.Lines) > 0 {
-			resp.Envelope = cubeapi.OK(httpapi.RequestID(r))
+			resp.Envelope = httpapi.OK(r, "")
 			serve.WriteJSON(w, http.StatusOK, resp)
 			return
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -33,13 +32,8 @@ const (
 var centerPhases = []template.Phase{template.PhasePulling, template.PhaseRunningSteps, template.PhaseUnpacking, template.PhaseBuildingExt4, template.PhaseStoring}
 
 // serveReport handles a job report from the template center. It ignores unknown fields.
-func (svc *Service) serveReport(w http.ResponseWriter, r *http.Request) {
-	var rep cubeapi.JobReport
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &rep)
-	if err == nil {
-		err = svc.report(r.Context(), template.JobID(r.PathValue("job_id")), rep)
-	}
-	serve.Reply(w, r, cubeapi.TCAnswer{Status: "ok"}, err)
+func (svc *Service) serveReport(r *http.Request, rep cubeapi.JobReport) (cubeapi.TCAnswer, error) {
+	return cubeapi.TCAnswer{Status: "ok"}, svc.report(r.Context(), template.JobID(r.PathValue("job_id")), rep)
 }
 
 func (svc *Service) report(ctx context.Context, id template.JobID, rep cubeapi.JobReport) error {

@@ -25,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -58,7 +59,8 @@ func (svc *Service) serveFromImage(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		j, err = svc.submit(r.Context(), callerTenant(r.Context()), req)
 	}
-	svc.respondJob(w, r, req.RequestID, j, err, warnings...)
+	resp, err := svc.jobResponse(r, req.RequestID, j, err, warnings...)
+	serve.Reply(w, r, resp, err)
 }
 
 // normalizeSpec fills in defaults and runs every validation that does not need the database, except

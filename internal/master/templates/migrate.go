@@ -17,7 +17,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -31,50 +30,35 @@ const (
 	progressMigrated        = 80
 )
 
-func (svc *Service) serveMigrate(w http.ResponseWriter, r *http.Request) {
-	var req client.MigrateRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		req.RequestID = httpapi.ResponseID(r, req.RequestID)
-		switch {
-		case req.TemplateID == "":
-			err = fault.New(fault.InvalidInput, "template_id is required")
-		case len(req.RequestID) > spec.MaxRequestIDLength:
-			err = fault.New(fault.InvalidInput, "requestID has %d characters; the limit is %d", len(req.RequestID), spec.MaxRequestIDLength)
-		}
-	}
-	resp := client.MigrateResponse{Envelope: cubeapi.OK(req.RequestID)}
+func (svc *Service) serveMigrate(r *http.Request, req client.MigrateRequest) (resp client.MigrateResponse, err error) {
+	req.RequestID = httpapi.ResponseID(r, req.RequestID)
 	switch {
-	case err != nil:
+	case req.TemplateID == "":
+		return resp, fault.New(fault.InvalidInput, "template_id is required")
+	case len(req.RequestID) > spec.MaxRequestIDLength:
+		return resp, fault.New(fault.InvalidInput, "requestID has %d characters; the limit is %d", len(req.RequestID), spec.MaxRequestIDLength)
 	case req.DryRun:
-		resp.Plan, err = svc.planMigrate(r.Context(), req)
-	default:
-		var j template.Job
-		if j, err = svc.submitMigrate(r.Context(), req); err == nil {
-			resp.Job = jobView(j)
-		}
+		plan, err := svc.planMigrate(r.Context(), req)
+		return client.MigrateResponse{Envelope: cubeapi.OK(req.RequestID), Plan: plan}, err
 	}
-	serve.Reply(w, r, resp, err)
+	j, err := svc.submitMigrate(r.Context(), req)
+	return client.MigrateResponse{Envelope: cubeapi.OK(req.RequestID), Job: jobView(j)}, err
 }
 
 // serveMigrateJob is serveJob restricted to migrations.
-func (svc *Service) serveMigrateJob(w http.ResponseWriter, r *http.Request) {
-	name := r.URL.Query().Get("job_id")
-	if name == "" {
-		serve.WriteError(w, r, fault.New(fault.InvalidInput, "job_id is required"))
-		return
+func (svc *Service) serveMigrateJob(r *http.Request) (resp client.JobResponse, err error) {
+	id := r.URL.Query().Get("job_id")
+	if id == "" {
+		return resp, fault.New(fault.InvalidInput, "job_id is required")
 	}
-	j, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
-		return visibleJob(r.Context(), tx, template.JobID(name))
-	})
-	if err == nil && j.Operation != template.OpMigrate {
-		err = fault.New(fault.JobNotFound, "job %s is not a migration; its operation is %s", j.ID, cubeapi.Operations.Word(j.Operation))
-	}
+	j, err := svc.readVisibleJob(r.Context(), id)
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
 	}
-	svc.serveJob(w, r)
+	if j.Operation != template.OpMigrate {
+		return resp, fault.New(fault.JobNotFound, "job %s is not a migration; its operation is %s", j.ID, cubeapi.Operations.Word(j.Operation))
+	}
+	return svc.serveJob(r)
 }
 
 // loadMigratable returns a template and its artifact, if they can be migrated.

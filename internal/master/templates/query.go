@@ -52,7 +52,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 		svc.serveTemplate(w, r, name)
 		return
 	}
-	resp := client.TemplateListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.TemplateListResponse{Envelope: httpapi.OK(r, "")}
 	limit, after, err := httpapi.ParsePage(r)
 	var f templatedb.Filter
 	if err == nil {
@@ -73,7 +73,7 @@ func (svc *Service) serveTemplates(w http.ResponseWriter, r *http.Request) {
 }
 
 func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name string) {
-	resp := client.TemplateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.TemplateResponse{Envelope: httpapi.OK(r, "")}
 	var request []byte
 	err := svc.DB.View(r.Context(), func(tx *store.Tx) error {
 		d, err := masterdb.Template(r.Context(), tx, name)
@@ -98,13 +98,9 @@ func (svc *Service) serveTemplate(w http.ResponseWriter, r *http.Request, name s
 		resp.Template, err = templateDetail(r.Context(), tx, d, v == "true" || v == "1")
 		return err
 	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
 	svc.nameOwners(r.Context(), &resp.Template)
 	resp.Warnings = append(resp.Warnings, svc.sizeWarnings(r.Context(), request)...)
-	serve.WriteJSON(w, http.StatusOK, resp)
+	serve.Reply(w, r, resp, err)
 }
 
 // templatePage returns the templates after a cursor, newest first, followed by the unpublished
@@ -149,13 +145,11 @@ func templatePage(ctx context.Context, tx *store.Tx, f templatedb.Filter, limit 
 	return page, httpapi.Cursor{Place: f.After, Pending: true}.String(), nil
 }
 
-func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveJob(r *http.Request) (resp client.JobResponse, err error) {
 	id, err := svc.requestedJob(r)
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
 	}
-	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
 	pull, cached := svc.cachedPull(r.Context(), template.JobID(id))
 	var ready []byte // the job's request, once it has succeeded
 	err = svc.DB.View(r.Context(), func(tx *store.Tx) error {
@@ -186,12 +180,8 @@ func (svc *Service) serveJob(w http.ResponseWriter, r *http.Request) {
 		resp.Job.Artifact, resp.Job.ArtifactStatus = artifactView(a), cubeapi.ArtifactStatus.Word(a.State)
 		return err
 	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	resp.Warnings = svc.sizeWarnings(r.Context(), ready)
-	serve.WriteJSON(w, http.StatusOK, resp)
+	resp.Envelope = httpapi.OK(r, "", svc.sizeWarnings(r.Context(), ready)...)
+	return resp, err
 }
 
 // requestedJob returns the job_id of the query, or the job that the caller's request_id created.
@@ -238,15 +228,9 @@ func (svc *Service) cachedPull(ctx context.Context, id template.JobID) (template
 	return p, ok && err == nil
 }
 
-func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
-	j, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) (template.Job, error) {
-		return visibleJob(r.Context(), tx, template.JobID(r.PathValue("build_id")))
-	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
-	resp := client.BuildStatusResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), BuildID: string(j.ID), TemplateID: string(j.TemplateID), AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Status: "building", Progress: j.Progress, Message: j.Error}
+func (svc *Service) serveBuildStatus(r *http.Request) (client.BuildStatusResponse, error) {
+	j, err := svc.readVisibleJob(r.Context(), r.PathValue("build_id"))
+	resp := client.BuildStatusResponse{Envelope: httpapi.OK(r, ""), BuildID: string(j.ID), TemplateID: string(j.TemplateID), AttemptNo: j.AttemptNo, RetryOfJobID: string(j.RetryOf), Status: "building", Progress: j.Progress, Message: j.Error}
 	switch j.State {
 	case template.JobReady:
 		resp.Status = "ready"
@@ -254,5 +238,5 @@ func (svc *Service) serveBuildStatus(w http.ResponseWriter, r *http.Request) {
 		resp.Status = "error"
 	}
 	resp.Message = cmp.Or(resp.Message, cubeapi.Phases.Word(j.Phase))
-	serve.WriteJSON(w, http.StatusOK, resp)
+	return resp, err
 }

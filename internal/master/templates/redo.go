@@ -22,7 +22,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -38,25 +37,17 @@ const (
 // errStaleRead means that rows changed while the store was queried outside the transaction.
 var errStaleRead = errors.New("the template changed concurrently")
 
-func (svc *Service) serveRedo(w http.ResponseWriter, r *http.Request) {
-	var req client.RedoRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		req.RequestID = httpapi.ResponseID(r, req.RequestID)
-		err = checkRedo(&req)
+func (svc *Service) serveRedo(r *http.Request, req client.RedoRequest) (resp client.RedoResponse, err error) {
+	req.RequestID = httpapi.ResponseID(r, req.RequestID)
+	if err := checkRedo(&req); err != nil {
+		return resp, err
 	}
-	resp := client.RedoResponse{Envelope: cubeapi.OK(req.RequestID)}
-	switch {
-	case err != nil:
-	case req.DryRun:
-		resp.Plan, err = svc.planRedo(r.Context(), req)
-	default:
-		var j template.Job
-		if j, err = svc.Redo(r.Context(), req); err == nil {
-			resp.Job = jobView(j)
-		}
+	if req.DryRun {
+		plan, err := svc.planRedo(r.Context(), req)
+		return client.RedoResponse{Envelope: cubeapi.OK(req.RequestID), Plan: plan}, err
 	}
-	serve.Reply(w, r, resp, err)
+	j, err := svc.Redo(r.Context(), req)
+	return client.RedoResponse{Envelope: cubeapi.OK(req.RequestID), Job: jobView(j)}, err
 }
 
 func checkRedo(r *client.RedoRequest) error {

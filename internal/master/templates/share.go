@@ -5,31 +5,17 @@ import (
 	"net/http"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func (svc *Service) serveShare(w http.ResponseWriter, r *http.Request) {
-	var req client.ShareRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	resp := client.TemplateResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	if err == nil {
-		err = svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
-			d, err := setShared(r.Context(), tx, r.PathValue("template_id"), req.Shared)
-			if err == nil {
-				resp.Template, err = templateDetail(r.Context(), tx, d, false)
-			}
-			return err
-		})
-	}
-	svc.nameOwners(r.Context(), &resp.Template)
-	serve.Reply(w, r, resp, err)
+func (svc *Service) serveShare(r *http.Request, req client.ShareRequest) (client.TemplateResponse, error) {
+	return svc.changeTemplate(r, func(tx *store.Tx) (template.Definition, error) {
+		return setShared(r.Context(), tx, r.PathValue("template_id"), req.Shared)
+	})
 }
 
 // setShared shares a template or stops sharing it. The call is idempotent.

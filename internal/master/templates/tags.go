@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
@@ -53,7 +52,7 @@ func (svc *Service) serveTags(w http.ResponseWriter, r *http.Request, change tag
 			err = fault.New(fault.InvalidInput, "tags is empty")
 		}
 	}
-	resp := client.TagListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
+	resp := client.TagListResponse{Envelope: httpapi.OK(r, "")}
 	if err = cmp.Or(err, template.CheckTags(req.Name, req.Tags)); err == nil {
 		err = transact(ctx, func(tx *store.Tx) error {
 			if change != nil {

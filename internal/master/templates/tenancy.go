@@ -52,6 +52,11 @@ func visibleJob(ctx context.Context, tx *store.Tx, id template.JobID) (template.
 	return j, err
 }
 
+// readVisibleJob is visibleJob in a transaction of its own.
+func (svc *Service) readVisibleJob(ctx context.Context, id string) (template.Job, error) {
+	return store.Read(ctx, svc.DB, func(tx *store.Tx) (template.Job, error) { return visibleJob(ctx, tx, template.JobID(id)) })
+}
+
 // latestVisibleJob returns the last job of one of the caller's templates.
 func latestVisibleJob(ctx context.Context, tx *store.Tx, id template.ID) (template.Job, bool, error) {
 	j, found, err := templatedb.LatestJob(ctx, tx, id)

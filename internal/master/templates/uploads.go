@@ -6,42 +6,37 @@ import (
 	"slices"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/lazyregexp"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
-func (svc *Service) serveGetUpload(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveGetUpload(r *http.Request) (resp client.UploadResponse, err error) {
 	ref := r.PathValue("ref")
 	if err := template.CheckUploadRef(ref); err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return resp, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
 	defer cancel()
 	u, err := svc.Center.GetUpload(ctx, callerTenant(ctx), ref)
-	serve.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
+	return client.UploadResponse{Envelope: httpapi.OK(r, ""), Upload: u}, err
 }
 
 // servePutUpload streams the body to the template center, which asks for it only after it has
 // checked the size limit and the quota.
-func (svc *Service) servePutUpload(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) servePutUpload(r *http.Request) (resp client.UploadResponse, err error) {
 	ref := r.PathValue("ref")
-	err := template.CheckUploadRef(ref)
-	if err == nil && r.ContentLength < 0 {
-		err = fault.New(fault.InvalidInput, "upload %s: the request needs a Content-Length", ref)
+	if err := template.CheckUploadRef(ref); err != nil {
+		return resp, err
 	}
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+	if r.ContentLength < 0 {
+		return resp, fault.New(fault.InvalidInput, "upload %s: the request needs a Content-Length", ref)
 	}
 	u, err := svc.Center.PutUpload(r.Context(), callerTenant(r.Context()), ref, r.Body, r.ContentLength)
-	serve.Reply(w, r, client.UploadResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Upload: u}, err)
+	return client.UploadResponse{Envelope: httpapi.OK(r, ""), Upload: u}, err
 }
 
 // checkUploads fails unless the tenant has every upload. Call it in the transaction that adds the
@@ -58,11 +53,11 @@ func checkUploads(ctx context.Context, tx *store.Tx, tenant string, refs []strin
 	return nil
 }
 
-func (svc *Service) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveUploadLimits(r *http.Request) (client.UploadLimitsResponse, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), centerCallTimeout)
 	defer cancel()
 	limits, err := svc.Center.UploadLimits(ctx, callerTenant(ctx))
-	serve.Reply(w, r, client.UploadLimitsResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Limits: limits}, err)
+	return client.UploadLimitsResponse{Envelope: httpapi.OK(r, ""), Limits: limits}, err
 }
 
 var uploadedImageForm = lazyregexp.New(`^` + client.UploadRefPrefix + `[\w./:-]{1,200}@(sha256:[0-9a-f]{64})$`)

@@ -18,7 +18,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -90,14 +89,27 @@ func unpublishedView(j template.Job) client.Template {
 	return templateView(d)
 }
 
-func (svc *Service) respondJob(w http.ResponseWriter, r *http.Request, id string, j template.Job, err error, warnings ...string) {
+// jobResponse is the response to a call that submitted or changed a job, or failed with err.
+func (svc *Service) jobResponse(r *http.Request, id string, j template.Job, err error, warnings ...string) (client.JobResponse, error) {
 	if err != nil {
-		serve.WriteError(w, r, err)
-		return
+		return client.JobResponse{}, err
 	}
-	resp := client.JobResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, id)), Job: jobView(j)}
-	resp.Warnings = append(warnings, svc.sizeWarnings(r.Context(), j.Request)...)
-	serve.WriteJSON(w, http.StatusOK, resp)
+	warnings = append(warnings, svc.sizeWarnings(r.Context(), j.Request)...)
+	return client.JobResponse{Envelope: httpapi.OK(r, id, warnings...), Job: jobView(j)}, nil
+}
+
+// changeTemplate runs change in a transaction, and responds with the template that it returns.
+func (svc *Service) changeTemplate(r *http.Request, change func(tx *store.Tx) (template.Definition, error)) (client.TemplateResponse, error) {
+	resp := client.TemplateResponse{Envelope: httpapi.OK(r, "")}
+	err := svc.DB.UpdateWithRetry(r.Context(), func(tx *store.Tx) error {
+		d, err := change(tx)
+		if err == nil {
+			resp.Template, err = templateDetail(r.Context(), tx, d, false)
+		}
+		return err
+	})
+	svc.nameOwners(r.Context(), &resp.Template)
+	return resp, err
 }
 
 // templateDetail describes a template with its replicas. Only its owner and operators see those, and

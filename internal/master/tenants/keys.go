@@ -12,13 +12,11 @@ import (
 	"unicode"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 )
@@ -44,9 +42,14 @@ func viewKey(k tenantdb.Key, tenant string, now time.Time) client.Key {
 	return out
 }
 
-func respondKey(w http.ResponseWriter, r *http.Request, requestID string, k client.Key, err error) {
-	w.Header().Set("Cache-Control", "no-store")
-	serve.Reply(w, r, client.KeyResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Key: &k}, err)
+// noStore keeps the responses of h out of caches.
+func noStore(h httpapi.Handler) httpapi.Handler {
+	next := h.Serve
+	h.Serve = func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		next(w, r)
+	}
+	return h
 }
 
 func (svc *Service) checkKeyRequest(req client.KeyCreateRequest) error {
@@ -72,20 +75,17 @@ func checkText(field, text string) error {
 	return nil
 }
 
-func (svc *Service) serveKeyCreate(w http.ResponseWriter, r *http.Request) {
-	var req client.KeyCreateRequest
-	err := readRequest(r, &req)
-	if req.Role = cmp.Or(req.Role, client.RoleMember); err == nil {
-		err = svc.checkKeyRequest(req)
+func (svc *Service) serveKeyCreate(r *http.Request, req client.KeyCreateRequest) (resp client.KeyResponse, err error) {
+	req.Role = cmp.Or(req.Role, client.RoleMember)
+	if err := svc.checkKeyRequest(req); err != nil {
+		return resp, err
 	}
 	var key client.Key
-	if err == nil {
-		err = svc.DB.Update(r.Context(), func(tx *store.Tx) (err error) {
-			key, err = svc.createKey(r.Context(), tx, req)
-			return err
-		})
-	}
-	respondKey(w, r, req.RequestID, key, err)
+	err = svc.DB.Update(r.Context(), func(tx *store.Tx) (err error) {
+		key, err = svc.createKey(r.Context(), tx, req)
+		return err
+	})
+	return client.KeyResponse{Envelope: httpapi.OK(r, req.RequestID), Key: &key}, err
 }
 
 func (svc *Service) createKey(ctx context.Context, tx *store.Tx, req client.KeyCreateRequest) (client.Key, error) {
@@ -126,22 +126,23 @@ func (svc *Service) ensureOperatorRecord(ctx context.Context, tx *store.Tx) erro
 	return tenantdb.AddMember(ctx, tx, svc.operatorID, svc.OperatorUser, true)
 }
 
-func (svc *Service) serveKeyList(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveKeyList(r *http.Request) (resp client.KeyListResponse, err error) {
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
 	if cursor != "" && !keyIDForm.MatchString(cursor) {
-		err = errCursor
+		err = httpapi.ErrCursor
 	}
-	resp := client.KeyListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r))}
-	if err == nil {
-		resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Key, error) {
-			return svc.listKeys(r.Context(), tx, r.URL.Query().Get("tenant"), cursor, limit+1)
-		})
+	if err != nil {
+		return resp, err
 	}
+	resp.Envelope = httpapi.OK(r, "")
+	resp.Data, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]client.Key, error) {
+		return svc.listKeys(r.Context(), tx, r.URL.Query().Get("tenant"), cursor, limit+1)
+	})
 	if len(resp.Data) > limit {
 		resp.Data, resp.Next = resp.Data[:limit], resp.Data[limit-1].ID
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 func (svc *Service) listKeys(ctx context.Context, tx *store.Tx, tenant, after string, limit int) ([]client.Key, error) {
@@ -171,28 +172,25 @@ func (svc *Service) listKeys(ctx context.Context, tx *store.Tx, tenant, after st
 	return views, nil
 }
 
-func (svc *Service) serveKeyRevoke(w http.ResponseWriter, r *http.Request) {
-	var req client.KeyRevokeRequest
-	err := readRequest(r, &req)
-	if err == nil {
-		err = spec.CheckRequestID(req.RequestID)
+func (svc *Service) serveKeyRevoke(r *http.Request, req client.KeyRevokeRequest) (resp client.KeyResponse, err error) {
+	if err := spec.CheckRequestID(req.RequestID); err != nil {
+		return resp, err
 	}
-	if err == nil && !keyIDForm.MatchString(req.ID) { // not quoted: it may be the secret
-		err = &fault.Error{Code: fault.InvalidInput, Message: "id: must be key- and 12 hex digits", Remedy: "take the ID from `paddock key list`"}
+	if !keyIDForm.MatchString(req.ID) { // not quoted: it may be the secret
+		return resp, &fault.Error{Code: fault.InvalidInput, Message: "id: must be key- and 12 hex digits", Remedy: "take the ID from `paddock key list`"}
 	}
+	ctx := r.Context()
 	var key client.Key
-	if ctx := r.Context(); err == nil {
-		err = svc.DB.Update(ctx, func(tx *store.Tx) error {
-			k, changed, err := tenantdb.RevokeKey(ctx, tx, req.ID)
-			if err != nil {
-				return err
-			}
-			t, err := svc.byOwner(ctx, tx, k.Tenant)
-			if key = viewKey(k, t.Slug, tx.Now); err != nil || !changed {
-				return err
-			}
-			return audit.Record(ctx, tx, audit.ActionKeyRevoke, k.ID, "tenant", t.Slug)
-		})
-	}
-	respondKey(w, r, req.RequestID, key, err)
+	err = svc.DB.Update(ctx, func(tx *store.Tx) error {
+		k, changed, err := tenantdb.RevokeKey(ctx, tx, req.ID)
+		if err != nil {
+			return err
+		}
+		t, err := svc.byOwner(ctx, tx, k.Tenant)
+		if key = viewKey(k, t.Slug, tx.Now); err != nil || !changed {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionKeyRevoke, k.ID, "tenant", t.Slug)
+	})
+	return client.KeyResponse{Envelope: httpapi.OK(r, req.RequestID), Key: &key}, err
 }

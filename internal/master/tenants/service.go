@@ -5,15 +5,12 @@ package tenants
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/workspace"
@@ -83,14 +80,4 @@ func notFound(name string) error {
 		return fault.New(fault.TenantNotFound, "a key was given in place of a tenant's name")
 	}
 	return fault.New(fault.TenantNotFound, "tenant %.64q", name)
-}
-
-// readRequest decodes a body and rejects unknown fields: a misspelled expiry or quota must not
-// silently mean none.
-func readRequest(r *http.Request, into any) error {
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, into)
-	if err == nil && len(unknown) > 0 {
-		err = fault.New(fault.InvalidInput, "unknown field %.64q", unknown[0])
-	}
-	return err
 }

@@ -9,13 +9,11 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/workspace"
@@ -28,24 +26,20 @@ func (svc *Service) view(t tenantdb.Tenant) client.Tenant {
 	}
 }
 
-func (svc *Service) respond(w http.ResponseWriter, r *http.Request, requestID string, t tenantdb.Tenant, err error) {
-	serve.Reply(w, r, client.TenantResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Tenant: new(svc.view(t))}, err)
+func (svc *Service) response(r *http.Request, requestID string, t tenantdb.Tenant) client.TenantResponse {
+	return client.TenantResponse{Envelope: httpapi.OK(r, requestID), Tenant: new(svc.view(t))}
 }
 
-func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
-	var req client.TenantCreateRequest
-	err := readRequest(r, &req)
-	if err == nil {
-		err = cmp.Or(spec.CheckRequestID(req.RequestID), workspace.CheckSlug(req.Name), checkQuota(auth.Quota(req.Quota)))
+func (svc *Service) serveCreate(r *http.Request, req client.TenantCreateRequest) (resp client.TenantResponse, err error) {
+	if err := cmp.Or(spec.CheckRequestID(req.RequestID), workspace.CheckSlug(req.Name), checkQuota(auth.Quota(req.Quota))); err != nil {
+		return resp, err
 	}
-	var t tenantdb.Tenant
-	if err == nil {
-		err = svc.DB.Update(r.Context(), func(tx *store.Tx) (err error) {
-			t, err = svc.create(r.Context(), tx, req)
-			return err
-		})
-	}
-	svc.respond(w, r, req.RequestID, t, err)
+	err = svc.DB.Update(r.Context(), func(tx *store.Tx) error {
+		t, err := svc.create(r.Context(), tx, req)
+		resp = svc.response(r, req.RequestID, t)
+		return err
+	})
+	return resp, err
 }
 
 func (svc *Service) create(ctx context.Context, tx *store.Tx, req client.TenantCreateRequest) (tenantdb.Tenant, error) {
@@ -73,30 +67,30 @@ func save(ctx context.Context, tx *store.Tx, action string, t tenantdb.Tenant) e
 }
 
 // serveGet shows other tenants only to an operator.
-func (svc *Service) serveGet(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveGet(r *http.Request) (client.TenantResponse, error) {
 	p := auth.PrincipalOf(r.Context())
 	name := cmp.Or(r.URL.Query().Get("name"), p.Tenant, svc.OperatorTenant)
 	t, err := tenantdb.Tenant{}, notFound(name)
 	if p.Sees(svc.owner(idOf(name))) {
 		t, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return svc.byName(r.Context(), tx, name) })
 	}
-	svc.respond(w, r, "", t, err)
+	return svc.response(r, "", t), err
 }
 
 // serveList puts the operator's tenant before the first page.
-func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
-	resp := client.TenantListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.Tenant{}}
+func (svc *Service) serveList(r *http.Request) (client.TenantListResponse, error) {
+	resp := client.TenantListResponse{Envelope: httpapi.OK(r, ""), Data: []client.Tenant{}}
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
 	if cursor != "" && cursor != afterOperator && !workspace.IsUUID(cursor) {
-		err = errCursor
+		err = httpapi.ErrCursor
 	}
-	var list []tenantdb.Tenant
-	if err == nil {
-		list, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]tenantdb.Tenant, error) {
-			return tenantdb.List(r.Context(), tx, cursor, limit+2) // one of them may be the operator's record
-		})
+	if err != nil {
+		return resp, err
 	}
+	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]tenantdb.Tenant, error) {
+		return tenantdb.List(r.Context(), tx, cursor, limit+2) // one of them may be the operator's record
+	})
 	list = slices.DeleteFunc(list, func(t tenantdb.Tenant) bool { return t.ID == svc.operatorID })
 	if cursor == "" {
 		list = slices.Insert(list, 0, svc.operatorTenant())
@@ -107,13 +101,11 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	for _, t := range list {
 		resp.Data = append(resp.Data, svc.view(t))
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
 // afterOperator is the cursor of a page that ends with the operator's tenant. It sorts before every ID.
 const afterOperator = "0"
-
-var errCursor = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
 
 // change runs fn in a transaction that has locked the named tenant, which must not be the operator's.
 func (svc *Service) change(ctx context.Context, name string, fn func(*store.Tx, tenantdb.Tenant) error) error {
@@ -132,48 +124,39 @@ func (svc *Service) change(ctx context.Context, name string, fn func(*store.Tx, 
 	})
 }
 
-func (svc *Service) serveUpdate(w http.ResponseWriter, r *http.Request) {
-	var req client.TenantUpdateRequest
-	err := readRequest(r, &req)
-	if err == nil {
-		err = spec.CheckRequestID(req.RequestID)
+func (svc *Service) serveUpdate(r *http.Request, req client.TenantUpdateRequest) (resp client.TenantResponse, err error) {
+	if err := spec.CheckRequestID(req.RequestID); err != nil {
+		return resp, err
 	}
-	var updated tenantdb.Tenant
-	if err == nil {
-		err = svc.change(r.Context(), req.Name, func(tx *store.Tx, t tenantdb.Tenant) error {
-			if err := cmp.Or(assign("grant", t.Grants.ByName(), req.Grants), assign("quota", t.Quota.ByName(), req.Quota)); err != nil {
-				return err
-			}
-			if err := checkQuota(t.Quota); err != nil {
-				return err
-			}
-			updated = t
-			return save(r.Context(), tx, audit.ActionTenantUpdate, t)
-		})
-	}
-	svc.respond(w, r, req.RequestID, updated, err)
+	err = svc.change(r.Context(), req.Name, func(tx *store.Tx, t tenantdb.Tenant) error {
+		if err := cmp.Or(assign("grant", t.Grants.ByName(), req.Grants), assign("quota", t.Quota.ByName(), req.Quota)); err != nil {
+			return err
+		}
+		if err := checkQuota(t.Quota); err != nil {
+			return err
+		}
+		resp = svc.response(r, req.RequestID, t)
+		return save(r.Context(), tx, audit.ActionTenantUpdate, t)
+	})
+	return resp, err
 }
 
-func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
-	var req client.TenantDeleteRequest
-	err := readRequest(r, &req)
-	if err == nil {
-		err = spec.CheckRequestID(req.RequestID)
+func (svc *Service) serveDelete(r *http.Request, req client.TenantDeleteRequest) (resp client.Envelope, err error) {
+	if err := spec.CheckRequestID(req.RequestID); err != nil {
+		return resp, err
 	}
-	if ctx := r.Context(); err == nil {
-		err = svc.change(ctx, req.Name, func(tx *store.Tx, t tenantdb.Tenant) error {
-			owned, err := tenantdb.LiveObjects(ctx, tx, t.ID)
-			if err != nil {
-				return err
-			}
-			if len(owned) > 0 {
-				return fault.New(fault.TenantInUse, "tenant %s (%s)", t.Slug, strings.Join(owned, ", "))
-			}
-			if err := tenantdb.Delete(ctx, tx, t.ID); err != nil {
-				return err
-			}
-			return audit.Record(ctx, tx, audit.ActionTenantDelete, t.Slug)
-		})
-	}
-	httpapi.Respond(w, r, req.RequestID, err)
+	ctx := r.Context()
+	return httpapi.OK(r, req.RequestID), svc.change(ctx, req.Name, func(tx *store.Tx, t tenantdb.Tenant) error {
+		owned, err := tenantdb.LiveObjects(ctx, tx, t.ID)
+		if err != nil {
+			return err
+		}
+		if len(owned) > 0 {
+			return fault.New(fault.TenantInUse, "tenant %s (%s)", t.Slug, strings.Join(owned, ", "))
+		}
+		if err := tenantdb.Delete(ctx, tx, t.ID); err != nil {
+			return err
+		}
+		return audit.Record(ctx, tx, audit.ActionTenantDelete, t.Slug)
+	})
 }

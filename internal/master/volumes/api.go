@@ -15,8 +15,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/quota"
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/openapi"
-	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -24,28 +22,15 @@ import (
 
 // Routes returns the routes of the volume API.
 func (svc *Service) Routes() []httpapi.Route {
-	return []httpapi.Route{
-		{
-			Operation: openapi.Operation{Method: "POST", Path: cubeapi.PathVolume, Tag: "volumes", Summary: "Create a volume, or return the one with the same name and size.", In: openapi.JSON(client.VolumeCreateRequest{}), Out: openapi.JSON(client.VolumeResponse{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Write,
-			Handler:   svc.serveCreate,
-		},
-		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolume, Tag: "volumes", Summary: "Get a volume.", Params: []openapi.Param{httpapi.Required("name")}, Out: openapi.JSON(client.VolumeResponse{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Read,
-			Handler:   svc.serveGet,
-		},
-		{
-			Operation: openapi.Operation{Method: "GET", Path: cubeapi.PathVolumes, Tag: "volumes", Summary: "List volumes by tenant and name.", Params: []openapi.Param{httpapi.TenantParam, httpapi.OwnParam, httpapi.LimitParam, httpapi.Query("cursor", "the value of next from the previous page")}, Out: openapi.JSON(client.VolumeListResponse{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Read,
-			Handler:   svc.serveList,
-		},
-		{
-			Operation: openapi.Operation{Method: "DELETE", Path: cubeapi.PathVolume, Tag: "volumes", Summary: "Delete a volume that no sandbox holds, and wait until its data is removed.", In: openapi.JSON(client.VolumeDeleteRequest{}), Out: openapi.JSON(client.Envelope{}), Security: httpapi.AuthAPIKey},
-			Access:    httpapi.Write,
-			Handler:   svc.serveDelete,
-		},
-	}
+	return httpapi.Tagged("volumes",
+		httpapi.Write.Route("POST", cubeapi.PathVolume, "Create a volume, or return the one with the same name and size.",
+			httpapi.JSON(httpapi.Warn, svc.serveCreate)),
+		httpapi.Read.Route("GET", cubeapi.PathVolume, "Get a volume.", httpapi.NoBody(svc.serveGet), httpapi.Required("name")),
+		httpapi.Read.Route("GET", cubeapi.PathVolumes, "List volumes by tenant and name.", httpapi.NoBody(svc.serveList), httpapi.TenantParam,
+			httpapi.OwnParam, httpapi.LimitParam, httpapi.NextParam),
+		httpapi.Write.Route("DELETE", cubeapi.PathVolume, "Delete a volume that no sandbox holds, and wait until its data is removed.",
+			httpapi.JSON(httpapi.Lenient, svc.serveDelete)),
+	)
 }
 
 func view(v sandbox.Volume, tenant string) client.NamedVolume {
@@ -64,23 +49,16 @@ func view(v sandbox.Volume, tenant string) client.NamedVolume {
 	return out
 }
 
-func respond(w http.ResponseWriter, r *http.Request, requestID string, v sandbox.Volume, err error, warnings ...string) {
-	resp := client.VolumeResponse{Envelope: cubeapi.OK(httpapi.ResponseID(r, requestID)), Volume: new(view(v, auth.PrincipalOf(r.Context()).TenantName))}
-	resp.Warnings = warnings
-	serve.Reply(w, r, resp, err)
+func response(r *http.Request, requestID string, v sandbox.Volume) client.VolumeResponse {
+	return client.VolumeResponse{Envelope: httpapi.OK(r, requestID), Volume: new(view(v, auth.PrincipalOf(r.Context()).TenantName))}
 }
 
-func (svc *Service) serveCreate(w http.ResponseWriter, r *http.Request) {
-	var req client.VolumeCreateRequest
-	unknown, err := serve.ReadJSONWarn(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = cmp.Or(spec.CheckRequestID(req.RequestID), sandbox.CheckVolumeName(req.Name), sandbox.CheckVolumeSize(req.SizeBytes))
+func (svc *Service) serveCreate(r *http.Request, req client.VolumeCreateRequest) (resp client.VolumeResponse, err error) {
+	if err := cmp.Or(spec.CheckRequestID(req.RequestID), sandbox.CheckVolumeName(req.Name), sandbox.CheckVolumeSize(req.SizeBytes)); err != nil {
+		return resp, err
 	}
-	var v sandbox.Volume
-	if err == nil {
-		v, err = svc.create(r.Context(), req.Name, req.SizeBytes)
-	}
-	respond(w, r, req.RequestID, v, err, httpapi.UnknownFieldWarnings(unknown)...)
+	v, err := svc.create(r.Context(), req.Name, req.SizeBytes)
+	return response(r, req.RequestID, v), err
 }
 
 // create stores a volume's row. No host is involved until a sandbox mounts the volume.
@@ -113,34 +91,31 @@ func (svc *Service) create(ctx context.Context, name string, size int64) (v sand
 	return v, err
 }
 
-func (svc *Service) serveGet(w http.ResponseWriter, r *http.Request) {
+func (svc *Service) serveGet(r *http.Request) (resp client.VolumeResponse, err error) {
 	name := r.URL.Query().Get("name")
-	var v sandbox.Volume
-	err := sandbox.CheckVolumeName(name)
-	if err == nil {
-		v, err = svc.get(r.Context(), auth.PrincipalOf(r.Context()).Tenant, name)
+	if err := sandbox.CheckVolumeName(name); err != nil {
+		return resp, err
 	}
-	respond(w, r, "", v, err)
+	v, err := svc.get(r.Context(), auth.PrincipalOf(r.Context()).Tenant, name)
+	return response(r, "", v), err
 }
 
 func (svc *Service) get(ctx context.Context, tenant, name string) (sandbox.Volume, error) {
 	return store.Read(ctx, svc.DB, func(tx *store.Tx) (sandbox.Volume, error) { return sandboxdb.GetVolume(ctx, tx, tenant, name) })
 }
 
-func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
-	resp := client.VolumeListResponse{Envelope: cubeapi.OK(httpapi.RequestID(r)), Data: []client.NamedVolume{}}
+func (svc *Service) serveList(r *http.Request) (client.VolumeListResponse, error) {
+	resp := client.VolumeListResponse{Envelope: httpapi.OK(r, ""), Data: []client.NamedVolume{}}
 	limit, err := httpapi.ParseLimit(r)
 	cursor := r.URL.Query().Get("cursor")
 	f := sandboxdb.VolumeFilter{Owners: svc.DB.ListedOwners(r.Context(), r.URL.Query()), Named: true, Limit: limit + 1}
 	if f.AfterTenant, f.AfterName = splitKey(cursor); cursor != "" && sandbox.CheckVolumeName(f.AfterName) != nil {
-		err = fault.New(fault.InvalidInput, "cursor: not a cursor returned by this list")
+		err = httpapi.ErrCursor
 	}
-	var list []sandbox.Volume
-	if err == nil {
-		list, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Volume, error) {
-			return sandboxdb.ListVolumes(r.Context(), tx, f)
-		})
+	if err != nil {
+		return resp, err
 	}
+	list, err := store.Read(r.Context(), svc.DB, func(tx *store.Tx) ([]sandbox.Volume, error) { return sandboxdb.ListVolumes(r.Context(), tx, f) })
 	if len(list) > limit {
 		list, resp.Next = list[:limit], keyOf(list[limit-1])
 	}
@@ -148,17 +123,12 @@ func (svc *Service) serveList(w http.ResponseWriter, r *http.Request) {
 	for _, v := range list {
 		resp.Data = append(resp.Data, view(v, nameOf(v.Tenant)))
 	}
-	serve.Reply(w, r, resp, err)
+	return resp, err
 }
 
-func (svc *Service) serveDelete(w http.ResponseWriter, r *http.Request) {
-	var req client.VolumeDeleteRequest
-	err := serve.ReadJSON(r, httpapi.MaxBodyBytes, &req)
-	if err == nil {
-		err = cmp.Or(spec.CheckRequestID(req.RequestID), sandbox.CheckVolumeName(req.Name))
+func (svc *Service) serveDelete(r *http.Request, req client.VolumeDeleteRequest) (resp client.Envelope, err error) {
+	if err := cmp.Or(spec.CheckRequestID(req.RequestID), sandbox.CheckVolumeName(req.Name)); err != nil {
+		return resp, err
 	}
-	if err == nil {
-		err = svc.delete(r.Context(), req.Name)
-	}
-	httpapi.Respond(w, r, req.RequestID, err)
+	return httpapi.OK(r, req.RequestID), svc.delete(r.Context(), req.Name)
 }
