@@ -78,6 +78,11 @@ leftovers() {
 	local tag
 	tag=$(printf '%s' "$data/cubelet" | sha256sum | cut -c1-4)
 	grep " $work" /proc/self/mountinfo || true
+	# The kernel may release a loop device a little after its unmount.
+	for _ in {1..100}; do
+		losetup -a 2>/dev/null | grep "$work" >/dev/null || break
+		sleep 0.1
+	done
 	losetup -a 2>/dev/null | grep "$work" || true
 	grep -laFf <(printf "%s" "$work") /proc/[0-9]*/cmdline 2>/dev/null || true
 	ls /run/netns 2>/dev/null | grep "paddock-$tag" || true

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/mount/mounttest"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -77,6 +78,9 @@ func (c *cluster) checkClean() {
 				c.t.Errorf("left behind: %s/%s", sub, f.Name())
 			}
 		}
+	}
+	if _, err := mounttest.LoopDevices(c.dir + "/"); err != nil { // waits for those that are being released
+		c.t.Error(err)
 	}
 	left := c.leftovers()
 	for _, l := range left {

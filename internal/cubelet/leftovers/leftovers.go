@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/paddock-dev/paddock/internal/cubelet"
+	"github.com/paddock-dev/paddock/internal/cubelet/mount/mounttest"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
 )
 
@@ -93,12 +94,8 @@ func (l *scanner) mounts() error {
 }
 
 func (l *scanner) loops() error {
-	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
-	for _, f := range files {
-		if b, err := os.ReadFile(f); err == nil && l.owns(strings.TrimSpace(string(b))) {
-			l.sandbox("loop device %s of %s", strings.Split(f, "/")[3], strings.TrimSpace(string(b)))
-		}
-	}
+	devices, err := mounttest.LoopDevices(l.dir + "/")
+	l.sandboxes = append(l.sandboxes, devices...)
 	return err
 }
 

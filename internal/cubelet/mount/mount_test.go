@@ -7,8 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
+	"github.com/paddock-dev/paddock/internal/cubelet/mount/mounttest"
 	"github.com/paddock-dev/paddock/test/tier"
 )
 
@@ -43,15 +45,9 @@ func image(t *testing.T, journal string) string {
 func mounts(t *testing.T, dir, image string) (mounted, loops int) {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	check(t, err)
-	mounted = strings.Count(string(b), " "+dir+"/")
-	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
+	devices, err := mounttest.LoopDevices(image)
 	check(t, err)
-	for _, f := range files {
-		if b, err := os.ReadFile(f); err == nil && strings.TrimSpace(string(b)) == image {
-			loops++
-		}
-	}
-	return mounted, loops
+	return strings.Count(string(b), " "+dir+"/"), len(devices)
 }
 
 func TestOneMountForAllUsers(t *testing.T) {
@@ -89,6 +85,20 @@ func TestOneMountForAllUsers(t *testing.T) {
 				t.Errorf("%d mounts, %d loop devices after the last release", m, l)
 			}
 		})
+	}
+}
+
+// A reference from elsewhere keeps the loop device for a while, which is not a leak.
+func TestLoopDeviceOutlivesItsMount(t *testing.T) {
+	path, dir := image(t, "^"), t.TempDir()
+	at, err := mount.New(dir).Acquire("a", path)
+	check(t, err)
+	f, err := os.Open(filepath.Join(at, "file"))
+	check(t, err)
+	check(t, mount.DetachBelow(dir))
+	time.AfterFunc(200*time.Millisecond, func() { _ = f.Close() })
+	if m, l := mounts(t, dir, path); m != 0 || l != 0 {
+		t.Errorf("%d mounts, %d loop devices", m, l)
 	}
 }
 

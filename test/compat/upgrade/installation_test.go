@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet/mount/mounttest"
 	"github.com/paddock-dev/paddock/internal/cubelet/network/networktest"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -190,12 +191,14 @@ func (in *installation) guestStatus(id, token string) int {
 func (in *installation) leftovers() (left []string) {
 	tag := sha256.Sum256([]byte(in.path("data", "cubelet")))
 	own := regexp.MustCompile(fmt.Sprintf(`%s|\b(pd|paddock[-_])%x(\b|_)`, regexp.QuoteMeta(in.dir), tag[:2]))
-	const list = `ps -ww -eo pid,args; ip -brief link; ip netns; cat /proc/self/mountinfo; losetup --list; printf '%s\n' /sys/fs/cgroup/paddock-* /sys/fs/cgroup/*/paddock-*`
+	const list = `ps -ww -eo pid,args; ip -brief link; ip netns; cat /proc/self/mountinfo; printf '%s\n' /sys/fs/cgroup/paddock-* /sys/fs/cgroup/*/paddock-*`
 	out, err := exec.Command("sh", "-ec", list).CombinedOutput()
 	if err != nil {
 		in.t.Errorf("%v: %s", err, out)
 	}
-	return slices.DeleteFunc(strings.Split(string(out), "\n"), func(line string) bool { return !own.MatchString(line) })
+	left, err = mounttest.LoopDevices(in.dir + "/")
+	check(in.t, err)
+	return append(left, slices.DeleteFunc(strings.Split(string(out), "\n"), func(line string) bool { return !own.MatchString(line) })...)
 }
 
 // remove has the server end whatever a failed test left running, and deletes the files.

@@ -70,6 +70,7 @@ func (m *vm) expectNothingRunning(t *testing.T) {
 		pgrep --list-full ^paddock; pgrep --list-full '^(runsc|exe)'
 		systemctl list-units --all --no-legend 'paddock*'
 		find /etc/systemd/system /run /sys/fs/cgroup -name 'paddock*' ! -path '/run/systemd/*' ! -name paddock-install 2>/dev/null
+		for _ in $(seq 100); do losetup --list | grep -q . || break; sleep 0.1; done # released after the unmount
 		grep paddock /proc/mounts; losetup --list; nft list tables | grep paddock
 		ip netns list; ip -oneline link | grep -v ': lo:\|: eth0'; true`)
 	if left != "" {
