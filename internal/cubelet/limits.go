@@ -96,19 +96,15 @@ func (s *Instance) WatchLimits(ctx context.Context) func() string {
 		_, kills, err := inside.Enforced(ctx, s.box.ID)
 		return kills, err == nil
 	}
-	start := time.Now()
+	start := time.Now().UnixNano()
 	before, known := count()
 	return func() string {
 		events := s.limitEvents(ctx, enforcerTimeout)
-		// The events' ages are as of the query above. A later reading of the clock would take in
-		// events from before start.
-		elapsed := time.Since(start)
-		recent := func(since time.Duration) bool { return since > 0 && since <= elapsed }
 		now, _ := count() // 0 if unknown
 		switch {
-		case known && now > before, recent(events.SinceOOM):
+		case known && now > before, events.LastOOM > start:
 			return oomReason
-		case recent(events.SinceForkRefusal):
+		case events.LastForkRefusal > start:
 			return forkReason
 		}
 		return ""

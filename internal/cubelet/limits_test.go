@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime/runtimetest"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -272,10 +275,43 @@ func TestForksAreRefusedOnlyNearTheLimit(t *testing.T) {
 	if _, err := fmt.Sscanf(got.out, "made %d", &made); err != nil || made < 200 || made == 1000 || !strings.HasPrefix(got.reason, "pids: ") {
 		t.Errorf("forking until it fails: %+v", got)
 	}
+	w.delayNextControlReply(id, time.Second) // which must not make the refusal look recent
 	if got := w.exec(id, "probe", "idlers", "2"); got.out != "made 2\n" || got.reason != "" {
 		t.Errorf("a new command that forks twice: %+v", got)
 	}
 	w.countsBeyond(id, w.counted(id))
+}
+
+// delayNextControlReply holds back the next reply on the control socket of a gVisor sandbox.
+func (w *world) delayNextControlReply(id string, delay time.Duration) {
+	socket := filepath.Join(cubelet.RunDir(w.cfg.DataDir), "runsc", "runsc-"+id+".sock")
+	check(w.t, os.Rename(socket, socket+".real"))
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
+	check(w.t, err)
+	listener.SetUnlinkOnClose(false)
+	w.t.Cleanup(func() { _ = listener.Close() })
+	go func() {
+		caller, err := listener.Accept()
+		if err != nil {
+			w.t.Errorf("no call on the control socket: %v", err)
+			return
+		}
+		defer caller.Close()
+		restoreErr := os.Rename(socket+".real", socket)
+		sandbox, err := net.Dial("unix", socket)
+		if err = errors.Join(restoreErr, err); err != nil {
+			w.t.Error(err)
+			return
+		}
+		defer sandbox.Close()
+		go func() { _, _ = io.Copy(sandbox, caller) }()
+		var reply json.RawMessage
+		if err := json.NewDecoder(sandbox).Decode(&reply); err != nil {
+			w.t.Error(err)
+		}
+		time.Sleep(delay)
+		_, _ = caller.Write(reply)
+	}()
 }
 
 // Saving and loading many files takes several times the memory that they use.

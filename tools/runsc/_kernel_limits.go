@@ -143,7 +143,7 @@ func (t *Task) beginFork() bool {
 		t.inSmallSession() && fits(l.Processes+l.Processes/16, l.MemBytes+fileGrace+forkReserve) {
 		return true
 	}
-	oom.lastRefusal.note()
+	oom.lastRefusal.Store(time.Now().UnixNano())
 	oom.forkRefusals.Add(1)
 	return false
 }
@@ -162,13 +162,14 @@ func (t *Task) inSmallSession() bool {
 }
 
 // collected is when hasRoom last collected garbage.
-var collected moment
+var collected atomic.Pointer[time.Time]
 
 // hasRoom reports whether so many more bytes fit under limit. Garbage is collected before it
 // says no, but at most once a second.
 func (k *Kernel) hasRoom(bytes, limit uint64) bool {
-	if since := collected.since(); k.usedMemory()+bytes > limit && (since == 0 || since > time.Second) {
-		collected.note()
+	if last := collected.Load(); k.usedMemory()+bytes > limit && (last == nil || time.Since(*last) > time.Second) {
+		now := time.Now()
+		collected.Store(&now)
 		collect()
 	}
 	return k.usedMemory()+bytes <= limit

@@ -43,38 +43,21 @@ var oom struct {
 	// goBytes is the memory of the Go runtime, as last sampled.
 	goBytes atomic.Uint64
 
-	kills, forkRefusals atomic.Int64
-	last, lastRefusal   moment
+	// The fields of LimitEvents.
+	kills, forkRefusals, last, lastRefusal atomic.Int64
 }
 
 // LimitEvents is what the limits have caused since the Sentry started.
 type LimitEvents struct {
 	OOMKills, ForkRefusals int64
-	// SinceOOM is the time since a process was last killed or a file refused; 0: never.
-	SinceOOM time.Duration
-	// SinceForkRefusal is the time since a fork was last refused; 0: never.
-	SinceForkRefusal time.Duration
+	// LastOOM is when a process was last killed or a file refused, and LastForkRefusal when a
+	// fork was last refused, in Unix nanoseconds on the host's clock; 0: never.
+	LastOOM, LastForkRefusal int64
 }
 
 // ReadLimitEvents takes no lock, so it also works during a checkpoint.
 func ReadLimitEvents() LimitEvents {
-	return LimitEvents{oom.kills.Load(), oom.forkRefusals.Load(), oom.last.since(), oom.lastRefusal.since()}
-}
-
-// moment is when something last happened.
-type moment struct{ at atomic.Pointer[time.Time] }
-
-func (m *moment) note() {
-	now := time.Now()
-	m.at.Store(&now)
-}
-
-// since returns 0 if it never happened.
-func (m *moment) since() time.Duration {
-	if at := m.at.Load(); at != nil {
-		return max(1, time.Since(*at))
-	}
-	return 0
+	return LimitEvents{oom.kills.Load(), oom.forkRefusals.Load(), oom.last.Load(), oom.lastRefusal.Load()}
 }
 
 // DropGarbage returns to the host what a save, a restore or the loading of a layer has left
@@ -127,7 +110,7 @@ func AdmitFile(bytes uint64) bool {
 		return true
 	}
 	if used > l.MemBytes { // else one request was too large, and memory has not run out
-		oom.last.note()
+		oom.last.Store(time.Now().UnixNano())
 	}
 	return false
 }
@@ -270,7 +253,7 @@ func (k *Kernel) killLargest(least, limit uint64) []*ThreadGroup {
 		return nil
 	}
 	for _, tg := range victim.groups {
-		oom.last.note() // before the kill, which ends the exec that asks
+		oom.last.Store(time.Now().UnixNano()) // before the kill, which ends the exec that asks
 		oom.kills.Add(1)
 		fmt.Fprintf(OOMLog, "oom: killed process %d %q, which used %d of the sandbox's %d MiB\n",
 			k.tasks.Root.IDOfThreadGroup(tg), tg.Leader().Name(), size>>20, limit>>20)

@@ -3,7 +3,6 @@ package runtime
 import (
 	"cmp"
 	"context"
-	"time"
 )
 
 // DefaultShmBytes is the size of /dev/shm in a sandbox that sets none.
@@ -44,9 +43,8 @@ type Supervisor interface {
 // LimitEvents counts what a Supervisor did in one sandbox.
 type LimitEvents struct {
 	OOMKills, ForkRefusals int64
-	// SinceOOM is the time since a process was last killed or a file refused for lack of
-	// memory; 0 if that never happened.
-	SinceOOM time.Duration
-	// SinceForkRefusal is the time since a fork was last refused; 0 if that never happened.
-	SinceForkRefusal time.Duration
+	// LastOOM is when a process was last killed or a file refused for lack of memory, and
+	// LastForkRefusal when a fork was last refused. Both are Unix nanoseconds on the host's clock,
+	// or 0 for never. An age would be off by the time that the reply takes.
+	LastOOM, LastForkRefusal int64
 }
