@@ -5,38 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
-// Main calls run with a context that SIGINT and SIGTERM cancel. If run fails, Main prints the
-// error after prefix and exits with status 1.
+// Main calls run under Try, with a context that SIGINT and SIGTERM cancel. If run fails, Main
+// prints the error after prefix and exits with status 1.
 func Main(prefix string, run func(context.Context) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx)
+	err := Try(prefix, func() { Check(run(ctx)) })
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, prefix+":", err)
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// Cleanups release what a benchmark has set up.
-type Cleanups []func() error
-
-// Add registers a cleanup.
-func (c *Cleanups) Add(cleanup func() error) { *c = append(*c, cleanup) }
-
-// Close calls and forgets every cleanup, the latest first.
-func (c *Cleanups) Close() error {
-	var errs []error
-	for _, cleanup := range slices.Backward(*c) {
-		errs = append(errs, cleanup())
-	}
-	*c = nil
-	return errors.Join(errs...)
+// Settle waits until the disk of dir is idle, so that no sample pays for what another left in the
+// page cache.
+func Settle(dir string) {
+	f := Must(os.Open(dir))
+	Check(errors.Join(unix.Syncfs(int(f.Fd())), f.Close()))
 }
 
 // PeakKiB returns the peak resident memory of a process. What wait4 reports of a child instead may
@@ -51,4 +44,15 @@ func PeakKiB(pid int) (kib int64, err error) {
 		return 0, fmt.Errorf("VmHWM of process %d: %w", pid, err)
 	}
 	return kib, nil
+}
+
+// Script runs one of the repository's scripts, and returns the path that it prints.
+func Script(ctx context.Context, name string, args ...string) string {
+	c := exec.CommandContext(ctx, name, args...)
+	c.Stderr = os.Stderr
+	out, err := c.Output()
+	if err != nil {
+		Check(fmt.Errorf("%s: %w", name, err))
+	}
+	return strings.TrimSpace(string(out))
 }

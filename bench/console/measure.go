@@ -5,16 +5,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/sandbox"
-	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 	"github.com/paddock-dev/paddock/test/service"
 )
@@ -87,44 +83,17 @@ func (s *server) logMemory() bench.Figure {
 }
 
 func (s *server) listGrowth(rounds, stored int) bench.Figure {
-	first, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{TemplateID: cluster.Template}) // for addPaused
+	first, err := s.Master.CreateSandbox(s.tb.Context(), client.SandboxCreateRequest{TemplateID: cluster.Template}) // for AddPaused
 	s.Check(err)
 	s.Check(s.Master.DeleteSandbox(s.tb.Context(), first.SandboxID))
-	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
-	s.Check(err)
-	defer func() { s.Check(db.Close()) }()
 	var short, long struct{ List, Search []time.Duration }
-	wanted := s.addPaused(db, shortList)
+	wanted := workload.AddPaused(s.tb.Context(), s.DataDir, shortList, true)
 	s.browser(&short, "list", strconv.Itoa(rounds), wanted)
-	s.addPaused(db, stored-shortList)
+	workload.AddPaused(s.tb.Context(), s.DataDir, stored-shortList, true)
 	s.browser(&long, "list", strconv.Itoa(rounds), wanted)
 	return bench.Figure{
 		Name: "console.list_growth", Value: bench.P50(long.List) / bench.P50(short.List), Unit: "x", N: rounds,
 		Note: fmt.Sprintf("navigation to painted rows, on SQLite: %.0f ms with %d sandboxes, %.0f ms with %d; with a search for one old ID, %.0f and %.0f ms",
 			bench.P50(long.List), stored, bench.P50(short.List), shortList, bench.P50(long.Search), bench.P50(short.Search)),
 	}
-}
-
-// addPaused stores n copies of the first sandbox's row as paused, and returns one of their IDs. Their
-// host is not registered, so no reconciliation ends them.
-func (s *server) addPaused(db *store.Store, n int) string {
-	ctx := s.tb.Context()
-	var row sandbox.Sandbox
-	s.Check(db.Update(ctx, func(tx *store.Tx) error {
-		earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
-		if err != nil {
-			return err
-		}
-		row = earlier[0]
-		row.HostID, row.ExpiresAt, row.Reason = "absent", time.Time{}, ""
-		for i := range n {
-			row.ID, row.Metadata = sandbox.ID(id.New(sandbox.IDPrefix)), map[string]string{"job": strconv.Itoa(i)}
-			if _, err := sandboxdb.AddSandbox(ctx, tx, row); err != nil {
-				return err
-			}
-		}
-		_, err = tx.Exec(ctx, `UPDATE sandbox SET state = ? WHERE state = ?`, string(sandbox.Paused), string(sandbox.Machine.Initial()))
-		return err
-	}))
-	return string(row.ID)
 }

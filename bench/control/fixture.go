@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/workspace"
@@ -24,18 +25,14 @@ type fixture struct {
 	claimed []workspace.OperationID
 }
 
-func newFixture(ctx context.Context, database *store.Store) (*fixture, error) {
+func newFixture(ctx context.Context, database *store.Store) *fixture {
 	f := &fixture{
 		Store: &core.Store{DB: database, LeaseTTL: time.Hour},
 		user:  core.Caller{Tenant: core.TenantOf("bench"), User: "bench"}, from: core.Envelope{Controller: "bench"},
 	}
-	l, err := do(ctx, f, core.AcquireLease{})
-	if err != nil {
-		return nil, err
-	}
-	f.from.Epoch = l.Epoch
-	_, err = ask(ctx, f, core.CreateTenant{Name: "bench", Slug: "bench"})
-	return f, err
+	f.from.Epoch = bench.Must(do(ctx, f, core.AcquireLease{})).Epoch
+	bench.Must(ask(ctx, f, core.CreateTenant{Name: "bench", Slug: "bench"}))
+	return f
 }
 
 func do[A any](ctx context.Context, f *fixture, call core.Call[A]) (A, error) {
@@ -59,33 +56,21 @@ type cloning struct {
 }
 
 // toClone makes a Workspace by create, and drives it to its clone step.
-func (f *fixture) toClone(ctx context.Context, create core.Request[core.Accepted]) (*cloning, error) {
-	made, err := ask(ctx, f, create)
-	if err != nil {
-		return nil, err
-	}
-	s, err := do(ctx, f, core.ClaimOperation{Skip: f.claimed})
-	if err != nil {
-		return nil, err
-	}
+func (f *fixture) toClone(ctx context.Context, create core.Request[core.Accepted]) *cloning {
+	made := bench.Must(ask(ctx, f, create))
+	s := bench.Must(do(ctx, f, core.ClaimOperation{Skip: f.claimed}))
 	f.claimed = append(f.claimed, s.Operation.ID)
-	e, err := do(ctx, f, core.PlanEffect{Claim: claim(s.Operation), Kind: workspace.SandboxEnsure, Workspace: made.Workspace.ID})
-	if err != nil {
-		return nil, err
-	}
+	e := bench.Must(do(ctx, f, core.PlanEffect{Claim: claim(s.Operation), Kind: workspace.SandboxEnsure, Workspace: made.Workspace.ID}))
 	box, node := e.Effect.Sandbox, workspace.NodeIdentity{NodeID: "workspace-" + workspace.NodeID(made.Workspace.ID), Incarnation: "1"}
-	e, err = do(ctx, f, core.RecordEffectResult{Claim: claim(e.Operation), Effect: e.Effect.ID, Report: workspace.EffectReport{
+	e = bench.Must(do(ctx, f, core.RecordEffectResult{Claim: claim(e.Operation), Effect: e.Effect.ID, Report: workspace.EffectReport{
 		State: workspace.EffectSucceeded, ExternalID: string(box), Evidence: workspace.Evidence{Kind: workspace.SandboxEnsure, Sandbox: box, NodeID: node.NodeID},
-	}})
-	if err != nil {
-		return nil, err
-	}
+	}}))
 	c := &cloning{op: e.Operation}
-	c.node, err = do(ctx, f, core.RegisterNode{Registration: workspace.Registration{Sandbox: box, Generation: 1, NodeIdentity: node, Protocol: 1}})
-	for err == nil && c.op.Step != workspace.StepClone {
-		c.op, err = do(ctx, f, core.AdvanceOperation{Claim: claim(c.op)})
+	c.node = bench.Must(do(ctx, f, core.RegisterNode{Registration: workspace.Registration{Sandbox: box, Generation: 1, NodeIdentity: node, Protocol: 1}}))
+	for c.op.Step != workspace.StepClone {
+		c.op = bench.Must(do(ctx, f, core.AdvanceOperation{Claim: claim(c.op)}))
 	}
-	return c, err
+	return c
 }
 
 func claim(o *workspace.Operation) core.Claim { return core.Claim{Operation: o.ID, Version: o.Version} }
@@ -93,19 +78,12 @@ func claim(o *workspace.Operation) core.Claim { return core.Claim{Operation: o.I
 var createProject = core.CreateProject{ProjectSpec: workspace.ProjectSpec{Name: "bench", Repository: repository, DefaultBranch: branch}}
 
 // activeProject makes a Project that takes further Workspaces.
-func (f *fixture) activeProject(ctx context.Context) (workspace.ProjectID, error) {
-	c, err := f.toClone(ctx, createProject)
-	if err != nil {
-		return "", err
-	}
-	if err := c.dispatch(ctx, f); err != nil {
-		return "", err
-	}
-	if err := c.takeOver(ctx, f, workspace.Result{Outcome: workspace.CloneReady, Commit: strings.Repeat("a", 40)}); err != nil {
-		return "", err
-	}
-	_, err = do(ctx, f, core.AdvanceOperation{Claim: claim(c.op)})
-	return c.op.Project, err
+func (f *fixture) activeProject(ctx context.Context) workspace.ProjectID {
+	c := f.toClone(ctx, createProject)
+	bench.Check(c.dispatch(ctx, f))
+	bench.Check(c.takeOver(ctx, f, workspace.Result{Outcome: workspace.CloneReady, Commit: strings.Repeat("a", 40)}))
+	bench.Must(do(ctx, f, core.AdvanceOperation{Claim: claim(c.op)}))
+	return c.op.Project
 }
 
 // write is the Workspace's next fenced write: a dispatch, or the takeover of its end.
@@ -131,7 +109,6 @@ func (c *cloning) takeOver(ctx context.Context, f *fixture, r workspace.Result) 
 	return err
 }
 
-func (c *cloning) heartbeat(ctx context.Context, f *fixture) (err error) {
-	c.node, err = do(ctx, f, core.ReportNodeStatus{Node: c.node.ID, Version: c.node.Version, State: workspace.NodeConnected, Initialized: true})
-	return err
+func (c *cloning) heartbeat(ctx context.Context, f *fixture) {
+	c.node = bench.Must(do(ctx, f, core.ReportNodeStatus{Node: c.node.ID, Version: c.node.Version, State: workspace.NodeConnected, Initialized: true}))
 }

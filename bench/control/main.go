@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
-	"github.com/paddock-dev/paddock/test/service"
+	"github.com/paddock-dev/paddock/bench/workload"
 )
 
 type options struct {
@@ -38,7 +38,8 @@ func main() {
 	flag.Parse()
 	bench.Main("bench/control", func(ctx context.Context) error {
 		if *hold != "" {
-			return holdLease(ctx, *hold, flag.Arg(0))
+			holdLease(ctx, *hold, flag.Arg(0))
+			return nil
 		}
 		figures, err := run(ctx, o)
 		return errors.Join(err, bench.Print(os.Stdout, *asJSON, figures...))
@@ -49,21 +50,12 @@ func run(ctx context.Context, o options) (figures []bench.Figure, err error) {
 	if o.rounds < 1 || o.span <= 0 || o.span > 20*time.Second {
 		return nil, errors.New("-n must be positive, and -span at most 20s")
 	}
-	dir, err := os.MkdirTemp("", "paddock-bench-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	mariaDB, stop, err := service.LaunchMariaDB(strings.Fields(o.mariaDB)...)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, stop()) }()
-	families := map[string]func() ([]bench.Figure, error){
-		"latencies": func() ([]bench.Figure, error) { return processes(ctx, dir, o) },
-		"mariadb":   func() ([]bench.Figure, error) { return writes(ctx, "mariadb", mariaDB, o) },
-		"sqlite": func() ([]bench.Figure, error) {
-			return writes(ctx, "sqlite", "sqlite:"+filepath.Join(dir, "bench.sqlite"), o)
+	dir, mariaDB := bench.TempDir(""), workload.MariaDB(strings.Fields(o.mariaDB)...)
+	families := map[string]func(){
+		"latencies": func() { processes(ctx, dir, o, &figures) },
+		"mariadb":   func() { figures = append(figures, writes(ctx, "mariadb", mariaDB, o)...) },
+		"sqlite": func() {
+			figures = append(figures, writes(ctx, "sqlite", "sqlite:"+filepath.Join(dir, "bench.sqlite"), o)...)
 		},
 	}
 	names := slices.Sorted(maps.Keys(families))
@@ -74,8 +66,7 @@ func run(ctx context.Context, o options) (figures []bench.Figure, err error) {
 		names = []string{o.only}
 	}
 	for _, name := range names {
-		more, err := families[name]()
-		if figures = append(figures, more...); err != nil {
+		if err := bench.Try(name, families[name]); err != nil {
 			return figures, err
 		}
 	}

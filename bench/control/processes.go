@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/control/controlpb"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/test/service"
@@ -23,38 +24,21 @@ const (
 )
 
 // processes measures handovers and signals on real Cloud processes that share MariaDB.
-func processes(ctx context.Context, dir string, o options) (figures []bench.Figure, err error) {
+func processes(ctx context.Context, dir string, o options, figures *[]bench.Figure) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(1+o.rounds)*time.Minute)
-	defer cancel()
-	dsn, stopDB, err := service.LaunchMariaDB()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, stopDB()) }()
+	bench.Cleanup(func() error { cancel(); return nil }) // not deferred, which would kill the clouds before their stop
+	dsn := workload.MariaDB()
 	redis, stopRedis, err := service.LaunchRedis()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, stopRedis()) }()
-	var clouds []*cloud
-	defer func() {
-		for _, c := range clouds {
-			err = errors.Join(err, c.stop())
-		}
-	}()
-	for _, addr := range []string{redis, redis, ""} {
-		c, err := startCloud(ctx, o.paddock, dir, dsn, addr)
-		if err != nil {
-			return nil, err
-		}
-		clouds = append(clouds, c)
-	}
-	first, second, polling := clouds[0], clouds[1], clouds[2]
+	bench.Check(err)
+	bench.Cleanup(stopRedis)
+	start := func(redis string) *cloud { return startCloud(ctx, o.paddock, dir, dsn, redis) }
+	first, second, polling := start(redis), start(redis), start("")
+
 	const signalled = "from the request that commits, its own time included, to the signal"
 	for _, f := range []struct {
 		name, note string
 		n          int
-		measure    func(context.Context) (time.Duration, error)
+		measure    func(context.Context) time.Duration
 	}{
 		{"handover_ms.released", "from the answer of a release until another holds the lease", samples, first.afterRelease},
 		{"handover_ms.killed", "from kill -9 after a renewal until another holds it, less the lease time; bound 1000", 1, first.afterKill},
@@ -65,19 +49,16 @@ func processes(ctx context.Context, dir string, o options) (figures []bench.Figu
 	} {
 		took := make([]time.Duration, f.n*o.rounds)
 		for i := range took {
-			if took[i], err = f.measure(ctx); err != nil {
-				return figures, fmt.Errorf("%s: %w", f.name, err)
-			}
+			bench.Check(bench.Try(f.name, func() { took[i] = f.measure(ctx) }))
 		}
-		figures = append(figures, bench.Figure{
+		*figures = append(*figures, bench.Figure{
 			Name: "control." + f.name, Value: bench.P50(took), Unit: "ms", N: len(took), Note: bench.Range(took) + "; " + f.note,
 		})
 	}
-	return figures, nil
 }
 
 // holding asks for the lease until it has it, runs work, and releases it.
-func (c *cloud) holding(ctx context.Context, controller string, work func(ctx context.Context, epoch int64) error) error {
+func (c *cloud) holding(ctx context.Context, controller string, work func(ctx context.Context, epoch int64)) {
 	ctx, cancel := context.WithCancel(as(ctx, controller))
 	defer cancel()
 	for {
@@ -86,95 +67,68 @@ func (c *cloud) holding(ctx context.Context, controller string, work func(ctx co
 			time.Sleep(askEvery) // ctx ends the next call
 			continue
 		}
-		if err == nil {
-			err = work(ctx, got.GetLease().GetEpoch())
-		}
-		if err == nil {
-			_, err = c.leases.ReleaseLease(ctx, &controlpb.ReleaseLeaseRequest{Epoch: got.GetLease().GetEpoch()})
-		}
-		return err
+		bench.Check(err)
+		work(ctx, got.GetLease().GetEpoch())
+		bench.Must(c.leases.ReleaseLease(ctx, &controlpb.ReleaseLeaseRequest{Epoch: got.GetLease().GetEpoch()}))
+		return
 	}
 }
 
-func (c *cloud) succeed(ctx context.Context, since time.Time) (took time.Duration, err error) {
-	err = c.holding(ctx, "successor", func(context.Context, int64) error {
-		took = time.Since(since)
-		return nil
-	})
-	return took, err
+func (c *cloud) succeed(ctx context.Context, since time.Time) (took time.Duration) {
+	c.holding(ctx, "successor", func(context.Context, int64) { took = time.Since(since) })
+	return took
 }
 
-func (c *cloud) afterRelease(ctx context.Context) (time.Duration, error) {
-	if err := c.holding(ctx, "leaving", func(context.Context, int64) error { return nil }); err != nil {
-		return 0, err
-	}
+func (c *cloud) afterRelease(ctx context.Context) time.Duration {
+	c.holding(ctx, "leaving", func(context.Context, int64) {})
 	return c.succeed(ctx, time.Now())
 }
 
-func (c *cloud) afterKill(ctx context.Context) (time.Duration, error) {
+func (c *cloud) afterKill(ctx context.Context) time.Duration {
 	holder := exec.CommandContext(ctx, "/proc/self/exe", "-hold", c.control, c.certs)
 	holder.Stderr = os.Stderr
-	renewed, err := holder.StdoutPipe()
-	if err == nil {
-		err = holder.Start()
-	}
-	if err != nil {
-		return 0, err
-	}
-	_, err = renewed.Read(make([]byte, 1))
+	renewed := bench.Must(holder.StdoutPipe())
+	bench.Check(holder.Start())
+	_, err := renewed.Read(make([]byte, 1))
 	err = errors.Join(err, holder.Process.Kill())
 	killed := time.Now()
 	_ = holder.Wait() // it says that it was killed
-	if err != nil {
-		return 0, err
-	}
+	bench.Check(err)
 	return c.succeed(ctx, killed.Add(leaseTime))
 }
 
 // holdLease is a controller that prints a line after each renewal.
-func holdLease(ctx context.Context, addr, certsDir string) error {
-	conn, err := dial(addr, certsDir)
-	if err != nil {
-		return err
-	}
-	c := &cloud{leases: controlpb.NewControllerLeaseServiceClient(conn)}
-	return c.holding(ctx, "doomed", func(ctx context.Context, epoch int64) error {
+func holdLease(ctx context.Context, addr, certsDir string) {
+	c := &cloud{leases: controlpb.NewControllerLeaseServiceClient(dial(addr, certsDir))}
+	c.holding(ctx, "doomed", func(ctx context.Context, epoch int64) {
 		for {
-			if _, err := c.leases.RenewLease(ctx, &controlpb.RenewLeaseRequest{Epoch: epoch}); err != nil {
-				return err
-			}
+			bench.Must(c.leases.RenewLease(ctx, &controlpb.RenewLeaseRequest{Epoch: epoch}))
 			fmt.Println()
 			time.Sleep(leaseTime / 3) // ctx ends the next call
 		}
 	})
 }
 
-func (c *cloud) request(ctx context.Context) (time.Duration, error) {
+func (c *cloud) request(ctx context.Context) time.Duration {
 	began := time.Now()
-	_, err := c.createProject(ctx)
-	return time.Since(began), err
+	c.createProject(ctx)
+	return time.Since(began)
 }
 
 // signalOf measures how soon a Watch on c hears of a commit of writer.
-func (c *cloud) signalOf(writer *cloud) func(context.Context) (time.Duration, error) {
-	return func(ctx context.Context) (took time.Duration, err error) {
-		err = c.holding(ctx, "watcher", func(ctx context.Context, epoch int64) error {
-			watch, err := controlpb.NewControlSignalServiceClient(c.conn).Watch(ctx, &controlpb.WatchRequest{Epoch: epoch})
-			if err != nil {
-				return err
-			}
-			if _, err := watch.Header(); err != nil {
-				return err
-			}
+func (c *cloud) signalOf(writer *cloud) func(context.Context) time.Duration {
+	return func(ctx context.Context) (took time.Duration) {
+		c.holding(ctx, "watcher", func(ctx context.Context, epoch int64) {
+			watch := bench.Must(controlpb.NewControlSignalServiceClient(c.conn).Watch(ctx, &controlpb.WatchRequest{Epoch: epoch}))
+			bench.Must(watch.Header())
 			time.Sleep(300*time.Millisecond + rand.N(250*time.Millisecond)) // past the first poll, at any phase of the next
 			began := time.Now()
-			operation, err := writer.createProject(ctx)
-			for heard := new(controlpb.WatchResponse); err == nil && heard.GetOperationAvailable().GetOperationId() != operation; {
-				heard, err = watch.Recv()
+			operation := writer.createProject(ctx)
+			for heard := new(controlpb.WatchResponse); heard.GetOperationAvailable().GetOperationId() != operation; {
+				heard = bench.Must(watch.Recv())
 			}
 			took = time.Since(began)
-			return err
 		})
-		return took, err
+		return took
 	}
 }

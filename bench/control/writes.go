@@ -2,17 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/internal/core"
 	"github.com/paddock-dev/paddock/internal/lease"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -25,25 +22,8 @@ const (
 
 // load is one kind of write, with its rate in each round.
 type load struct {
-	write func(ctx context.Context, client int) error
+	write workload.Call
 	rates []float64 // per second
-}
-
-func (l *load) round(ctx context.Context, span time.Duration) error {
-	var done atomic.Int64
-	g, ctx := errgroup.WithContext(ctx)
-	began := time.Now()
-	for i := range clients {
-		g.Go(func() (err error) {
-			for ; err == nil && time.Since(began) < span; done.Add(1) {
-				err = l.write(ctx, i)
-			}
-			return err
-		})
-	}
-	err := g.Wait()
-	l.rates = append(l.rates, float64(done.Load())/time.Since(began).Seconds())
-	return err
 }
 
 // over is the median of the rounds' ratios, with their quartiles in its note.
@@ -72,32 +52,21 @@ func commit(ctx context.Context, database *store.Store, fence *lease.Fence) erro
 }
 
 // writes measures fenced writes through Store.Control beside plain commits.
-func writes(ctx context.Context, name, dsn string, o options) (figures []bench.Figure, err error) {
-	database, err := store.Open(ctx, store.Options{DSN: dsn, AutoMigrate: true})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, database.Close()) }()
-	f, err := newFixture(ctx, database)
-	if err != nil {
-		return nil, err
-	}
-	project, err := f.activeProject(ctx)
+func writes(ctx context.Context, name, dsn string, o options) []bench.Figure {
+	database := workload.Store(ctx, dsn)
+	f := newFixture(ctx, database)
+	project := f.activeProject(ctx)
 	apart, together := make([]*cloning, clients), make([]*cloning, clients)
-	for i := 0; i < clients && err == nil; i++ {
-		if apart[i], err = f.toClone(ctx, createProject); err == nil {
-			together[i], err = f.toClone(ctx, core.CreateWorkspace{Project: project, Title: "bench"})
-		}
+	for i := range clients {
+		apart[i] = f.toClone(ctx, createProject)
+		together[i] = f.toClone(ctx, core.CreateWorkspace{Project: project, Title: "bench"})
 	}
 	var fence lease.Fence
-	err = errors.Join(err, database.View(ctx, func(tx *store.Tx) error {
+	bench.Check(database.View(ctx, func(tx *store.Tx) error {
 		l, _, err := tx.LeaseOf(ctx, core.LeaseSubject)
 		fence = l.Fence()
 		return err
 	}))
-	if err != nil {
-		return nil, err
-	}
 
 	var turn sync.Mutex
 	plain := &load{write: func(ctx context.Context, _ int) error { return commit(ctx, database, nil) }}
@@ -114,13 +83,9 @@ func writes(ctx context.Context, name, dsn string, o options) (figures []bench.F
 	for range o.rounds {
 		for _, l := range []*load{fenced, plain, many, one, serial} { // the peer between the two it is compared with: machines drift
 			for _, c := range slices.Concat(apart, together) { // a silent Node takes no dispatch
-				if err := c.heartbeat(ctx, f); err != nil {
-					return nil, err
-				}
+				c.heartbeat(ctx, f)
 			}
-			if err := l.round(ctx, o.span); err != nil {
-				return nil, err
-			}
+			l.rates = append(l.rates, workload.Rate(ctx, clients, o.span, l.write))
 		}
 	}
 	return []bench.Figure{
@@ -128,5 +93,5 @@ func writes(ctx context.Context, name, dsn string, o options) (figures []bench.F
 		fenced.over(plain, "control.fence_vs_commits."+name, "one row with the fence in its statement, over one without"),
 		many.over(serial, "control.parallel_speedup."+name, "32 Projects over one of them, each with one Workspace; bound on MariaDB: at least 4"),
 		many.over(one, "control.projects_vs_siblings."+name, "32 Projects over 32 Workspaces of one; 1 means that a Project is no bottleneck"),
-	}, nil
+	}
 }

@@ -10,7 +10,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -24,12 +23,12 @@ import (
 var counts = []int{1, 16, 64}
 
 type options struct {
-	json         bool
-	n, hosts     int
-	each         int
-	clients      int
-	profile      string
-	sqlite, mysq bool
+	json     bool
+	n, hosts int
+	each     int
+	clients  int
+	profile  string
+	only     string
 }
 
 func main() {
@@ -41,9 +40,8 @@ func main() {
 	flag.IntVar(&o.each, "each", 300, "creates of each round")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write profiles of the master to files whose names begin so")
 	flag.IntVar(&o.clients, "clients", 0, "measure only with 1, 16 or 64 clients (default: all three)")
-	only := flag.String("only", "", "measure on sqlite or mariadb only")
+	flag.StringVar(&o.only, "only", "", "measure on sqlite or mariadb only")
 	flag.Parse()
-	o.sqlite, o.mysq = *only != "mariadb", *only != "sqlite"
 	bench.Main("bench/create", func(ctx context.Context) error {
 		switch {
 		case *role == "master":
@@ -55,62 +53,45 @@ func main() {
 		case o.n < 1 || o.hosts < 1 || o.each < slices.Max(counts) || o.each > 100*o.hosts:
 			return fmt.Errorf("-n %d -hosts %d -each %d: at least 1, 1 and %d, and at most 100 creates for each host", o.n, o.hosts, o.each, slices.Max(counts))
 		}
-		return measure(ctx, o)
+		return bench.Print(os.Stdout, o.json, measure(ctx, o)...)
 	})
 }
 
-func measure(ctx context.Context, o options) error {
-	var all []bench.Figure
+func measure(ctx context.Context, o options) (all []bench.Figure) {
 	per := 0.0
 	// MariaDB first: it counts what a create costs it, SQLite does not.
-	for _, db := range []struct {
-		name string
-		use  bool
-	}{{"mariadb", o.mysq}, {"sqlite", o.sqlite}} {
-		if !db.use {
-			continue
-		}
-		figures, commits, err := on(ctx, o, db.name, per)
-		if err != nil {
-			return fmt.Errorf("%s: %w", db.name, err)
-		}
-		all, per = append(all, figures...), commits
+	databases := []string{"mariadb", "sqlite"}
+	if slices.Contains(databases, o.only) {
+		databases = []string{o.only}
 	}
-	return bench.Print(os.Stdout, o.json, all...)
+	for _, db := range databases {
+		bench.Check(bench.Try(db, func() { all = append(all, on(ctx, o, db, &per)...) }))
+	}
+	return all
 }
 
 // on measures on one kind of database. per is how many commits a create makes,
-// if that is known.
-func on(ctx context.Context, o options, db string, per float64) (figures []bench.Figure, _ float64, err error) {
-	r, err := newRig(ctx, o, db)
-	if err != nil {
-		return nil, 0, err
-	}
-	defer func() { err = errors.Join(err, r.ends.Close()) }()
+// if that is known; a database that counts them sets it.
+func on(ctx context.Context, o options, db string, per *float64) (figures []bench.Figure) {
+	r := newRig(ctx, o, db)
 	for _, clients := range counts {
 		if o.clients != 0 && o.clients != clients {
 			continue
 		}
+		r.round(ctx, clients, o.each, new(samples)) // warms up and is not counted
 		var s samples
-		for i := range o.n + 1 { // the first warms up and is not counted
-			one, err := r.round(ctx, clients, o.each)
-			if err != nil {
-				return nil, 0, fmt.Errorf("%d clients: %w", clients, err)
-			}
-			if i > 0 {
-				s.add(one)
-			}
+		for range o.n {
+			r.round(ctx, clients, o.each, &s)
 		}
 		if s.commits > 0 && clients == 1 {
-			per = s.commits / float64(len(s.create))
+			*per = s.commits / float64(len(s.create))
 		}
-		figures = append(figures, s.figures(db, clients, per)...)
+		figures = append(figures, s.figures(db, clients, *per)...)
 	}
 	if o.clients > 1 {
-		return figures, per, nil
+		return figures
 	}
-	parts, err := r.parts(ctx, db, per)
-	return append(figures, parts...), per, err
+	return append(figures, r.parts(ctx, db, *per)...)
 }
 
 // samples are what rounds gave.
@@ -119,12 +100,6 @@ type samples struct {
 	createRate, removeRate, commitRate []float64
 	cpu                                time.Duration // that the master worked while creates were made
 	commits, asked                     float64       // of the database for these; 0: it does not tell
-}
-
-func (s *samples) add(o samples) {
-	s.create, s.remove, s.commit = append(s.create, o.create...), append(s.remove, o.remove...), append(s.commit, o.commit...)
-	s.createRate, s.removeRate, s.commitRate = append(s.createRate, o.createRate...), append(s.removeRate, o.removeRate...), append(s.commitRate, o.commitRate...)
-	s.cpu, s.commits, s.asked = s.cpu+o.cpu, s.commits+o.commits, s.asked+o.asked
 }
 
 func (s *samples) figures(db string, clients int, per float64) []bench.Figure {

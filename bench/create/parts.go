@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -24,46 +25,30 @@ const partRounds = 100
 // parts tells what one create is made of when nobody else is there: each part
 // is done alone, as often, in the same run. What is left is the master's own,
 // and what it waits for besides.
-func (r *rig) parts(ctx context.Context, db string, per float64) ([]bench.Figure, error) {
+func (r *rig) parts(ctx context.Context, db string, per float64) []bench.Figure {
 	api := client.New(r.url, apiKey)
-	host, end, err := r.aHost(ctx, api)
-	if err != nil {
-		return nil, err
+	host := r.aHost(ctx, api)
+	var whole, http, commit, call []time.Duration
+	timed := func(into *[]time.Duration, do func()) {
+		began := time.Now()
+		do()
+		*into = append(*into, time.Since(began))
 	}
-	defer end()
-	var box string
-	whole, http, commit, call := make([]time.Duration, 0, partRounds), make([]time.Duration, 0, partRounds), make([]time.Duration, 0, partRounds), make([]time.Duration, 0, partRounds)
 	for i := range partRounds {
-		for _, part := range []struct {
-			into *[]time.Duration
-			do   func() error
-		}{
-			{&whole, func() error {
-				made, err := api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: r.template, RequestID: r.next()})
-				box = made.SandboxID
-				return err
-			}},
-			{&http, func() error { return api.Health(ctx) }},
-			{&commit, func() error { return r.commit(ctx) }},
-			{&call, func() error {
-				_, err := host.CreateSandbox(ctx, &hostpb.CreateSandboxRequest{
-					SandboxId: fmt.Sprintf("i%024x", i), TemplateId: r.template, ArtifactId: string(cubelets.Artifact), Resources: &hostpb.Resources{MilliCpu: 1, MemBytes: 1, DiskBytes: 1, Slots: 1},
-				})
-				return err
-			}},
-		} {
-			began := time.Now()
-			if err := part.do(); err != nil {
-				return nil, err
-			}
-			*part.into = append(*part.into, time.Since(began))
-		}
-		if err := api.DeleteSandbox(ctx, box); err != nil {
-			return nil, err
-		}
-		if _, err := host.DeleteSandbox(ctx, &hostpb.DeleteSandboxRequest{SandboxId: fmt.Sprintf("i%024x", i)}); err != nil {
-			return nil, err
-		}
+		var made client.SandboxResponse
+		direct := fmt.Sprintf("i%024x", i)
+		timed(&whole, func() {
+			made = bench.Must(api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: r.template, RequestID: r.next()}))
+		})
+		timed(&http, func() { bench.Check(api.Health(ctx)) })
+		timed(&commit, func() { bench.Check(r.commit(ctx)) })
+		timed(&call, func() {
+			bench.Must(host.CreateSandbox(ctx, &hostpb.CreateSandboxRequest{
+				SandboxId: direct, TemplateId: r.template, ArtifactId: string(cubelets.Artifact), Resources: &hostpb.Resources{MilliCpu: 1, MemBytes: 1, DiskBytes: 1, Slots: 1},
+			}))
+		})
+		bench.Check(api.DeleteSandbox(ctx, made.SandboxID))
+		bench.Must(host.DeleteSandbox(ctx, &hostpb.DeleteSandboxRequest{SandboxId: direct}))
 	}
 	name := func(what string) string { return fmt.Sprintf("create.part_%s_ms.%s", what, db) }
 	all, commits := bench.P50(whole), per*bench.P50(commit)
@@ -73,19 +58,17 @@ func (r *rig) parts(ctx context.Context, db string, per float64) ([]bench.Figure
 		{Name: name("call"), Value: bench.P50(call), Unit: "ms", N: partRounds, Note: "of it, the call of a host"},
 		{Name: name("http"), Value: bench.P50(http), Unit: "ms", N: partRounds, Note: "of it, a request that does nothing"},
 		{Name: name("rest"), Value: all - commits - bench.P50(call) - bench.P50(http), Unit: "ms", N: partRounds, Note: "of it, what is left: further statements, the choice, what the master computes"},
-	}, nil
+	}
 }
 
 // aHost connects to one of the hosts, as a master does.
-func (r *rig) aHost(ctx context.Context, api *client.Client) (hostpb.HostServiceClient, func(), error) {
-	list, err := api.ListHosts(ctx)
-	if err != nil || len(list) == 0 {
-		return nil, nil, fmt.Errorf("%d hosts: %w", len(list), err)
+func (r *rig) aHost(ctx context.Context, api *client.Client) hostpb.HostServiceClient {
+	list := bench.Must(api.ListHosts(ctx))
+	if len(list) == 0 {
+		bench.Check(errors.New("the master has no hosts"))
 	}
-	c, err := grpc.NewClient("passthrough:///"+net.JoinHostPort(list[0].HostIP, strconv.Itoa(list[0].GRPCPort)), append(serve.DialOptions(),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(auth.Credentials(hostToken)))...)
-	if err != nil {
-		return nil, nil, err
-	}
-	return hostpb.NewHostServiceClient(c), func() { _ = c.Close() }, nil // nothing follows
+	c := bench.Must(grpc.NewClient("passthrough:///"+net.JoinHostPort(list[0].HostIP, strconv.Itoa(list[0].GRPCPort)), append(serve.DialOptions(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(auth.Credentials(hostToken)))...))
+	bench.Cleanup(c.Close)
+	return hostpb.NewHostServiceClient(c)
 }

@@ -5,16 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/platform/id"
-	"github.com/paddock-dev/paddock/internal/sandbox"
-	"github.com/paddock-dev/paddock/internal/store"
-	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/test/e2b/rig"
 	"github.com/paddock-dev/paddock/test/runs/cluster"
 )
@@ -80,41 +76,13 @@ func (s *server) burstFailures() bench.Figure {
 }
 
 func (s *server) listGrowth() bench.Figure {
-	db, err := store.Open(s.tb.Context(), store.Options{DSN: "sqlite:" + filepath.Join(s.DataDir, "paddock.db")})
-	s.Check(err)
-	defer func() { s.Check(db.Close()) }()
 	var short, long []time.Duration
-	s.addPaused(db, s.stored/10)
+	workload.AddPaused(s.tb.Context(), s.DataDir, s.stored/10, false)
 	s.client(&short, "list", s.rounds)
-	s.addPaused(db, s.stored-s.stored/10)
+	workload.AddPaused(s.tb.Context(), s.DataDir, s.stored-s.stored/10, false)
 	s.client(&long, "list", s.rounds)
 	return bench.Figure{
 		Name: "e2b.list_growth", Value: bench.P50(long) / bench.P50(short), Unit: "x", N: s.rounds,
 		Note: fmt.Sprintf("a page of %d on SQLite: %.1f ms with %d paused sandboxes, %.1f ms with %d", pageSize, bench.P50(long), s.stored, bench.P50(short), s.stored/10),
-	}
-}
-
-// addPaused stores n copies of an earlier sandbox's row as paused. Their host is not registered, so
-// no reconciliation ends them.
-func (s *server) addPaused(db *store.Store, n int) {
-	const batch = 1000
-	ctx := s.tb.Context()
-	for ; n > 0; n -= batch {
-		s.Check(db.Update(ctx, func(tx *store.Tx) error {
-			earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
-			if err != nil {
-				return err
-			}
-			row := earlier[0]
-			row.HostID, row.ExpiresAt, row.Reason = "absent", time.Time{}, ""
-			for range min(n, batch) {
-				row.ID = sandbox.ID(id.New(sandbox.IDPrefix))
-				if _, err := sandboxdb.AddSandbox(ctx, tx, row); err != nil {
-					return err
-				}
-			}
-			_, err = tx.Exec(ctx, `UPDATE sandbox SET state = ? WHERE state = ?`, string(sandbox.Paused), string(sandbox.Machine.Initial()))
-			return err
-		}))
 	}
 }

@@ -6,18 +6,25 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"runtime"
-	"sync"
+	"strings"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/master"
+	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -33,109 +40,63 @@ func main() {
 		if *n < 1 || *each < 1 || *reads <= 0 {
 			return fmt.Errorf("-n %d -each %d -reads %s: all must be above 0", *n, *each, *reads)
 		}
-		return measure(ctx, *n, *each, *reads, *asJSON)
+		return bench.Print(os.Stdout, *asJSON, measure(ctx, *n, *each, *reads)...)
 	})
 }
 
-// samples are what the rounds gave: the durations of all submits and commits,
-// and reads per second and core.
-type samples struct {
-	submit, commit []time.Duration
-	reads          []float64
-}
+func measure(ctx context.Context, n, each int, span time.Duration) []bench.Figure {
+	db := workload.Store(ctx, workload.MariaDB())
+	api := startMaster(ctx, db)
+	var names atomic.Int64
+	next := func() string { return fmt.Sprintf("bench-%d", names.Add(1)) }
+	var lastJob atomic.Pointer[string]
 
-func measure(ctx context.Context, n, each int, reads time.Duration, asJSON bool) (err error) {
-	r, err := newRig(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, r.ends.Close()) }()
-	var s samples
+	var submits, commits []time.Duration
+	var reads []float64    // per second and core
 	for i := range n + 1 { // the first warms up and is not counted
-		one, err := round(ctx, r, each, reads)
-		if err != nil {
+		_, submitted := workload.Together(ctx, submitters, submitters*each, func(ctx context.Context, _ int) error {
+			id := next()
+			spec := &client.ContainerOverride{Envs: []client.KeyValue{{Key: "SPEC", Value: id}}} // else all are one job
+			j, err := api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: "registry.invalid/box:1", RequestID: id, Overrides: spec})
+			if err == nil {
+				lastJob.Store(&j.JobID)
+			}
 			return err
-		}
+		})
+		_, committed := workload.Together(ctx, submitters, submitters*each, func(ctx context.Context, _ int) error { return workload.Commit(ctx, db, next(), 1024) })
+		rate := workload.Rate(ctx, submitters, span, func(ctx context.Context, _ int) error {
+			_, err := api.GetJob(ctx, *lastJob.Load())
+			return err
+		})
 		if i > 0 {
-			s.submit, s.commit, s.reads = append(s.submit, one.submit...), append(s.commit, one.commit...), append(s.reads, one.reads...)
+			submits, commits, reads = append(submits, submitted...), append(commits, committed...), append(reads, rate/float64(runtime.NumCPU()))
 		}
 	}
-	submit, commit := bench.LowerP99(s.submit), bench.LowerP99(s.commit)
-	return bench.Print(os.Stdout, asJSON,
-		bench.Figure{Name: "templates.status_per_s", Value: bench.Median(s.reads), Unit: "/s", N: n, Note: fmt.Sprintf("reads of a job's status per second, over the %d cores that clients, master and database share; MariaDB", runtime.NumCPU())},
-		bench.Figure{Name: "templates.submit_p99_ms", Value: submit, Unit: "ms", N: len(s.submit), Note: fmt.Sprintf("%d clients, MariaDB; median %.1f ms; plain commit of one row by as many: p99 %.1f ms, median %.1f ms", submitters, bench.P50(s.submit), commit, bench.P50(s.commit))},
-		bench.Figure{Name: "templates.submit_vs_commit", Value: bench.P50(s.submit) / bench.P50(s.commit), Unit: "x", N: len(s.submit), Note: "median submit over median plain commit"},
-	)
+	return []bench.Figure{
+		{Name: "templates.status_per_s", Value: bench.Median(reads), Unit: "/s", N: n, Note: fmt.Sprintf("reads of a job's status per second, over the %d cores that clients, master and database share; MariaDB", runtime.NumCPU())},
+		{Name: "templates.submit_p99_ms", Value: bench.LowerP99(submits), Unit: "ms", N: len(submits), Note: fmt.Sprintf("%d clients, MariaDB; median %.1f ms; plain commit of one row by as many: p99 %.1f ms, median %.1f ms", submitters, bench.P50(submits), bench.LowerP99(commits), bench.P50(commits))},
+		{Name: "templates.submit_vs_commit", Value: bench.P50(submits) / bench.P50(commits), Unit: "x", N: len(submits), Note: "median submit over median plain commit"},
+	}
 }
 
-// round does each thing once.
-func round(ctx context.Context, r *rig, each int, reads time.Duration) (s samples, err error) {
-	var job string
-	if s.submit, err = together(ctx, each, func(ctx context.Context) error {
-		id := r.next()
-		spec := &client.ContainerOverride{Envs: []client.KeyValue{{Key: "SPEC", Value: id}}} // else all are one job
-		j, err := r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: "registry.invalid/box:1", RequestID: id, Overrides: spec})
-		if err == nil {
-			r.seen(j.JobID)
-		}
-		return err
-	}); err != nil {
-		return s, err
+// startMaster runs a master whose template center accepts every job and builds none.
+func startMaster(ctx context.Context, db *store.Store) *client.Client {
+	serve := func(h http.Handler) (url string) {
+		s := httptest.NewServer(h)
+		bench.Cleanup(func() error { s.Close(); return nil })
+		return s.URL
 	}
-	if s.commit, err = together(ctx, each, func(ctx context.Context) error {
-		return r.db.Update(ctx, func(tx *store.Tx) error {
-			_, err := tx.Exec(ctx, `INSERT INTO audit (id, at_us, actor, action, subject, request_id, detail) VALUES (?, ?, ?, 'bench', ?, ?, ?)`,
-				r.next(), tx.Now.UnixMicro(), []byte("bench"), []byte("x"), []byte("x"), make([]byte, 1024))
-			return err
-		})
-	}); err != nil {
-		return s, err
-	}
-	job = r.last()
-	ends := time.Now().Add(reads)
-	var mu sync.Mutex
-	total := 0
-	group, ctx := errgroup.WithContext(ctx)
-	began := time.Now()
-	for range submitters {
-		group.Go(func() error {
-			for n := 0; ; n++ {
-				if !time.Now().Before(ends) {
-					mu.Lock()
-					defer mu.Unlock()
-					total += n
-					return nil
-				}
-				if _, err := r.api.GetJob(ctx, job); err != nil {
-					return err
-				}
-			}
-		})
-	}
-	err = group.Wait()
-	s.reads = []float64{float64(total) / time.Since(began).Seconds() / float64(runtime.NumCPU())}
-	return s, err
-}
-
-// together lets all clients do something at once, each so many times.
-func together(ctx context.Context, each int, do func(ctx context.Context) error) (all []time.Duration, err error) {
-	var mu sync.Mutex
-	group, ctx := errgroup.WithContext(ctx)
-	for range submitters {
-		group.Go(func() error {
-			took := make([]time.Duration, 0, each)
-			for range each {
-				began := time.Now()
-				if err := do(ctx); err != nil {
-					return err
-				}
-				took = append(took, time.Since(began))
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			all = append(all, took...)
-			return nil
-		})
-	}
-	return all, group.Wait()
+	c := config.Default()
+	c.Auth = config.Auth{APIKey: config.Secret("e2b_" + strings.Repeat("0", 40)), CallbackToken: "callback", HostToken: "host"}
+	c.Master.TemplateCenterAddr = serve(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		_, _ = io.Copy(io.Discard, q.Body) // a client that went away is no concern
+		_, _ = io.WriteString(w, `{"status":"accepted"}`)
+	}))
+	m := bench.Must(master.New(master.Deps{Config: c, Store: db, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()}))
+	api := client.New(serve(m.Handler()), c.Auth.APIKey.Reveal())
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() { ended <- m.Run(ctx) }()
+	bench.Cleanup(func() error { cancel(); return <-ended })
+	return api
 }

@@ -42,67 +42,45 @@ type built struct {
 
 // child runs a job in a process of its own, and returns what it said and what
 // it used.
-func child[T any](ctx context.Context, j childJob, env ...string) (out T, u used, err error) {
-	self, err := os.Executable()
-	if err != nil {
-		return out, u, err
-	}
-	c := exec.CommandContext(ctx, self, "-child", j.what, "-reference", j.reference, "-dir", j.dir, "-bytes", strconv.FormatInt(j.bytes, 10), "-profile", j.profile)
+func child[T any](ctx context.Context, j childJob, env ...string) (out T, u used) {
+	c := exec.CommandContext(ctx, bench.Must(os.Executable()), "-child", j.what, "-reference", j.reference, "-dir", j.dir, "-bytes", strconv.FormatInt(j.bytes, 10), "-profile", j.profile)
 	c.Env = append(os.Environ(), env...)
 	c.Stderr = os.Stderr
 	var said bytes.Buffer
 	c.Stdout = &said
-	if u, err = ran(c); err != nil {
-		return out, u, fmt.Errorf("child %s: %w", j.what, err)
+	u, err := ran(c)
+	if err != nil {
+		bench.Check(fmt.Errorf("child %s: %w", j.what, err))
 	}
-	return out, u, json.Unmarshal(said.Bytes(), &out)
+	bench.Check(json.Unmarshal(said.Bytes(), &out))
+	return out, u
 }
 
 func (j childJob) run(ctx context.Context) error {
 	var said any = struct{}{}
-	var err error
 	if j.what == "bound" {
-		err = j.bound(ctx)
+		j.bound(ctx)
 	} else {
-		said, err = j.build(ctx)
-	}
-	if err != nil {
-		return err
+		said = j.build(ctx)
 	}
 	return json.NewEncoder(os.Stdout).Encode(said)
 }
 
 // build makes the image as the product does.
-func (j childJob) build(ctx context.Context) (b built, err error) {
-	stop, err := j.startProfile()
-	if err != nil {
-		return b, err
-	}
-	im, err := rootfs.Resolve(ctx, rootfs.Request{Reference: j.reference, Local: true, WorkDir: j.dir})
-	if err != nil {
-		return b, err
-	}
+func (j childJob) build(ctx context.Context) built {
+	stop := j.startProfile()
+	im := bench.Must(rootfs.Resolve(ctx, rootfs.Request{Reference: j.reference, Local: true, WorkDir: j.dir}))
 	defer im.Close()
-	res, err := im.WriteTo(ctx, filepath.Join(j.dir, "ours.ext4"))
-	if err != nil {
-		return b, err
-	}
-	if err := stop(); err != nil {
-		return b, err
-	}
+	res := bench.Must(im.WriteTo(ctx, filepath.Join(j.dir, "ours.ext4")))
+	stop()
 	c := res.Receipt.Counts
-	b = built{SHA256: res.SHA256, Size: res.SizeBytes, FileBytes: c.FileBytes, BlockBytes: c.BlockBytes, Names: c.Names}
-	b.PeakKiB, err = bench.PeakKiB(os.Getpid())
-	return b, err
+	return built{SHA256: res.SHA256, Size: res.SizeBytes, FileBytes: c.FileBytes, BlockBytes: c.BlockBytes, Names: c.Names, PeakKiB: bench.Must(bench.PeakKiB(os.Getpid()))}
 }
 
 // bound decompresses every layer to nowhere, as many at a time as a build
 // does, while one goroutine writes j.bytes in order.
-func (j childJob) bound(ctx context.Context) error {
-	im, err := source.Resolve(ctx, source.Request{Reference: j.reference, Local: true})
-	if err != nil {
-		return err
-	}
+func (j childJob) bound(ctx context.Context) {
+	im := bench.Must(source.Resolve(ctx, source.Request{Reference: j.reference, Local: true}))
 	defer im.Close()
 	var g errgroup.Group
 	g.Go(j.write)
@@ -111,7 +89,7 @@ func (j childJob) bound(ctx context.Context) error {
 	for i, l := range im.Layers {
 		decode.Go(func() error { return decompress(ctx, im, i, l) })
 	}
-	return errors.Join(decode.Wait(), g.Wait())
+	bench.Check(errors.Join(decode.Wait(), g.Wait()))
 }
 
 func decompress(ctx context.Context, im *source.Image, i int, l source.Layer) error {
@@ -147,28 +125,20 @@ func (j childJob) write() (err error) {
 }
 
 // startProfile begins to record where the time goes, if that is asked for.
-func (j childJob) startProfile() (stop func() error, err error) {
+func (j childJob) startProfile() (stop func()) {
 	if j.profile == "" {
-		return func() error { return nil }, nil
+		return func() {}
 	}
 	tag := j.reference[strings.LastIndexByte(j.reference, ':')+1:]
-	create := func(kind string) (*os.File, error) {
-		return os.Create(filepath.Join(j.profile, tag+"."+kind+".pprof"))
-	}
-	cpu, err := create("cpu")
-	if err != nil {
-		return nil, err
+	create := func(kind string) *os.File {
+		f := bench.Must(os.Create(filepath.Join(j.profile, tag+"."+kind+".pprof")))
+		bench.Cleanup(f.Close)
+		return f
 	}
 	runtime.SetBlockProfileRate(10_000) // nanoseconds
-	if err := pprof.StartCPUProfile(cpu); err != nil {
-		return nil, errors.Join(err, cpu.Close())
-	}
-	return func() error {
+	bench.Check(pprof.StartCPUProfile(create("cpu")))
+	return func() {
 		pprof.StopCPUProfile()
-		block, err := create("block")
-		if err != nil {
-			return errors.Join(err, cpu.Close())
-		}
-		return errors.Join(pprof.Lookup("block").WriteTo(block, 0), block.Close(), cpu.Close())
-	}, nil
+		bench.Check(pprof.Lookup("block").WriteTo(create("block"), 0))
+	}
 }

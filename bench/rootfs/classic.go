@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/paddock-dev/paddock/bench"
 )
 
 // size is what the classic way must know before it begins: how large a file
@@ -19,7 +21,7 @@ type size struct{ bytes, entries int64 }
 
 // classic is the way of public builders: unpack to a directory, make a file
 // system of it, and shrink that. It returns how long each step took.
-func classic(ctx context.Context, p picture, dir string, s size) ([]step, error) {
+func classic(ctx context.Context, p picture, dir string, s size) (steps []step) {
 	bundle, image := filepath.Join(dir, "bundle"), filepath.Join(dir, "classic.ext4")
 	// No journal and no reserve, as ours; as many inodes as are needed.
 	room := (s.bytes+s.entries*4096)*11/10 + 64<<20
@@ -30,15 +32,10 @@ func classic(ctx context.Context, p picture, dir string, s size) ([]step, error)
 		{"resize2fs", "-M", image},
 		{"e2fsck", "-fn", image},
 	}
-	var steps []step
 	for _, c := range commands {
-		u, err := tool(ctx, c...)
-		if err != nil {
-			return nil, err
-		}
-		steps = append(steps, step{c[0], u})
+		steps = append(steps, step{c[0], bench.Must(tool(ctx, c...))})
 	}
-	return steps, nil
+	return steps
 }
 
 // step is one program of the classic way.
@@ -87,24 +84,15 @@ func tool(ctx context.Context, words ...string) (used, error) {
 }
 
 // measureTree unpacks once and says what the file system must hold.
-func measureTree(ctx context.Context, p picture, dir string) (s size, err error) {
+func measureTree(ctx context.Context, p picture, dir string) (s size) {
 	bundle := filepath.Join(dir, "bundle")
-	if _, err := tool(ctx, "umoci", "unpack", "--image", p.layout+":"+p.name, bundle); err != nil {
-		return s, err
-	}
-	err = filepath.WalkDir(filepath.Join(bundle, "rootfs"), func(_ string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+	bench.Must(tool(ctx, "umoci", "unpack", "--image", p.layout+":"+p.name, bundle))
+	bench.Check(filepath.WalkDir(filepath.Join(bundle, "rootfs"), func(_ string, d fs.DirEntry, err error) error {
+		if s.entries++; err == nil && d.Type().IsRegular() {
+			s.bytes += bench.Must(d.Info()).Size()
 		}
-		s.entries++
-		if d.Type().IsRegular() {
-			i, err := d.Info()
-			if err != nil {
-				return err
-			}
-			s.bytes += i.Size()
-		}
-		return nil
-	})
-	return s, errors.Join(err, os.RemoveAll(bundle))
+		return err
+	}))
+	bench.Check(os.RemoveAll(bundle))
+	return s
 }

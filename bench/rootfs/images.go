@@ -2,22 +2,21 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/internal/rootfs/source"
 )
 
 // picture is one image that is measured with.
 type picture struct {
-	name    string // its tag, and the last word of its figures
-	layout  string // OCI layout directory
-	digests []string
-	packed  int64 // bytes of its layers as they travel
+	name   string // its tag, and the last word of its figures
+	layout string // OCI layout directory
+	layers int
+	packed int64 // bytes of its layers as they travel
 }
 
 // reference is how ours and the bound name it.
@@ -26,93 +25,30 @@ func (p picture) reference() string { return "oci:" + p.layout + ":" + p.name }
 // names are the images, from the cheapest on.
 var names = []string{"minbase", "toolchain", "smallfiles"}
 
-// pictures makes the images, if they are not there, and reads what they are.
-func pictures(ctx context.Context, layout, only string) ([]picture, error) {
+// pictures makes the images, if they are not there.
+func pictures(ctx context.Context, layout, only string) (list []picture) {
 	if layout == "" {
-		c := exec.CommandContext(ctx, "scripts/bench-images.sh")
-		c.Stderr = os.Stderr
-		out, err := c.Output()
-		if err != nil {
-			return nil, fmt.Errorf("scripts/bench-images.sh: %w", err)
-		}
-		layout = strings.TrimSpace(string(out))
+		layout = bench.Script(ctx, "scripts/bench-images.sh")
 	}
-	layout, err := filepath.Abs(layout)
-	if err != nil {
-		return nil, err
-	}
-	var list []picture
 	for _, name := range names {
-		if only != "" && only != name {
-			continue
+		if only == "" || only == name {
+			list = append(list, picture{name: name, layout: bench.Must(filepath.Abs(layout))})
 		}
-		p, err := readPicture(layout, name)
-		if err != nil {
-			return nil, fmt.Errorf("image %s of %s: %w", name, layout, err)
-		}
-		list = append(list, p)
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("-only %s: there are %s", only, strings.Join(names, ", "))
+		bench.Check(fmt.Errorf("-only %s: there are %s", only, strings.Join(names, ", ")))
 	}
-	return list, nil
+	return list
 }
 
-// descriptor is what index and manifest say of another blob.
-type descriptor struct {
-	Digest      string            `json:"digest"`
-	Size        int64             `json:"size"`
-	Annotations map[string]string `json:"annotations"`
-}
-
-func readPicture(layout, name string) (picture, error) {
-	p := picture{name: name, layout: layout}
-	var index struct{ Manifests []descriptor }
-	if err := readJSON(filepath.Join(layout, "index.json"), &index); err != nil {
-		return p, err
+// warm reads and counts every layer, so that no side pays for the disk.
+func (p *picture) warm(ctx context.Context) {
+	im := bench.Must(source.Resolve(ctx, source.Request{Reference: p.reference(), Local: true}))
+	defer im.Close()
+	p.layers = len(im.Layers)
+	for i := range im.Layers {
+		layer := bench.Must(im.Open(ctx, i))
+		p.packed += bench.Must(io.Copy(io.Discard, layer))
+		bench.Check(layer.Close())
 	}
-	for _, m := range index.Manifests {
-		if m.Annotations["org.opencontainers.image.ref.name"] != name {
-			continue
-		}
-		var manifest struct{ Layers []descriptor }
-		if err := readJSON(p.blob(m.Digest), &manifest); err != nil {
-			return p, err
-		}
-		for _, l := range manifest.Layers {
-			p.digests = append(p.digests, l.Digest)
-			p.packed += l.Size
-		}
-		return p, nil
-	}
-	return p, errors.New("the layout has no such tag")
-}
-
-func (p picture) blob(digest string) string {
-	return filepath.Join(p.layout, "blobs", strings.Replace(digest, ":", "/", 1))
-}
-
-// warm reads every layer, so that no side pays for the disk.
-func (p picture) warm() error {
-	for _, d := range p.digests {
-		f, err := os.Open(p.blob(d))
-		if err != nil {
-			return err
-		}
-		if _, err := io.Copy(io.Discard, f); err != nil {
-			return errors.Join(err, f.Close())
-		}
-		if err := f.Close(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func readJSON(path string, into any) error {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(b, into)
 }

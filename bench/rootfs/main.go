@@ -5,16 +5,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/bench"
 )
@@ -50,33 +48,23 @@ func main() {
 	})
 }
 
-func measure(ctx context.Context, o options, asJSON bool) (err error) {
+func measure(ctx context.Context, o options, asJSON bool) error {
 	if o.rounds < 1 {
 		return fmt.Errorf("-n %d: at least one round is needed", o.rounds)
 	}
-	list, err := pictures(ctx, o.images, o.only)
-	if err != nil {
-		return err
-	}
-	if o.work == "" {
-		o.work = filepath.Dir(list[0].layout)
-	}
-	dir, err := os.MkdirTemp(o.work, "bench-rootfs-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	list := pictures(ctx, o.images, o.only)
+	dir := bench.TempDir(cmp.Or(o.work, filepath.Dir(list[0].layout)))
 	var all []bench.Figure
 	sums := map[string]int{} // builds of each image and outcome
 	for _, p := range list {
-		s, err := sampled(ctx, o, p, dir)
-		if err != nil {
-			return fmt.Errorf("image %s: %w", p.name, err)
-		}
-		all = append(all, s.figures(p)...)
-		for _, b := range s.ours {
-			sums[p.name+" "+b.SHA256]++
-		}
+		bench.Check(bench.Try("image "+p.name, func() {
+			p.warm(ctx)
+			s := sampled(ctx, o, p, dir)
+			all = append(all, s.figures(p)...)
+			for _, b := range s.ours {
+				sums[p.name+" "+b.SHA256]++
+			}
+		}))
 	}
 	return bench.Print(os.Stdout, asJSON, append(all, reproducible(sums, len(list)))...)
 }
@@ -91,73 +79,39 @@ type samples struct {
 // sampled runs the rounds: each does each thing once, in an order that turns.
 // One round before them warms the caches and is not counted, but for its bytes:
 // it builds with a single processor, which must change nothing.
-func sampled(ctx context.Context, o options, p picture, dir string) (*samples, error) {
-	if err := p.warm(); err != nil {
-		return nil, err
-	}
-	s := &samples{}
+func sampled(ctx context.Context, o options, p picture, dir string) *samples {
 	var tree size
 	if !o.quick {
-		var err error
-		if tree, err = measureTree(ctx, p, dir); err != nil {
-			return nil, err
-		}
+		tree = measureTree(ctx, p, dir)
 	}
-	first, _, err := child[built](ctx, childJob{what: "build", reference: p.reference(), dir: dir}, "GOMAXPROCS=1")
-	if err != nil {
-		return nil, err
-	}
-	s.ours = append(s.ours, first)
-	things := []func() error{
-		func() error {
-			b, u, err := child[built](ctx, childJob{what: "build", reference: p.reference(), dir: dir, profile: o.profile})
+	first, _ := child[built](ctx, childJob{what: "build", reference: p.reference(), dir: dir}, "GOMAXPROCS=1")
+	s := &samples{ours: []built{first}}
+	things := []func(){
+		func() {
+			b, u := child[built](ctx, childJob{what: "build", reference: p.reference(), dir: dir, profile: o.profile})
 			s.ours, s.build = append(s.ours, b), append(s.build, u)
-			return err
 		},
-		func() error {
-			_, u, err := child[struct{}](ctx, childJob{what: "bound", reference: p.reference(), dir: dir, bytes: first.Size})
+		func() {
+			_, u := child[struct{}](ctx, childJob{what: "bound", reference: p.reference(), dir: dir, bytes: first.Size})
 			s.bound = append(s.bound, u)
-			return err
 		},
-		func() error {
-			if o.quick {
-				return nil
+		func() {
+			if !o.quick {
+				steps := classic(ctx, p, dir, tree)
+				s.classic, s.steps = append(s.classic, total(steps)), told(steps)
 			}
-			steps, err := classic(ctx, p, dir, tree)
-			s.classic, s.steps = append(s.classic, total(steps)), told(steps)
-			return err
 		},
 	}
 	for i := range o.rounds {
 		for j := range things {
-			if err := settled(dir); err != nil {
-				return nil, err
+			for _, left := range bench.Must(os.ReadDir(dir)) { // by the last thing
+				bench.Check(os.RemoveAll(filepath.Join(dir, left.Name())))
 			}
-			if err := things[(i+j)%len(things)](); err != nil {
-				return nil, err
-			}
+			bench.Settle(dir)
+			things[(i+j)%len(things)]()
 		}
 	}
-	return s, nil
-}
-
-// settled removes what the last thing made, and waits until the disk is idle:
-// nobody pays for what another left in the page cache.
-func settled(dir string) error {
-	left, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range left {
-		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+	return s
 }
 
 func told(steps []step) (out []string) {
@@ -190,7 +144,7 @@ func (s *samples) figures(p picture) []bench.Figure {
 	for _, b := range s.ours[1:] {
 		peak = max(peak, b.PeakKiB)
 	}
-	about := fmt.Sprintf("%d layers, %d MB packed, %d MB of files in %d names; layers in an OCI layout, cached", len(p.digests), p.packed/1e6, last.FileBytes/1e6, last.Names)
+	about := fmt.Sprintf("%d layers, %d MB packed, %d MB of files in %d names; layers in an OCI layout, cached", p.layers, p.packed/1e6, last.FileBytes/1e6, last.Names)
 	var list []bench.Figure
 	if len(s.classic) > 0 {
 		list = append(list, bench.Figure{

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,57 +38,40 @@ func (s steps) String() string {
 }
 
 // create makes a sandbox and adds the time from the call until it is usable to into.
-func (r *rig) create(ctx context.Context, q client.SandboxCreateRequest, into *samples) (box client.SandboxResponse, err error) {
-	err = into.take(func() error {
-		box, err = r.api.CreateSandbox(ctx, q)
-		return err
-	})
-	return box, err
+func (r *rig) create(ctx context.Context, q client.SandboxCreateRequest, into *samples) (box client.SandboxResponse) {
+	into.take(func() { box = bench.Must(r.api.CreateSandbox(ctx, q)) })
+	return box
 }
 
 // side is the samples of either Paddock or the peer.
 type side struct{ start, firstExec, exec samples }
 
 // execs times the first exec of a sandbox apart from the later ones.
-func (s *side) execs(exec func() error) error {
-	return errors.Join(s.firstExec.take(exec), s.exec.take(exec), s.exec.take(exec))
+func (s *side) execs(exec func()) {
+	s.firstExec.take(exec)
+	s.exec.take(exec)
+	s.exec.take(exec)
 }
 
-func measureCold(ctx context.Context, r *rig) error {
+func measureCold(ctx context.Context, r *rig) {
 	var ours, theirs side
 	var first, listens, overhead, remove samples
 	parts := steps{}
 	// This one stays: both sides then find the template mounted and cached.
-	model, err := r.create(ctx, plain, &first)
-	if err != nil {
-		return err
-	}
+	model := r.create(ctx, plain, &first)
 	for i := range r.rounds {
-		box, err := r.create(ctx, plain, &ours.start)
-		if err != nil {
-			return err
-		}
+		box := r.create(ctx, plain, &ours.start)
 		took := parts.add(box)
 		overhead = append(overhead, took["total"]-took["runtime"]-took["guest"])
-		if err := errors.Join(
-			ours.execs(func() error { return r.answers(ctx, box.SandboxID) }),
-			remove.take(func() error { return r.api.DeleteSandbox(ctx, box.SandboxID) }),
-		); err != nil {
-			return err
-		}
-		if err := r.withPeer(ctx, model.SandboxID, nil, func(p *peer) error {
-			if err := theirs.start.take(func() error { return p.start(ctx) }); err != nil {
-				return err
-			}
+		ours.execs(func() { bench.Check(r.answers(ctx, box.SandboxID)) })
+		remove.take(func() { bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID)) })
+		r.withPeer(ctx, model.SandboxID, nil, func(p *peer) {
+			theirs.start.take(func() { p.start(ctx) })
 			began := time.Now()
-			if err := p.awaitGuest(ctx); err != nil {
-				return err
-			}
+			p.awaitGuest(ctx)
 			listens = append(listens, theirs.start[i]+time.Since(began))
-			return theirs.execs(func() error { return command(ctx, p.runsc, p.args("exec", p.id, "/bin/true")...) })
-		}); err != nil {
-			return err
-		}
+			theirs.execs(func() { p.exec(ctx) })
+		})
 	}
 	r.ratio("sandbox.create_cold_vs_runtime", ours.start, theirs.start, "API call to usable, over `runsc run -detach` of the same bundle; bound 1.3")
 	r.ratio("sandbox.create_cold_vs_runtime_ready", ours.start, listens, "the same, with the peer timed until its guest listens")
@@ -99,7 +81,6 @@ func measureCold(ctx context.Context, r *rig) error {
 	r.ratio("sandbox.exec_vs_runtime", ours.exec, theirs.exec, "/bin/true through master, cubelet and guest, over `runsc exec`; bound 1.0")
 	r.ratio("sandbox.exec_first_vs_runtime", ours.firstExec, theirs.firstExec, "the same for the first exec of a sandbox")
 	r.median("sandbox.delete_p50_ms", remove, "API call until nothing of it is left")
-	return nil
 }
 
 // pool returns the settings that keep size warm sandboxes of the template.
@@ -110,72 +91,66 @@ func pool(size int) []string {
 	}
 }
 
-func measureWarm(ctx context.Context, o options) error {
+func measureWarm(ctx context.Context, o options) {
 	for _, level := range o.levels {
-		if err := withRig(ctx, o, []string{"up"}, pool(level), func(ctx context.Context, r *rig) error { return warmBursts(ctx, r, level) }); err != nil {
-			return err
-		}
+		withRig(ctx, o, []string{"up"}, pool(level), func(r *rig) { warmBursts(ctx, r, level) })
 	}
-	return nil
 }
 
 // burst sends count creates at once to a full pool of the given size. Every create counts, and must be a warm one.
-func (r *rig) burst(ctx context.Context, size, count int, all *samples, parts steps) error {
+func (r *rig) burst(ctx context.Context, size, count int, all *samples, parts steps) {
 	q := sized("500m", "256Mi")
 	if r.egress {
 		q.Network = ruled().Network
 	}
-	if err := r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", size); err != nil {
-		return err
-	}
+	r.awaitWarm(ctx, size)
 	boxes, took := make([]client.SandboxResponse, count), make([]samples, count)
 	var burst errgroup.Group
 	for i := range count {
 		burst.Go(func() (err error) {
-			boxes[i], err = r.create(ctx, q, &took[i])
+			took[i].take(func() { boxes[i], err = r.api.CreateSandbox(ctx, q) })
 			return err
 		})
 	}
-	if err := burst.Wait(); err != nil {
-		return err
-	}
+	bench.Check(burst.Wait())
 	var ids []string
 	for i, box := range boxes {
-		if _, cold := parts.add(box)["runtime"]; cold {
-			return fmt.Errorf("sandbox %s was started cold although the pool was full", box.SandboxID)
-		}
+		parts.add(box)
+		checkStart(box, true)
 		ids, *all = append(ids, box.SandboxID), append(*all, took[i]...)
 	}
-	return errors.Join(each(ctx, ids, r.answers), each(ctx, ids, r.api.DeleteSandbox))
+	each(ctx, ids, r.answers)
+	each(ctx, ids, r.api.DeleteSandbox)
+}
+
+// checkStart fails unless box came from the pool exactly if that is on.
+func checkStart(box client.SandboxResponse, warm bool) {
+	if _, cold := box.ExtInfo["step-runtime"]; cold == warm {
+		bench.Check(fmt.Errorf("sandbox %s: started cold: %t, but the pool is on: %t", box.SandboxID, cold, warm))
+	}
 }
 
 const burstSize = 10
 
 // measureBurst alternates between single creates and bursts on one pool.
-func measureBurst(ctx context.Context, r *rig) error {
+func measureBurst(ctx context.Context, r *rig) {
 	var alone, together samples
 	aloneParts, parts := steps{}, steps{}
 	for range r.rounds {
-		if err := errors.Join(
-			r.burst(ctx, burstSize, 1, &alone, aloneParts), r.burst(ctx, burstSize, 1, &alone, aloneParts),
-			r.burst(ctx, burstSize, burstSize, &together, parts),
-		); err != nil {
-			return err
-		}
+		r.burst(ctx, burstSize, 1, &alone, aloneParts)
+		r.burst(ctx, burstSize, 1, &alone, aloneParts)
+		r.burst(ctx, burstSize, burstSize, &together, parts)
 	}
 	r.ratio("sandbox.burst_vs_single", together, alone, "median of 10 warm creates at once, over one alone; bound 3")
 	r.median("sandbox.burst_ms", together, parts.String())
 	r.median("sandbox.single_ms", alone, aloneParts.String())
-	return nil
 }
 
-func warmBursts(ctx context.Context, r *rig, level int) error {
+func warmBursts(ctx context.Context, r *rig, level int) {
 	var all samples
 	parts := steps{}
 	for len(all) < r.warmCreates {
-		if err := r.burst(ctx, level, level, &all, parts); err != nil {
-			return err
-		}
+		r.burst(ctx, level, level, &all, parts)
 	}
 	suffix, note := "", fmt.Sprintf("API call to usable, %d at once", level)
 	if r.egress {
@@ -186,5 +161,4 @@ func warmBursts(ctx context.Context, r *rig, level int) error {
 	}
 	r.median("sandbox.create_warm_p50_ms"+suffix, all, note+"; "+parts.String())
 	r.report("sandbox.create_warm_p99_ms"+suffix, bench.P99(all), "ms", len(all), note)
-	return nil
 }

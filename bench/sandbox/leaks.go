@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/leftovers"
@@ -54,23 +55,14 @@ type churn struct {
 	kills        int
 }
 
-func measureLeaks(ctx context.Context, o options) error {
+func measureLeaks(ctx context.Context, o options) {
 	roles, env := []string{"master", "templatecenter", "cubelet"}, []string{"PADDOCK_WARM_MAX_PER_TEMPLATE=2"}
-	return withRig(ctx, o, roles, env, func(ctx context.Context, r *rig) (err error) {
+	withRig(ctx, o, roles, env, func(r *rig) {
 		c := &churn{rig: r}
-		if c.idleRules, err = c.rules(ctx); err != nil {
-			return err
-		}
-		if err := c.calibrate(ctx); err != nil {
-			return err
-		}
-		if err := c.run(ctx); err != nil {
-			return err
-		}
-		found, err := c.leaks(ctx)
-		if err != nil {
-			return err
-		}
+		c.idleRules = bench.Must(c.rules(ctx))
+		c.calibrate(ctx)
+		c.run(ctx)
+		found := bench.Must(c.leaks(ctx))
 		n := int(c.done.Load())
 		r.report("sandbox.leaks", float64(len(found)), "count", n, fmt.Sprintf(
 			"after %d of %d cycles under %s, %d kill -9 of the cubelet, %d more creates refused or cut off; bound 0",
@@ -79,9 +71,8 @@ func measureLeaks(ctx context.Context, o options) error {
 			r.report("sandbox.leaks."+k.name, float64(countKind(found, k.begins)), "count", n, "bound 0")
 		}
 		if len(found) > 0 {
-			return fmt.Errorf("left behind:\n%s", strings.Join(found, "\n"))
+			bench.Check(fmt.Errorf("left behind:\n%s", strings.Join(found, "\n")))
 		}
-		return nil
 	})
 }
 
@@ -93,25 +84,19 @@ func ruled() client.SandboxCreateRequest {
 }
 
 // calibrate proves that a zero means something: a live sandbox must show in every kind.
-func (c *churn) calibrate(ctx context.Context) error {
-	box, err := c.api.CreateSandbox(ctx, ruled())
-	if err != nil {
-		return err
-	}
-	found, err := c.look(ctx)
-	if err != nil {
-		return err
-	}
+func (c *churn) calibrate(ctx context.Context) {
+	id := c.add(ctx, ruled())
+	found := bench.Must(c.look(ctx))
 	for _, k := range leakKinds {
 		if countKind(found, k.begins) == 0 {
-			return fmt.Errorf("the count is blind: a live sandbox shows no %s", k.name)
+			bench.Check(fmt.Errorf("the count is blind: a live sandbox shows no %s", k.name))
 		}
 	}
-	return c.api.DeleteSandbox(ctx, box.SandboxID)
+	bench.Check(c.api.DeleteSandbox(ctx, id))
 }
 
 // run does the cycles, and kills the cubelet at random moments of them.
-func (c *churn) run(ctx context.Context) error {
+func (c *churn) run(ctx context.Context) {
 	const clients = 4
 	going, stop := context.WithTimeout(ctx, c.limit)
 	var all sync.WaitGroup
@@ -136,11 +121,11 @@ func (c *churn) run(ctx context.Context) error {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if backoff.Sleep(going, rand.N(300*time.Millisecond)) != nil {
-			return ctx.Err()
+			bench.Check(ctx.Err())
+			return
 		}
-		if err := errors.Join(c.stop("cubelet", syscall.SIGKILL), c.start("cubelet")); err != nil {
-			return err
-		}
+		bench.Check(c.stop("cubelet", syscall.SIGKILL))
+		c.start("cubelet")
 		c.kills++
 	}
 }

@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 )
 
@@ -14,91 +14,58 @@ var slowStart = &client.ContainerOverride{
 	Probe:   &client.Probe{Handler: client.ProbeHandler{TCPSocket: &client.TCPSocketProbe{Port: 8000}}, PeriodMS: 50},
 }
 
-func measureRestore(ctx context.Context, r *rig) error {
-	if err := r.makeTemplate(ctx, "slow", slowStart); err != nil {
-		return err
-	}
-	if err := restoreVsCold(ctx, r, "sandbox.restore_vs_cold", template, "no program", "/bin/true"); err != nil {
-		return err
-	}
-	if err := restoreVsCold(ctx, r, "sandbox.restore_vs_cold_slow", "slow", "a program that computes before it serves",
-		"/bin/busybox", "wget", "-qO-", "http://127.0.0.1:8000/etc/hostname"); err != nil {
-		return err
-	}
-	return errors.Join(measureLives(ctx, r), measureCheckpointed(ctx, r))
+func measureRestore(ctx context.Context, r *rig) {
+	r.makeTemplate(ctx, "slow", slowStart)
+	restoreVsCold(ctx, r, "sandbox.restore_vs_cold", template, "no program", "/bin/true")
+	restoreVsCold(ctx, r, "sandbox.restore_vs_cold_slow", "slow", "a program that computes before it serves",
+		"/bin/busybox", "wget", "-qO-", "http://127.0.0.1:8000/etc/hostname")
+	measureLives(ctx, r)
+	measureCheckpointed(ctx, r)
 }
 
 // measureCheckpointed times plain creates of the slow program once the host has checkpointed its start by itself.
-func measureCheckpointed(ctx context.Context, r *rig) error {
-	if _, err := r.api.SetTemplateAlias(ctx, "slow", "cached"); err != nil {
-		return err
-	}
+func measureCheckpointed(ctx context.Context, r *rig) {
+	bench.Must(r.api.SetTemplateAlias(ctx, "slow", "cached"))
 	const learning = 10 // creates, at most
 	var restored samples
 	for try := 0; len(restored) < r.rounds; try++ {
 		if try == r.rounds+learning {
-			return fmt.Errorf("only %d of %d creates were restored from a checkpoint", len(restored), try)
+			bench.Check(fmt.Errorf("only %d of %d creates were restored from a checkpoint", len(restored), try))
 		}
 		var took samples
-		box, err := r.create(ctx, client.SandboxCreateRequest{TemplateID: "cached"}, &took)
-		if err != nil {
-			return err
-		}
+		box := r.create(ctx, client.SandboxCreateRequest{TemplateID: "cached"}, &took)
 		if _, started := box.ExtInfo["step-probe"]; !started {
 			restored = append(restored, took...)
 		}
-		if err := r.api.DeleteSandbox(ctx, box.SandboxID); err != nil {
-			return err
-		}
+		bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID))
 	}
 	r.median("sandbox.create_checkpointed_ms", restored, "a plain create of the slow program, listed in checkpoint_templates")
-	return nil
 }
 
 // restoreVsCold creates from a template and from a memory snapshot of it in turn. check must succeed in every sandbox.
-func restoreVsCold(ctx context.Context, r *rig, name, alias, note string, check ...string) error {
-	model, err := r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: alias})
-	if err != nil {
-		return err
-	}
-	kept, err := r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: model.SandboxID})
-	if err != nil {
-		return err
-	}
+func restoreVsCold(ctx context.Context, r *rig, name, alias, note string, check ...string) {
+	model := r.add(ctx, client.SandboxCreateRequest{TemplateID: alias})
+	kept := bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: model}))
 	var took [2]samples
 	for range r.rounds {
 		for i, q := range []client.SandboxCreateRequest{{SnapshotID: kept.SnapshotID}, {TemplateID: alias}} {
-			box, err := r.create(ctx, q, &took[i])
-			if err != nil {
-				return err
-			}
-			if err := errors.Join(r.exec(ctx, box.SandboxID, check...), r.api.DeleteSandbox(ctx, box.SandboxID)); err != nil {
-				return err
-			}
+			box := r.create(ctx, q, &took[i])
+			bench.Check(r.exec(ctx, box.SandboxID, check...))
+			bench.Check(r.api.DeleteSandbox(ctx, box.SandboxID))
 		}
 	}
 	r.ratio(name, took[0], took[1], "create from a memory snapshot over a cold create; "+note)
-	return nil
 }
 
-func measureLives(ctx context.Context, r *rig) error {
-	box, err := r.api.CreateSandbox(ctx, plain)
-	if err != nil {
-		return err
-	}
-	id := box.SandboxID
+func measureLives(ctx context.Context, r *rig) {
+	id := r.add(ctx, plain)
 	var snapshot, pause, resume samples
 	for range r.rounds {
-		if err := errors.Join(
-			snapshot.take(func() error { _, err := r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id}); return err }),
-			pause.take(func() error { _, err := r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id}); return err }),
-			resume.take(func() error { _, err := r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id}); return err }),
-		); err != nil {
-			return err
-		}
+		snapshot.take(func() { bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})) })
+		pause.take(func() { bench.Must(r.api.PauseSandbox(ctx, client.PauseRequest{SandboxID: id})) })
+		resume.take(func() { bench.Must(r.api.ResumeSandbox(ctx, client.ResumeRequest{SandboxID: id})) })
 	}
 	r.median("sandbox.snapshot_ms", snapshot, "with memory, of an idle sandbox that goes on")
 	r.median("sandbox.pause_ms", pause, "with memory")
 	r.median("sandbox.resume_ms", resume, "with memory, until it is usable")
-	return nil
 }

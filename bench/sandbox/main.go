@@ -41,7 +41,7 @@ type options struct {
 type family struct {
 	name    string
 	gVisor  bool // its peer is runsc, or it needs memory snapshots
-	measure func(context.Context, options) error
+	measure func(context.Context, options)
 }
 
 var families = []family{
@@ -65,7 +65,7 @@ var families = []family{
 
 func main() { bench.Main("bench/sandbox", run) }
 
-func run(ctx context.Context) (err error) {
+func run(ctx context.Context) error {
 	o := options{figures: new([]bench.Figure)}
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
 	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default all)")
@@ -95,22 +95,15 @@ func run(ctx context.Context) (err error) {
 	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
 	}
-	chosen, err := choose(*only, o.driver)
-	if err != nil {
-		return err
-	}
+	chosen := bench.Must(choose(*only, o.driver))
 	for _, dir := range []*string{&o.bin, &o.released, &o.peers} {
-		if *dir, err = filepath.Abs(*dir); err != nil {
-			return err
-		}
+		*dir = bench.Must(filepath.Abs(*dir))
 	}
 	// A family that fails does not cost the figures of the others.
 	var errs []error
 	for _, f := range chosen {
 		began := time.Now()
-		if err := f.measure(ctx, o); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", f.name, err))
-		}
+		errs = append(errs, bench.Try(f.name, func() { f.measure(ctx, o) }))
 		fmt.Fprintf(os.Stderr, "%s took %s\n", f.name, time.Since(began).Round(time.Second))
 	}
 	return errors.Join(append(errs, bench.Print(os.Stdout, *asJSON, *o.figures...))...)
@@ -163,10 +156,9 @@ type samples []time.Duration
 const settleTime = 50 * time.Millisecond
 
 // take times do.
-func (s *samples) take(do func() error) error {
+func (s *samples) take(do func()) {
 	time.Sleep(settleTime)
 	began := time.Now()
-	err := do()
+	do()
 	*s = append(*s, time.Since(began))
-	return err
 }

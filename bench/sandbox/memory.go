@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -34,61 +33,43 @@ func (r *rig) memory(ctx context.Context, ids ...string) (sum int64, err error) 
 	return sum, nil
 }
 
-func measureIdle(ctx context.Context, r *rig) (err error) {
-	model, err := r.api.CreateSandbox(ctx, plain) // it is charged the file cache that all share
-	if err != nil {
-		return err
-	}
-	parent, err := cgroup.Open(fmt.Sprintf("paddock-bench-%d", os.Getpid()))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, parent.Remove()) }()
+func measureIdle(ctx context.Context, r *rig) {
+	model := r.add(ctx, plain) // it is charged the file cache that all share
+	parent := bench.Must(cgroup.Open(fmt.Sprintf("paddock-bench-%d", os.Getpid())))
+	bench.Cleanup(parent.Remove)
 	ours, theirs := make([]int64, r.rounds), make([]int64, r.rounds)
 	for i := range r.rounds {
-		box, err := r.api.CreateSandbox(ctx, plain)
-		if err != nil {
-			return err
-		}
-		if err := r.withPeer(ctx, model.SandboxID, []string{"/bin/busybox", "sleep", "600"}, func(p *peer) (err error) {
+		id := r.add(ctx, plain)
+		r.withPeer(ctx, model, []string{"/bin/busybox", "sleep", "600"}, func(p *peer) {
 			p.group = parent.Group(p.id)
-			if err := errors.Join(p.group.Create(cgroup.Limits{}), p.start(ctx), backoff.Sleep(ctx, idleTime)); err != nil {
-				return err
-			}
+			bench.Check(p.group.Create(cgroup.Limits{}))
+			p.start(ctx)
+			bench.Check(backoff.Sleep(ctx, idleTime))
 			theirs[i] = p.group.Usage().MemBytes
-			ours[i], err = r.memory(ctx, box.SandboxID)
-			return err
-		}); err != nil {
-			return err
-		}
+			ours[i] = bench.Must(r.memory(ctx, id))
+		})
 	}
 	r.report("sandbox.idle_overhead_mb", float64(bench.Median(ours))/mb, "MB", r.rounds, "all that the cgroup of an idle sandbox is charged")
 	r.report("sandbox.idle_runtime_mb", float64(bench.Median(theirs))/mb, "MB", r.rounds, "the peer: runsc alone, with sleep in place of the guest")
-	return nil
 }
 
 // resident is the resident memory of `paddock up`, in bytes.
-func (r *rig) resident() (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", r.roles["up"].Process.Pid))
-	if err != nil {
-		return 0, err
-	}
+func (r *rig) resident() int64 {
+	statm := bench.Must(os.ReadFile(fmt.Sprintf("/proc/%d/statm", r.roles["up"].Process.Pid)))
 	var size, pages int64
-	_, err = fmt.Sscan(string(b), &size, &pages)
-	return pages * int64(os.Getpagesize()), err
+	bench.Must(fmt.Sscan(string(statm), &size, &pages))
+	return pages * int64(os.Getpagesize())
 }
 
 // measureDensity adds sandboxes until the budget is full. Nothing is extrapolated: those it reports ran at once,
 // and each answered after the last one was made.
-func measureDensity(ctx context.Context, r *rig) error {
+func measureDensity(ctx context.Context, r *rig) {
 	budget, until := int64(r.densityMiB)<<20, time.Now().Add(r.limit)
 	var ids []string
 	var used, one int64
-	weigh := func() error {
-		boxes, err := r.memory(ctx, ids...)
-		own, late := r.resident()
-		used, one = boxes+own, max(1, boxes/int64(max(1, len(ids))))
-		return errors.Join(err, late)
+	weigh := func() {
+		boxes := bench.Must(r.memory(ctx, ids...))
+		used, one = boxes+r.resident(), max(1, boxes/int64(max(1, len(ids))))
 	}
 	limit := "memory"
 	for more := 1; more > 0; more = min(4*runtime.NumCPU(), int((budget-used)/one)) {
@@ -102,22 +83,17 @@ func measureDensity(ctx context.Context, r *rig) error {
 			break
 		}
 		ids = append(ids, idsOf(made)...)
-		if err := weigh(); err != nil {
-			return err
-		}
+		weigh()
 	}
-	if err := errors.Join(each(ctx, ids, r.answers), weigh()); err != nil {
-		return err
-	}
+	each(ctx, ids, r.answers)
+	weigh()
 	for used > budget && len(ids) > 0 { // answering has taken memory, too
 		over := min(len(ids), int((used-budget)/one)+1)
-		gone := ids[:over]
+		each(ctx, ids[:over], r.api.DeleteSandbox)
 		ids = ids[over:]
-		if err := errors.Join(each(ctx, gone, r.api.DeleteSandbox), weigh()); err != nil {
-			return err
-		}
+		weigh()
 	}
 	r.report("sandbox.density", float64(len(ids)), "count", 1, fmt.Sprintf(
 		"live at once under %s, each answered an exec; %d of %d MiB with Paddock's own; limited by %s", r.driver, used>>20, r.densityMiB, limit))
-	return each(ctx, ids, r.api.DeleteSandbox) // hundreds may take longer than the cubelet has for its stop
+	each(ctx, ids, r.api.DeleteSandbox) // hundreds may take longer than the cubelet has for its stop
 }

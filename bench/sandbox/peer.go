@@ -13,6 +13,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 )
 
@@ -26,42 +27,31 @@ type peer struct {
 
 // withPeer prepares the bundle of the sandbox called id for a start without Paddock, calls do, and removes the peer.
 // program, if any, runs in place of the guest.
-func (r *rig) withPeer(ctx context.Context, id string, program []string, do func(*peer) error) (err error) {
+func (r *rig) withPeer(ctx context.Context, id string, program []string, do func(*peer)) {
 	p := &peer{
 		runsc: filepath.Join(r.bin, "runsc"), id: fmt.Sprintf("b%024x", os.Getpid()),
-		state: r.peerState(), dir: filepath.Join(r.dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
+		state: filepath.Join(r.dir, "runsc"), dir: filepath.Join(r.dir, "peer"), netns: fmt.Sprintf("paddock-bench-%d", os.Getpid()),
 	}
-	if err := command(ctx, "ip", "netns", "add", p.netns); err != nil {
-		return err
-	}
+	bench.Check(command(ctx, "ip", "netns", "add", p.netns))
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTime)
 		defer cancel()
-		err = errors.Join(err, p.end(ctx))
+		bench.Check(p.end(ctx))
 	}()
 	// The runtime has the same interfaces to take over as in a sandbox of ours. They lead nowhere.
 	for _, line := range []string{"link set lo up", "link add eth0 type veth peer name far", "addr add 192.0.2.2/24 dev eth0", "link set eth0 up"} {
-		if err := command(ctx, "ip", append([]string{"-n", p.netns}, strings.Fields(line)...)...); err != nil {
-			return err
-		}
+		bench.Check(command(ctx, "ip", append([]string{"-n", p.netns}, strings.Fields(line)...)...))
 	}
-	if err := r.copyBundle(id, p, program); err != nil {
-		return err
-	}
-	return do(p)
+	r.copyBundle(id, p, program)
+	do(p)
 }
 
 // stockRunsc is the pinned gVisor without Paddock's changes.
 func (o options) stockRunsc() string { return filepath.Join(o.peers, "runsc") }
 
-func (r *rig) peerState() string { return filepath.Join(r.dir, "runsc") }
-
 // start is the runtime's own start: no journal, no limits, no waiting for the guest.
-func (p *peer) start(ctx context.Context) error {
-	log, err := os.Create(filepath.Join(p.dir, "log"))
-	if err != nil {
-		return err
-	}
+func (p *peer) start(ctx context.Context) {
+	log := bench.Must(os.Create(filepath.Join(p.dir, "log")))
 	defer log.Close()
 	launch := exec.CommandContext
 	if p.group != nil {
@@ -70,17 +60,21 @@ func (p *peer) start(ctx context.Context) error {
 	c := launch(ctx, p.runsc, p.args("run", "-detach", "-bundle", p.dir, p.id)...)
 	c.Stdout, c.Stderr = log, log // it is handed on to the sandbox, so it must be a file
 	if err := c.Run(); err != nil {
-		return fmt.Errorf("runsc run: %w", err)
+		bench.Check(fmt.Errorf("runsc run: %w", err))
 	}
-	return nil
 }
 
 // awaitGuest returns when the guest has logged that it listens.
-func (p *peer) awaitGuest(ctx context.Context) error {
-	return poll(ctx, time.Millisecond, func() bool {
+func (p *peer) awaitGuest(ctx context.Context) {
+	bench.Check(poll(ctx, time.Millisecond, func() bool {
 		b, err := os.ReadFile(filepath.Join(p.dir, "log"))
 		return err == nil && strings.Contains(string(b), "paddock-guest serves")
-	})
+	}))
+}
+
+// exec runs /bin/true in the peer.
+func (p *peer) exec(ctx context.Context) {
+	bench.Check(command(ctx, p.runsc, p.args("exec", p.id, "/bin/true")...))
 }
 
 // args are the flags with which the cubelet runs a sandbox, and words.
@@ -93,29 +87,17 @@ func (p *peer) args(words ...string) []string {
 
 // copyBundle gives p the bundle of a sandbox of the rig's Paddock, in a
 // network namespace of its own.
-func (r *rig) copyBundle(id string, p *peer, program []string) error {
-	if err := os.MkdirAll(filepath.Join(p.dir, "upper"), 0o700); err != nil {
-		return err
-	}
+func (r *rig) copyBundle(id string, p *peer, program []string) {
+	bench.Check(os.MkdirAll(filepath.Join(p.dir, "upper"), 0o700))
 	var found []string
 	for _, below := range []string{"bundle", "*/bundle"} {
-		some, err := filepath.Glob(filepath.Join(r.dir, "data", "cubelet", "*", id, below, "config.json"))
-		if err != nil {
-			return err
-		}
-		found = append(found, some...)
+		found = append(found, bench.Must(filepath.Glob(filepath.Join(r.dir, "data", "cubelet", "*", id, below, "config.json")))...)
 	}
 	if len(found) != 1 {
-		return fmt.Errorf("%d bundles of sandbox %s", len(found), id)
-	}
-	b, err := os.ReadFile(found[0])
-	if err != nil {
-		return err
+		bench.Check(fmt.Errorf("%d bundles of sandbox %s", len(found), id))
 	}
 	var spec specs.Spec
-	if err := json.Unmarshal(b, &spec); err != nil {
-		return err
-	}
+	bench.Check(json.Unmarshal(bench.Must(os.ReadFile(found[0])), &spec))
 	if program != nil {
 		spec.Process.Args = program
 	}
@@ -124,10 +106,7 @@ func (r *rig) copyBundle(id string, p *peer, program []string) error {
 			spec.Linux.Namespaces[i].Path = "/run/netns/" + p.netns
 		}
 	}
-	if b, err = json.Marshal(spec); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(p.dir, "config.json"), b, 0o600)
+	bench.Check(os.WriteFile(filepath.Join(p.dir, "config.json"), bench.Must(json.Marshal(spec)), 0o600))
 }
 
 // end removes the peer and all that it had.

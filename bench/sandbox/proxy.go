@@ -33,39 +33,27 @@ func get(ctx context.Context, url, host string, w io.Writer) error {
 }
 
 // measureProxy asks the guest of one sandbox through the proxy and at its own address, in turn.
-func measureProxy(ctx context.Context, r *rig) error {
+func measureProxy(ctx context.Context, r *rig) {
 	const port, mib = "49983", 32
 	q := sized("4000m", "512Mi") // a throttled server would hide the proxy
 	q.Secure = new(false)        // the guest stands in for a user's server
-	box, err := r.api.CreateSandbox(ctx, q)
-	if err != nil {
-		return err
-	}
-	if err := r.exec(ctx, box.SandboxID, "/bin/busybox", "dd", "if=/dev/zero", "of=/large", "bs=1M", fmt.Sprint("count=", mib)); err != nil {
-		return err
-	}
-	both := func(path string, n int) (proxied, direct samples, err error) {
+	box := bench.Must(r.api.CreateSandbox(ctx, q))
+	bench.Check(r.exec(ctx, box.SandboxID, "/bin/busybox", "dd", "if=/dev/zero", "of=/large", "bs=1M", fmt.Sprint("count=", mib)))
+	both := func(path string, n int) (proxied, direct samples) {
 		var took [2]samples
 		for range n + 1 {
 			for i, address := range []string{r.proxy, box.SandboxIP + ":" + port} {
 				began := time.Now()
-				if err := get(ctx, "http://"+address+path, port+"-"+box.SandboxID+".localhost", io.Discard); err != nil {
-					return nil, nil, err
-				}
+				bench.Check(get(ctx, "http://"+address+path, port+"-"+box.SandboxID+".localhost", io.Discard))
 				took[i] = append(took[i], time.Since(began))
 			}
 		}
-		return took[0][1:], took[1][1:], nil // the first finds the route and connects
+		return took[0][1:], took[1][1:] // the first finds the route and connects
 	}
-	proxied, direct, err := both("/health", 100*r.rounds)
-	if err != nil {
-		return err
-	}
+
+	proxied, direct := both("/health", 100*r.rounds)
 	with, without := 1000*bench.P50(proxied), 1000*bench.P50(direct)
 	r.report("proxy.overhead_us", with-without, "us", len(direct), fmt.Sprintf("%.0f less %.0f us: a small GET on a kept connection", with, without))
-	if proxied, direct, err = both("/files?path=/large", r.rounds); err != nil {
-		return err
-	}
+	proxied, direct = both("/files?path=/large", r.rounds)
 	r.ratio("proxy.throughput_vs_direct", direct, proxied, fmt.Sprintf("a download of %d MiB, direct over proxied; 1 is no loss", mib))
-	return nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -27,15 +26,8 @@ type build struct {
 
 // measureReleased compares this build with the last release, each with its own defaults,
 // guest and runtime. Both run at once and take turns, so they see the same machine.
-func measureReleased(ctx context.Context, o options) error {
-	cold, err := alternate(ctx, o, false)
-	if err != nil {
-		return err
-	}
-	warm, err := alternate(ctx, o, true)
-	if err != nil {
-		return err
-	}
+func measureReleased(ctx context.Context, o options) {
+	cold, warm := alternate(ctx, o, false), alternate(ctx, o, true)
 	const note = "this build over the last release; bound 1.1"
 	o.ratio("sandbox.create_cold_vs_released", cold[0].start, cold[1].start, note)
 	o.ratio("sandbox.create_warm_vs_released", warm[0].start, warm[1].start, note)
@@ -43,11 +35,10 @@ func measureReleased(ctx context.Context, o options) error {
 	o.ratio("sandbox.exec_first_vs_released", cold[0].firstExec, cold[1].firstExec, note)
 	ours, theirs := cold[0].idleMB(), cold[1].idleMB()
 	o.report("sandbox.idle_growth_mb", ours-theirs, "MB", o.rounds, fmt.Sprintf("%.1f less %.1f MB: an idle sandbox, less one of the last release; bound 3", ours, theirs))
-	return nil
 }
 
 // alternate returns the samples of this build and of the release, in that order.
-func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err error) {
+func alternate(ctx context.Context, o options, warm bool) (builds [2]build) {
 	env := func(subnet string) []string {
 		list := []string{"PADDOCK_SANDBOX_SUBNET=" + subnet}
 		if warm {
@@ -57,58 +48,34 @@ func alternate(ctx context.Context, o options, warm bool) (builds [2]build, err 
 	}
 	released := o
 	released.bin = o.released
-	err = withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ctx context.Context, ours *rig) error {
-		return withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(ctx context.Context, theirs *rig) error {
+	withRig(ctx, o, []string{"up"}, env("10.236.0.0/22"), func(ours *rig) {
+		withRig(ctx, released, []string{"up"}, env("10.236.4.0/22"), func(theirs *rig) {
 			builds[0].rig, builds[1].rig = ours, theirs
-			var standing [2]string // these stay, so that the template is mounted and cached
-			for i, b := range builds {
-				box, err := b.rig.api.CreateSandbox(ctx, plain)
-				if err != nil {
-					return err
-				}
-				standing[i] = box.SandboxID
-			}
+			standing := [2]string{ours.add(ctx, plain), theirs.add(ctx, plain)} // these stay, so that the template is mounted and cached
 			for turn := range 2 * o.rounds {
 				for _, b := range builds { // neither is timed while a pool is refilled
-					if err := b.rig.awaitPool(ctx, warm); err != nil {
-						return err
-					}
+					b.rig.awaitPool(ctx, warm)
 				}
-				if err := builds[whose(turn)].sample(ctx, warm); err != nil {
-					return err
-				}
+				builds[whose(turn)].sample(ctx, warm)
 			}
 			for turn := 0; !warm && turn < 2*execsPerRound*o.rounds; turn++ {
 				b, id := &builds[whose(turn)], standing[whose(turn)]
-				if err := b.exec.take(func() error { return b.rig.answers(ctx, id) }); err != nil {
-					return err
-				}
+				b.exec.take(func() { bench.Check(b.rig.answers(ctx, id)) })
 			}
-			return nil
 		})
 	})
-	return builds, err
+	return builds
 }
 
-func (b *build) sample(ctx context.Context, warm bool) error {
-	box, err := b.rig.create(ctx, plain, &b.start)
-	if err != nil {
-		return err
-	}
-	if _, cold := box.ExtInfo["step-runtime"]; cold == warm {
-		return fmt.Errorf("sandbox %s: started cold: %t, but the pool is on: %t", box.SandboxID, cold, warm)
-	}
+func (b *build) sample(ctx context.Context, warm bool) {
+	box := b.rig.create(ctx, plain, &b.start)
+	checkStart(box, warm)
 	if !warm {
-		if err := backoff.Sleep(ctx, idleTime); err != nil {
-			return err
-		}
-		used, err := b.rig.memory(ctx, box.SandboxID)
-		b.idle = append(b.idle, used)
-		if err := errors.Join(err, b.firstExec.take(func() error { return b.rig.answers(ctx, box.SandboxID) })); err != nil {
-			return err
-		}
+		bench.Check(backoff.Sleep(ctx, idleTime))
+		b.idle = append(b.idle, bench.Must(b.rig.memory(ctx, box.SandboxID)))
+		b.firstExec.take(func() { bench.Check(b.rig.answers(ctx, box.SandboxID)) })
 	}
-	return b.rig.api.DeleteSandbox(ctx, box.SandboxID)
+	bench.Check(b.rig.api.DeleteSandbox(ctx, box.SandboxID))
 }
 
 func (b *build) idleMB() float64 { return float64(bench.Median(b.idle)) / mb }

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
@@ -44,57 +45,44 @@ type rig struct {
 }
 
 // withRig runs do on a new rig of the given roles and settings, and removes the rig.
-func withRig(ctx context.Context, o options, roles, env []string, do func(context.Context, *rig) error) (err error) {
-	dir, err := os.MkdirTemp("", "paddock-bench-")
-	if err != nil {
-		return err
-	}
+func withRig(ctx context.Context, o options, roles, env []string, do func(*rig)) {
+	dir := bench.Must(os.MkdirTemp("", "paddock-bench-"))
 	r := &rig{options: o, dir: dir, data: filepath.Join(dir, "data"), roles: map[string]*exec.Cmd{}}
-	defer func() { err = errors.Join(err, r.close()) }()
+	defer func() { bench.Check(r.close()) }()
 	images := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
 	defer images.Close()
 	r.image = strings.TrimPrefix(images.URL, "http://") + "/bench:1"
-	if err := errors.Join(push(ctx, r.image, busybox), r.configure(ctx, env)); err != nil {
-		return err
-	}
+	push(ctx, r.image, busybox)
+	r.configure(ctx, env)
 	for _, role := range roles {
-		if err := r.start(role); err != nil {
-			return err
-		}
+		r.start(role)
 		// The first role makes the secrets and the database that the others share.
-		if err := r.await(ctx, "the master", func() bool {
+		r.await(ctx, "the master", func() bool {
 			left, err := datadir.ReadClient(r.data)
 			r.api = client.New(left.Address, left.APIKey)
 			return err == nil
-		}); err != nil {
-			return err
-		}
+		})
 	}
-	if err := r.await(ctx, "a healthy host", func() bool {
+	r.await(ctx, "a healthy host", func() bool {
 		hosts, err := r.api.ListHosts(ctx)
 		return err == nil && len(hosts) == 1 && hosts[0].Health == "healthy"
-	}); err != nil {
-		return err
-	}
-	if err := r.makeTemplate(ctx, template, nil); err != nil {
-		return err
-	}
-	return do(ctx, r)
+	})
+	r.makeTemplate(ctx, template, nil)
+	do(r)
 }
 
 // onUp makes a family of a measurement that needs one `paddock up` with these settings.
-func onUp(do func(context.Context, *rig) error, env ...string) func(context.Context, options) error {
-	return func(ctx context.Context, o options) error { return withRig(ctx, o, []string{"up"}, env, do) }
+func onUp(do func(context.Context, *rig), env ...string) func(context.Context, options) {
+	return func(ctx context.Context, o options) {
+		withRig(ctx, o, []string{"up"}, env, func(r *rig) { do(ctx, r) })
+	}
 }
 
 // configure chooses addresses, and lifts the limits that would refuse hundreds of sandboxes on a small machine.
-func (r *rig) configure(ctx context.Context, env []string) error {
+func (r *rig) configure(ctx context.Context, env []string) {
 	var free [5]string
 	for i := range free {
-		l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
-		if err != nil {
-			return err
-		}
+		l := bench.Must((&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0"))
 		defer l.Close()
 		free[i] = l.Addr().String()
 	}
@@ -107,23 +95,16 @@ func (r *rig) configure(ctx context.Context, env []string) error {
 		"PADDOCK_CPU_OVERCOMMIT=20", "PADDOCK_MEM_OVERCOMMIT=3", "PADDOCK_MAX_SANDBOXES=4096",
 		"PADDOCK_START_TIMEOUT=2m", "PADDOCK_CREATE_TIMEOUT=4m")
 	r.env = append(r.env, env...)
-	return nil
 }
 
-func (r *rig) start(role string) error {
-	log, err := os.OpenFile(filepath.Join(r.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
+func (r *rig) start(role string) {
+	log := bench.Must(os.OpenFile(filepath.Join(r.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600))
 	defer log.Close()
 	c := exec.Command(filepath.Join(r.bin, "paddock"), role) //nolint:noctx // stop ends it, with a signal
 	c.Env, c.Stdout, c.Stderr = r.env, log, log
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this program, which stops it in order
-	if err := c.Start(); err != nil {
-		return err
-	}
+	bench.Check(c.Start())
 	r.roles[role] = c
-	return nil
 }
 
 // stop signals a role, if it was started, and waits for its end. Any other end than the one asked for is an error.
@@ -142,50 +123,45 @@ func (r *rig) stop(role string, signal syscall.Signal) error {
 	return fmt.Errorf("paddock %s: %w\n%s", role, err, r.logTail())
 }
 
-func (r *rig) makeTemplate(ctx context.Context, alias string, o *client.ContainerOverride) error {
-	return r.buildTemplate(ctx, client.FromImageRequest{
+func (r *rig) makeTemplate(ctx context.Context, alias string, o *client.ContainerOverride) {
+	r.buildTemplate(ctx, client.FromImageRequest{
 		SourceImageRef: r.image, Alias: alias, WritableLayerSize: fmt.Sprintf("%dMi", writable>>20), Overrides: o,
 	})
 }
 
-func (r *rig) buildTemplate(ctx context.Context, q client.FromImageRequest) error {
-	j, err := r.api.CreateTemplateFromImage(ctx, q)
-	if err != nil {
-		return err
-	}
-	err = r.await(ctx, "the template", func() bool {
+func (r *rig) buildTemplate(ctx context.Context, q client.FromImageRequest) {
+	j := bench.Must(r.api.CreateTemplateFromImage(ctx, q))
+	r.await(ctx, "the template", func() bool {
 		if now, err := r.api.GetJob(ctx, j.JobID); err == nil {
 			j = now
 		}
 		return j.Status == client.StatusReady || j.Status == client.StatusFailed
 	})
-	if err == nil && j.Status == client.StatusFailed {
-		err = errors.New(j.ErrorMessage)
+	if j.Status == client.StatusFailed {
+		bench.Check(errors.New(j.ErrorMessage))
 	}
-	return err
 }
 
-func (r *rig) await(ctx context.Context, what string, ok func() bool) error {
+func (r *rig) await(ctx context.Context, what string, ok func() bool) {
 	if err := poll(ctx, 50*time.Millisecond, ok); err != nil {
-		return fmt.Errorf("waiting for %s: %w\n%s", what, err, r.logTail())
+		bench.Check(fmt.Errorf("waiting for %s: %w\n%s", what, err, r.logTail()))
 	}
-	return nil
 }
 
-func (r *rig) awaitGauge(ctx context.Context, name string, value int) error {
-	line := fmt.Sprintf("%s %d", name, value)
-	return r.await(ctx, line, func() bool {
+// awaitWarm waits until n warm sandboxes are ready.
+func (r *rig) awaitWarm(ctx context.Context, n int) {
+	line := fmt.Sprint("paddock_warm_ready_sandboxes ", n)
+	r.await(ctx, line, func() bool {
 		var page strings.Builder
 		return get(ctx, "http://"+r.master+cubeapi.PathMetrics, "", &page) == nil && strings.Contains(page.String(), "\n"+line+"\n")
 	})
 }
 
 // awaitPool waits for a warm sandbox, if the pool is on.
-func (r *rig) awaitPool(ctx context.Context, warm bool) error {
-	if !warm {
-		return nil
+func (r *rig) awaitPool(ctx context.Context, warm bool) {
+	if warm {
+		r.awaitWarm(ctx, 1)
 	}
-	return r.awaitGauge(ctx, "paddock_warm_ready_sandboxes", 1)
 }
 
 func poll(ctx context.Context, every time.Duration, ok func() bool) error {
@@ -226,6 +202,11 @@ func sized(cpu, mem string) client.SandboxCreateRequest {
 	return q
 }
 
+// add creates a sandbox without timing that, and returns its ID.
+func (r *rig) add(ctx context.Context, q client.SandboxCreateRequest) string {
+	return bench.Must(r.api.CreateSandbox(ctx, q)).SandboxID
+}
+
 // exec runs a command through the master; it must succeed.
 func (r *rig) exec(ctx context.Context, id string, command ...string) error {
 	exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: command}, io.Discard, io.Discard)
@@ -239,11 +220,11 @@ func (r *rig) exec(ctx context.Context, id string, command ...string) error {
 func (r *rig) answers(ctx context.Context, id string) error { return r.exec(ctx, id, "/bin/true") }
 
 // each calls do for every sandbox, several at a time.
-func each(ctx context.Context, ids []string, do func(context.Context, string) error) error {
+func each(ctx context.Context, ids []string, do func(context.Context, string) error) {
 	var all errgroup.Group
 	all.SetLimit(16)
 	for _, id := range ids {
 		all.Go(func() error { return do(ctx, id) })
 	}
-	return all.Wait()
+	bench.Check(all.Wait())
 }

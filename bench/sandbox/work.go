@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -78,58 +77,40 @@ func onHost(name string, prefix ...string) place {
 
 // measureWork runs every job in turn in a chroot, in a sandbox with the default limits, and under runc and stock runsc
 // with their defaults and no limits.
-func measureWork(ctx context.Context, r *rig) (err error) {
+func measureWork(ctx context.Context, r *rig) {
 	chosen := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return r.work != "" && !slices.Contains(strings.Split(r.work, ","), j.name) })
 	if len(chosen) == 0 {
-		return fmt.Errorf("-work: no kind of work is called %q", r.work)
+		bench.Check(fmt.Errorf("-work: no kind of work is called %q", r.work))
 	}
-	build := exec.CommandContext(ctx, "scripts/image.sh", workPackages)
-	build.Stderr = os.Stderr
-	archive, err := build.Output()
-	if err != nil {
-		return fmt.Errorf("scripts/image.sh: %w", err)
-	}
-	files := ociimage.File(strings.TrimSpace(string(archive)))
+	files := ociimage.File(bench.Script(ctx, "scripts/image.sh", workPackages))
 	root, image := filepath.Join(r.dir, "root"), r.image+"-work"
-	if err := errors.Join(unpack(ctx, files, root), push(ctx, image, files)); err != nil {
-		return err
-	}
-	if err := r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "work", WritableLayerSize: "1Gi"}); err != nil {
-		return err
-	}
-	box, err := r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "work"})
-	if err != nil {
-		return err
-	}
-	places := []place{onHost("chroot", "chroot", root), {"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
-		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: box.SandboxID, Command: args}, stdout, stderr)
+	unpack(ctx, files, root)
+	push(ctx, image, files)
+	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "work", WritableLayerSize: "1Gi"})
+	id := r.add(ctx, client.SandboxCreateRequest{TemplateID: "work"})
+	ours := place{"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
+		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: args}, stdout, stderr)
 		if err == nil && exit.Code != 0 {
 			err = fmt.Errorf("exit status %d", exit.Code)
 		}
 		return err
-	}}}
-	for _, runtime := range [][]string{{"runc"}, {r.stockRunsc(), "--network=none", "--ignore-cgroups"}} {
-		p, remove, failed := r.container(ctx, root, runtime)
-		defer func() { err = errors.Join(err, remove()) }()
-		if failed != nil {
-			return failed
-		}
-		places = append(places, p)
-	}
-	return r.compare(ctx, chosen, places)
+	}}
+	// The containers must end before the rig, which holds their files.
+	bench.Check(bench.Try("compare", func() {
+		runc := r.container(ctx, root, []string{"runc"})
+		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"})
+		r.compare(ctx, chosen, []place{onHost("chroot", "chroot", root), ours, runc, runsc})
+	}))
 }
 
 // compare reports the time of each job in each place over that in the first.
-func (r *rig) compare(ctx context.Context, chosen []job, places []place) error {
+func (r *rig) compare(ctx context.Context, chosen []job, places []place) {
 	logSums, everyday := make([]float64, len(places)), 0
 	for _, j := range chosen {
 		took := make([]samples, len(places))
 		for round := range 1 + r.fewRounds() {
 			for i, p := range places {
-				d, err := p.time(ctx, j)
-				if err != nil {
-					return err
-				}
+				d := bench.Must(p.time(ctx, j))
 				if round > 0 { // the first fills the caches
 					took[i] = append(took[i], d)
 				}
@@ -151,26 +132,25 @@ func (r *rig) compare(ctx context.Context, chosen []job, places []place) error {
 		r.ratio("sandbox.work_vs_native."+j.name, took[1], took[0], "over a chroot; "+strings.Join(peers, ", "))
 	}
 	if r.work != "" {
-		return nil
+		return
 	}
 	mean := func(i int) float64 { return math.Exp(logSums[i] / float64(everyday)) }
 	r.report("sandbox.work_vs_native", mean(1), "x", r.fewRounds(), "geometric mean of copy, grep, processes, git and python, over a chroot; bound 1.8")
 	for i := 2; i < len(places); i++ {
 		r.report("sandbox.work_peer_vs_native."+places[i].name, mean(i), "x", r.fewRounds(), "the same for a peer")
 	}
-	return nil
 }
 
-// container starts an idle container on root under an OCI runtime. Call remove even after an error.
-func (r *rig) container(ctx context.Context, root string, runtime []string) (p place, remove func() error, err error) {
+// container starts an idle container on root under an OCI runtime. The current bench.Try removes it.
+func (r *rig) container(ctx context.Context, root string, runtime []string) place {
 	name, id := filepath.Base(runtime[0]), fmt.Sprintf("paddock-bench-%d", os.Getpid())
 	dir := filepath.Join(r.dir, "work-"+name)
 	runtime = append(slices.Clone(runtime), "--root", filepath.Join(dir, "state"))
-	remove = func() error {
+	bench.Cleanup(func() error {
 		return command(context.WithoutCancel(ctx), runtime[0], append(runtime[1:], "delete", "-force", id)...)
-	}
+	})
 	may := sandbox.UsualCapabilities()
-	spec, err := json.Marshal(specs.Spec{
+	spec := bench.Must(json.Marshal(specs.Spec{
 		Version: "1.0.2", Root: &specs.Root{Path: root},
 		Process: &specs.Process{
 			Args: []string{"/bin/sleep", "infinity"}, Cwd: "/", Env: []string{"PATH=/usr/bin:/bin"},
@@ -180,16 +160,12 @@ func (r *rig) container(ctx context.Context, root string, runtime []string) (p p
 		Linux: &specs.Linux{CgroupsPath: "/" + id + "-" + name, Namespaces: []specs.LinuxNamespace{
 			{Type: specs.PIDNamespace}, {Type: specs.MountNamespace}, {Type: specs.NetworkNamespace},
 		}},
-	})
-	if err == nil {
-		err = errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "config.json"), spec, 0o600))
-	}
-	if err != nil {
-		return p, remove, err
-	}
+	}))
+	bench.Check(os.MkdirAll(dir, 0o700))
+	bench.Check(os.WriteFile(filepath.Join(dir, "config.json"), spec, 0o600))
 	// The container inherits the output, so a pipe would never close.
 	if err := exec.CommandContext(ctx, runtime[0], append(runtime[1:], "run", "-detach", "-bundle", dir, id)...).Run(); err != nil {
-		return p, remove, fmt.Errorf("%s run: %w", name, err)
+		bench.Check(fmt.Errorf("%s run: %w", name, err))
 	}
-	return onHost(name, slices.Concat(runtime, []string{"exec", id})...), remove, nil
+	return onHost(name, slices.Concat(runtime, []string{"exec", id})...)
 }

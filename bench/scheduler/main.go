@@ -6,9 +6,11 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
+	"os/signal"
 	"runtime"
 	"slices"
 	"time"
@@ -28,41 +30,24 @@ func main() {
 	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
 	n := flag.Int("n", 4000, "decisions on each fleet")
 	flag.Parse()
-	err := fmt.Errorf("-n %d: must be at least 100", *n)
-	if *n >= 100 {
-		err = measure(*n, *asJSON)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "Error:", err)
-		os.Exit(1)
-	}
+	bench.Main("bench/scheduler", func(context.Context) error {
+		signal.Reset() // nothing needs a cleanup, so Ctrl-C may end the program at once
+		if *n < 100 {
+			return fmt.Errorf("-n %d: must be at least 100", *n)
+		}
+		return bench.Print(os.Stdout, *asJSON, measure(*n)...)
+	})
 }
 
-func measure(n int, asJSON bool) error {
+func measure(n int) (figures []bench.Figure) {
 	// The time of this thread: what others do on the machine is not our cost.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	var figures []bench.Figure
 	for _, size := range sizes {
-		f, err := decisions(size, n)
-		if err != nil {
-			return err
-		}
-		figures = append(figures, f...)
+		figures = append(figures, decisions(size, n)...)
 	}
-	change, err := changes(10_000, n)
-	if err != nil {
-		return err
-	}
-	far, err := regret(10_000, n)
-	if err != nil {
-		return err
-	}
-	run, err := simulated(10_000, n)
-	if err != nil {
-		return err
-	}
-	return bench.Print(os.Stdout, asJSON, append(append(figures, change, run), far...)...)
+	change, far := bench.Must(changes(10_000, n)), regret(10_000, n)
+	return append(append(figures, change, bench.Must(simulated(10_000, n))), far...)
 }
 
 // spent is the time that this thread has worked.
@@ -76,12 +61,9 @@ func spent() time.Duration {
 
 // decisions measures choices that are all different, and those of a few
 // templates, as most are.
-func decisions(size, n int) ([]bench.Figure, error) {
+func decisions(size, n int) []bench.Figure {
 	reqs := fleet.Requests(n + n/10)
-	figures, mean, err := choices(size, reqs, "", "choices with their charge on one core, no two of one size, every host looked at")
-	if err != nil {
-		return nil, err
-	}
+	figures, mean := choices(size, reqs, "", "choices with their charge on one core, no two of one size, every host looked at")
 	hosts, rounds := fleet.Hosts(size), min(100, n)
 	began, sum := spent(), 0.0
 	for i := range rounds {
@@ -89,17 +71,14 @@ func decisions(size, n int) ([]bench.Figure, error) {
 	}
 	peer := (spent() - began) / time.Duration(rounds)
 	if sum == 0 {
-		return nil, fmt.Errorf("the plain scheduler chose nothing on %d hosts", size)
+		bench.Check(fmt.Errorf("the plain scheduler chose nothing on %d hosts", size))
 	}
 	fleet.Popular(reqs)
-	few, _, err := choices(size, reqs, "few_templates_", "the same of 20 templates in 4 sizes: what has not changed since the last choice of a template is remembered, to the same end")
-	if err != nil {
-		return nil, err
-	}
+	few, _ := choices(size, reqs, "few_templates_", "the same of 20 templates in 4 sizes: what has not changed since the last choice of a template is remembered, to the same end")
 	return append(append(figures, few...), bench.Figure{
 		Name: fmt.Sprintf("scheduler.vs_sort.%d", size), Value: float64(peer) / float64(mean), Unit: "x", N: rounds,
 		Note: fmt.Sprintf("plain filter and sort of the same hosts takes %.0f us, beside the first of these", us(peer)),
-	}), nil
+	})
 }
 
 // reports is how often all hosts report while choices are measured.
@@ -108,12 +87,9 @@ const reports = 8
 // choices makes choices on a fleet that lives: hosts take what is placed on
 // them and let it go again, so that a few hundred are held, and report. What
 // it costs to take in the reports is told beside, and not counted.
-func choices(size int, reqs []scheduler.Request, prefix, note string) ([]bench.Figure, time.Duration, error) {
+func choices(size int, reqs []scheduler.Request, prefix, note string) ([]bench.Figure, time.Duration) {
 	n := len(reqs) * 10 / 11
-	s, err := scheduler.New(scheduler.ClusterConfig())
-	if err != nil {
-		return nil, 0, err
-	}
+	s := bench.Must(scheduler.New(scheduler.ClusterConfig()))
 	l := newLiving(size)
 	var d scheduler.Decision
 	var refresh time.Duration
@@ -131,9 +107,7 @@ func choices(size int, reqs []scheduler.Request, prefix, note string) ([]bench.F
 			runtime.ReadMemStats(&before)
 		}
 		began := spent()
-		if err := s.ChooseInto(&d, l.view, l.books, &reqs[i], l.now); err != nil {
-			return nil, 0, err
-		}
+		bench.Check(s.ChooseInto(&d, l.view, l.books, &reqs[i], l.now))
 		if took := spent() - began; i >= warm {
 			costs = append(costs, took)
 		}
@@ -165,7 +139,7 @@ func choices(size int, reqs []scheduler.Request, prefix, note string) ([]bench.F
 	if prefix == "" {
 		figures = append(figures, bench.Figure{Name: name("reports_ms"), Value: us(refresh) / 1000 / reports, Unit: "ms", N: reports, Note: "to take in a report of every host at once, which a master does twice a second"})
 	}
-	return figures, mean, nil
+	return figures, mean
 }
 
 func us(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
@@ -197,10 +171,7 @@ func simulated(size, n int) (bench.Figure, error) {
 		Sizes: []sim.Size{{Resources: host.Resources{MilliCPU: 1000, MemBytes: 2 << 30, DiskBytes: 1 << 30, Slots: 1}, Weight: 1}},
 	})
 	r.Seed, r.Watch = 1, spent
-	got, err := r.Do()
-	if err != nil {
-		return bench.Figure{}, err
-	}
+	got := bench.Must(r.Do())
 	if got.Oversold+got.Doubled+got.Leaked > 0 {
 		return bench.Figure{}, fmt.Errorf("oversold %d, doubled %d, leaked %d: all must be 0", got.Oversold, got.Doubled, got.Leaked)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/bench/fleet"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 	"github.com/paddock-dev/paddock/internal/scheduler"
 )
@@ -31,7 +31,7 @@ var modes = []mode{
 	{name: "random", pick: "random", topN: -1},
 }
 
-func (m mode) scheduler(guards bool) (*scheduler.Scheduler, error) {
+func (m mode) scheduler(guards bool) *scheduler.Scheduler {
 	c := scheduler.ClusterConfig()
 	if !guards {
 		c = scheduler.DefaultConfig()
@@ -40,20 +40,15 @@ func (m mode) scheduler(guards bool) (*scheduler.Scheduler, error) {
 	if m.score != "" {
 		c.Scores = []scheduler.Weighted{{Name: m.score, Weight: 1}}
 	}
-	return scheduler.New(c)
+	return bench.Must(scheduler.New(c))
 }
 
 // regret measures how far what a mode places is from the best: of each choice,
 // and of a fleet that is filled.
-func regret(size, n int) ([]bench.Figure, error) {
+func regret(size, n int) (all []bench.Figure) {
 	n = min(n, 1000)
-	var all []bench.Figure
 	for _, m := range modes {
-		f, err := m.distance(size, n)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, f)
+		all = append(all, bench.Must(m.distance(size, n)))
 	}
 	more := append([]mode{
 		{name: "highest", pick: "highest"},
@@ -61,43 +56,24 @@ func regret(size, n int) ([]bench.Figure, error) {
 		{name: "highest_resource_fit", pick: "highest", score: "resource_fit_score"},
 	}, modes...)
 	for _, m := range more {
-		large, err := m.fills(100, 100_000, 10, volume)
-		if err != nil {
-			return nil, err
-		}
-		small, err := m.fills(3, 40, 100, exhaustive)
-		if err != nil {
-			return nil, err
-		}
+		large := bench.Must(m.fills(100, 100_000, 10, volume))
+		small := bench.Must(m.fills(3, 40, 100, exhaustive))
 		all = append(all,
 			bench.Figure{Name: "scheduler.stranded." + m.name, Value: large, Unit: "%", N: 10, Note: "fewer sandboxes of four sizes placed on 100 hosts before one finds no room, than the sum of all that the hosts have could take: a bound that nobody reaches"},
 			bench.Figure{Name: "scheduler.stranded_small." + m.name, Value: small, Unit: "%", N: 100, Note: "fewer placed on 3 hosts before one finds no room, than the best of all placements (each was tried)"})
 	}
-	return all, nil
+	return all
 }
 
 // distance is how many points of 100 the choices of m score less than the best
 // host did at that moment, on the fleet that its own choices make.
 func (m mode) distance(size, n int) (bench.Figure, error) {
-	exact, err := mode{pick: "highest"}.scheduler(true)
-	if err != nil {
-		return bench.Figure{}, err
-	}
-	own, err := m.scheduler(true)
-	if err != nil {
-		return bench.Figure{}, err
-	}
+	exact, own := mode{pick: "highest"}.scheduler(true), m.scheduler(true)
 	l := newLiving(size)
 	var sum, most float64
 	for _, r := range fleet.Requests(n) {
-		best, err := exact.Decide(l.view, l.books, r, l.now)
-		if err != nil {
-			return bench.Figure{}, err
-		}
-		one, err := own.Choose(l.view, l.books, r, l.now)
-		if err != nil {
-			return bench.Figure{}, err
-		}
+		best := bench.Must(exact.Decide(l.view, l.books, r, l.now))
+		one := bench.Must(own.Choose(l.view, l.books, r, l.now))
 		if one.Score > best.Score {
 			return bench.Figure{}, fmt.Errorf("%s found %v, better than the best %v", m.name, one.Score, best.Score)
 		}
@@ -114,10 +90,7 @@ func (m mode) distance(size, n int) (bench.Figure, error) {
 // fills lets m place a stream until a sandbox finds no room, on each of some
 // fleets, and returns how many percent fewer it placed than best says.
 func (m mode) fills(hosts, most, fleets int, best func(has host.Resources, hosts int, stream []host.Resources) int) (float64, error) {
-	s, err := m.scheduler(false)
-	if err != nil {
-		return 0, err
-	}
+	s := m.scheduler(false)
 	has := host.Resources{MilliCPU: 16_000, MemBytes: 32 << 30, DiskBytes: 1 << 40, Slots: 1000}
 	if best(has, 1, []host.Resources{has, has}) != 1 {
 		return 0, fmt.Errorf("the bound of %s does not hold", m.name)
@@ -133,10 +106,7 @@ func (m mode) fills(hosts, most, fleets int, best func(has host.Resources, hosts
 			// CPU and memory in no fixed ratio: that is what strands either.
 			stream = append(stream, host.Resources{MilliCPU: 500 << rng.IntN(4), MemBytes: 1 << 30 << rng.IntN(4), DiskBytes: 1 << 30, Slots: 1})
 		}
-		placed, err := fill(s, has, hosts, stream, rng)
-		if err != nil {
-			return 0, err
-		}
+		placed := bench.Must(fill(s, has, hosts, stream, rng))
 		could := best(has, hosts, stream)
 		if placed > could {
 			return 0, fmt.Errorf("%s placed %d: more than %d, which is the most that is possible", m.name, placed, could)
@@ -157,7 +127,7 @@ func fill(s *scheduler.Scheduler, has host.Resources, hosts int, stream []host.R
 	for i, size := range stream {
 		id := sandbox.ID(fmt.Sprintf("i%024x", i))
 		if _, err := s.Choose(v, books, scheduler.Request{Sandbox: id, InstanceType: "cubebox", Resources: size, Seed: rng.Uint64()}, fleet.Begin); err != nil {
-			return i, noRoom(err)
+			return i, ignore.Error(err, fault.NoCapacity)
 		}
 		books.ConfirmAt(id, fleet.Begin, 0)
 	}
@@ -220,12 +190,4 @@ func stateOf(i int, left []host.Resources) string {
 		return cmp.Or(cmp.Compare(a.MilliCPU, b.MilliCPU), cmp.Compare(a.MemBytes, b.MemBytes))
 	})
 	return fmt.Sprint(i, sorted)
-}
-
-// noRoom is nil for the refusal that ends a fill.
-func noRoom(err error) error {
-	if errors.Is(err, fault.NoCapacity) {
-		return nil
-	}
-	return err
 }

@@ -5,13 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/paddock-dev/paddock/bench"
 )
 
 const (
@@ -53,11 +54,9 @@ const manifestType = "application/vnd.oci.image.manifest.v1+json"
 
 // makeImages writes the blobs of both versions as a registry keeps them, and
 // returns their manifests.
-func makeImages(dir string) (manifests [][]byte, err error) {
+func makeImages(dir string) (manifests [][]byte) {
 	blobs := filepath.Join(dir, "sha256")
-	if err := os.MkdirAll(blobs, 0o700); err != nil {
-		return nil, err
-	}
+	bench.Check(os.MkdirAll(blobs, 0o700))
 	made := map[byte]blob{}
 	for n := byte(1); n <= 2; n++ {
 		var layers []blob
@@ -65,44 +64,29 @@ func makeImages(dir string) (manifests [][]byte, err error) {
 		for _, l := range version(n) {
 			b, ok := made[l.seed]
 			if !ok {
-				if b, err = writeLayer(blobs, l); err != nil {
-					return nil, err
-				}
+				b = writeLayer(blobs, l)
 				made[l.seed] = b
 			}
 			layers, ids = append(layers, b), append(ids, b.Digest)
 		}
-		config, err := json.Marshal(map[string]any{
+		config := bench.Must(json.Marshal(map[string]any{
 			"architecture": "amd64", "os": "linux", "config": map[string]any{"Cmd": []string{"/bin/true"}}, "rootfs": map[string]any{"type": "layers", "diff_ids": ids},
-		})
-		if err != nil {
-			return nil, err
-		}
+		}))
 		sum := sha256.Sum256(config)
 		name := hex.EncodeToString(sum[:])
-		if err := os.WriteFile(filepath.Join(blobs, name), config, 0o600); err != nil {
-			return nil, err
-		}
-		manifest, err := json.Marshal(map[string]any{
+		bench.Check(os.WriteFile(filepath.Join(blobs, name), config, 0o600))
+		manifests = append(manifests, bench.Must(json.Marshal(map[string]any{
 			"schemaVersion": 2, "mediaType": manifestType, "layers": layers,
 			"config": blob{MediaType: "application/vnd.oci.image.config.v1+json", Digest: "sha256:" + name, Size: int64(len(config))},
-		})
-		if err != nil {
-			return nil, err
-		}
-		manifests = append(manifests, manifest)
+		})))
 	}
-	return manifests, nil
+	return manifests
 }
 
 // writeLayer writes a layer as images have them: many small files, a few big
 // ones.
-func writeLayer(blobs string, l layerPlan) (_ blob, err error) {
-	f, err := os.CreateTemp(blobs, "layer-")
-	if err != nil {
-		return blob{}, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+func writeLayer(blobs string, l layerPlan) blob {
+	f := bench.Must(os.CreateTemp(blobs, "layer-"))
 	sum := sha256.New()
 	w := tar.NewWriter(io.MultiWriter(f, sum))
 	bytes := rand.NewChaCha8([32]byte{l.seed})
@@ -117,24 +101,14 @@ func writeLayer(blobs string, l layerPlan) (_ blob, err error) {
 		size = min(size, left)
 		left -= max(size, 1)
 		if i%namesPerDir == 0 {
-			if err := w.WriteHeader(&tar.Header{Name: fmt.Sprintf("%s/%03d/", l.name, i/namesPerDir), Typeflag: tar.TypeDir, Mode: 0o755, ModTime: when}); err != nil {
-				return blob{}, err
-			}
+			bench.Check(w.WriteHeader(&tar.Header{Name: fmt.Sprintf("%s/%03d/", l.name, i/namesPerDir), Typeflag: tar.TypeDir, Mode: 0o755, ModTime: when}))
 		}
-		if err := w.WriteHeader(&tar.Header{Name: fmt.Sprintf("%s/%03d/file-%06d", l.name, i/namesPerDir, i), Typeflag: tar.TypeReg, Mode: 0o644, Size: size, ModTime: when}); err != nil {
-			return blob{}, err
-		}
-		if _, err := io.CopyN(w, bytes, size); err != nil {
-			return blob{}, err
-		}
+		bench.Check(w.WriteHeader(&tar.Header{Name: fmt.Sprintf("%s/%03d/file-%06d", l.name, i/namesPerDir, i), Typeflag: tar.TypeReg, Mode: 0o644, Size: size, ModTime: when}))
+		bench.Must(io.CopyN(w, bytes, size))
 	}
-	if err := w.Close(); err != nil {
-		return blob{}, err
-	}
-	size, err := f.Seek(0, io.SeekCurrent)
-	if err != nil {
-		return blob{}, err
-	}
-	name := hex.EncodeToString(sum.Sum(nil))
-	return blob{MediaType: layerType, Digest: "sha256:" + name, Size: size}, os.Rename(f.Name(), filepath.Join(blobs, name))
+	bench.Check(w.Close())
+	size, name := bench.Must(f.Seek(0, io.SeekCurrent)), hex.EncodeToString(sum.Sum(nil))
+	bench.Check(f.Close())
+	bench.Check(os.Rename(f.Name(), filepath.Join(blobs, name)))
+	return blob{MediaType: layerType, Digest: "sha256:" + name, Size: size}
 }

@@ -20,10 +20,10 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
 	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/bench/workload"
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/cubelet/images"
@@ -32,10 +32,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/platform/telemetry"
-	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/templatecenter"
 )
 
@@ -48,12 +49,11 @@ const (
 
 // rig is everything but the hosts' runtimes.
 type rig struct {
-	dir  string
-	cfg  config.Config
-	api  *client.Client
-	ref  string // of the image, without its tag
-	run  sync.WaitGroup
-	ends bench.Cleanups
+	dir string
+	cfg config.Config
+	api *client.Client
+	ref string // of the image, without its tag
+	run sync.WaitGroup
 
 	centre *prometheus.Registry
 	hosts  map[string]*benchHost
@@ -61,58 +61,37 @@ type rig struct {
 	size   int64
 }
 
-func newRig(ctx context.Context, o options) (_ *rig, err error) {
-	dir, err := os.MkdirTemp(o.work, "paddock-bench-")
-	if err != nil {
-		return nil, err
-	}
+func newRig(ctx context.Context, o options) *rig {
+	dir := bench.TempDir(o.work)
 	r := &rig{dir: dir, hosts: map[string]*benchHost{}, centre: telemetry.NewRegistry()}
-	r.ends.Add(func() error { return os.RemoveAll(dir) })
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, r.ends.Close())
-		}
-	}()
-	images, err := r.openRegistry(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r.ends.Add(func() error { images.Close(); return nil })
-	guest, err := filepath.Abs(filepath.Join(o.bin, "paddock-guest"))
-	if err != nil {
-		return nil, err
-	}
-	front, centre := newFront(), newFront()
-	r.ends.Add(func() error { front.Close(); centre.Close(); return nil })
+	r.openRegistry(ctx)
+
+	// The settings need the addresses, and the handlers need the settings.
+	front, centre := httptest.NewUnstartedServer(nil), httptest.NewUnstartedServer(nil)
+	frontURL, centreURL := "http://"+front.Listener.Addr().String(), "http://"+centre.Listener.Addr().String()
+	bench.Cleanup(func() error { front.Close(); centre.Close(); return nil })
 	c := config.Default()
 	c.DataDir = dir
 	c.Auth = config.Auth{APIKey: apiKey, CallbackToken: roleToken, HostToken: hostToken}
-	c.Master.Addr, c.Master.DownloadBaseURL, c.Master.TemplateCenterAddr = front.URL, centre.URL, centre.URL // as on one machine
+	c.Master.Addr, c.Master.DownloadBaseURL, c.Master.TemplateCenterAddr = frontURL, centreURL, centreURL // as on one machine
 	c.Cubelet.HeartbeatInterval, c.Master.HostStaleAfter = 500*time.Millisecond, 5*time.Second
 	c.TemplateCenter.WorkDir, c.TemplateCenter.CacheDir, c.ArtifactStore.Dir = filepath.Join(dir, "work"), filepath.Join(dir, "layers"), filepath.Join(dir, "artifacts")
-	c.TemplateCenter.GuestBinary = guest
-	r.cfg, r.api = c, client.New(front.URL, apiKey)
-	db, err := store.Open(ctx, store.Options{DSN: "sqlite:" + filepath.Join(dir, "paddock.db"), AutoMigrate: true})
-	if err != nil {
-		return nil, err
-	}
-	r.ends.Add(db.Close)
+	c.TemplateCenter.GuestBinary = bench.Must(filepath.Abs(filepath.Join(o.bin, "paddock-guest")))
+	r.cfg, r.api = c, client.New(frontURL, apiKey)
+
+	db := workload.Store(ctx, "sqlite:"+filepath.Join(dir, "paddock.db"))
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	m, err := master.New(master.Deps{Config: c, Store: db, Log: log, Metrics: telemetry.NewRegistry()})
-	if err != nil {
-		return nil, err
-	}
-	tc, err := templatecenter.Open(templatecenter.Deps{Config: c, Store: db, Log: log, Metrics: r.centre})
-	if err != nil {
-		return nil, err
-	}
-	front.show(m.Handler())
-	centre.show(tc.Handler())
+	m := bench.Must(master.New(master.Deps{Config: c, Store: db, Log: log, Metrics: telemetry.NewRegistry()}))
+	tc := bench.Must(templatecenter.Open(templatecenter.Deps{Config: c, Store: db, Log: log, Metrics: r.centre}))
+	front.Config.Handler, centre.Config.Handler = m.Handler(), tc.Handler()
+	front.Start()
+	centre.Start()
+
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	failed := make(chan error, 2)
 	r.run.Go(func() { failed <- m.Run(running) })
 	r.run.Go(func() { failed <- tc.Run(running) })
-	r.ends.Add(func() error {
+	bench.Cleanup(func() error {
 		for _, h := range r.hosts {
 			h.end()
 		}
@@ -120,51 +99,27 @@ func newRig(ctx context.Context, o options) (_ *rig, err error) {
 		r.run.Wait()
 		return errors.Join(<-failed, <-failed)
 	})
-	return r, nil
+	return r
 }
 
 // openRegistry makes the images and a registry that has them.
-func (r *rig) openRegistry(ctx context.Context) (*httptest.Server, error) {
+func (r *rig) openRegistry(ctx context.Context) {
 	blobs := filepath.Join(r.dir, "registry")
-	manifests, err := makeImages(blobs)
-	if err != nil {
-		return nil, err
-	}
+	manifests := makeImages(blobs)
 	s := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0)), registry.WithBlobHandler(registry.NewDiskBlobHandler(blobs))))
+	bench.Cleanup(func() error { s.Close(); return nil })
 	r.ref = strings.TrimPrefix(s.URL, "http://") + "/bench"
 	for i, b := range manifests {
-		q, err := http.NewRequestWithContext(ctx, http.MethodPut, fmt.Sprintf("%s/v2/bench/manifests/v%d", s.URL, i+1), bytes.NewReader(b))
-		if err != nil {
-			return s, err
-		}
+		q := bench.Must(http.NewRequestWithContext(ctx, http.MethodPut, fmt.Sprintf("%s/v2/bench/manifests/v%d", s.URL, i+1), bytes.NewReader(b)))
 		q.Header.Set("Content-Type", manifestType)
 		answer, err := http.DefaultClient.Do(q)
-		if err != nil {
-			return s, err
-		}
+		bench.Check(err)
+		bench.Check(answer.Body.Close())
 		if answer.StatusCode != http.StatusCreated {
-			err = fmt.Errorf("registry: HTTP %d", answer.StatusCode)
-		}
-		if err := errors.Join(err, answer.Body.Close()); err != nil {
-			return s, err
+			bench.Check(fmt.Errorf("registry: HTTP %d", answer.StatusCode))
 		}
 	}
-	return s, nil
 }
-
-// front is an address whose handler is made after it.
-type front struct {
-	*httptest.Server
-	h atomic.Pointer[http.Handler]
-}
-
-func newFront() *front {
-	f := &front{}
-	f.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { (*f.h.Load()).ServeHTTP(w, q) }))
-	return f
-}
-
-func (f *front) show(h http.Handler) { f.h.Store(&h) }
 
 // benchHost is a host without a runtime: its store of images, its gRPC face and
 // its reports.
@@ -200,16 +155,11 @@ func (h *benchHost) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest)
 	return &hostpb.ListSandboxesResponse{}, nil
 }
 
-// host starts a host that has nothing. A failure shows when it is waited for.
+// host starts a host that has nothing.
 func (r *rig) host(name string) *benchHost {
 	h := &benchHost{name: name, dir: filepath.Join(r.dir, name)}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err == nil {
-		err = os.Mkdir(h.dir, 0o700)
-	}
-	if err != nil {
-		panic(err) // the machine is unfit for any of this
-	}
+	l := bench.Must(net.Listen("tcp", "127.0.0.1:0"))
+	bench.Check(os.Mkdir(h.dir, 0o700))
 	h.port = l.Addr().(*net.TCPAddr).Port //nolint:forcetypeassert // it listens on TCP
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	h.store = images.New(images.Options{Dir: h.dir, Log: log, Token: hostToken})
@@ -247,10 +197,10 @@ func (r *rig) beat(ctx context.Context, h *benchHost) {
 }
 
 // await waits until the master counts with a host.
-func (r *rig) await(ctx context.Context, h *benchHost) error {
-	return until(ctx, "host "+h.name, func() (bool, error) {
+func (r *rig) await(ctx context.Context, h *benchHost) {
+	until(ctx, "host "+h.name, func() bool {
 		shown, err := r.api.GetHost(ctx, h.name)
-		return err == nil && shown.Health == string(host.Healthy), nil
+		return err == nil && shown.Health == string(host.Healthy)
 	})
 }
 
@@ -261,80 +211,53 @@ func (h *benchHost) end() {
 }
 
 // drop takes a host and its files away for ever.
-func (r *rig) drop(ctx context.Context, h *benchHost) error {
+func (r *rig) drop(ctx context.Context, h *benchHost) {
 	h.end()
 	delete(r.hosts, h.name)
-	err := until(ctx, "the end of host "+h.name, func() (bool, error) {
+	until(ctx, "the end of host "+h.name, func() bool {
 		err := r.api.RemoveHost(ctx, h.name, true)
-		return err == nil, ignoreConflict(err) // it was heard of a moment ago
+		bench.Check(ignore.Error(err, fault.StateConflict)) // it was heard of a moment ago
+		return err == nil
 	})
-	return errors.Join(err, os.RemoveAll(h.dir))
-}
-
-func ignoreConflict(err error) error {
-	if errors.Is(err, fault.StateConflict) {
-		return nil
-	}
-	return err
+	bench.Check(os.RemoveAll(h.dir))
 }
 
 // ready makes a template of a version of the image and waits until it is ready
 // on the hosts.
-func (r *rig) ready(ctx context.Context, version int, on ...*benchHost) error {
+func (r *rig) ready(ctx context.Context, version int, on ...*benchHost) {
 	var scope []string
 	for _, h := range on {
-		if err := r.await(ctx, h); err != nil {
-			return err
-		}
+		r.await(ctx, h)
 		scope = append(scope, h.name)
 	}
-	j, err := r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: fmt.Sprintf("%s:v%d", r.ref, version), WritableLayerSize: "64Mi", DistributionScope: scope})
-	if err != nil {
-		return err
-	}
-	id := j.JobID
-	err = until(ctx, "template", func() (bool, error) {
-		if j, err = r.api.GetJob(ctx, id); err != nil {
-			return false, err
+	j := bench.Must(r.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: fmt.Sprintf("%s:v%d", r.ref, version), WritableLayerSize: "64Mi", DistributionScope: scope}))
+	until(ctx, "template", func() bool {
+		if j = bench.Must(r.api.GetJob(ctx, j.JobID)); j.Status == client.StatusFailed {
+			bench.Check(errors.New(j.ErrorMessage))
 		}
-		if j.Status == client.StatusFailed {
-			return false, errors.New(j.ErrorMessage)
-		}
-		return j.Status == client.StatusReady, nil
+		return j.Status == client.StatusReady
 	})
-	if err == nil && j.ReadyNodeCount != len(on) {
-		err = fmt.Errorf("%d of %d hosts are ready", j.ReadyNodeCount, len(on))
+	if j.ReadyNodeCount != len(on) {
+		bench.Check(fmt.Errorf("%d of %d hosts are ready", j.ReadyNodeCount, len(on)))
 	}
-	if err == nil && version == 1 {
+	if version == 1 {
 		r.image, r.size = filepath.Join(r.cfg.ArtifactStore.Dir, j.ArtifactID+".ext4"), j.Artifact.Ext4SizeBytes
 	}
-	return err
 }
 
-func until(ctx context.Context, what string, ok func() (bool, error)) error {
+func until(ctx context.Context, what string, ok func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, readyTime)
 	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		if done, err := ok(); done || err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s did not come: %w", what, ctx.Err())
-		case <-tick.C:
+	for !ok() {
+		if err := backoff.Sleep(ctx, 10*time.Millisecond); err != nil {
+			bench.Check(fmt.Errorf("waiting for %s: %w", what, err))
 		}
 	}
 }
 
 // served returns the bytes that the template centre has sent to hosts.
 func (r *rig) served() (float64, error) {
-	all, err := r.centre.Gather()
-	if err != nil {
-		return 0, err
-	}
-	for _, family := range all {
+	for _, family := range bench.Must(r.centre.Gather()) {
 		if family.GetName() != "paddock_artifact_bytes_total" {
 			continue
 		}
@@ -345,14 +268,4 @@ func (r *rig) served() (float64, error) {
 		}
 	}
 	return 0, errors.New("the template center has no counter of bytes served")
-}
-
-// settle waits until the disk is idle: nobody pays for what another left in the
-// page cache.
-func (r *rig) settle() error {
-	f, err := os.Open(r.dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
 }
