@@ -1,9 +1,7 @@
 package admincmd
 
 import (
-	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -35,25 +33,13 @@ func AuditCommand(a *cli.App) *cobra.Command {
 						break
 					}
 				}
-				return a.Show(all, func(w io.Writer) {
-					fmt.Fprintln(w, "AT\tACTOR\tACTION\tSUBJECT\tDETAIL")
-					for _, e := range all {
-						cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", e.At, e.Actor, e.Action, e.Subject, cli.JoinOrDash(sortedPairs(e.Detail)))
-					}
-				})
+				return a.Show(all, cli.Table("AT\tACTOR\tACTION\tSUBJECT\tDETAIL", all, func(w io.Writer, e client.AuditEntry) {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\n", e.At, e.Actor, e.Action, e.Subject, cli.OrDash(cli.FormatLabels(e.Detail)))
+				}))
 			})
 		},
 	}
 	c.Flags().StringVar(&subject, "subject", "", "show only entries whose SUBJECT is exactly this, such as the ID of a template (not its alias)")
 	c.Flags().IntVar(&limit, "limit", 100, "maximum number of entries to show")
 	return c
-}
-
-func sortedPairs(detail map[string]string) []string {
-	var list []string
-	for k, v := range detail {
-		list = append(list, k+"="+v)
-	}
-	slices.Sort(list)
-	return list
 }

@@ -2,7 +2,6 @@ package admincmd
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"path/filepath"
 	"strings"
@@ -96,10 +95,7 @@ func showCerts(a *cli.App, dir string) error {
 		}
 		rows = append(rows, row{file, certs.Names(c), certs.Holder(c), c.NotAfter})
 	}
-	return a.Show(rows, func(w io.Writer) {
-		fmt.Fprintln(w, "FILE\tEXPIRES\tCONTROLLER\tNAMES")
-		for _, r := range rows {
-			cli.Printf(w, "%s\t%s\t%s\t%s\n", r.File, r.Expires.Format(time.RFC3339), cmp.Or(r.Controller, "-"), cmp.Or(strings.Join(r.Names, ","), "-"))
-		}
-	})
+	return a.Show(rows, cli.Table("FILE\tEXPIRES\tCONTROLLER\tNAMES", rows, func(w io.Writer, r row) {
+		cli.Printf(w, "%s\t%s\t%s\t%s\n", r.File, r.Expires.Format(time.RFC3339), cmp.Or(r.Controller, "-"), cmp.Or(strings.Join(r.Names, ","), "-"))
+	}))
 }

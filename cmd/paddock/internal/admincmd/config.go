@@ -44,14 +44,11 @@ func showConfig(a *cli.App, l *config.Loaded) error {
 		return err
 	}
 	all := l.Settings()
-	return a.Show(all, func(w io.Writer) {
-		fmt.Fprintln(w, "KEY\tVALUE\tSOURCE")
-		for _, s := range all {
-			value := fmt.Sprint(s.Value)
-			if list, ok := s.Value.([]string); ok {
-				value = strings.Join(list, ",")
-			}
-			cli.Printf(w, "%s\t%s\t%s\n", s.Key, cli.OrDash(value), s.Source)
+	return a.Show(all, cli.Table("KEY\tVALUE\tSOURCE", all, func(w io.Writer, s config.Setting) {
+		value := fmt.Sprint(s.Value)
+		if list, ok := s.Value.([]string); ok {
+			value = strings.Join(list, ",")
 		}
-	})
+		cli.Printf(w, "%s\t%s\t%s\n", s.Key, cli.OrDash(value), s.Source)
+	}))
 }

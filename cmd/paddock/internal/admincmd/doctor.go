@@ -26,6 +26,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
+	"github.com/paddock-dev/paddock/internal/cubelet/sysstat"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -83,12 +84,9 @@ required check passes.`,
 					bad++
 				}
 			}
-			err := a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "STATUS\tCHECK\tDETAIL\tREMEDY")
-				for _, f := range list {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", f.status(), f.Check, cli.OneLine(f.Detail), f.Remedy)
-				}
-			})
+			err := a.Show(list, cli.Table("STATUS\tCHECK\tDETAIL\tREMEDY", list, func(w io.Writer, f finding) {
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", f.status(), f.Check, cli.OneLine(f.Detail), f.Remedy)
+			}))
 			if err == nil && bad > 0 {
 				err = fault.New(fault.MachineUnfit, "%d of %d checks failed", bad, len(list))
 			}
@@ -276,7 +274,7 @@ func checkResources(c config.Config) []finding {
 	}
 	disk, err := rootfs.FreeBytes(datadir.Existing(c.DataDir))
 	list = append(list, checkAmount("disk", "free for "+c.DataDir, disk, err, minDisk, recommendedDisk, "free up disk space, or choose another --data-dir"))
-	memory, err := availableMemory()
+	memory, err := sysstat.Meminfo("MemAvailable")
 	return append(list, checkAmount("memory", "available", memory, err, minMemory, recommendedMemory, "stop other programs, or use a machine with more memory"))
 }
 
@@ -288,19 +286,4 @@ func checkAmount(check, what string, have int64, err error, minimum, good int64,
 	f := newFinding(check, have >= good, fmt.Sprintf("%d MiB %s; %d MiB required, %d MiB recommended", have>>20, what, minimum>>20, good>>20), remedy)
 	f.Needed = f.OK || have < minimum
 	return f
-}
-
-// availableMemory returns the number of bytes that can be allocated without swapping.
-func availableMemory() (int64, error) {
-	b, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.Lines(string(b)) {
-		var kib int64
-		if _, err := fmt.Sscanf(line, "MemAvailable: %d kB", &kib); err == nil {
-			return kib << 10, nil
-		}
-	}
-	return 0, errors.New("/proc/meminfo has no MemAvailable")
 }

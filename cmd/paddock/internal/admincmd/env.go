@@ -28,10 +28,7 @@ the server's. With TLS, they also make Node.js trust the cluster's CA.`,
 				return &fault.Error{Code: fault.InvalidInput, Message: "--as-tenant: E2B's clients need a key of the tenant", Remedy: "create one with `paddock key create`, and pass it in PADDOCK_API_KEY"}
 			}
 			vars, err := e2bVariables(a)
-			if err != nil {
-				return err
-			}
-			return a.Show(vars, func(w io.Writer) {
+			return a.ShowResult(vars, err, func(w io.Writer) {
 				for _, name := range []string{"E2B_API_KEY", "E2B_DOMAIN", "E2B_API_URL", "E2B_SANDBOX_URL", "E2B_VOLUME_API_URL", "NODE_EXTRA_CA_CERTS"} {
 					if value, set := vars[name]; set {
 						cli.Printf(w, "export %s='%s'\n", name, strings.ReplaceAll(value, "'", `'\''`))

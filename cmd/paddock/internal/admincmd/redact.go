@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 const (
@@ -53,11 +54,11 @@ func secretFiles(l *config.Loaded) (secrets []string, _ error) {
 		if errors.Is(err, syscall.EISDIR) {
 			return nil
 		}
-		return unlessMissing(err)
+		return ignore.NotExist(err)
 	}
 	dir := filepath.Join(l.DataDir, "secrets")
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
-		if unlessMissing(err) != nil {
+		if ignore.NotExist(err) != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
 		return add(filepath.Join(dir, name))
@@ -66,13 +67,6 @@ func secretFiles(l *config.Loaded) (secrets []string, _ error) {
 		err = errors.Join(err, add(l.TLS.JoinTokenFile))
 	}
 	return secrets, err
-}
-
-func unlessMissing(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }
 
 // unitVariables returns the variables that systemd's units get beside a configuration file. It fails

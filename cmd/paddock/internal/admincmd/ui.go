@@ -24,10 +24,7 @@ The link works once, within 5 minutes.`,
 			if e, ok := errors.AsType[*client.Error](err); ok && e.Code == fault.NotFound.Name {
 				return &fault.Error{Code: fault.NotFound, Message: "the master serves no web console", Remedy: "set console.enabled to true, or upgrade the master"}
 			}
-			if err != nil {
-				return err
-			}
-			return a.Show(link, func(w io.Writer) { cli.Printf(w, "%s\n", link.URL) })
+			return a.ShowResult(link, err, func(w io.Writer) { cli.Printf(w, "%s\n", link.URL) })
 		}),
 	}
 }

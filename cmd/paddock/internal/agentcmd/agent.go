@@ -64,10 +64,7 @@ are replaced. The key is a placeholder; the real one is added outside the sandbo
 					return err
 				}
 				agent, err := flags.add(c.Context(), a, api, name)
-				if err != nil {
-					return err
-				}
-				return a.Show(agent, func(io.Writer) { cli.Printf(a.Stderr, "agent added: %s %s\n", agent.Name, agent.Version) })
+				return a.ShowResult(agent, err, func(io.Writer) { cli.Printf(a.Stderr, "agent added: %s %s\n", agent.Name, agent.Version) })
 			})
 		},
 	}

@@ -4,7 +4,6 @@ package agentcmd
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"strconv"
 
@@ -34,15 +33,7 @@ func (r resource[T]) command(a *cli.App) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithWorkspaces(func(api *workspaces.Client) error {
 				list, err := r.list(api, c.Context())
-				if err != nil {
-					return err
-				}
-				return a.Show(list, func(w io.Writer) {
-					fmt.Fprintln(w, r.header)
-					for _, item := range list {
-						r.row(w, item)
-					}
-				})
+				return a.ShowResult(list, err, cli.Table(r.header, list, r.row))
 			})
 		},
 	}, &cobra.Command{

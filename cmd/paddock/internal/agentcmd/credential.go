@@ -42,10 +42,7 @@ encrypted, is sent only to that host, and never enters a sandbox. Read access is
 					return err
 				}
 				credential, err := api.PutCredential(c.Context(), args[0], r)
-				if err != nil {
-					return err
-				}
-				return a.Show(credential, func(io.Writer) { cli.Printf(a.Stderr, "credential added: %s\n", credential.Name) })
+				return a.ShowResult(credential, err, func(io.Writer) { cli.Printf(a.Stderr, "credential added: %s\n", credential.Name) })
 			})
 		},
 	}

@@ -4,6 +4,7 @@ package cli
 
 import (
 	"cmp"
+	"crypto/tls"
 	"io"
 	"os"
 	"path/filepath"
@@ -121,4 +122,18 @@ func (a *App) WithClient(do func(*client.Client) error) error {
 // CertsDir returns the directory of the certificates that the cloud role generates.
 func CertsDir(cfg config.Config) certs.Dir {
 	return certs.Dir(filepath.Join(cfg.DataDir, "secrets", "control"))
+}
+
+// CAFile returns the CA file from the flag or the environment, or else the one that a server saved.
+func (a *App) CAFile(saved string) string {
+	return cmp.Or(flagOrEnv(a.caFile, "PADDOCK_CA_FILE"), saved)
+}
+
+// trust returns the TLS configuration for address, or nil for the default one.
+func (a *App) trust(address, savedCAFile string) (*tls.Config, error) {
+	file := a.CAFile(savedCAFile)
+	if file == "" || !strings.HasPrefix(strings.ToLower(address), "https://") {
+		return nil, nil
+	}
+	return client.TrustCA(file)
 }

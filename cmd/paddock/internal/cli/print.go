@@ -152,6 +152,24 @@ func (a *App) Show(v any, table func(w io.Writer)) error {
 	return w.Flush()
 }
 
+// ShowResult is Show for the result of a call. It returns err instead if that is not nil.
+func (a *App) ShowResult(v any, err error, table func(w io.Writer)) error {
+	if err != nil {
+		return err
+	}
+	return a.Show(v, table)
+}
+
+// Table returns the table function that prints header, and then calls row for each item.
+func Table[T any](header string, items []T, row func(w io.Writer, item T)) func(io.Writer) {
+	return func(w io.Writer) {
+		fmt.Fprintln(w, header)
+		for _, item := range items {
+			row(w, item)
+		}
+	}
+}
+
 // printError prints an error's message, cause and remedy.
 func (a *App) printError(err error) {
 	d := fault.DetailOf(err)

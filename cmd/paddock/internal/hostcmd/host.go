@@ -22,10 +22,7 @@ usage, quota and labels.`,
 		Example: "  paddock host list -o wide",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			all, err := api.ListHosts(c.Context())
-			if err != nil {
-				return err
-			}
-			return a.Show(all, func(w io.Writer) { printHosts(a, w, all) })
+			return a.ShowResult(all, err, func(w io.Writer) { printHosts(a, w, all) })
 		}),
 	}
 	info := &cobra.Command{
@@ -33,10 +30,7 @@ usage, quota and labels.`,
 		Example: "  paddock host info $host",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			h, err := api.GetHost(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(h, func(w io.Writer) { printHost(w, h) })
+			return a.ShowResult(h, err, func(w io.Writer) { printHost(w, h) })
 		}),
 	}
 	c.AddCommand(list, info, cordonCommand(a, true), cordonCommand(a, false), drainCommand(a), labelCommand(a), quotaCommand(a), removeCommand(a),

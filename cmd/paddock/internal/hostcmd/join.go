@@ -97,10 +97,7 @@ also sets up the service.`,
 				return err
 			}
 			joined, err := enroll.Join(c.Context(), enroll.Options{Master: args[0], Token: secret, HostID: l.Cubelet.NodeID, DataDir: l.DataDir, CAFile: l.TLS.CAFile})
-			if err != nil {
-				return err
-			}
-			return a.Show(joined, func(w io.Writer) {
+			return a.ShowResult(joined, err, func(w io.Writer) {
 				cli.Printf(a.Stderr, "Host %s has joined. Run `paddock cubelet` with this configuration:\n", joined.HostID)
 				cli.Printf(w, "data_dir: %q\ntls:\n  enabled: true\nmaster:\n  addr: %q\ncubelet:\n  node_id: %q\n  host_ip: %q\n  listen: %q\n",
 					l.DataDir, joined.Master, joined.HostID, joined.LocalIP, net.JoinHostPort(joined.LocalIP, "9999"))

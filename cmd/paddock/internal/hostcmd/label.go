@@ -32,10 +32,7 @@ override cubelet.labels and persist when the host registers again.`,
 			}
 			return a.WithClient(func(api *client.Client) error {
 				h, err := api.LabelHost(c.Context(), args[0], r)
-				if err != nil {
-					return err
-				}
-				return a.Show(h, func(w io.Writer) { cli.Printf(w, "labels:\t%s\n", cli.FormatLabels(h.Labels)) })
+				return a.ShowResult(h, err, func(w io.Writer) { cli.Printf(w, "labels:\t%s\n", cli.FormatLabels(h.Labels)) })
 			})
 		},
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 	"github.com/paddock-dev/paddock/internal/rootfs/blobcache"
 	"github.com/paddock-dev/paddock/internal/rootfs/source"
@@ -161,7 +162,7 @@ func (b *buildOptions) run(ctx context.Context, scratch string) (res rootfs.Resu
 			return res, fault.Wrap(fault.InvalidInput, err, "directory of --receipt")
 		}
 		receipt = f.Name()
-		defer func() { err = errors.Join(err, f.Close(), cli.RemoveIfExists(receipt)) }()
+		defer func() { err = errors.Join(err, f.Close(), ignore.NotExist(os.Remove(receipt))) }()
 		if res, err = im.WriteTo(ctx, image); err != nil {
 			return res, err
 		}

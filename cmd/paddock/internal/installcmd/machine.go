@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/input"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // machine is what the commands act on. Tests replace its parts.
@@ -105,7 +106,7 @@ func readOptional(path string) ([]byte, error) {
 // replaceFile writes the whole file or nothing. Nil content removes it.
 func replaceFile(path string, content []byte, mode fs.FileMode) error {
 	if content == nil {
-		return cli.RemoveIfExists(path)
+		return ignore.NotExist(os.Remove(path))
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target

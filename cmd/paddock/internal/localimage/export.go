@@ -81,7 +81,7 @@ func download(ctx context.Context, a *cli.App, api *client.Client, template, nam
 	defer archive.Close()
 	progress := cli.NewTransfer(a.Stderr, "exporting", size)
 	defer progress.End()
-	body := &watchedReader{r: io.TeeReader(archive, progress)}
+	body := &cli.WatchedReader{From: io.TeeReader(archive, progress)}
 	err = save(body)
 	_, local := errors.AsType[*fs.PathError](err)
 	switch {
@@ -89,7 +89,7 @@ func download(ctx context.Context, a *cli.App, api *client.Client, template, nam
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case local && body.failure() == nil:
+	case local && body.Failure() == nil:
 		return fault.Wrap(fault.DiskFull, err, "write the image")
 	}
 	return fault.Wrap(fault.PeerUnavailable, err, "download the image of template %s", template)

@@ -73,10 +73,10 @@ func spool(r io.Reader, what string) (_ *os.File, err error) {
 		return nil, noSpool(err)
 	}
 	limit := source.Limits{}.Filled().Compressed
-	body := &watchedReader{r: io.LimitReader(in, limit+1)}
+	body := &cli.WatchedReader{From: io.LimitReader(in, limit+1)}
 	switch n, err := io.Copy(f, body); {
-	case body.failure() != nil:
-		return nil, notAnArchive(what, "is truncated or damaged: "+body.failure().Error())
+	case body.Failure() != nil:
+		return nil, notAnArchive(what, "is truncated or damaged: "+body.Failure().Error())
 	case err != nil:
 		return nil, noSpool(err)
 	case n > limit:

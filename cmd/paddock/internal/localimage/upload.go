@@ -6,14 +6,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
@@ -168,34 +166,13 @@ func (b blob) put(ctx context.Context, api *client.Client, progress io.Writer) e
 		return err
 	}
 	defer r.Close()
-	body := &watchedReader{r: io.TeeReader(r, progress)}
+	body := &cli.WatchedReader{From: io.TeeReader(r, progress)}
 	_, err = api.PutUpload(ctx, b.digest, body, b.size)
-	switch local := body.failure(); {
+	switch local := body.Failure(); {
 	case err != nil && local != nil:
 		return local // the HTTP client reports it as a broken connection
 	case fault.Of(err) == fault.ChecksumMismatch:
 		return &fault.Error{Code: fault.LayerDigest, Message: "layer " + b.digest + " does not match its digest", Remedy: "the local image is damaged: save or copy it again"}
 	}
 	return err
-}
-
-// watchedReader records why reading failed. An HTTP client reads in a goroutine of its own.
-type watchedReader struct {
-	r   io.Reader
-	err atomic.Pointer[error]
-}
-
-func (w *watchedReader) Read(p []byte) (int, error) {
-	n, err := w.r.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		w.err.Store(&err)
-	}
-	return n, err
-}
-
-func (w *watchedReader) failure() error {
-	if err := w.err.Load(); err != nil {
-		return *err
-	}
-	return nil
 }

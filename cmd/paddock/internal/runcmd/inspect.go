@@ -3,7 +3,6 @@ package runcmd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -38,13 +37,10 @@ func listCommand(a *cli.App) *cobra.Command {
 					}
 					runs = append(runs, run)
 				}
-				return a.Show(runs, func(w io.Writer) {
-					fmt.Fprintln(w, "RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tPROMPT")
-					for _, r := range runs {
-						cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.ID, formatStatus(r), r.Delivery.State, cmp.Or(r.Agent, r.ExecutorID),
-							r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, abbreviate(cli.OneLine(r.Prompt), 50))
-					}
-				})
+				return a.Show(runs, cli.Table("RUN_ID\tSTATUS\tREVISION\tAGENT\tTOKENS\tCREATED_AT\tPROMPT", runs, func(w io.Writer, r workspaces.Run) {
+					cli.Printf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.ID, formatStatus(r), r.Delivery.State, cmp.Or(r.Agent, r.ExecutorID),
+						r.Usage.InputTokens+r.Usage.OutputTokens, r.CreatedAt, abbreviate(cli.OneLine(r.Prompt), 50))
+				}))
 			})
 		},
 	}

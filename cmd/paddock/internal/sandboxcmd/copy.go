@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -18,6 +17,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 func copyCommand(a *cli.App) *cobra.Command {
@@ -81,9 +81,9 @@ func upload(ctx context.Context, a *cli.App, api *client.Client, source, sandbox
 		}
 	}
 	defer in.Close()
-	local := &localReader{from: in}
+	local := &cli.WatchedReader{From: in}
 	resp, err := api.WriteFileWithOptions(ctx, sandboxID, target, local, o)
-	if localErr := local.failure(); localErr != nil {
+	if localErr := local.Failure(); localErr != nil {
 		return fault.Wrap(fault.InvalidInput, localErr, "source")
 	}
 	if err == nil && o.Mode != nil && *o.Mode != 0o644 && !resp.ModeSupported {
@@ -142,7 +142,7 @@ func saveFile(path string, mode *fs.FileMode, fill func(io.Writer) error) error 
 		err = targetError(os.Rename(part, path))
 	}
 	if err != nil {
-		return errors.Join(err, cli.RemoveIfExists(part))
+		return errors.Join(err, ignore.NotExist(os.Remove(part)))
 	}
 	return nil
 }
@@ -174,30 +174,8 @@ func targetError(err error) error {
 	return fault.Wrap(fault.InvalidInput, err, "target")
 }
 
-// localReader and localWriter record local I/O errors, which the client would otherwise report as
-// connection errors.
-type localReader struct {
-	from io.Reader
-	mu   sync.Mutex // after an early response the transport may still be reading
-	err  error
-}
-
-func (l *localReader) failure() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.err
-}
-
-func (l *localReader) Read(p []byte) (int, error) {
-	n, err := l.from.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrClosed) {
-		l.mu.Lock()
-		l.err = err
-		l.mu.Unlock()
-	}
-	return n, err
-}
-
+// localWriter records a local I/O error, which the client would otherwise report as a connection
+// error.
 type localWriter struct {
 	to  io.Writer
 	err error

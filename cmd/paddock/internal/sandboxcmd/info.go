@@ -33,9 +33,7 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 		cli.Printf(w, "volume:\t%s:%s\n", v.Name, v.Path)
 	}
 	printNetwork(w, s.Network)
-	if len(s.Ports) > 0 {
-		cli.Printf(w, "exposed_ports:\t%s\n", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))
-	}
+	cli.Field(w, "exposed_ports", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.Ports), "[]"), " ", ","))
 	switch e := s.StartExit; {
 	case e == nil:
 	case e.Code < 0:
@@ -45,20 +43,14 @@ func printSandbox(w io.Writer, s client.Sandbox) {
 	default:
 		cli.Printf(w, "start_command:\texited with status %d\n", e.Code)
 	}
-	if s.Reason != "" {
-		cli.Printf(w, "reason:\t%s\n", cli.OneLine(s.Reason))
-	}
+	cli.Field(w, "reason", cli.OneLine(s.Reason))
 }
 
 func printNetwork(w io.Writer, n *client.NetworkConfig) {
 	n = cmp.Or(n, &client.NetworkConfig{})
 	cli.Printf(w, "internet_access:\t%t\n", n.AllowInternetAccess != nil && *n.AllowInternetAccess)
-	if len(n.AllowOut) > 0 {
-		cli.Printf(w, "allow_out:\t%s\n", cli.JoinOrDash(n.AllowOut))
-	}
-	if len(n.DenyOut) > 0 {
-		cli.Printf(w, "deny_out:\t%s\n", cli.JoinOrDash(n.DenyOut))
-	}
+	cli.Field(w, "allow_out", strings.Join(n.AllowOut, ","))
+	cli.Field(w, "deny_out", strings.Join(n.DenyOut, ","))
 	cli.Printf(w, "public_traffic:\t%t\n", n.AllowPublicTraffic == nil || *n.AllowPublicTraffic)
 }
 
@@ -99,15 +91,9 @@ func metricsCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock sandbox metrics $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			list, err := api.GetSandboxUsage(c.Context(), args...)
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS")
-				for _, u := range list {
-					cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUMicros)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
-				}
-			})
+			return a.ShowResult(list, err, cli.Table("SANDBOX_ID\tCPU_S\tMEM_MIB\tDISK_MIB\tRX_KIB\tTX_KIB\tPROCESSES\tOOM_KILLS", list, func(w io.Writer, u client.SandboxUsage) {
+				cli.Printf(w, "%s\t%s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%d\n", u.SandboxID, strconv.FormatFloat(float64(u.CPUMicros)/1e6, 'f', 2, 64), u.MemBytes>>20, u.MemLimitBytes>>20, u.DiskBytes>>20, u.DiskLimitBytes>>20, u.RxBytes>>10, u.TxBytes>>10, u.Processes, u.OOMKills)
+			}))
 		}),
 	}
 }

@@ -92,10 +92,7 @@ restarts the timer. "never" disables the timeout, and 0 expires it immediately.`
 			}
 			return a.WithClient(func(api *client.Client) error {
 				s, err := api.SetSandboxTimeout(c.Context(), r)
-				if err != nil {
-					return err
-				}
-				return a.Show(s, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
+				return a.ShowResult(s, err, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
 			})
 		},
 	}
@@ -114,10 +111,7 @@ func refreshCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock sandbox refresh $id --duration 30m",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			s, err := api.RefreshSandbox(c.Context(), client.RefreshRequest{SandboxID: args[0], Duration: a.Seconds(d.Duration)})
-			if err != nil {
-				return err
-			}
-			return a.Show(s, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
+			return a.ShowResult(s, err, func(w io.Writer) { cli.Printf(w, "%v\n", formatExpiry(*s)) })
 		}),
 	}
 	c.Flags().Var(&d, "duration", "keep the sandbox running for at least this long from now, up to 1h (default: its idle timeout)")
@@ -148,10 +142,7 @@ replaces its previous value entirely.`,
 			}
 			return a.WithClient(func(api *client.Client) error {
 				s, err := api.UpdateSandbox(c.Context(), r)
-				if err != nil {
-					return err
-				}
-				return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
+				return a.ShowResult(s, err, func(w io.Writer) { printSandbox(w, *s) })
 			})
 		},
 	}

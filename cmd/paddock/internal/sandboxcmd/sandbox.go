@@ -3,8 +3,8 @@ package sandboxcmd
 
 import (
 	"context"
-	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,18 +24,10 @@ func Command(a *cli.App) *cobra.Command {
   paddock sandbox list --state PAUSED -l team=ml -o json`,
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := listSandboxes(c.Context(), a, api, q)
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				endLine := tenantColumn(w, list, func(s client.Sandbox) string { return s.Tenant })
-				fmt.Fprint(w, "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON")
-				endLine("TENANT")
-				for _, s := range list {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
-					endLine(s.Tenant)
-				}
-			})
+			const header = "SANDBOX_ID\tSTATUS\tTEMPLATE_ID\tHOST\tIP\tCREATED_AT\tREASON"
+			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Sandbox) string { return s.Tenant }, func(w io.Writer, s client.Sandbox) {
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.SandboxID, s.Status, s.TemplateID, s.HostID, s.SandboxIP, s.CreatedAt, cli.OneLine(s.Reason))
+			}))
 		}),
 	}
 	list.Flags().BoolVar(&q.All, "all", false, "include sandboxes that terminated within the last day")
@@ -48,10 +40,7 @@ func Command(a *cli.App) *cobra.Command {
 		Example: "  paddock sandbox info $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			s, err := api.GetSandbox(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(s, func(w io.Writer) { printSandbox(w, *s) })
+			return a.ShowResult(s, err, func(w io.Writer) { printSandbox(w, *s) })
 		}),
 	}
 	remove := &cobra.Command{
@@ -82,4 +71,19 @@ func listSandboxes(ctx context.Context, a *cli.App, api *client.Client, q client
 		}
 		q.Cursor = page.Next
 	}
+}
+
+// tenantTable is cli.Table for rows without a line break. If the rows belong to several tenants, it
+// adds a column for the tenant.
+func tenantTable[T any](header string, rows []T, tenantOf func(T) string, cells func(io.Writer, T)) func(io.Writer) {
+	mixed := slices.ContainsFunc(rows, func(row T) bool { return tenantOf(row) != tenantOf(rows[0]) })
+	if mixed {
+		header += "\tTENANT"
+	}
+	return cli.Table(header, rows, func(w io.Writer, row T) {
+		if cells(w, row); mixed {
+			cli.Printf(w, "\t%s", tenantOf(row))
+		}
+		cli.Printf(w, "\n")
+	})
 }

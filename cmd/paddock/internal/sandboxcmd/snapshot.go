@@ -1,7 +1,6 @@
 package sandboxcmd
 
 import (
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -23,10 +22,7 @@ func takeSnapshotCommand(a *cli.App) *cobra.Command {
 			}
 			return a.WithClient(func(api *client.Client) error {
 				s, err := api.CreateSnapshot(c.Context(), r)
-				if err != nil {
-					return err
-				}
-				return a.Show(s, func(w io.Writer) {
+				return a.ShowResult(s, err, func(w io.Writer) {
 					cli.Printf(w, "%v\n", s.SnapshotID)
 					cli.Printf(a.Stderr, "saved on %s, %d MiB\n", s.HostID, s.SizeBytes>>20)
 				})
@@ -80,18 +76,10 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock snapshot list --sandbox $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListSnapshots(c.Context(), of)
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				endLine := tenantColumn(w, list, func(s client.Snapshot) string { return s.Tenant })
-				fmt.Fprint(w, "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tERROR")
-				endLine("TENANT")
-				for _, s := range list {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
-					endLine(s.Tenant)
-				}
-			})
+			const header = "SNAPSHOT_ID\tSTATUS\tNAME\tSANDBOX_ID\tTEMPLATE_ID\tHOST\tHAS_MEMORY\tSIZE_MIB\tCREATED_AT\tERROR"
+			return a.ShowResult(list, err, tenantTable(header, list, func(s client.Snapshot) string { return s.Tenant }, func(w io.Writer, s client.Snapshot) {
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%t\t%d\t%s\t%s", s.SnapshotID, s.Status, s.Name, s.SandboxID, s.TemplateID, s.HostID, s.Memory, s.SizeBytes>>20, s.CreatedAt, cli.OneLine(s.Error))
+			}))
 		}),
 	}
 	list.Flags().StringVar(&of, "sandbox", "", "filter by sandbox ID")
@@ -100,14 +88,9 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock snapshot info $snapshot",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			s, err := api.GetSnapshot(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(s, func(w io.Writer) {
+			return a.ShowResult(s, err, func(w io.Writer) {
 				cli.Printf(w, "snapshot_id:\t%s\nname:\t%s\nstatus:\t%s\nsandbox_id:\t%s\ntemplate_id:\t%s\nhost:\t%s\ndriver:\t%s\nmemory:\t%t\nsize:\t%d MiB\ncreated_at:\t%s\n", s.SnapshotID, s.Name, s.Status, s.SandboxID, s.TemplateID, s.HostID, s.Driver, s.Memory, s.SizeBytes>>20, s.CreatedAt)
-				if s.Error != "" {
-					cli.Printf(w, "error:\t%s\n", cli.OneLine(s.Error))
-				}
+				cli.Field(w, "error", cli.OneLine(s.Error))
 			})
 		}),
 	}

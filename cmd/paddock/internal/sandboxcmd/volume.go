@@ -34,10 +34,7 @@ func volumeCreateCommand(a *cli.App) *cobra.Command {
 			}
 			return a.WithClient(func(api *client.Client) error {
 				v, err := api.CreateVolume(c.Context(), client.VolumeCreateRequest{Name: args[0], SizeBytes: n})
-				if err != nil {
-					return err
-				}
-				return a.Show(v, func(w io.Writer) { cli.Printf(w, "%s\n", v.Name) })
+				return a.ShowResult(v, err, func(w io.Writer) { cli.Printf(w, "%s\n", v.Name) })
 			})
 		},
 	}
@@ -51,18 +48,10 @@ func volumeListCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock volume list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListVolumes(c.Context())
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				endLine := tenantColumn(w, list, func(v client.NamedVolume) string { return v.Tenant })
-				fmt.Fprint(w, "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT")
-				endLine("TENANT")
-				for _, v := range list {
-					cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
-					endLine(v.Tenant)
-				}
-			})
+			const header = "NAME\tSTATUS\tMIB\tHOST\tSANDBOX_ID\tCREATED_AT"
+			return a.ShowResult(list, err, tenantTable(header, list, func(v client.NamedVolume) string { return v.Tenant }, func(w io.Writer, v client.NamedVolume) {
+				cli.Printf(w, "%s\t%s\t%d\t%s\t%s\t%s", v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.SandboxID), v.CreatedAt)
+			}))
 		}),
 	}
 }
@@ -73,10 +62,7 @@ func volumeInfoCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock volume info data",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			v, err := api.GetVolume(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(v, func(w io.Writer) {
+			return a.ShowResult(v, err, func(w io.Writer) {
 				cli.Printf(w, "name:\t%s\nstatus:\t%s\nsize:\t%d MiB\nhost:\t%s\nvolume_id:\t%s\nsandbox_id:\t%s\ncreated_at:\t%s\n",
 					v.Name, v.Status, v.SizeBytes>>20, cli.OrDash(v.HostID), cli.OrDash(v.VolumeID), cli.OrDash(v.SandboxID), v.CreatedAt)
 			})

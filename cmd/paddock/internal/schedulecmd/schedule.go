@@ -251,10 +251,7 @@ retained for as long as the sandbox is listed.`,
 		Example: "  paddock schedule show $id",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			list, err := api.ListDecisions(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
+			return a.ShowResult(list, err, func(w io.Writer) {
 				for i, d := range list {
 					if i > 0 {
 						fmt.Fprintln(w)

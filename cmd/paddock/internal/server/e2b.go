@@ -40,14 +40,6 @@ func (p *process) e2bHandler() (_ http.Handler, err error) {
 	return p.e2b, err
 }
 
-// e2bOnProxy returns what the proxy serves at api.DOMAIN, or nil for nothing.
-func (p *process) e2bOnProxy() (h http.Handler, err error) {
-	if p.cfg.E2B.OnProxy {
-		h, err = p.e2bHandler()
-	}
-	return h, err
-}
-
 func (p *process) openE2B(l net.Listener) error {
 	h, err := p.e2bHandler()
 	if err == nil {

@@ -3,6 +3,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/hostgrpc"
+	"github.com/paddock-dev/paddock/internal/cubemaster"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master"
@@ -375,11 +377,13 @@ func (p *process) openCubelet(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-func (p *process) openProxy(l net.Listener) error {
+func (p *process) openProxy(l net.Listener) (err error) {
 	log := p.log.With("role", "proxy")
-	api, err := p.e2bOnProxy()
-	if err != nil {
-		return err
+	var api http.Handler // served at api.DOMAIN
+	if p.cfg.E2B.OnProxy {
+		if api, err = p.e2bHandler(); err != nil {
+			return err
+		}
 	}
 	p.proxyAddr = l.Addr().String()
 	master := cubeapi.NewHostClient(p.cfg.Master.Addr, p.cfg.Auth.HostToken.Reveal()).WithTLS(p.controlKeys.ClientTLS())
@@ -395,4 +399,17 @@ func (p *process) openProxy(l net.Listener) error {
 	}
 	p.parts = append(p.parts, serve.Named{Name: "proxy", Service: x}, serve.Named{Name: "proxy.http", Service: server})
 	return nil
+}
+
+// openCubeMaster serves cubemastercli on l, which is nil unless cubemaster.listen is set.
+func (p *process) openCubeMaster(ctx context.Context, l net.Listener) {
+	if l == nil {
+		return
+	}
+	log := p.log.With("role", "cubemaster")
+	key := cmp.Or(p.cfg.CubeMaster.APIKey, p.cfg.Auth.APIKey)
+	h := cubemaster.New(cubemaster.Deps{TLS: p.controlKeys, MasterURL: p.cfg.Master.Addr, APIKey: key.Reveal(), Log: log, Metrics: p.metrics})
+	p.parts = append(p.parts, serve.Named{Name: "cubemaster.http", Service: serve.HTTPOn(l, log, h)})
+	log.WarnContext(ctx, "cubemaster.listen is set: every user and process on this machine can manage sandboxes, templates and hosts without a key",
+		slog.String("address", l.Addr().String()))
 }

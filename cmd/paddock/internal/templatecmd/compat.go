@@ -26,10 +26,7 @@ the current version for a template whose version is unknown.`,
 				return err
 			}
 			report, err := api.GetCompatReport(c.Context())
-			if err != nil {
-				return err
-			}
-			return a.Show(report, func(w io.Writer) { printCompat(w, report) })
+			return a.ShowResult(report, err, func(w io.Writer) { printCompat(w, report) })
 		}),
 	}
 	c.Flags().StringVar(&adopt, "adopt", "", "record the current guest version for this template (ID or alias), whose version is unknown")

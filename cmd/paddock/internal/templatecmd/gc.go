@@ -19,10 +19,7 @@ and the artifact store. The master does this periodically; this command does it 
 		Example: "  paddock tpl gc --dry-run",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			resp, err := api.GC(c.Context(), r)
-			if err != nil {
-				return err
-			}
-			return a.Show(resp, func(w io.Writer) {
+			return a.ShowResult(resp, err, func(w io.Writer) {
 				fmt.Fprintln(w, "ARTIFACT_ID\tSTATUS\tBYTES\tUNUSED_SINCE\tHOSTS")
 				for _, one := range resp.Artifacts {
 					cli.Printf(w, "%s\t%s\t%d\t%s\t%s\n", one.ArtifactID, one.Status, one.SizeBytes, one.UnusedSince, cli.JoinOrDash(one.Hosts))

@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/imagecmd"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/rootfs"
 )
 
@@ -48,7 +49,7 @@ func saveReceipt(path string, body []byte) (err error) {
 	if err != nil {
 		return fault.Wrap(fault.InvalidInput, err, "directory of --out")
 	}
-	defer func() { err = errors.Join(err, cli.RemoveIfExists(f.Name())) }()
+	defer func() { err = errors.Join(err, ignore.NotExist(os.Remove(f.Name()))) }()
 	_, err = f.Write(body)
 	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
 		return fault.Wrap(fault.DiskFull, err, "--out")

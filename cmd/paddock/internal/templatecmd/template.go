@@ -10,6 +10,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
+	"github.com/paddock-dev/paddock/cmd/paddock/internal/localimage"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
@@ -22,10 +23,7 @@ func Command(a *cli.App) *cobra.Command {
 		Example: "  paddock tpl alias $template stable",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
 			t, err := api.SetTemplateAlias(c.Context(), args[0], strings.Join(args[1:], ""))
-			if err != nil {
-				return err
-			}
-			return a.Show(t, func(w io.Writer) { printTemplate(w, t) })
+			return a.ShowResult(t, err, func(w io.Writer) { printTemplate(w, t) })
 		}),
 	}
 	c.AddCommand(buildCommand(a), fromImageCommand(a), starterCommand(a), createCommand(a), renderCommand(a), jobCommand(a, "status", "Show a job's status", false), jobCommand(a, "watch", "Follow a job until it finishes", true), listCommand(a), infoCommand(a), receiptCommand(a), exportCommand(a), redoCommand(a), mergeCommand(a), deleteCommand(a), gcCommand(a), compatCommand(a), alias, logsCommand(a), cancelCommand(a), CommitCommand(a),
@@ -130,10 +128,7 @@ func infoCommand(a *cli.App) *cobra.Command {
 					get = api.GetTemplateWithRequest
 				}
 				t, err := get(c.Context(), name)
-				if err != nil {
-					return err
-				}
-				return a.Show(t, func(w io.Writer) {
+				return a.ShowResult(t, err, func(w io.Writer) {
 					printTemplate(w, t)
 					if request {
 						printRequest(w, t.CreateRequest)
@@ -150,4 +145,31 @@ func infoCommand(a *cli.App) *cobra.Command {
 func printRequest(w io.Writer, v any) {
 	fmt.Fprintln(w, "\nrequest:")
 	_ = cli.WriteJSON(w, v, "  ") // v was decoded from JSON
+}
+
+func shareCommand(a *cli.App, name, short string, shared bool) *cobra.Command {
+	return &cobra.Command{
+		Use: name + " TEMPLATE", Short: short, Args: cli.Args(1, 1),
+		Example: "  paddock tpl " + name + " app",
+		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, args []string) error {
+			t, err := api.ShareTemplate(c.Context(), args[0], shared)
+			return a.ShowResult(t, err, func(w io.Writer) { printTemplate(w, t) })
+		}),
+	}
+}
+
+func exportCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "export TEMPLATE DESTINATION", Short: "Write a template as an OCI image", Args: cli.Args(2, 2),
+		Long: `Write a template's files and configuration, without Paddock's guest agent, as an image of one layer.
+
+DESTINATION is oci:DIR[:TAG] for an OCI layout, docker-archive:FILE[:NAME[:TAG]] for a tar archive,
+or - for that archive on standard output. It must not exist. The archive is both an OCI layout and
+the output of "docker save". NAME defaults to the template's alias or ID, and TAG to latest.`,
+		Example: `  paddock tpl export app oci:app-image
+  paddock tpl export app - | docker load`,
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithClient(func(api *client.Client) error { return localimage.Export(c.Context(), a, api, args[0], args[1]) })
+		},
+	}
 }

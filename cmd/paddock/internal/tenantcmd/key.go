@@ -2,7 +2,6 @@ package tenantcmd
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -74,12 +73,9 @@ func keyListCommand(a *cli.App) *cobra.Command {
 			slices.SortStableFunc(list, func(x, y client.Key) int {
 				return cmp.Or(strings.Compare(x.Tenant, y.Tenant), strings.Compare(x.CreatedAt, y.CreatedAt))
 			})
-			return a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "ID\tTENANT\tROLE\tSTATUS\tNAME\tCREATED_AT\tEXPIRES_AT")
-				for _, k := range list {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.ID, k.Tenant, k.Role, k.Status, cli.OrDash(k.Name), k.CreatedAt, cli.OrDash(k.ExpiresAt))
-				}
-			})
+			return a.Show(list, cli.Table("ID\tTENANT\tROLE\tSTATUS\tNAME\tCREATED_AT\tEXPIRES_AT", list, func(w io.Writer, k client.Key) {
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.ID, k.Tenant, k.Role, k.Status, cli.OrDash(k.Name), k.CreatedAt, cli.OrDash(k.ExpiresAt))
+			}))
 		}),
 	}
 	c.Flags().StringVar(&tenant, "tenant", "", "list only this tenant's keys")

@@ -42,10 +42,7 @@ func createCommand(a *cli.App) *cobra.Command {
 			}
 			return a.WithClient(func(api *client.Client) error {
 				t, err := api.CreateTenant(c.Context(), client.TenantCreateRequest{Name: args[0], Grants: new(client.TenantGrants(grants)), Quota: client.TenantQuota(quota)})
-				if err != nil {
-					return err
-				}
-				return a.Show(t, func(w io.Writer) { cli.Printf(w, "%s\n", t.Name) })
+				return a.ShowResult(t, err, func(w io.Writer) { cli.Printf(w, "%s\n", t.Name) })
 			})
 		},
 	}
@@ -59,19 +56,13 @@ func listCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock tenant list",
 		RunE: a.RunWithClient(func(c *cobra.Command, api *client.Client, _ []string) error {
 			list, err := api.ListTenants(c.Context())
-			if err != nil {
-				return err
-			}
-			return a.Show(list, func(w io.Writer) {
-				fmt.Fprintln(w, "NAME\tGRANTS\tMAX_SANDBOXES\tMAX_CPU\tMAX_MEMORY\tMAX_DISK\tMAX_CREATES_PER_SECOND")
-				for _, t := range list {
-					cli.Printf(w, "%s\t%s", displayName(t), formatGrants(t.Grants))
-					for _, l := range limits {
-						cli.Printf(w, "\t%s", l.show(t.Quota))
-					}
-					fmt.Fprintln(w)
+			return a.ShowResult(list, err, cli.Table("NAME\tGRANTS\tMAX_SANDBOXES\tMAX_CPU\tMAX_MEMORY\tMAX_DISK\tMAX_CREATES_PER_SECOND", list, func(w io.Writer, t client.Tenant) {
+				cli.Printf(w, "%s\t%s", displayName(t), formatGrants(t.Grants))
+				for _, l := range limits {
+					cli.Printf(w, "\t%s", l.show(t.Quota))
 				}
-			})
+				fmt.Fprintln(w)
+			}))
 		}),
 	}
 }

@@ -27,10 +27,7 @@ func createCommand(a *cli.App) *cobra.Command {
 			return err
 		}
 		w, err := wait.finish(ctx, api, change)
-		if err != nil {
-			return err
-		}
-		return a.Show(w, func(out io.Writer) { cli.Printf(out, "%s\n", w.ID) })
+		return a.ShowResult(w, err, func(out io.Writer) { cli.Printf(out, "%s\n", w.ID) })
 	})
 	return c
 }

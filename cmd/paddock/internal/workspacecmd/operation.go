@@ -17,15 +17,9 @@ func operationCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace operation list site",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 			all, names, err := listByProject(ctx, api, args, api.ListOperations)
-			if err != nil {
-				return err
-			}
-			return a.Show(all, func(w io.Writer) {
-				cli.Printf(w, "ID\tPROJECT\tWORKSPACE\tKIND\tSTATE\tSTEP\tREASON\tUPDATED\n")
-				for _, o := range all {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", o.ID, names[o.ProjectID], cli.OrDash(o.WorkspaceID), o.Kind, o.State, o.Step, cli.OrDash(o.ErrorCode), o.UpdatedAt)
-				}
-			})
+			return a.ShowResult(all, err, cli.Table("ID\tPROJECT\tWORKSPACE\tKIND\tSTATE\tSTEP\tREASON\tUPDATED", all, func(w io.Writer, o workspaces.Operation) {
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", o.ID, names[o.ProjectID], cli.OrDash(o.WorkspaceID), o.Kind, o.State, o.Step, cli.OrDash(o.ErrorCode), o.UpdatedAt)
+			}))
 		}),
 	}
 	info := &cobra.Command{
@@ -33,10 +27,7 @@ func operationCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace operation info $operation",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 			o, err := api.GetOperation(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(o, func(w io.Writer) {
+			return a.ShowResult(o, err, func(w io.Writer) {
 				printOperation(w, o)
 				printFailure(w, reportedFailure(ctx, api, o))
 			})
@@ -62,10 +53,7 @@ func awaitCommand(a *cli.App, c *cobra.Command, get func(*workspaces.Client, con
 		if err == nil {
 			o, err = wait.wait(ctx, api, o)
 		}
-		if err != nil {
-			return err
-		}
-		return a.Show(o, func(w io.Writer) { cli.Printf(w, "%s %s\n", o.ID, o.State) })
+		return a.ShowResult(o, err, func(w io.Writer) { cli.Printf(w, "%s %s\n", o.ID, o.State) })
 	})
 	return c
 }

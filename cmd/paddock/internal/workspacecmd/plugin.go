@@ -16,10 +16,7 @@ import (
 func pluginCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{Use: "plugin", Short: "Publish plugins, and select those that Workspaces install"}
 	selected := func(s workspaces.PluginSelection, err error) error {
-		if err != nil {
-			return err
-		}
-		return a.Show(s, func(w io.Writer) { printPlugins(w, s.Items, s) })
+		return a.ShowResult(s, err, func(w io.Writer) { printPlugins(w, s.Items, s) })
 	}
 	c.AddCommand(listPluginsCommand(a), publishCommand(a), &cobra.Command{
 		Use: "select PLUGIN VERSION", Short: "Install a plugin in the tenant's Workspaces, in the background (administrators)", Args: cli.Args(2, 2),
@@ -111,10 +108,7 @@ and --sha256.`,
 			if err == nil {
 				p, err = api.PublishPlugin(ctx, p)
 			}
-			if err != nil {
-				return err
-			}
-			return a.Show(p, func(w io.Writer) { cli.Printf(w, "%s %s\n", p.Identifier, p.PluginVersion) })
+			return a.ShowResult(p, err, func(w io.Writer) { cli.Printf(w, "%s %s\n", p.Identifier, p.PluginVersion) })
 		}),
 	}
 	f := c.Flags()

@@ -19,15 +19,9 @@ func projectCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace project list",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, _ []string) error {
 			all, err := api.ListProjects(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Show(all, func(w io.Writer) {
-				cli.Printf(w, "ID\tNAME\tREPOSITORY\tBRANCH\tSTATE\tCREATED\n")
-				for _, p := range all {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", p.ID, p.Name, p.RepositoryURL, p.DefaultBranch, p.State, p.CreatedAt)
-				}
-			})
+			return a.ShowResult(all, err, cli.Table("ID\tNAME\tREPOSITORY\tBRANCH\tSTATE\tCREATED", all, func(w io.Writer, p workspaces.Project) {
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", p.ID, p.Name, p.RepositoryURL, p.DefaultBranch, p.State, p.CreatedAt)
+			}))
 		}),
 	}
 	info := &cobra.Command{
@@ -35,10 +29,7 @@ func projectCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace project info site",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 			p, err := findProject(ctx, api, args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(p, func(w io.Writer) {
+			return a.ShowResult(p, err, func(w io.Writer) {
 				field(w, "id", p.ID)
 				field(w, "name", p.Name)
 				field(w, "repository", p.RepositoryURL)
@@ -76,10 +67,7 @@ func createProjectCommand(a *cli.App) *cobra.Command {
 		if _, err = wait.wait(ctx, api, change.Operation); err == nil {
 			p, err = api.GetProject(ctx, p.ID)
 		}
-		if err != nil {
-			return err
-		}
-		return a.Show(p, func(w io.Writer) { cli.Printf(w, "%s\n", p.ID) })
+		return a.ShowResult(p, err, func(w io.Writer) { cli.Printf(w, "%s\n", p.ID) })
 	})
 	return c
 }

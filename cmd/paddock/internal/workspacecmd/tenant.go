@@ -24,10 +24,7 @@ that tenant: a key in the setting workspace_api.keys, or a JWT with the slug as 
 		Example: "  paddock workspace tenant create acme --name 'Acme Inc.' --api-key $acme_key",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 			t, err := api.CreateTenant(ctx, args[0], cmp.Or(name, args[0]))
-			if err != nil {
-				return err
-			}
-			return a.Show(t, func(w io.Writer) { cli.Printf(w, "%s\n", t.ID) })
+			return a.ShowResult(t, err, func(w io.Writer) { cli.Printf(w, "%s\n", t.ID) })
 		}),
 	}
 	create.Flags().StringVar(&name, "name", "", "display name (default: the slug)")
@@ -36,10 +33,7 @@ that tenant: a key in the setting workspace_api.keys, or a JWT with the slug as 
 		Example: "  paddock workspace tenant info",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, _ []string) error {
 			t, err := api.GetTenant(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Show(t, func(w io.Writer) {
+			return a.ShowResult(t, err, func(w io.Writer) {
 				field(w, "id", t.ID)
 				field(w, "slug", t.Slug)
 				field(w, "name", t.Name)
@@ -58,10 +52,7 @@ func memberCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace member list",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, _ []string) error {
 			all, err := api.ListMembers(ctx)
-			if err != nil {
-				return err
-			}
-			return a.Show(all, func(w io.Writer) { printMembers(w, all...) })
+			return a.ShowResult(all, err, func(w io.Writer) { printMembers(w, all...) })
 		}),
 	}
 	var role string

@@ -55,15 +55,9 @@ func listCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace list",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 			all, names, err := listByProject(ctx, api, args, api.ListWorkspaces)
-			if err != nil {
-				return err
-			}
-			return a.Show(all, func(w io.Writer) {
-				cli.Printf(w, "ID\tPROJECT\tTITLE\tKIND\tBRANCH\tSTATE\tSANDBOX\tCREATED\n")
-				for _, v := range all {
-					cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", v.ID, names[v.ProjectID], v.Title, v.Kind, v.BaseRef, v.ObservedState, cli.OrDash(v.SandboxID), v.CreatedAt)
-				}
-			})
+			return a.ShowResult(all, err, cli.Table("ID\tPROJECT\tTITLE\tKIND\tBRANCH\tSTATE\tSANDBOX\tCREATED", all, func(w io.Writer, v workspaces.Workspace) {
+				cli.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", v.ID, names[v.ProjectID], v.Title, v.Kind, v.BaseRef, v.ObservedState, cli.OrDash(v.SandboxID), v.CreatedAt)
+			}))
 		}),
 	}
 }
@@ -74,10 +68,7 @@ func infoCommand(a *cli.App) *cobra.Command {
 		Example: "  paddock workspace info site/experiment",
 		RunE: withAPI(a, func(ctx context.Context, api *workspaces.Client, args []string) error {
 			v, err := findWorkspace(ctx, api, args[0])
-			if err != nil {
-				return err
-			}
-			return a.Show(v, func(w io.Writer) { printWorkspace(w, v) })
+			return a.ShowResult(v, err, func(w io.Writer) { printWorkspace(w, v) })
 		}),
 	}
 }
