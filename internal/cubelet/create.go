@@ -24,12 +24,10 @@ func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error
 		s, owner, err := c.admit(e)
 		if pending := (*evictionPending)(nil); errors.As(err, &pending) {
 			// A warm sandbox holds the last free address; wait for its eviction.
-			select {
-			case <-pending.evicted.removed:
-				continue
-			case <-ctx.Done():
-				return nil, ctx.Err()
+			if err := waitFor(ctx, pending.evicted.removed); err != nil {
+				return nil, err
 			}
+			continue
 		}
 		if err != nil {
 			c.metrics.rejected.WithLabelValues(fault.Of(err).Name).Inc()
@@ -37,12 +35,10 @@ func (c *Cubelet) Create(ctx context.Context, e journal.Entry) (*Instance, error
 		}
 		if s.cleaningUp(c) {
 			// Wait for the cleanup of a failed create with the same ID, then retry.
-			select {
-			case <-s.removed:
-				continue
-			case <-ctx.Done():
-				return nil, ctx.Err()
+			if err := waitFor(ctx, s.removed); err != nil {
+				return nil, err
 			}
+			continue
 		}
 		if owner {
 			c.startCreate(ctx, s)
@@ -128,15 +124,13 @@ func (c *Cubelet) finishCreate(ctx context.Context, s *Instance, err error) {
 
 // awaitCreate waits for the create of s and, if it failed, for its cleanup.
 func (c *Cubelet) awaitCreate(ctx context.Context, s *Instance) error {
-	select {
-	case <-s.started:
-	case <-ctx.Done():
+	if err := waitFor(ctx, s.started); err != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if s.waiters--; s.waiters == 0 && s.state == starting {
 			s.abort(errAbandoned)
 		}
-		return ctx.Err()
+		return err
 	}
 	c.mu.Lock()
 	failed, state, reason := s.createErr, s.state, s.reason

@@ -29,12 +29,7 @@ func (c *Cubelet) Delete(ctx context.Context, id, reason string) (existed bool, 
 	if !ok {
 		return false, nil
 	}
-	select {
-	case <-s.removed:
-		return true, nil
-	case <-ctx.Done():
-		return true, ctx.Err()
-	}
+	return true, waitFor(ctx, s.removed)
 }
 
 // terminate starts the removal of the latest generation of s and returns that instance. A create or
@@ -163,5 +158,15 @@ func awaitCleanup(done <-chan struct{}) {
 	select {
 	case <-done:
 	case <-time.After(cleanupTimeout):
+	}
+}
+
+// waitFor waits until done is closed, or returns the error of ctx if that ends first.
+func waitFor(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

@@ -58,12 +58,8 @@ func awaitEviction(ctx context.Context, err error) (again bool, _ error) {
 	if !errors.As(err, &pending) {
 		return false, err
 	}
-	select {
-	case <-pending.evicted.removed:
-		return true, nil
-	case <-ctx.Done():
-		return false, ctx.Err()
-	}
+	err = waitFor(ctx, pending.evicted.removed)
+	return err == nil, err
 }
 
 // evictWarm evicts the warm sandboxes that match and waits for their removal. It returns false if

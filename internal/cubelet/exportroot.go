@@ -14,6 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/savedstate"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // ExportRoot writes the root file system of a sandbox or snapshot as a tar archive: the template
@@ -22,11 +23,7 @@ import (
 func (c *Cubelet) ExportRoot(ctx context.Context, sandboxID, snapshotID string, w io.Writer) (err error) {
 	draft := filepath.Join(c.dir, "snapshots", id.New("export-")+savedstate.DraftSuffix)
 	artifact, err := c.exportLayer(ctx, sandboxID, snapshotID, draft)
-	defer func() {
-		if removeErr := os.Remove(draft); removeErr != nil && !errors.Is(removeErr, os.ErrNotExist) {
-			err = errors.Join(err, removeErr)
-		}
-	}()
+	defer func() { err = errors.Join(err, ignore.NotExist(os.Remove(draft))) }()
 	if err != nil {
 		return err
 	}

@@ -85,10 +85,8 @@ func (c *Cubelet) terminateAll() error {
 	}
 	var errs []error
 	for _, s := range all {
-		select {
-		case <-s.removed:
-		case <-ctx.Done():
-			errs = append(errs, fmt.Errorf("sandbox %s: %w", s.id, ctx.Err()))
+		if err := waitFor(ctx, s.removed); err != nil {
+			errs = append(errs, fmt.Errorf("sandbox %s: %w", s.id, err))
 		}
 	}
 	return errors.Join(errs...)

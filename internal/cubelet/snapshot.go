@@ -107,15 +107,13 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 	if !known {
 		c.wg.Go(func() { c.takeSnapshot(ctx, s, k) })
 	}
-	select {
-	case <-k.done:
-		if k.err != nil {
-			return nil, k.err
-		}
-		return k.describe(), nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := waitFor(ctx, k.done); err != nil {
+		return nil, err
 	}
+	if k.err != nil {
+		return nil, k.err
+	}
+	return k.describe(), nil
 }
 
 // takeSnapshot saves s as k and publishes the result. It continues if the caller leaves, and fails
@@ -163,10 +161,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, k *snapshot) e
 	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
 	err := c.snapshotRunning(ctx, s, k, path)
-	if thawErr := c.thaw(ctx, s); thawErr != nil {
-		err = errors.Join(err, thawErr)
-	}
-	if err == nil {
+	if err = errors.Join(err, c.thaw(ctx, s)); err == nil {
 		err = point(ctx, "cubelet.snapshot.confirm")
 	}
 	if err != nil {
@@ -274,10 +269,8 @@ func (c *Cubelet) DeleteSnapshot(ctx context.Context, id string) (existed bool, 
 	if !ok {
 		return false, nil
 	}
-	select {
-	case <-k.done:
-	case <-ctx.Done():
-		return true, ctx.Err()
+	if err := waitFor(ctx, k.done); err != nil {
+		return true, err
 	}
 	c.mu.Lock()
 	if k.err == nil && !k.deleted {
@@ -287,12 +280,7 @@ func (c *Cubelet) DeleteSnapshot(ctx context.Context, id string) (existed bool, 
 		}
 	}
 	c.mu.Unlock()
-	select {
-	case <-k.removed:
-		return true, nil
-	case <-ctx.Done():
-		return true, ctx.Err()
-	}
+	return true, waitFor(ctx, k.removed)
 }
 
 // removeSnapshot deletes the files of k. It renames the directory to a draft first, so the next

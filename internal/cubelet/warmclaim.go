@@ -88,11 +88,7 @@ func (c *Cubelet) discardWarm(ctx context.Context, s, w *Instance) error {
 	c.terminate(w, "the claim of the warm sandbox failed", nil)
 	timeoutCtx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
-	select {
-	case <-w.removed:
-	case <-timeoutCtx.Done():
-		// The removal continues in the background; s shares nothing with w.
-	}
+	_ = waitFor(timeoutCtx, w.removed) // the removal continues in the background; s shares nothing with w
 	nw, err := c.nets.Reserve(s.id)
 	if err != nil {
 		return fault.Wrap(fault.InsufficientCapacity, err, "network of sandbox %s", s.id)

@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -53,4 +55,28 @@ func LogTail(path string) string {
 		return err.Error()
 	}
 	return fault.ClipEnd(string(bytes.TrimSpace(b)), 600)
+}
+
+// StartDetached runs c, a runtime's command that starts a sandbox and exits, with its output in
+// the file at logPath. It returns the process ID in pidFile. Errors start with name.
+func StartDetached(c *exec.Cmd, name, logPath, pidFile string) (pid int, err error) {
+	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	// The log is handed on to the sandbox, so it must be one that only grows at
+	// its end. Our own files are not handed on: they close on exec.
+	c.Stdout, c.Stderr = log, log
+	if err := c.Run(); err != nil {
+		return 0, fmt.Errorf("%s: %w: %s", name, err, LogTail(logPath))
+	}
+	b, err := os.ReadFile(pidFile)
+	if err != nil {
+		return 0, err
+	}
+	if pid, err = strconv.Atoi(strings.TrimSpace(string(b))); err != nil {
+		return 0, fmt.Errorf("%s: %s: %w", name, pidFile, err)
+	}
+	return pid, nil
 }

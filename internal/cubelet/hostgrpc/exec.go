@@ -59,12 +59,8 @@ func (s *Server) exec(stream hostpb.HostService_ExecServer) error {
 	defer events.Close()
 	ended, pid := false, uint32(0)
 	defer func() {
-		switch {
-		case ended || pid == 0:
-		case start.GetTerminal() != nil:
-			hangUp(i.Guest(), pid)
-		case start.GetStdin():
-			closeInput(i.Guest(), pid)
+		if !ended && pid != 0 {
+			disconnect(i.Guest(), start, pid)
 		}
 	}()
 	for events.Receive() {
@@ -161,22 +157,19 @@ func (s *Server) resize(ctx context.Context, r *hostpb.ResizeTerminalRequest) er
 	return s.c.Explain(i, guestclient.RPCFault(i.Guest().Resize(ctx, guestclient.ByPID(r.GetPid()), ptyOf(r.GetTerminal()))))
 }
 
-// closeInput closes the standard input of a process whose client disconnected. The process would
-// otherwise wait for input until its timeout.
-func closeInput(g *guestclient.Client, pid uint32) {
-	ctx, cancel := context.WithTimeout(context.Background(), disconnectTimeout)
-	defer cancel()
-	_ = g.CloseStdin(ctx, guestclient.ByPID(pid)) // the process may have exited
-}
-
-// hangUp sends SIGHUP to a process whose terminal client disconnected.
-func hangUp(g *guestclient.Client, pid uint32) {
-	ctx, cancel := context.WithTimeout(context.Background(), disconnectTimeout)
-	defer cancel()
-	_ = g.Signal(ctx, guestclient.ByPID(pid), int32(syscall.SIGHUP)) // the process may have exited
-}
-
 const disconnectTimeout = 2 * time.Second
+
+// disconnect tells a process that its client has left, with SIGHUP on a terminal and otherwise by
+// closing its standard input. The process would otherwise wait for input until its timeout.
+func disconnect(g *guestclient.Client, start *hostpb.ExecStart, pid uint32) {
+	ctx, cancel := context.WithTimeout(context.Background(), disconnectTimeout)
+	defer cancel()
+	if start.GetTerminal() != nil {
+		_ = g.Signal(ctx, guestclient.ByPID(pid), int32(syscall.SIGHUP)) // the process may have exited
+	} else if start.GetStdin() {
+		_ = g.CloseStdin(ctx, guestclient.ByPID(pid)) // likewise
+	}
+}
 
 // Signal sends a signal to a process that Exec started.
 func (s *Server) Signal(ctx context.Context, r *hostpb.SignalRequest) (*hostpb.SignalResponse, error) {

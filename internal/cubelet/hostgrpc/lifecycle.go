@@ -84,38 +84,32 @@ func (s *Server) DeleteSandbox(ctx context.Context, r *hostpb.DeleteSandboxReque
 
 // PauseSandbox saves a sandbox to disk and stops it.
 func (s *Server) PauseSandbox(ctx context.Context, r *hostpb.PauseSandboxRequest) (*hostpb.PauseSandboxResponse, error) {
-	if err := s.c.Pause(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetWithMemory(), r.GetReason()); err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	i, err := s.c.Find(r.GetSandboxId())
+	box, err := s.describeAfter(r.GetSandboxId(), s.c.Pause(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetWithMemory(), r.GetReason()))
+	return &hostpb.PauseSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
+}
+
+// describeAfter returns the state of a sandbox after a change that ended with err.
+func (s *Server) describeAfter(id string, err error) (*hostpb.Sandbox, error) {
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	return &hostpb.PauseSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+	i, err := s.c.Find(id)
+	if err != nil {
+		return nil, serve.GRPCError(err)
+	}
+	return s.c.Describe(i), nil
 }
 
 // ResumeSandbox restarts a paused sandbox.
 func (s *Server) ResumeSandbox(ctx context.Context, r *hostpb.ResumeSandboxRequest) (*hostpb.ResumeSandboxResponse, error) {
-	if err := s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly()); err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	i, err := s.c.Find(r.GetSandboxId())
-	if err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	return &hostpb.ResumeSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+	box, err := s.describeAfter(r.GetSandboxId(), s.c.Resume(ctx, r.GetSandboxId(), r.GetGeneration(), r.GetFilesOnly()))
+	return &hostpb.ResumeSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
 }
 
 // RollbackSandbox restores a sandbox to a snapshot.
 func (s *Server) RollbackSandbox(ctx context.Context, r *hostpb.RollbackSandboxRequest) (*hostpb.RollbackSandboxResponse, error) {
-	if err := s.c.Rollback(ctx, r.GetSandboxId(), r.GetSnapshotId(), r.GetGeneration()); err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	i, err := s.c.Find(r.GetSandboxId())
-	if err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	return &hostpb.RollbackSandboxResponse{Sandbox: s.c.Describe(i), Truth: s.c.Usage()}, nil
+	box, err := s.describeAfter(r.GetSandboxId(), s.c.Rollback(ctx, r.GetSandboxId(), r.GetSnapshotId(), r.GetGeneration()))
+	return &hostpb.RollbackSandboxResponse{Sandbox: box, Truth: s.c.Usage()}, err
 }
 
 // UpdateSandbox changes a sandbox's egress policy and exposed ports.
@@ -124,14 +118,8 @@ func (s *Server) UpdateSandbox(ctx context.Context, r *hostpb.UpdateSandboxReque
 	if err == nil {
 		err = s.c.Update(ctx, r.GetSandboxId(), r.GetRevision(), egress, r.GetExposedPorts())
 	}
-	if err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	i, err := s.c.Find(r.GetSandboxId())
-	if err != nil {
-		return nil, serve.GRPCError(err)
-	}
-	return &hostpb.UpdateSandboxResponse{Sandbox: s.c.Describe(i)}, nil
+	box, err := s.describeAfter(r.GetSandboxId(), err)
+	return &hostpb.UpdateSandboxResponse{Sandbox: box}, err
 }
 
 // CreateSnapshot saves a copy of a sandbox's state.

@@ -15,8 +15,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -70,25 +68,12 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (p runtime.Proces
 	if err := d.prepare(ctx, s); err != nil {
 		return p, fmt.Errorf("bundle: %w", err)
 	}
-	log, err := os.OpenFile(s.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return p, err
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
 	t := tree{s.Dir}
 	// runc makes a cgroup below its own on v1, and beside it on v2: Join's limits cover both.
 	c := s.Join(ctx, d.binary, append(d.common(), "run", "-d", "-b", t.bundle(), "--pid-file", t.pidFile(), s.ID)...)
-	c.Stdout, c.Stderr = log, log
-	if err := c.Run(); err != nil {
-		return p, fmt.Errorf("runc run: %w: %s", err, child.LogTail(s.Log))
-	}
-	b, err := os.ReadFile(t.pidFile())
+	pid, err := child.StartDetached(c, "runc run", s.Log, t.pidFile())
 	if err != nil {
 		return p, err
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
-	if err != nil {
-		return p, fmt.Errorf("pid of sandbox %s: %w", s.ID, err)
 	}
 	p, ok := runtime.Find(pid)
 	if !ok {

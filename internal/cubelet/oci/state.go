@@ -3,6 +3,7 @@ package oci
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -239,7 +240,7 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err er
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
 	if s.Config.ReadOnly {
-		return nothing(out)
+		return tar.NewWriter(out).Close() // a root that cannot be written has an empty layer
 	}
 	root, err := os.OpenRoot(tree{dir}.upper())
 	if err != nil {
@@ -259,5 +260,21 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err er
 	return err
 }
 
-// nothing writes the layer of a root that cannot be written.
-func nothing(out io.Writer) error { return tar.NewWriter(out).Close() }
+const cgroupRoot = "/sys/fs/cgroup"
+
+// removeStrayCgroups removes what a runc left that was killed before it wrote
+// its state. In v1 hierarchies that the cubelet does not use, such as the
+// freezer, those cgroups are below this process's own.
+func removeStrayCgroups(id string) error {
+	b, err := os.ReadFile("/proc/self/cgroup")
+	for line := range strings.Lines(string(b)) {
+		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
+		hierarchy, own, _ := strings.Cut(rest, ":")
+		hierarchy = cmp.Or(hierarchy, "unified")
+		dir := filepath.Join(cgroupRoot, strings.TrimPrefix(hierarchy, "name="), own, id)
+		if _, absent := os.Stat(dir); absent == nil {
+			err = errors.Join(err, remove(dir))
+		}
+	}
+	return err
+}

@@ -4,8 +4,10 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/fault"
 )
 
 var (
@@ -129,9 +132,6 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 
 // Diff writes what a sandbox changed: see runtime.Differ.
 func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err error) {
-	if s, ok, err := d.read(id); err == nil && ok && s.Spec.Root.ReadOnly {
-		return nothing(path)
-	}
 	out, err := os.OpenFile(filepath.Clean(path), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -141,6 +141,9 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err er
 			err = errors.Join(err, os.Remove(path))
 		}
 	}()
+	if s, ok, err := d.read(id); err == nil && ok && s.Spec.Root.ReadOnly {
+		return tar.NewWriter(out).Close() // a root that cannot be written has an empty layer
+	}
 	// The sandbox's kernel writes the archive itself. Given a file, it would go on
 	// without a bound, even after the command was killed.
 	packed, pack, err := os.Pipe()
@@ -157,11 +160,26 @@ func (d *Driver) Diff(ctx context.Context, id, path string, limit int64) (err er
 	return errors.Join(err, <-done)
 }
 
-// nothing writes the layer of a root that cannot be written.
-func nothing(path string) error {
-	out, err := os.OpenFile(filepath.Clean(path), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+// A checkpoint begins with a magic number and a length, and then its metadata as JSON.
+const (
+	checkpointFile = "checkpoint.img"
+	metadataOffset = 16
+	maxMetadata    = 1 << 20
+)
+
+// WrittenBy returns the version in a checkpoint: see runtime.Checkpointer. That is the
+// version of the sandbox's kernel, which may be older than the installed program.
+func (d *Driver) WrittenBy(dir string) string {
+	f, err := os.Open(filepath.Join(dir, checkpointFile))
 	if err != nil {
-		return err
+		return ""
 	}
-	return errors.Join(tar.NewWriter(out).Close(), out.Close())
+	defer f.Close()
+	var metadata struct {
+		Version string `json:"runsc_version"`
+	}
+	if json.NewDecoder(io.NewSectionReader(f, metadataOffset, maxMetadata)).Decode(&metadata) != nil {
+		return ""
+	}
+	return fault.ClipEnd(metadata.Version, 100)
 }

@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -83,28 +82,12 @@ func (d *Driver) Start(ctx context.Context, s runtime.Sandbox) (runtime.Process,
 
 // run has the runtime start s, in its limits.
 func (d *Driver) run(ctx context.Context, s runtime.Sandbox, args ...string) (p runtime.Process, err error) {
-	if err := d.Prepare(s); err != nil {
+	if err := d.prepare(s); err != nil {
 		return p, fmt.Errorf("bundle: %w", err)
 	}
-	log, err := os.OpenFile(s.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	pid, err := child.StartDetached(s.Join(ctx, d.binary, append(d.Flags(s), args...)...), "runsc "+args[0], s.Log, pidFile(s))
 	if err != nil {
 		return p, err
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	c := s.Join(ctx, d.binary, append(d.Flags(s), args...)...)
-	// The log is handed on to the sandbox, so it must be one that only grows at
-	// its end. Our own files are not handed on: they close on exec.
-	c.Stdout, c.Stderr = log, log
-	if err := c.Run(); err != nil {
-		return p, fmt.Errorf("runsc %s: %w: %s", args[0], err, child.LogTail(s.Log))
-	}
-	b, err := os.ReadFile(pidFile(s))
-	if err != nil {
-		return p, err
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
-	if err != nil {
-		return p, fmt.Errorf("pid of sandbox %s: %w", s.ID, err)
 	}
 	p, ok := runtime.Find(pid)
 	if !ok {
@@ -113,9 +96,8 @@ func (d *Driver) run(ctx context.Context, s runtime.Sandbox, args ...string) (p 
 	return p, nil
 }
 
-// Prepare writes the bundle of s. Start does so itself; the bench starts the
-// same bundle without us.
-func (d *Driver) Prepare(s runtime.Sandbox) error {
+// prepare writes the bundle of s.
+func (d *Driver) prepare(s runtime.Sandbox) error {
 	for _, dir := range []string{bundle(s), upper(s)} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err

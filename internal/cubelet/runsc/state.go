@@ -96,10 +96,6 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 	if err := d.kill(ctx, func(sandbox string) bool { return sandbox == id }); err != nil {
 		return err
 	}
-	return d.forget(id)
-}
-
-func (d *Driver) forget(id string) error {
 	return d.remove(stateOf(id), spareOf(id, paused), spareOf(id, running), lockOf(id), socketOf(id))
 }
 
@@ -145,7 +141,7 @@ func (d *Driver) Close() error {
 			break
 		}
 	}
-	if err := os.Remove(pinned); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := d.remove(nullNetwork); err != nil {
 		return err
 	}
 	return ignore.NotExist(os.Remove(d.root))
