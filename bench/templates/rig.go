@@ -155,6 +155,10 @@ func (h *benchHost) ListSandboxes(context.Context, *hostpb.ListSandboxesRequest)
 	return &hostpb.ListSandboxesResponse{}, nil
 }
 
+func (h *benchHost) ListSnapshots(context.Context, *hostpb.ListSnapshotsRequest) (*hostpb.ListSnapshotsResponse, error) {
+	return &hostpb.ListSnapshotsResponse{}, nil
+}
+
 // host starts a host that has nothing.
 func (r *rig) host(name string) *benchHost {
 	h := &benchHost{name: name, dir: filepath.Join(r.dir, name)}
