@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,7 +30,8 @@ type Process struct {
 	// Exited is closed when the process has ended, for example at a failpoint.
 	Exited <-chan struct{}
 
-	cmd *exec.Cmd
+	cmd     *exec.Cmd
+	started time.Time
 }
 
 // Running reports whether the process has not ended yet.
@@ -102,13 +104,14 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 	cmd := exec.Command(c.program, role)
 	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(c.env, env), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	started := time.Now()
 	c.Check(cmd.Start())
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
 		_ = cmd.Wait() // the status is in ProcessState
 	}()
-	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd}
+	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd, started: started}
 	c.processes.put(p)
 	return p
 }
@@ -127,12 +130,17 @@ func (c *Cluster) Stop(name string) {
 	}
 }
 
-// WaitReady waits until the Workspace API responds and the master has a healthy host.
+// WaitReady waits until the Workspace API responds and the master has a healthy host. A
+// restarted host still looks healthy until it registers again, so WaitReady waits for that too.
 func (c *Cluster) WaitReady() {
 	c.tb.Helper()
+	cubelet := cmp.Or(c.Process("cubelet"), c.Process("up"), &Process{})
 	c.Eventually("a healthy host and the Workspace API", func() bool {
 		hosts, err := c.Master.ListHosts(c.tb.Context())
 		if err != nil || len(hosts) == 0 || hosts[0].Health != "healthy" {
+			return false
+		}
+		if registered, err := time.Parse(time.RFC3339, hosts[0].RegisteredAt); err != nil || registered.Before(cubelet.started) {
 			return false
 		}
 		resp, err := c.web.Get(c.CloudURL + "/healthz")

@@ -15,6 +15,7 @@ export class Server {
   #work = mkdtempSync(join(tmpdir(), 'paddock-ui-'));
   #children = new Map();
   #settings;
+  #started;
 
   env = {
     url: 'http://127.0.0.1:8089',
@@ -60,12 +61,17 @@ export class Server {
 
   /** Starts `paddock up` unless it is running, and waits until every role works. */
   async start() {
-    if (!this.#children.has('paddock')) await this.#spawn('paddock', ['up'], this.#settings);
+    if (!this.#children.has('paddock')) {
+      this.#started = Date.now();
+      await this.#spawn('paddock', ['up'], this.#settings);
+    }
     const { api } = clients(this.env);
     await until('paddock up (see web/.tmp/logs)', async () => {
       this.env.key = readFileSync(join(this.env.dataDir, 'secrets/api-key'), 'utf8').trim();
       await api('GET', '/api/v1/tenants/default/agents');
-      return JSON.stringify(await api('GET', '/internal/meta/nodes')).includes('"health":"healthy"');
+      // After a restart the host looks healthy, registers again, and is not ready until its first heartbeat.
+      const { data } = await api('GET', '/internal/meta/nodes');
+      return data.some((host) => host.node_id === 'host-1' && host.health === 'healthy' && Date.parse(host.registered_at) >= this.#started);
     });
   }
 
