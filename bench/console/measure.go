@@ -87,9 +87,11 @@ func (s *server) listGrowth(rounds, stored int) bench.Figure {
 	s.Check(err)
 	s.Check(s.Master.DeleteSandbox(s.tb.Context(), first.SandboxID))
 	var short, long struct{ List, Search []time.Duration }
-	wanted := workload.AddPaused(s.tb.Context(), s.DataDir, shortList, true)
+	wanted, err := workload.AddPaused(s.tb.Context(), s.DataDir, shortList, true)
+	s.Check(err)
 	s.browser(&short, "list", strconv.Itoa(rounds), wanted)
-	workload.AddPaused(s.tb.Context(), s.DataDir, stored-shortList, true)
+	_, err = workload.AddPaused(s.tb.Context(), s.DataDir, stored-shortList, true)
+	s.Check(err)
 	s.browser(&long, "list", strconv.Itoa(rounds), wanted)
 	return bench.Figure{
 		Name: "console.list_growth", Value: bench.P50(long.List) / bench.P50(short.List), Unit: "x", N: rounds,

@@ -42,7 +42,8 @@ func freeAddr() string {
 
 func startCloud(ctx context.Context, paddock, dir, dsn, redis string) *cloud {
 	web, key := freeAddr(), id.Secret("e2b_", 20)
-	c := &cloud{control: freeAddr(), certs: filepath.Join(dir, "certs"), api: workspaces.New("http://"+web, key, "signals")}
+	c := &cloud{control: freeAddr(), certs: filepath.Join(dir, "certs")}
+	c.api = workspaces.New("http://"+web, key, "signals", workspaces.WithRetryTime(0)) // a retry would count as latency
 	bench.Check(certs.Dir(c.certs).Ensure(certs.Options{Hosts: []string{"127.0.0.1"}, Identity: certs.DefaultIdentity}))
 	files := certs.Dir(c.certs).Server()
 	var log bytes.Buffer

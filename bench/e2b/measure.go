@@ -77,9 +77,11 @@ func (s *server) burstFailures() bench.Figure {
 
 func (s *server) listGrowth() bench.Figure {
 	var short, long []time.Duration
-	workload.AddPaused(s.tb.Context(), s.DataDir, s.stored/10, false)
+	_, err := workload.AddPaused(s.tb.Context(), s.DataDir, s.stored/10, false)
+	s.Check(err)
 	s.client(&short, "list", s.rounds)
-	workload.AddPaused(s.tb.Context(), s.DataDir, s.stored-s.stored/10, false)
+	_, err = workload.AddPaused(s.tb.Context(), s.DataDir, s.stored-s.stored/10, false)
+	s.Check(err)
 	s.client(&long, "list", s.rounds)
 	return bench.Figure{
 		Name: "e2b.list_growth", Value: bench.P50(long) / bench.P50(short), Unit: "x", N: s.rounds,

@@ -54,7 +54,7 @@ func measure(ctx context.Context, n, each int, span time.Duration) []bench.Figur
 	var submits, commits []time.Duration
 	var reads []float64    // per second and core
 	for i := range n + 1 { // the first warms up and is not counted
-		_, submitted := workload.Together(ctx, submitters, submitters*each, func(ctx context.Context, _ int) error {
+		submitted := workload.Each(ctx, submitters, each, func(ctx context.Context, _ int) error {
 			id := next()
 			spec := &client.ContainerOverride{Envs: []client.KeyValue{{Key: "SPEC", Value: id}}} // else all are one job
 			j, err := api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: "registry.invalid/box:1", RequestID: id, Overrides: spec})
@@ -63,7 +63,7 @@ func measure(ctx context.Context, n, each int, span time.Duration) []bench.Figur
 			}
 			return err
 		})
-		_, committed := workload.Together(ctx, submitters, submitters*each, func(ctx context.Context, _ int) error { return workload.Commit(ctx, db, next(), 1024) })
+		committed := workload.Each(ctx, submitters, each, func(ctx context.Context, _ int) error { return workload.Commit(ctx, db, next(), 1024) })
 		rate := workload.Rate(ctx, submitters, span, func(ctx context.Context, _ int) error {
 			_, err := api.GetJob(ctx, *lastJob.Load())
 			return err

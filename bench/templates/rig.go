@@ -32,7 +32,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
-	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -252,9 +251,12 @@ func (r *rig) ready(ctx context.Context, version int, on ...*benchHost) {
 func until(ctx context.Context, what string, ok func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, readyTime)
 	defer cancel()
+	tick := time.Tick(10 * time.Millisecond) // a sleep would add the time of ok to the interval
 	for !ok() {
-		if err := backoff.Sleep(ctx, 10*time.Millisecond); err != nil {
-			bench.Check(fmt.Errorf("waiting for %s: %w", what, err))
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			bench.Check(fmt.Errorf("waiting for %s: %w", what, ctx.Err()))
 		}
 	}
 }

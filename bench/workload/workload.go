@@ -1,9 +1,10 @@
 // Package workload has the databases and concurrent clients that several benchmarks use. Its
-// functions run under bench.Try.
+// functions that return no error run under bench.Try.
 package workload
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -46,13 +47,15 @@ func Commit(ctx context.Context, db *store.Store, id string, size int) error {
 
 // AddPaused stores n copies of the first sandbox's row as paused, each with a label of its own if
 // labeled is set, and returns the last ID. Their host is not registered, so no reconciliation ends them.
-func AddPaused(ctx context.Context, dataDir string, n int, labeled bool) string {
+func AddPaused(ctx context.Context, dataDir string, n int, labeled bool) (last string, err error) {
 	const batch = 1000
-	db := bench.Must(store.Open(ctx, store.Options{DSN: "sqlite:" + filepath.Join(dataDir, "paddock.db")}))
-	defer func() { bench.Check(db.Close()) }()
+	db, err := store.Open(ctx, store.Options{DSN: "sqlite:" + filepath.Join(dataDir, "paddock.db")})
+	if err != nil {
+		return "", err
+	}
 	var row sandbox.Sandbox
-	for done := 0; done < n; done += batch {
-		bench.Check(db.Update(ctx, func(tx *store.Tx) error {
+	for done := 0; done < n && err == nil; done += batch {
+		err = db.Update(ctx, func(tx *store.Tx) error {
 			earlier, err := sandboxdb.PageSandboxes(ctx, tx, sandboxdb.Filter{Ascending: true, Limit: 1})
 			if err != nil {
 				return err
@@ -70,9 +73,9 @@ func AddPaused(ctx context.Context, dataDir string, n int, labeled bool) string 
 			}
 			_, err = tx.Exec(ctx, `UPDATE sandbox SET state = ? WHERE state = ?`, string(sandbox.Paused), string(sandbox.Machine.Initial()))
 			return err
-		}))
+		})
 	}
-	return string(row.ID)
+	return string(row.ID), errors.Join(err, db.Close())
 }
 
 // Call is one request of the client with the given number.
@@ -82,23 +85,29 @@ type Call func(ctx context.Context, client int) error
 // and their durations.
 func Together(ctx context.Context, clients, n int, do Call) (rate float64, all []time.Duration) {
 	var begun atomic.Int64
-	return repeat(ctx, clients, func() bool { return begun.Add(1) <= int64(n) }, do)
+	return repeat(ctx, clients, func(int) bool { return begun.Add(1) <= int64(n) }, do)
+}
+
+// Each lets every client make n calls, and returns their durations.
+func Each(ctx context.Context, clients, n int, do Call) []time.Duration {
+	_, all := repeat(ctx, clients, func(done int) bool { return done < n }, do)
+	return all
 }
 
 // Rate lets clients make calls for span, and returns the calls per second.
 func Rate(ctx context.Context, clients int, span time.Duration, do Call) float64 {
 	began := time.Now()
-	rate, _ := repeat(ctx, clients, func() bool { return time.Since(began) < span }, do)
+	rate, _ := repeat(ctx, clients, func(int) bool { return time.Since(began) < span }, do)
 	return rate
 }
 
-func repeat(ctx context.Context, clients int, more func() bool, do Call) (rate float64, all []time.Duration) {
+func repeat(ctx context.Context, clients int, more func(done int) bool, do Call) (rate float64, all []time.Duration) {
 	took := make([][]time.Duration, clients)
 	group, ctx := errgroup.WithContext(ctx)
 	began := time.Now()
 	for c := range clients {
 		group.Go(func() error {
-			for more() {
+			for more(len(took[c])) {
 				began := time.Now()
 				if err := do(ctx, c); err != nil {
 					return err
