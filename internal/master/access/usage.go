@@ -3,10 +3,10 @@ package access
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -69,20 +69,14 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 	all = []client.SandboxUsage{}
 	var mu sync.Mutex
 	var last error
-	var group errgroup.Group
-	group.SetLimit(hostconn.MaxParallelCalls)
-	for at, here := range byHost {
-		group.Go(func() error {
-			list, err := svc.usageOn(ctx, at, here)
-			mu.Lock()
-			defer mu.Unlock()
-			if all = append(all, list...); err != nil {
-				partial, last = append(partial, string(at)), err
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // failures are collected above
+	hostconn.Each(slices.Collect(maps.Keys(byHost)), hostconn.MaxParallelCalls, func(_ int, at host.ID) {
+		list, err := svc.usageOn(ctx, at, byHost[at])
+		mu.Lock()
+		defer mu.Unlock()
+		if all = append(all, list...); err != nil {
+			partial, last = append(partial, string(at)), err
+		}
+	})
 	if len(partial) == len(byHost) && last != nil {
 		return nil, nil, last
 	}
@@ -90,18 +84,12 @@ func (svc *Service) usage(ctx context.Context, ids []string) (all []client.Sandb
 }
 
 func (svc *Service) usageOn(ctx context.Context, at host.ID, ids []string) (list []client.SandboxUsage, err error) {
-	hostClient, err := svc.Hosts.ClientByID(ctx, at)
-	if err != nil {
-		return nil, err
-	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	resp, err := hostClient.StatSandboxes(bounded, &hostpb.StatSandboxesRequest{SandboxIds: ids})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, at, hostpb.HostServiceClient.StatSandboxes, &hostpb.StatSandboxesRequest{SandboxIds: ids})
 	for _, u := range resp.GetSandboxes() {
 		list = append(list, client.SandboxUsage{
 			SandboxID: u.GetSandboxId(), At: httpapi.Timestamp(u.GetAt().AsTime()), CPUMicros: u.GetCpuUs(), MilliCPULimit: u.GetMilliCpuLimit(), MemBytes: u.GetMemBytes(), MemLimitBytes: u.GetMemLimitBytes(),
 			DiskBytes: u.GetDiskBytes(), DiskLimitBytes: u.GetDiskLimitBytes(), RxBytes: u.GetRxBytes(), TxBytes: u.GetTxBytes(), Processes: u.GetProcesses(), OOMKills: u.GetOomKills(),
 		})
 	}
-	return list, hostconn.Error(ctx, err, at)
+	return list, err
 }

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -291,21 +289,15 @@ func (svc *Service) createMembers(ctx context.Context, b *batch, usages []*hostp
 	}
 	for round := 0; len(todo) > 0; round++ {
 		verdicts := make([]scheduler.Verdict, len(b.members))
-		var group errgroup.Group
-		group.SetLimit(placement.MaxBatchCalls)
-		for _, i := range todo {
-			group.Go(func() error {
-				p := b.members[i]
-				created, v, err := svc.createOnHost(ctx, p.plan, p.host, p.attempts)
-				verdicts[i], p.err = v, err
-				if err == nil {
-					p.created, p.row.IP, usages[i] = true, created.GetSandbox().GetIp(), created.GetTruth()
-					p.row.Life.Driver = created.GetSandbox().GetDriver()
-				}
-				return nil
-			})
-		}
-		_ = group.Wait() // each member holds its failure
+		hostconn.Each(todo, placement.MaxBatchCalls, func(_, i int) {
+			p := b.members[i]
+			created, v, err := svc.createOnHost(ctx, p.plan, p.host, p.attempts)
+			verdicts[i], p.err = v, err
+			if err == nil {
+				p.created, p.row.IP, usages[i] = true, created.GetSandbox().GetIp(), created.GetTruth()
+				p.row.Life.Driver = created.GetSandbox().GetDriver()
+			}
+		})
 		var failed []int
 		delay := time.Duration(0)
 		for _, i := range todo {
@@ -417,10 +409,8 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, usages []*hostpb.
 				}
 				continue
 			}
-			if err != nil {
-				return err
-			}
-			if rows[i] = row; err == nil {
+			if err == nil {
+				rows[i] = row
 				err = svc.Routing.Enqueue(fresh, tx, row.ID)
 			}
 			if err != nil {
@@ -449,8 +439,7 @@ func (svc *Service) finishBatch(ctx context.Context, b *batch, usages []*hostpb.
 			svc.Fleet.Confirm(p.row.ID, p.host.ID, p.row.ChangedAt, usages[i])
 		}
 	}
-	svc.Outbox.Notify(outbox.TopicSandboxDelete)
-	svc.Outbox.Notify(outbox.TopicRoute)
+	svc.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicRoute)
 	if cause != nil || !slices.ContainsFunc(b.members, func(p *member) bool { return p.err == nil }) {
 		return b.members, errors.Join(cause, b.members[0].err)
 	}

@@ -69,9 +69,7 @@ func (ex *Expirer) expireAll(ctx context.Context, list []sandbox.Sandbox) error 
 		errs = append(errs, ex.expire(ctx, s.ID))
 	}
 	if len(list) > 0 {
-		for _, topic := range []string{outbox.TopicSandboxDelete, outbox.TopicTransition, outbox.TopicRoute} {
-			ex.Outbox.Notify(topic)
-		}
+		ex.Outbox.Notify(outbox.TopicSandboxDelete, outbox.TopicTransition, outbox.TopicRoute)
 	}
 	return errors.Join(errs...)
 }

@@ -48,8 +48,7 @@ func (svc *Service) ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, r
 		return err
 	})
 	if err == nil {
-		svc.Outbox.Notify(outbox.TopicRoute)
-		svc.Outbox.Notify(outbox.TopicSandboxDelete)
+		svc.Outbox.Notify(outbox.TopicRoute, outbox.TopicSandboxDelete)
 	}
 	return err
 }

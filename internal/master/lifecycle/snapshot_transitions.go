@@ -112,15 +112,8 @@ func (svc *Service) DeleteSnapshotTx(ctx context.Context, tx *store.Tx, n sandbo
 // eraseSnapshot removes a snapshot from its host and marks it as gone. A deregistered host counts
 // as empty.
 func (svc *Service) eraseSnapshot(ctx context.Context, n sandbox.Snapshot) error {
-	client, err := svc.Hosts.ClientByID(ctx, n.HostID)
-	if err == nil {
-		bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-		defer cancel()
-		var resp *hostpb.DeleteSnapshotResponse
-		resp, err = client.DeleteSnapshot(bounded, &hostpb.DeleteSnapshotRequest{SnapshotId: string(n.ID)})
-		svc.Fleet.ObserveUsage(n.HostID, resp.GetTruth())
-		err = hostconn.Error(ctx, err, n.HostID)
-	}
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, n.HostID, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: string(n.ID)})
+	svc.Fleet.ObserveUsage(n.HostID, resp.GetTruth())
 	if err != nil && !errors.Is(err, fault.HostUnknown) {
 		return err
 	}

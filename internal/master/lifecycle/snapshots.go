@@ -98,15 +98,9 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 			Remedy:  "use a sandbox without volumes, or copy the files out with `paddock sandbox cp`",
 		}
 	}
-	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
-	if err != nil {
-		return n, err
-	}
 	// Ask the host for the artifact: the template may have been rebuilt since the create.
-	bounded, done := context.WithTimeout(ctx, hostconn.CallTimeout)
-	reported, err := client.GetSandbox(bounded, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
-	done()
-	if err = hostconn.Error(ctx, err, s.HostID); err != nil {
+	reported, err := hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.GetSandbox, &hostpb.GetSandboxRequest{SandboxId: string(s.ID)})
+	if err != nil {
 		return n, err
 	}
 	request, err := spec.EncodeSnapshot(s)

@@ -114,15 +114,10 @@ func (svc *Service) RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID
 	if err != nil {
 		return err
 	}
-	client, err := svc.Hosts.Client(f)
-	if err != nil {
-		return err
-	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	resp, err := client.DeleteSandbox(bounded, &hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason, Fence: !sandbox.Trial(string(id))})
+	resp, err := hostconn.Call(ctx, svc.Hosts, f, hostpb.HostServiceClient.DeleteSandbox,
+		&hostpb.DeleteSandboxRequest{SandboxId: string(id), Reason: reason, Fence: !sandbox.Trial(string(id))})
 	svc.Fleet.ObserveUsage(h, resp.GetTruth())
-	return hostconn.Error(ctx, err, h)
+	return err
 }
 
 // markTerminated finishes a termination that the host has confirmed.

@@ -73,8 +73,7 @@ func (svc *Service) finishTransition(ctx context.Context, s sandbox.Sandbox, rep
 		return s, err
 	}
 	if next.State != s.State {
-		svc.Outbox.Notify(outbox.TopicRoute)
-		svc.Outbox.Notify(outbox.TopicSandboxDelete)
+		svc.Outbox.Notify(outbox.TopicRoute, outbox.TopicSandboxDelete)
 	}
 	return next, nil
 }

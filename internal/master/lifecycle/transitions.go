@@ -155,11 +155,7 @@ func (svc *Service) reportPauseFailure(ctx context.Context, s, next sandbox.Sand
 // attemptTransition calls the host once and records the result. If the host is unreachable, the row
 // stays as it is and the outbox retries.
 func (svc *Service) attemptTransition(ctx context.Context, s sandbox.Sandbox) (sandbox.Sandbox, error) {
-	f, err := svc.DB.Host(ctx, s.HostID)
-	if err != nil {
-		return s, err
-	}
-	client, err := svc.Hosts.Client(f)
+	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
 	if err != nil {
 		return s, err
 	}
@@ -173,9 +169,7 @@ func (svc *Service) attemptTransition(ctx context.Context, s sandbox.Sandbox) (s
 		return next, err
 	}
 	svc.Fleet.Ledger.Release(s.ID)
-	if t := serve.TruthOf(err); t != nil {
-		svc.Fleet.ObserveUsage(s.HostID, t)
-	}
+	svc.Fleet.ObserveUsage(s.HostID, serve.TruthOf(err))
 	return svc.finishFromHostState(ctx, client, s, err)
 }
 

@@ -133,9 +133,7 @@ func (svc *Service) updateSandbox(ctx context.Context, id sandbox.ID, req client
 	if err := svc.Failpoint("master.update.after_commit"); err != nil {
 		return s, nil, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	err = svc.sendNetwork(bounded, s)
+	err = svc.sendNetwork(ctx, s)
 	switch {
 	case err == nil:
 		return s, nil, nil
@@ -211,9 +209,7 @@ func (svc *Service) handleNetwork(ctx context.Context, msg store.Message) error 
 	if err != nil || !slices.Contains(stable, s.State) && !isTransitional(s.State) {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	return svc.sendNetwork(bounded, s)
+	return svc.sendNetwork(ctx, s)
 }
 
 func (svc *Service) sendNetwork(ctx context.Context, s sandbox.Sandbox) error {
@@ -225,12 +221,9 @@ func (svc *Service) sendNetwork(ctx context.Context, s sandbox.Sandbox) error {
 	if err != nil {
 		return err
 	}
-	client, err := svc.Hosts.ClientByID(ctx, s.HostID)
-	if err != nil {
-		return err
-	}
-	_, err = client.UpdateSandbox(ctx, &hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Life.Revision, Egress: e, ExposedPorts: n.Ports})
-	return hostconn.Error(ctx, err, s.HostID)
+	_, err = hostconn.CallByID(ctx, svc.Hosts, s.HostID, hostpb.HostServiceClient.UpdateSandbox,
+		&hostpb.UpdateSandboxRequest{SandboxId: string(s.ID), Revision: s.Life.Revision, Egress: e, ExposedPorts: n.Ports})
+	return err
 }
 
 // resendNetwork enqueues an update for a host that reports an old network revision.

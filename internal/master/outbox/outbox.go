@@ -5,6 +5,7 @@ package outbox
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -103,10 +104,10 @@ type topic struct {
 	wake    wake.Signal
 }
 
-// Notify wakes the workers of a topic, after a commit that enqueued a message for it.
-func (d *Dispatcher) Notify(name string) {
+// Notify wakes the workers of topics, after a commit that enqueued messages for them.
+func (d *Dispatcher) Notify(names ...string) {
 	for _, t := range d.topics {
-		if t.name == name {
+		if slices.Contains(names, t.name) {
 			t.wake.Fire()
 		}
 	}

@@ -61,7 +61,5 @@ func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 		o = scheduler.CapacityRefused
 	}
 	pl.Fleet.WithView(func(_ *scheduler.View, now time.Time) { r.Breakers.Report(h, s, o, now) })
-	if t := serve.TruthOf(err); t != nil {
-		pl.Fleet.ObserveUsage(h, t)
-	}
+	pl.Fleet.ObserveUsage(h, serve.TruthOf(err))
 }

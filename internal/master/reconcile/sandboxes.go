@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/audit"
@@ -38,20 +36,12 @@ func (rc *Reconciler) reconcileHosts(ctx context.Context) error {
 		return err
 	}
 	orphans, failures := make([][]string, len(list)), make([]error, len(list))
-	var group errgroup.Group
-	group.SetLimit(hostconn.MaxParallelCalls)
-	for i, f := range list {
-		if host.HealthOf(f, now, rc.HostStaleAfter) == host.Unknown {
-			continue
+	hostconn.Each(list, hostconn.MaxParallelCalls, func(i int, f host.Facts) {
+		if host.HealthOf(f, now, rc.HostStaleAfter) != host.Unknown {
+			orphans[i], failures[i] = rc.reconcileHost(ctx, f)
+			failures[i] = errors.Join(failures[i], rc.ReconcileArtifacts(ctx, f))
 		}
-		group.Go(func() error {
-			var err error
-			orphans[i], err = rc.reconcileHost(ctx, f)
-			failures[i] = errors.Join(err, rc.ReconcileArtifacts(ctx, f))
-			return nil
-		})
-	}
-	_ = group.Wait() // failures are collected above
+	})
 	errs := []error{errors.Join(failures...), rc.Hosts.Prune(list)}
 	present := map[string]bool{}
 	for i, f := range list {
@@ -79,15 +69,9 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Facts) ([]string
 	if err != nil {
 		return nil, err
 	}
-	client, err := rc.Hosts.Client(f)
+	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListSandboxes, &hostpb.ListSandboxesRequest{})
 	if err != nil {
 		return nil, err
-	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	resp, err := client.ListSandboxes(bounded, &hostpb.ListSandboxesRequest{})
-	if err != nil {
-		return nil, hostconn.Error(ctx, err, f.ID)
 	}
 	onHost := map[string]*hostpb.Sandbox{}
 	for _, s := range resp.GetSandboxes() {
@@ -98,7 +82,7 @@ func (rc *Reconciler) reconcileHost(ctx context.Context, f host.Facts) ([]string
 		errs = append(errs, rc.Lifecycle.ReconcileSandbox(ctx, row, onHost[string(row.ID)], now))
 		delete(onHost, string(row.ID))
 	}
-	orphans, err := rc.reconcileSnapshots(ctx, f, client)
+	orphans, err := rc.reconcileSnapshots(ctx, f)
 	errs = append(errs, err)
 	return slices.AppendSeq(orphans, maps.Keys(onHost)), errors.Join(errs...)
 }
@@ -120,7 +104,7 @@ func (rc *Reconciler) removeOrphan(ctx context.Context, f host.Facts, id string)
 	var err error
 	if strings.HasPrefix(id, sandbox.SnapshotPrefix) {
 		rc.Log.WarnContext(ctx, "removing an orphaned snapshot", slog.String("snapshot_id", id), slog.String("host_id", string(f.ID)))
-		err = rc.deleteSnapshot(ctx, f, id)
+		_, err = hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.DeleteSnapshot, &hostpb.DeleteSnapshotRequest{SnapshotId: id})
 	} else {
 		rc.Log.WarnContext(ctx, "removing an orphaned sandbox", slog.String("sandbox_id", id), slog.String("host_id", string(f.ID)))
 		err = rc.Lifecycle.RemoveFromHost(ctx, sandbox.ID(id), f.ID, "orphaned")

@@ -19,7 +19,7 @@ import (
 )
 
 // reconcileSnapshots marks snapshots that the host lost as failed, and returns the IDs of orphans.
-func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Facts, client hostpb.HostServiceClient) (orphans []string, err error) {
+func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Facts) (orphans []string, err error) {
 	var rows []sandbox.Snapshot
 	var now time.Time
 	err = rc.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -30,11 +30,9 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Facts, clie
 	if err != nil {
 		return nil, err
 	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	resp, err := client.ListSnapshots(bounded, &hostpb.ListSnapshotsRequest{})
+	resp, err := hostconn.Call(ctx, rc.Hosts, f, hostpb.HostServiceClient.ListSnapshots, &hostpb.ListSnapshotsRequest{})
 	if err != nil {
-		return nil, hostconn.Error(ctx, err, f.ID)
+		return nil, err
 	}
 	onHost := map[string]bool{}
 	for _, k := range resp.GetSnapshots() {
@@ -64,15 +62,4 @@ func (rc *Reconciler) markSnapshotLost(ctx context.Context, n sandbox.Snapshot) 
 		_, err = sandboxdb.MoveSnapshot(ctx, tx, now, sandbox.OnSnapFailed)
 		return err
 	})
-}
-
-func (rc *Reconciler) deleteSnapshot(ctx context.Context, f host.Facts, id string) error {
-	client, err := rc.Hosts.Client(f)
-	if err != nil {
-		return err
-	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	_, err = client.DeleteSnapshot(bounded, &hostpb.DeleteSnapshotRequest{SnapshotId: id})
-	return hostconn.Error(ctx, err, f.ID)
 }

@@ -258,14 +258,8 @@ func (cl *Cleaner) enqueueDelete(ctx context.Context, id template.ArtifactID) er
 }
 
 func (cl *Cleaner) removeFromHost(ctx context.Context, f host.Facts, id template.ArtifactID) error {
-	client, err := cl.Hosts.Client(f)
-	if err != nil {
-		return err
-	}
-	callCtx, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	_, err = client.RemoveArtifact(callCtx, &hostpb.RemoveArtifactRequest{ArtifactId: string(id)})
-	return hostconn.Error(ctx, err, f.ID)
+	_, err := hostconn.Call(ctx, cl.Hosts, f, hostpb.HostServiceClient.RemoveArtifact, &hostpb.RemoveArtifactRequest{ArtifactId: string(id)})
+	return err
 }
 
 // deleteFromStore asks the template center to delete an artifact's data and row.
@@ -305,25 +299,13 @@ func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
 const maxConcurrentCleanups = 8
 
 func (cl *Cleaner) cleanAll(ctx context.Context, list []template.Artifact) error {
-	var mu sync.Mutex
-	var errs []error
-	var group errgroup.Group
-	group.SetLimit(maxConcurrentCleanups)
-	for _, a := range list {
-		group.Go(func() error {
-			_, done, err := cl.cleanArtifact(ctx, a.ID, 0)
-			if err == nil && done {
-				return nil
-			}
+	errs := make([]error, len(list))
+	hostconn.Each(list, maxConcurrentCleanups, func(i int, a template.Artifact) {
+		if _, done, err := cl.cleanArtifact(ctx, a.ID, 0); err != nil || !done {
 			// A failed or locked artifact must not stay at the front of the queue.
-			err = errors.Join(err, cl.deferArtifact(ctx, a))
-			mu.Lock()
-			defer mu.Unlock()
-			errs = append(errs, err)
-			return nil
-		})
-	}
-	_ = group.Wait() // errors are collected in errs
+			errs[i] = errors.Join(err, cl.deferArtifact(ctx, a))
+		}
+	})
 	return errors.Join(errs...)
 }
 

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
@@ -188,23 +186,17 @@ func (dist *Distributor) distribute(ctx context.Context, r *distribution) {
 // are not done because they lack capacity for a trial.
 func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts []host.Facts, step func(context.Context, template.Job, template.Artifact, host.Facts) (bool, error)) (full []host.Facts) {
 	var mu sync.Mutex
-	var group errgroup.Group
-	group.SetLimit(dist.DistributeWorkers)
-	for _, f := range hosts {
-		group.Go(func() error {
-			done, err := step(ctx, r.job, r.artifact, f)
-			switch {
-			case !done:
-				mu.Lock()
-				defer mu.Unlock()
-				full = append(full, f)
-			case err != nil:
-				r.fail(f.ID, err)
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // errors are collected in r
+	hostconn.Each(hosts, dist.DistributeWorkers, func(_ int, f host.Facts) {
+		done, err := step(ctx, r.job, r.artifact, f)
+		switch {
+		case !done:
+			mu.Lock()
+			defer mu.Unlock()
+			full = append(full, f)
+		case err != nil:
+			r.fail(f.ID, err)
+		}
+	})
 	return full
 }
 

@@ -89,12 +89,8 @@ func (svc *Service) sendToCenter(ctx context.Context, id template.JobID) error {
 
 // touchQueued updates a queued job's heartbeat, so that no sweep considers it stalled.
 func (svc *Service) touchQueued(ctx context.Context, id template.JobID) error {
-	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, id)
-		if err != nil || j.State != template.JobQueued {
-			return err
-		}
-		_, err = templatedb.TouchJob(ctx, tx, j)
+	return svc.updateJobIn(ctx, id, template.JobQueued, func(tx *store.Tx, j template.Job) error {
+		_, err := templatedb.TouchJob(ctx, tx, j)
 		return err
 	})
 }
@@ -102,17 +98,13 @@ func (svc *Service) touchQueued(ctx context.Context, id template.JobID) error {
 // failQueued fails a job that could not be dispatched. A job that has left the queue was dispatched
 // after all, and only the response was lost.
 func (svc *Service) failQueued(ctx context.Context, id template.JobID, cause error) error {
-	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, id)
-		if err != nil || j.State != template.JobQueued {
-			return err
-		}
+	err := svc.updateJobIn(ctx, id, template.JobQueued, func(tx *store.Tx, j template.Job) error {
 		if hold, _, err := templatedb.HoldOf(ctx, tx, j); err != nil || hold == template.Held {
 			return err // a builder started it and has not reported yet
 		}
 		d := fault.DetailOf(cause)
 		j.Error, j.ErrorCode = httpapi.Clip(d.Message), d.Code
-		if _, err = templatedb.MoveJob(ctx, tx, j, template.OnJobFailed); err != nil {
+		if _, err := templatedb.MoveJob(ctx, tx, j, template.OnJobFailed); err != nil {
 			return err
 		}
 		return logJob(ctx, tx, id, "failed: %s", j.Error)

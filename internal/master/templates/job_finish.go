@@ -20,14 +20,21 @@ import (
 	"github.com/paddock-dev/paddock/internal/template"
 )
 
+// updateJobIn runs change in a transaction, unless the job has left the given state.
+func (svc *Service) updateJobIn(ctx context.Context, id template.JobID, state template.JobState, change func(*store.Tx, template.Job) error) error {
+	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		job, err := templatedb.GetJob(ctx, tx, id)
+		if err != nil || job.State != state {
+			return err
+		}
+		return change(tx, job)
+	})
+}
+
 // publish writes the template, its alias and the job's result in one transaction, so that a client
 // that sees READY can resolve the alias.
 func (svc *Service) publish(ctx context.Context, r *distribution) error {
-	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, r.job.ID)
-		if err != nil || j.State != template.JobDistributing {
-			return err
-		}
+	return svc.updateJobIn(ctx, r.job.ID, template.JobDistributing, func(tx *store.Tx, j template.Job) error {
 		d, err := templatedb.GetDefinition(ctx, tx, j.TemplateID)
 		switch {
 		case errors.Is(err, fault.TemplateNotFound):
@@ -115,11 +122,7 @@ func (svc *Service) failJob(ctx context.Context, j template.Job, failed int, cau
 
 // cleanUpAborted rolls back a job that was canceled or timed out while it was running.
 func (svc *Service) cleanUpAborted(ctx context.Context, id template.JobID) error {
-	err := svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, id)
-		if err != nil || j.State != template.JobFailed {
-			return err
-		}
+	err := svc.updateJobIn(ctx, id, template.JobFailed, func(tx *store.Tx, j template.Job) error {
 		return rollBack(ctx, tx, j)
 	})
 	svc.Sweeper.Trigger()

@@ -333,16 +333,12 @@ func (svc *Service) restoreBackup(a template.Artifact) error {
 
 // finishMigration completes the job, with a warning if manual cleanup is needed.
 func (svc *Service) finishMigration(ctx context.Context, id template.JobID, warning error) error {
-	return svc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		j, err := templatedb.GetJob(ctx, tx, id)
-		if err != nil || j.State != template.JobMigrating {
-			return err
-		}
+	return svc.updateJobIn(ctx, id, template.JobMigrating, func(tx *store.Tx, j template.Job) error {
 		if warning != nil {
 			j.Error = httpapi.Clip(warning.Error())
 		}
 		enterPhase(&j, template.PhaseReady, 100, tx)
-		_, err = templatedb.MoveJob(ctx, tx, j, template.OnJobDone)
+		_, err := templatedb.MoveJob(ctx, tx, j, template.OnJobDone)
 		return err
 	})
 }

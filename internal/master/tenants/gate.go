@@ -81,7 +81,7 @@ func (svc *Service) actFor(r *http.Request, p auth.Principal) (auth.Principal, e
 	}
 	owner := p.Tenant
 	if name != client.OwnTenant {
-		owner = svc.owner(idOf(name))
+		owner = svc.DB.OwnerOf(name)
 	}
 	switch {
 	case !p.IsOperator() && owner != p.Tenant:

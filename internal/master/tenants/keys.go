@@ -97,7 +97,7 @@ func (svc *Service) createKey(ctx context.Context, tx *store.Tx, req client.KeyC
 		return client.Key{}, err
 	}
 	secret := auth.NewKey()
-	k := tenantdb.Key{ID: auth.KeyID(secret), Tenant: svc.owner(t.ID), Role: auth.Role(req.Role), Name: req.Name, CreatedAt: tx.Now}
+	k := tenantdb.Key{ID: auth.KeyID(secret), Tenant: svc.DB.OwnerOf(t.ID), Role: auth.Role(req.Role), Name: req.Name, CreatedAt: tx.Now}
 	k.User = cmp.Or(req.User, k.ID)
 	if req.ExpiresIn > 0 {
 		k.ExpiresAt = tx.Now.Add(time.Duration(req.ExpiresIn) * time.Second)
@@ -152,7 +152,7 @@ func (svc *Service) listKeys(ctx context.Context, tx *store.Tx, tenant, after st
 		if err != nil {
 			return nil, err
 		}
-		owner = new(svc.owner(t.ID))
+		owner = new(svc.DB.OwnerOf(t.ID))
 	}
 	keys, err := tenantdb.ListKeys(ctx, tx, owner, after, limit)
 	if err != nil {

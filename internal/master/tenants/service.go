@@ -40,14 +40,6 @@ func New(c Config) *Service {
 
 func idOf(nameOrID string) string { return string(workspace.TenantIDOf(nameOrID)) }
 
-// owner returns what is stored as the owner of a tenant's objects.
-func (svc *Service) owner(id string) string {
-	if id == svc.operatorID {
-		return auth.OperatorTenant
-	}
-	return id
-}
-
 // operatorTenant returns the operator's tenant, which exists with or without a record. Its grants
 // apply to its member and read-only keys.
 func (svc *Service) operatorTenant() tenantdb.Tenant {
@@ -68,7 +60,7 @@ func (svc *Service) byName(ctx context.Context, tx *store.Tx, name string) (tena
 	if err := tenantdb.Lock(ctx, tx, idOf(name)); err != nil {
 		return tenantdb.Tenant{}, err
 	}
-	t, err := svc.byOwner(ctx, tx, svc.owner(idOf(name)))
+	t, err := svc.byOwner(ctx, tx, svc.DB.OwnerOf(name))
 	if t.Deleted || errors.Is(err, fault.TenantNotFound) {
 		return tenantdb.Tenant{}, notFound(name)
 	}

@@ -43,7 +43,7 @@ func (svc *Service) serveCreate(r *http.Request, req client.TenantCreateRequest)
 }
 
 func (svc *Service) create(ctx context.Context, tx *store.Tx, req client.TenantCreateRequest) (tenantdb.Tenant, error) {
-	t, err := svc.byOwner(ctx, tx, svc.owner(idOf(req.Name)))
+	t, err := svc.byOwner(ctx, tx, svc.DB.OwnerOf(req.Name))
 	switch {
 	case t.Deleted:
 		return t, &fault.Error{Code: fault.AlreadyExists, Message: "tenant " + req.Name + " was deleted, and its history keeps the name", Remedy: "choose another name"}
@@ -71,7 +71,7 @@ func (svc *Service) serveGet(r *http.Request) (client.TenantResponse, error) {
 	p := auth.PrincipalOf(r.Context())
 	name := cmp.Or(r.URL.Query().Get("name"), p.Tenant, svc.OperatorTenant)
 	t, err := tenantdb.Tenant{}, notFound(name)
-	if p.Sees(svc.owner(idOf(name))) {
+	if p.Sees(svc.DB.OwnerOf(name)) {
 		t, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return svc.byName(r.Context(), tx, name) })
 	}
 	return svc.response(r, "", t), err
@@ -96,7 +96,7 @@ func (svc *Service) serveList(r *http.Request) (client.TenantListResponse, error
 		list = slices.Insert(list, 0, svc.operatorTenant())
 	}
 	if len(list) > limit {
-		list, resp.Next = list[:limit], cmp.Or(svc.owner(list[limit-1].ID), afterOperator)
+		list, resp.Next = list[:limit], cmp.Or(svc.DB.OwnerOf(list[limit-1].ID), afterOperator)
 	}
 	for _, t := range list {
 		resp.Data = append(resp.Data, svc.view(t))

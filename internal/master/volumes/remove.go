@@ -105,18 +105,9 @@ func (svc *Service) removeFromHost(ctx context.Context, v sandbox.Volume) error 
 	if v.HostID == "" {
 		return nil
 	}
-	client, err := svc.Hosts.ClientByID(ctx, v.HostID)
-	if errors.Is(err, fault.HostUnknown) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	bounded, cancel := context.WithTimeout(ctx, hostconn.CallTimeout)
-	defer cancel()
-	resp, err := client.DeleteVolume(bounded, &hostpb.DeleteVolumeRequest{VolumeId: string(v.ID)})
+	resp, err := hostconn.CallByID(ctx, svc.Hosts, v.HostID, hostpb.HostServiceClient.DeleteVolume, &hostpb.DeleteVolumeRequest{VolumeId: string(v.ID)})
 	svc.Fleet.ObserveUsage(v.HostID, resp.GetTruth())
-	return hostconn.Error(ctx, err, v.HostID)
+	return ignore.Error(err, fault.HostUnknown)
 }
 
 // sweep abandons the placements whose first sandbox terminated before it ran, and enqueues again
