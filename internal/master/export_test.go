@@ -20,32 +20,32 @@ import (
 
 // Quicken makes everything that waits wait less, so that tests need not.
 func (m *Master) Quicken(outboxPoll time.Duration) {
-	m.cleaner.Timings.DeleteRetryAfter = time.Second
-	m.create.Timings.CloneSnapshotTTL = time.Hour
-	m.create.Timings.Heartbeat = 100 * time.Millisecond
-	m.create.Timings.LostAfter = 6 * time.Second
-	m.distributor.Timings.PeerWait = 100 * time.Millisecond
-	m.distributor.Timings.TrialCapacityWait = 200 * time.Millisecond
-	m.gc.Timings.Interval = 50 * time.Millisecond
-	m.gc.Timings.OrphanRowGrace = 300 * time.Millisecond
+	m.cleaner.DeleteRetryAfter = time.Second
+	m.create.CloneSnapshotTTL = time.Hour
+	m.create.Heartbeat = 100 * time.Millisecond
+	m.create.LostAfter = 6 * time.Second
+	m.distributor.PeerWait = 100 * time.Millisecond
+	m.distributor.TrialCapacityWait = 200 * time.Millisecond
+	m.gc.Interval = 50 * time.Millisecond
+	m.gc.OrphanRowGrace = 300 * time.Millisecond
 	m.lifecycle.Timings.CreateGrace = 200 * time.Millisecond
 	m.lifecycle.Timings.FailedSnapshotRetention = time.Hour
 	m.lifecycle.Timings.PauseMaxBackoff = time.Second
 	m.lifecycle.Timings.PauseMinBackoff = 50 * time.Millisecond
 	m.lifecycle.Timings.TerminatedRetention = time.Hour
 	m.lifecycle.Timings.TransitionStaleAfter = 500 * time.Millisecond
-	m.outbox.Timings.PollInterval = outboxPoll
-	m.pruner.Timings.FailedRetention = time.Hour
-	m.pruner.Timings.TerminatedRetention = time.Hour
-	m.reconciler.Timings.OrphanGrace = 200 * time.Millisecond
-	m.reconciler.Timings.TrialGrace = time.Hour
+	m.outbox.PollInterval = outboxPoll
+	m.pruner.FailedRetention = time.Hour
+	m.pruner.TerminatedRetention = time.Hour
+	m.reconciler.OrphanGrace = 200 * time.Millisecond
+	m.reconciler.TrialGrace = time.Hour
 	m.repairer.Timings.Interval = time.Hour // see Repair
 	m.repairer.Timings.MaxBackoff = 200 * time.Millisecond
 	m.repairer.Timings.MinBackoff = 20 * time.Millisecond
 	m.repairer.Timings.OrphanGrace = 200 * time.Millisecond
 	m.repairer.Timings.RebuildRetryAfter = 50 * time.Millisecond
 	m.repairer.Timings.ScanInterval = time.Millisecond
-	m.routing.Timings.SyncInterval = 50 * time.Millisecond
+	m.routing.SyncInterval = 50 * time.Millisecond
 	m.sweeper.StepTimeout = 2 * time.Second
 	m.templates.Timings.CommitSnapshotTTL = time.Hour
 	m.templates.Timings.CredentialsLostAfter = time.Second
@@ -60,7 +60,7 @@ func (m *Master) Quicken(outboxPoll time.Duration) {
 	m.templates.Timings.PrivateDispatchTimeout = 500 * time.Millisecond
 	m.templates.Timings.RedispatchAfter = 200 * time.Millisecond
 	m.templates.Timings.StartupGrace = 0
-	m.placer.Timings.ReloadInterval = 50 * time.Millisecond
+	m.placer.ReloadInterval = 50 * time.Millisecond
 	if m.create.CreateTimeout >= time.Minute { // a test that is patient with creates is so with their signs of life
 		m.Patient()
 	}
@@ -68,7 +68,7 @@ func (m *Master) Quicken(outboxPoll time.Duration) {
 
 // Patient lets a create go without a sign of life for as long as a loaded
 // machine may need.
-func (m *Master) Patient() { m.create.Timings.LostAfter = 30 * time.Second }
+func (m *Master) Patient() { m.create.LostAfter = 30 * time.Second }
 
 // AgentPace sets how long the upload of an agent waits for its turn, and takes.
 func (m *Master) AgentPace(wait, read time.Duration) {
@@ -93,28 +93,28 @@ func (m *Master) MoveQuiet(d time.Duration) { m.templates.Timings.MigrateStaleAf
 func (m *Master) MoveWithin(d time.Duration) { m.templates.Timings.MigrateRetryWindow = d }
 
 // SpreadWait sets how long hosts wait for others to have an artifact.
-func (m *Master) SpreadWait(d time.Duration) { m.distributor.Timings.PeerWait = d }
+func (m *Master) SpreadWait(d time.Duration) { m.distributor.PeerWait = d }
 
 // CreateQuiet is how long a create may show no sign of life.
-func (m *Master) CreateQuiet() time.Duration { return m.create.Timings.LostAfter }
+func (m *Master) CreateQuiet() time.Duration { return m.create.LostAfter }
 
 // OrphanGrace sets how long a sandbox that no row knows is left alone.
 func (m *Master) OrphanGrace(d time.Duration) {
 	m.repairer.Timings.OrphanGrace = d
-	m.reconciler.Timings.OrphanGrace = d
+	m.reconciler.OrphanGrace = d
 }
 
 // KeepTrials sets how long a trial sandbox of nobody is left alone.
-func (m *Master) KeepTrials(d time.Duration) { m.reconciler.Timings.TrialGrace = d }
+func (m *Master) KeepTrials(d time.Duration) { m.reconciler.TrialGrace = d }
 
 // KeepTerminated sets how long rows of ended sandboxes are kept.
 func (m *Master) KeepTerminated(d time.Duration) {
 	m.lifecycle.Timings.TerminatedRetention = d
-	m.pruner.Timings.TerminatedRetention = d
+	m.pruner.TerminatedRetention = d
 }
 
 // KeepFailed sets how long failed jobs and given up messages are kept.
-func (m *Master) KeepFailed(d time.Duration) { m.pruner.Timings.FailedRetention = d }
+func (m *Master) KeepFailed(d time.Duration) { m.pruner.FailedRetention = d }
 
 // ErrCrash is what a test's step returns for a process that ends there.
 var ErrCrash = errors.New("the process ends here")
@@ -196,7 +196,7 @@ func (m *Master) Document() ([]byte, error) {
 }
 
 // CollectEvery sets the pause between two looks for what nobody needs.
-func (m *Master) CollectEvery(d time.Duration) { m.gc.Timings.Interval = d }
+func (m *Master) CollectEvery(d time.Duration) { m.gc.Interval = d }
 
 // CollectedNow says that it was just looked for what nobody needs.
 func (m *Master) CollectedNow() { m.gc.LastRun = time.Now() }
@@ -208,12 +208,12 @@ func KeptDecision(d client.Decision) ([]byte, error) { return placement.EncodeDe
 func (m *Master) LineOf(kind string) string { return m.placer.QueueKey(kind) }
 
 // CloneKept sets how long what clones are made of is kept.
-func (m *Master) CloneKept(d time.Duration) { m.create.Timings.CloneSnapshotTTL = d }
+func (m *Master) CloneKept(d time.Duration) { m.create.CloneSnapshotTTL = d }
 
 // RoutesByHand leaves the sweeps of routes to SweepRoutes, and has hook see what is
 // said to Redis.
 func (m *Master) RoutesByHand(hook redis.Hook) {
-	m.routing.Timings.SyncInterval, m.routing.LastSync = time.Hour, time.Now()
+	m.routing.SyncInterval, m.routing.LastSync = time.Hour, time.Now()
 	m.routing.Redis.AddHook(hook)
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/access"
 	"github.com/paddock-dev/paddock/internal/master/audit"
 	"github.com/paddock-dev/paddock/internal/master/background"
@@ -41,6 +42,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
+	"github.com/paddock-dev/paddock/internal/progress"
 	"github.com/paddock-dev/paddock/internal/store"
 )
 
@@ -90,13 +92,102 @@ type Master struct {
 	pruner      *retention.Pruner
 }
 
-// New returns a master. It reads the scheduler's rules file and does no other I/O.
-func New(d Deps) (*Master, error) {
-	m := &Master{failpoint: fail.Point}
-	err := m.wire(d)
+// New returns a master. It reads the scheduler's rules file and does no other I/O. Each component is
+// created after those that it depends on.
+func New(d Deps) (m *Master, err error) {
+	m = &Master{failpoint: fail.Point}
+	c := d.Config
+	failpoint := func(name string) error { return m.failpoint(name) } // tests replace m.failpoint after New
+	center := cubeapi.NewCenterClient(c.Master.TemplateCenterAddr, c.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS())
+	pulls := d.Progress
+	if pulls == nil && c.Redis.Enabled() {
+		r := progress.NewRedis(c.Redis)
+		pulls, m.progress = r, r
+	}
+
+	m.db = &masterdb.DB{Store: d.Store, OperatorTenant: c.WorkspaceAPI.Tenant}
+	m.tasks = background.NewGroup()
+	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
+	m.audit = audit.NewLog(m.db, d.Log)
+	m.tenants = tenants.New(m.db, c.Auth, c.WorkspaceAPI.User)
+	m.hostConns = hostconn.NewPool(m.db, c.Auth.HostToken, d.TLS)
+	m.fleet = fleet.NewCache(fleet.FromStore(d.Store, c.Master.HostStaleAfter), c.Master.HostStaleAfter)
+	m.outbox = outbox.New(m.db, d.Log)
+	m.placer, err = placement.New(placement.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Fleet: m.fleet,
+		HostStaleAfter: c.Master.HostStaleAfter, RulesPath: c.Master.SchedulerConfig,
+	})
 	if err != nil {
 		return nil, err
 	}
+	m.routing = routing.New(m.db, m.outbox, c.Redis)
+
+	m.lifecycle = lifecycle.New(lifecycle.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper,
+		Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet, Routing: m.routing,
+		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
+		TransitionTimeout: c.Master.LifeTimeout, PauseAttempts: c.Master.PauseAttempts,
+	})
+	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet})
+	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle}
+	m.create = create.New(create.Config{
+		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
+		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Lifecycle: m.lifecycle,
+		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(),
+	})
+	m.access = access.New(access.Config{
+		DB: m.db, Log: d.Log, Audit: m.audit, Hosts: m.hostConns, Lifecycle: m.lifecycle,
+		GuestsOpen: c.Auth.GuestsOpen(),
+	})
+
+	m.hosts = &hosts.Service{
+		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
+		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates,
+		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr,
+		HostStaleAfter: c.Master.HostStaleAfter,
+	}
+	m.drainer = &hosts.Drainer{DB: m.db, Log: d.Log, Outbox: m.outbox, Lifecycle: m.lifecycle}
+
+	m.verifier = &templates.Verifier{
+		DB: m.db, Log: d.Log, Center: center,
+		DistributeTimeout: c.Master.DistributeTimeout, LocalArtifactDir: c.ArtifactStore.Dir,
+	}
+	m.distributor = templates.NewDistributor(templates.DistributorConfig{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Hosts: m.hostConns, Fleet: m.fleet, Sandboxes: m.lifecycle,
+		Trials: m.create, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
+		DistributeTimeout: c.Master.DistributeTimeout, DownloadBaseURL: c.Master.DownloadBaseURL,
+		CallbackToken: c.Auth.CallbackToken,
+	})
+	m.cleaner = templates.NewCleaner(templates.CleanerConfig{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet,
+		Center: center, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
+	})
+	m.templates = templates.New(templates.Config{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Tasks: m.tasks, Sweeper: m.sweeper, Outbox: m.outbox,
+		Hosts: m.hostConns, Center: center, CenterTLS: d.TLS.ClientTLS(), Progress: pulls, Sandboxes: m.lifecycle, Verifier: m.verifier,
+		Distributor: m.distributor, Cleaner: m.cleaner,
+		HostStaleAfter: c.Master.HostStaleAfter, BuiltStaleAfter: c.Master.BuiltStaleAfter,
+		SweepInterval: c.Master.SweepInterval, RunningStaleAfter: c.TemplateCenter.RunningStaleAfter,
+		CenterReconcileInterval: c.TemplateCenter.ReconcileInterval,
+		PendingStaleAfter:       c.TemplateCenter.PendingStaleAfter, MaxEnvdMiB: c.TemplateCenter.MaxEnvdMiB,
+		LocalArtifactDir: c.ArtifactStore.Dir, CallbackToken: c.Auth.CallbackToken, InsecureOpen: c.Auth.InsecureOpen,
+	})
+	m.builds = &builds.Service{DB: m.db, Failpoint: failpoint, Templates: m.templates, Create: m.create, Lifecycle: m.lifecycle, Access: m.access}
+	m.overview = overview.Service{DB: m.db, HostStaleAfter: c.Master.HostStaleAfter}
+	m.gc = templates.NewCollector(templates.CollectorConfig{
+		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,
+		ArtifactGCAfter: c.Master.ArtifactGCAfter,
+	})
+	m.repairer = templates.NewRepairer(templates.RepairerConfig{
+		DB: m.db, Log: d.Log, Fleet: m.fleet, Verifier: m.verifier, Distributor: m.distributor, Redo: m.templates.Redo,
+		HealRebuild: c.Master.HealRebuild,
+	})
+
+	m.reconciler = reconcile.New(reconcile.Config{
+		DB: m.db, Log: d.Log, Hosts: m.hostConns, Lifecycle: m.lifecycle, ReconcileArtifacts: m.gc.ReconcileArtifacts,
+		HostStaleAfter: c.Master.HostStaleAfter, CreateTimeout: c.Master.CreateTimeout,
+	})
+	m.pruner = retention.New(m.db, d.Metrics, c.Master.AuditKept)
 	m.handler, err = m.newHandler(d)
 	return m, err
 }

@@ -65,7 +65,7 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 		}
 	}
 	// The snapshot expires if this process stops before deleting it.
-	n, err := svc.Lifecycle.CreateSnapshot(ctx, taken, svc.Timings.CloneSnapshotTTL)
+	n, err := svc.Lifecycle.CreateSnapshot(ctx, taken, svc.CloneSnapshotTTL)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
+	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -142,8 +144,8 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 // can recognize abandoned ones. Most creates finish before the first heartbeat.
 func (svc *Service) startHeartbeat(ctx context.Context, ids ...sandbox.ID) (stop func()) {
 	// A create that timed out still has to record its failure.
-	return periodic.Start(context.WithoutCancel(ctx), svc.Timings.Heartbeat, func(ctx context.Context) {
-		bounded, cancel := context.WithTimeout(ctx, svc.Timings.LostAfter)
+	return periodic.Start(context.WithoutCancel(ctx), svc.Heartbeat, func(ctx context.Context) {
+		bounded, cancel := context.WithTimeout(ctx, svc.LostAfter)
 		defer cancel()
 		err := svc.DB.Update(bounded, func(tx *store.Tx) error {
 			for _, id := range ids {
@@ -233,4 +235,13 @@ func (svc *Service) abandonTx(ctx context.Context, tx *store.Tx, p *plan, cause 
 	}
 	_, err = svc.Lifecycle.TerminateTx(ctx, tx, s.ID, lifecycle.ReasonFailedPrefix+cause.Error(), 0)
 	return err
+}
+
+// CreateForBuild creates a sandbox for the principal of ctx, with a writable layer of the given
+// size in place of the template's.
+func (svc *Service) CreateForBuild(ctx context.Context, req client.SandboxCreateRequest, writable int64) (sandbox.Sandbox, error) {
+	start := time.Now()
+	s, _, _, err := svc.create(ctx, cmp.Or(auth.PrincipalOf(ctx).TenantName, "default"), req, writable)
+	svc.observeCreate(start, err)
+	return s, err
 }

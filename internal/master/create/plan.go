@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/master/volumes"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/id"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -322,4 +323,16 @@ func mergeNetwork(t, r *client.NetworkConfig) *client.NetworkConfig {
 	all.MaskRequestHost = cmp.Or(r.MaskRequestHost, t.MaskRequestHost)
 	all.AllowOut, all.DenyOut = slices.Concat(t.AllowOut, r.AllowOut), slices.Concat(t.DenyOut, r.DenyOut)
 	return &all
+}
+
+func hasVolumes(r client.SandboxCreateRequest) bool { return len(r.NamedVolumes) > 0 }
+
+func (p *plan) volumes() volumes.Mounts {
+	return volumes.Mounts{Tenant: p.owner, List: p.req.NamedVolumes}
+}
+
+// require adds what the sandbox's volumes need to the scheduler's request.
+func (p *plan) require(n volumes.Needs) {
+	p.request.Volumes, p.request.Pin = hasVolumes(p.req), n.Host
+	p.request.Resources.DiskBytes += n.NewBytes
 }

@@ -4,18 +4,23 @@ package create
 
 import (
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/placement"
 	"github.com/paddock-dev/paddock/internal/master/routing"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
+	"github.com/paddock-dev/paddock/internal/platform/openapi"
 )
 
 // Config holds the dependencies and settings of a Service.
@@ -35,17 +40,12 @@ type Config struct {
 	GuestsOpen    bool
 }
 
-// Timings are the intervals and limits of a Service that have no setting.
-type Timings struct {
-	Heartbeat        time.Duration // between heartbeats of a create in progress
-	LostAfter        time.Duration // a create without a heartbeat for this long is lost
-	CloneSnapshotTTL time.Duration // of the snapshot of a clone whose master stopped
-}
-
 // Service creates sandboxes.
 type Service struct {
 	Config
-	Timings Timings
+	Heartbeat        time.Duration // between heartbeats of a create in progress
+	LostAfter        time.Duration // a create without a heartbeat for this long is lost
+	CloneSnapshotTTL time.Duration // of the snapshot of a clone whose master stopped
 
 	duration *prometheus.HistogramVec
 	retries  *prometheus.CounterVec
@@ -54,14 +54,12 @@ type Service struct {
 // New returns a Service and registers its metrics.
 func New(c Config) *Service {
 	svc := &Service{
-		Config: c,
-		Timings: Timings{
-			Heartbeat:        3 * time.Second,
-			LostAfter:        15 * time.Second,
-			CloneSnapshotTTL: time.Hour,
-		},
-		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.", Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"outcome"}),
-		retries:  prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict."}, []string{"class", "verdict"}),
+		Config:           c,
+		Heartbeat:        3 * time.Second,
+		LostAfter:        15 * time.Second,
+		CloneSnapshotTTL: time.Hour,
+		duration:         prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "paddock_sandbox_create_seconds", Help: "Duration of creates by outcome.", Buckets: prometheus.ExponentialBuckets(0.005, 2, 14)}, []string{"outcome"}),
+		retries:          prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_create_retries_total", Help: "Create attempts that failed on a host, by failure class and retry verdict."}, []string{"class", "verdict"}),
 	}
 	c.Metrics.MustRegister(svc.duration, svc.retries)
 	return svc
@@ -75,4 +73,32 @@ func (svc *Service) SweepSteps() []sweep.Step {
 // Every master runs it, because each has its own ledger.
 func (svc *Service) ReservationSweepSteps() []sweep.Step {
 	return []sweep.Step{{Run: svc.expireReservations}}
+}
+
+func (svc *Service) Routes() []httpapi.Route {
+	return slices.Concat(
+		httpapi.Tagged("sandboxes",
+			httpapi.Write.Route("POST", cubeapi.PathSandbox, "Create a sandbox and wait until it is usable.",
+				httpapi.Handler{Serve: svc.serveCreate, In: openapi.JSON(client.SandboxCreateRequest{}), Out: openapi.JSON(client.SandboxResponse{})}),
+			httpapi.Write.Route("POST", cubeapi.PathSandboxBatch, "Create several sandboxes, either all or none, or as many as possible.",
+				httpapi.Handler{Serve: svc.serveBatch, In: openapi.JSON(client.SandboxBatchRequest{}), Out: openapi.JSON(client.SandboxBatchResponse{})}),
+			httpapi.Write.Route("POST", cubeapi.PathSandboxRevoke, "Revoke the request ID of a create for good, delete its sandboxes, and wait until their hosts confirm.",
+				httpapi.JSON(httpapi.Lenient, svc.serveRevoke)),
+			httpapi.Write.Route("POST", cubeapi.PathSandboxPreview, "Preview a create request merged with its template.",
+				httpapi.JSON(httpapi.Warn, svc.servePreview)),
+		),
+		httpapi.Tagged("lifecycle",
+			httpapi.Write.Route("POST", cubeapi.PathSandboxClone, "Clone a sandbox.",
+				httpapi.Handler{Serve: svc.serveClone, In: openapi.JSON(client.CloneRequest{}), Out: openapi.JSON(client.SandboxBatchResponse{})}),
+		),
+		httpapi.Tagged("scheduling",
+			httpapi.Operator.Route("POST", cubeapi.PathSchedule, "Dry-run a create: report the host that would be chosen and why others were dropped.",
+				httpapi.JSON(httpapi.Warn, svc.serveSchedule),
+				httpapi.Integer("limit", "how many fitting hosts and how many dropped hosts to list, 1 to 1000; the default is 100"),
+				httpapi.Query("host", "list this host regardless of its rank; may be repeated"),
+				httpapi.Query("seed", "a 64-bit number that breaks ties; random by default")),
+			httpapi.Operator.Route("POST", cubeapi.PathFakeCreate, "Dry-run a create in CubeSandbox's format.",
+				httpapi.JSON(httpapi.Warn, svc.serveFakeCreate)),
+		),
+	)
 }

@@ -19,7 +19,7 @@ func (svc *Service) sweepAbandoned(ctx context.Context) error {
 	list, err := store.Read(ctx, svc.DB, func(tx *store.Tx) ([]sandbox.Sandbox, error) {
 		return sandboxdb.ListSandboxes(ctx, tx, sandboxdb.Filter{
 			States:        []sandbox.State{sandbox.Allocating, sandbox.Starting},
-			ChangedBefore: tx.Now.Add(-svc.Timings.LostAfter), Limit: sweep.BatchSize, OldestFirst: true,
+			ChangedBefore: tx.Now.Add(-svc.LostAfter), Limit: sweep.BatchSize, OldestFirst: true,
 		})
 	})
 	errs := []error{err}
@@ -37,7 +37,7 @@ func (svc *Service) terminateAbandoned(ctx context.Context, id sandbox.ID) error
 		if err != nil {
 			return err
 		}
-		lost = (s.State == sandbox.Allocating || s.State == sandbox.Starting) && s.ChangedAt.Before(tx.Now.Add(-svc.Timings.LostAfter))
+		lost = (s.State == sandbox.Allocating || s.State == sandbox.Starting) && s.ChangedAt.Before(tx.Now.Add(-svc.LostAfter))
 		if lost {
 			_, err = svc.Lifecycle.TerminateTx(ctx, tx, id, ReasonLost, 0)
 		}

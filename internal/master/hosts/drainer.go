@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -24,16 +24,11 @@ type Drainer struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
 	Outbox    *outbox.Dispatcher
-	Lifecycle Terminator
+	Lifecycle *lifecycle.Service
 }
 
 func (dr *Drainer) SweepSteps() []sweep.Step {
 	return []sweep.Step{{Lock: "paddock_master_drains", Run: dr.sweepDrains}}
-}
-
-// Terminator starts the termination of a sandbox within a transaction.
-type Terminator interface {
-	TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
 }
 
 // sweepDrains terminates the sandboxes left on hosts whose drain is due. The outbox calls the

@@ -19,7 +19,7 @@ import (
 type Expirer struct {
 	DB        *masterdb.DB
 	Outbox    *outbox.Dispatcher
-	Lifecycle transitioner
+	Lifecycle *Service
 }
 
 func (ex *Expirer) SweepSteps() []sweep.Step {
@@ -43,13 +43,6 @@ func (ex *Expirer) Run(ctx context.Context) {
 		}
 	})()
 	<-ctx.Done()
-}
-
-// transitioner is the part of Service that the Expirer uses.
-type transitioner interface {
-	TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
-	beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error)
-	pauseAttemptsExhausted(attempts int) bool
 }
 
 // sweepExpired pauses or terminates the sandboxes whose idle timeout has passed.

@@ -29,33 +29,18 @@ const (
 
 const deliverBatch = 16
 
-// Config holds the dependencies and settings of a Dispatcher.
-type Config struct {
-	DB  *masterdb.DB
-	Log *slog.Logger
-}
-
-// Timings are the intervals and limits of a Dispatcher that have no setting.
-type Timings struct {
-	PollInterval time.Duration // between polls of a topic
-}
-
 // Dispatcher runs the workers of all topics.
 type Dispatcher struct {
-	Config
-	Timings Timings
+	DB           *masterdb.DB
+	Log          *slog.Logger
+	PollInterval time.Duration // between polls of a topic
 
 	topics []*topic
 }
 
 // New returns a Dispatcher with the default timings.
-func New(c Config) *Dispatcher {
-	return &Dispatcher{
-		Config: c,
-		Timings: Timings{
-			PollInterval: 500 * time.Millisecond,
-		},
-	}
+func New(db *masterdb.DB, log *slog.Logger) *Dispatcher {
+	return &Dispatcher{DB: db, Log: log, PollInterval: 500 * time.Millisecond}
 }
 
 // Handle registers the handler of a topic. It must be called before Run.
@@ -116,7 +101,7 @@ func (d *Dispatcher) Notify(names ...string) {
 func (d *Dispatcher) deliverLoop(ctx context.Context, t *topic, polls bool) {
 	var tick <-chan time.Time
 	if polls {
-		ticker := time.NewTicker(d.Timings.PollInterval)
+		ticker := time.NewTicker(d.PollInterval)
 		defer ticker.Stop()
 		tick = ticker.C
 	}

@@ -109,7 +109,7 @@ func (pl *Placer) Run(ctx context.Context) {
 	if pl.ruleFile.path == "" {
 		return
 	}
-	stop := periodic.Start(ctx, pl.Timings.ReloadInterval, func(context.Context) { pl.Reload(false) })
+	stop := periodic.Start(ctx, pl.ReloadInterval, func(context.Context) { pl.Reload(false) })
 	<-ctx.Done()
 	stop()
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/host"
-	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -20,24 +20,19 @@ type Config struct {
 	DB                 *masterdb.DB
 	Log                *slog.Logger
 	Hosts              *hostconn.Pool
-	Lifecycle          Sandboxes
+	Lifecycle          *lifecycle.Service
 	ReconcileArtifacts func(context.Context, host.Facts) error
 
 	HostStaleAfter time.Duration
 	CreateTimeout  time.Duration
 }
 
-// Timings are the intervals and limits of a Reconciler that have no setting.
-type Timings struct {
-	OrphanGrace time.Duration // how long a host's report and the database may disagree
-	TrialGrace  time.Duration // how long a host may keep a trial sandbox
-}
-
 // Reconciler compares the sandboxes, snapshots and artifacts of each host with the
 // rows.
 type Reconciler struct {
 	Config
-	Timings Timings
+	OrphanGrace time.Duration // how long a host's report and the database may disagree
+	TrialGrace  time.Duration // how long a host may keep a trial sandbox
 
 	seen sightings // used only by the sweep
 }
@@ -45,12 +40,10 @@ type Reconciler struct {
 // New returns a Reconciler with the default timings.
 func New(c Config) *Reconciler {
 	return &Reconciler{
-		Config: c,
-		Timings: Timings{
-			OrphanGrace: time.Minute,
-			TrialGrace:  c.CreateTimeout + sandbox.MaxProbeTime + hostconn.CallTimeout,
-		},
-		seen: sightings{},
+		Config:      c,
+		OrphanGrace: time.Minute,
+		TrialGrace:  c.CreateTimeout + sandbox.MaxProbeTime + hostconn.CallTimeout,
+		seen:        sightings{},
 	}
 }
 
@@ -58,10 +51,4 @@ func (rc *Reconciler) SweepSteps() []sweep.Step {
 	return []sweep.Step{
 		{Lock: "paddock_master_hosts", Run: rc.reconcileHosts},
 	}
-}
-
-// Sandboxes is what the Reconciler needs from the sandbox lifecycle.
-type Sandboxes interface {
-	ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox, now time.Time) error
-	RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error
 }

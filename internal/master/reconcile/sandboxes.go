@@ -94,9 +94,9 @@ func (rc *Reconciler) removeOrphan(ctx context.Context, f host.Facts, id string)
 	if rc.seen[key].IsZero() {
 		rc.seen[key] = time.Now()
 	}
-	grace := rc.Timings.OrphanGrace
+	grace := rc.OrphanGrace
 	if sandbox.Trial(id) { // never has a row, and may still be running its probe
-		grace = max(grace, rc.Timings.TrialGrace)
+		grace = max(grace, rc.TrialGrace)
 	}
 	if time.Since(rc.seen[key]) < grace {
 		return nil

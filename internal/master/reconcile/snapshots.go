@@ -44,7 +44,7 @@ func (rc *Reconciler) reconcileSnapshots(ctx context.Context, f host.Facts) (orp
 			errs = append(errs, rc.markSnapshotLost(ctx, n))
 		}
 		// A failed snapshot exists on the host if only the response was lost. It becomes an orphan.
-		if n.State != sandbox.SnapFailed || now.Sub(n.ChangedAt) < rc.Timings.OrphanGrace {
+		if n.State != sandbox.SnapFailed || now.Sub(n.ChangedAt) < rc.OrphanGrace {
 			delete(onHost, string(n.ID))
 		}
 	}

@@ -19,38 +19,26 @@ const (
 	usageRetention  = 400 * 24 * time.Hour
 )
 
-type Config struct {
-	DB      *masterdb.DB
-	Metrics prometheus.Registerer
-
-	AuditRetention time.Duration
-}
-
-// Timings are the intervals and limits of a Pruner that have no setting.
-type Timings struct {
-	TerminatedRetention time.Duration // of the rows of terminated sandboxes and deleted snapshots
-	FailedRetention     time.Duration // of failed jobs without a template, and of dead outbox messages
-}
-
 // Pruner deletes expired rows and reports the size of the outbox.
 type Pruner struct {
-	Config
-	Timings Timings
+	DB                  *masterdb.DB
+	AuditRetention      time.Duration
+	TerminatedRetention time.Duration // of the rows of terminated sandboxes and deleted snapshots
+	FailedRetention     time.Duration // of failed jobs without a template, and of dead outbox messages
 
 	outboxMessages *prometheus.GaugeVec
 }
 
 // New returns a Pruner and registers its metrics.
-func New(c Config) *Pruner {
+func New(db *masterdb.DB, metrics prometheus.Registerer, auditRetention time.Duration) *Pruner {
 	pr := &Pruner{
-		Config: c,
-		Timings: Timings{
-			TerminatedRetention: 24 * time.Hour,
-			FailedRetention:     7 * 24 * time.Hour,
-		},
-		outboxMessages: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "paddock_outbox_messages", Help: "Number of waiting and dead outbox messages at this master's last sweep."}, []string{"state"}),
+		DB:                  db,
+		AuditRetention:      auditRetention,
+		TerminatedRetention: 24 * time.Hour,
+		FailedRetention:     7 * 24 * time.Hour,
+		outboxMessages:      prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "paddock_outbox_messages", Help: "Number of waiting and dead outbox messages at this master's last sweep."}, []string{"state"}),
 	}
-	c.Metrics.MustRegister(pr.outboxMessages)
+	metrics.MustRegister(pr.outboxMessages)
 	return pr
 }
 
@@ -65,13 +53,13 @@ func (pr *Pruner) SweepSteps() []sweep.Step {
 func (pr *Pruner) prune(ctx context.Context) error {
 	var waiting, dead int64
 	err := pr.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
-		if _, err := sandboxdb.ForgetSandboxes(ctx, tx, tx.Now.Add(-pr.Timings.TerminatedRetention), 10*sweep.BatchSize); err != nil {
+		if _, err := sandboxdb.ForgetSandboxes(ctx, tx, tx.Now.Add(-pr.TerminatedRetention), 10*sweep.BatchSize); err != nil {
 			return err
 		}
 		if err := sandboxdb.ForgetUsage(ctx, tx, tx.Now.Add(-usageRetention), 10*sweep.BatchSize); err != nil {
 			return err
 		}
-		if _, err := templatedb.ForgetFailed(ctx, tx, tx.Now.Add(-pr.Timings.FailedRetention), sweep.BatchSize); err != nil {
+		if _, err := templatedb.ForgetFailed(ctx, tx, tx.Now.Add(-pr.FailedRetention), sweep.BatchSize); err != nil {
 			return err
 		}
 		if _, err := templatedb.ForgetLog(ctx, tx, tx.Now.Add(-jobLogRetention), 10*sweep.BatchSize); err != nil {
@@ -80,7 +68,7 @@ func (pr *Pruner) prune(ctx context.Context) error {
 		if _, err := templatedb.ForgetAudit(ctx, tx, tx.Now.Add(-pr.AuditRetention), 10*sweep.BatchSize); err != nil {
 			return err
 		}
-		if _, err := tx.ForgetDead(ctx, tx.Now.Add(-pr.Timings.FailedRetention), sweep.BatchSize); err != nil {
+		if _, err := tx.ForgetDead(ctx, tx.Now.Add(-pr.FailedRetention), sweep.BatchSize); err != nil {
 			return err
 		}
 		if _, err := tx.ForgetSubmissions(ctx, 10*sweep.BatchSize); err != nil {

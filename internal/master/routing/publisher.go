@@ -41,24 +41,11 @@ const (
 	repairTries  = 4
 )
 
-// Config holds the dependencies and settings of a Publisher.
-type Config struct {
-	DB     *masterdb.DB
-	Outbox *outbox.Dispatcher
-
-	Server config.Redis // without an address, no routes are published
-}
-
-// Timings are the intervals and limits of a Publisher that have no setting.
-type Timings struct {
-	SyncInterval time.Duration // between checks of all routes
-}
-
 // Publisher keeps the routes in Redis in step with the rows. It catches up after a
 // Redis outage.
 type Publisher struct {
-	Config
-	Timings Timings
+	DB           *masterdb.DB
+	SyncInterval time.Duration // between checks of all routes
 
 	LastSync time.Time // of the last check of all routes; guarded by mu
 
@@ -66,17 +53,13 @@ type Publisher struct {
 	Redis *redis.Client // nil: no routes are published
 }
 
-// New returns a Publisher and registers its outbox handlers.
-func New(c Config) *Publisher {
-	pub := &Publisher{
-		Config: c,
-		Timings: Timings{
-			SyncInterval: time.Minute,
-		},
-	}
-	if c.Server.Enabled() {
-		pub.Redis = redisconn.New(c.Server, redisTimeout, 8)
-		c.Outbox.Handle(outbox.TopicRoute, 4, pub.handleRoute)
+// New returns a Publisher and registers its outbox handlers. If the server has no address, no routes
+// are published.
+func New(db *masterdb.DB, messages *outbox.Dispatcher, server config.Redis) *Publisher {
+	pub := &Publisher{DB: db, SyncInterval: time.Minute}
+	if server.Enabled() {
+		pub.Redis = redisconn.New(server, redisTimeout, 8)
+		messages.Handle(outbox.TopicRoute, 4, pub.handleRoute)
 	}
 	return pub
 }
@@ -221,7 +204,7 @@ func redisError(err error) error {
 // may have lost data.
 func (pub *Publisher) sweepRoutes(ctx context.Context) error {
 	pub.mu.Lock()
-	due := pub.Redis != nil && time.Since(pub.LastSync) >= pub.Timings.SyncInterval
+	due := pub.Redis != nil && time.Since(pub.LastSync) >= pub.SyncInterval
 	pub.mu.Unlock()
 	if !due {
 		return nil

@@ -42,25 +42,18 @@ type CleanerConfig struct {
 	DistributeWorkers int
 }
 
-// CleanerTimings are the intervals and limits of a Cleaner that have no setting.
-type CleanerTimings struct {
-	DeleteRetryAfter time.Duration // before an artifact stuck in deletion is deleted again
-}
-
 // Cleaner removes released artifacts from hosts and from the store, and completes
 // template deletes.
 type Cleaner struct {
 	CleanerConfig
-	Timings CleanerTimings
+	DeleteRetryAfter time.Duration // before an artifact stuck in deletion is deleted again
 }
 
 // NewCleaner returns a Cleaner and registers its outbox handlers.
 func NewCleaner(c CleanerConfig) *Cleaner {
 	cl := &Cleaner{
-		CleanerConfig: c,
-		Timings: CleanerTimings{
-			DeleteRetryAfter: time.Hour,
-		},
+		CleanerConfig:    c,
+		DeleteRetryAfter: time.Hour,
 	}
 	c.Outbox.Handle(outbox.TopicArtifactDelete, 2, cl.deleteFromStore)
 	return cl
@@ -277,7 +270,7 @@ func (cl *Cleaner) sweepDeletes(ctx context.Context) error {
 		if released, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactCleanup}, Limit: sweep.BatchSize}); err != nil {
 			return err
 		}
-		stuck, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactDeleting}, ChangedBefore: tx.Now.Add(-cl.Timings.DeleteRetryAfter), Limit: sweep.BatchSize})
+		stuck, err = templatedb.ListArtifacts(ctx, tx, templatedb.ArtifactFilter{States: []template.ArtifactState{template.ArtifactDeleting}, ChangedBefore: tx.Now.Add(-cl.DeleteRetryAfter), Limit: sweep.BatchSize})
 		return err
 	})
 	errs := []error{err}

@@ -38,17 +38,12 @@ type DistributorConfig struct {
 	CallbackToken     config.Secret
 }
 
-// DistributorTimings are the intervals and limits of a Distributor that have no setting.
-type DistributorTimings struct {
-	TrialCapacityWait time.Duration // how long one trial attempt waits for capacity on its host
-	PeerWait          time.Duration // how long a host waits for peers to get an artifact
-}
-
 // Distributor copies artifacts to hosts, validates templates there and records the
 // replicas.
 type Distributor struct {
 	DistributorConfig
-	Timings DistributorTimings
+	TrialCapacityWait time.Duration // how long one trial attempt waits for capacity on its host
+	PeerWait          time.Duration // how long a host waits for peers to get an artifact
 
 	peers peerTracker
 }
@@ -56,11 +51,9 @@ type Distributor struct {
 func NewDistributor(c DistributorConfig) *Distributor {
 	return &Distributor{
 		DistributorConfig: c,
-		Timings: DistributorTimings{
-			TrialCapacityWait: 5 * time.Second,
-			PeerWait:          30 * time.Second,
-		},
-		peers: peerTracker{transfers: map[template.ArtifactID]*transfer{}},
+		TrialCapacityWait: 5 * time.Second,
+		PeerWait:          30 * time.Second,
+		peers:             peerTracker{transfers: map[template.ArtifactID]*transfer{}},
 	}
 }
 
@@ -172,7 +165,7 @@ func (dist *Distributor) distribute(ctx context.Context, r *distribution) {
 	defer dist.peers.retain(r.artifact.ID)()
 	full := dist.forEachHost(ctx, r, r.hosts, dist.replicate)
 	for start := time.Now(); len(full) > 0; {
-		_ = backoff.Sleep(ctx, dist.Timings.TrialCapacityWait) // cancellation leads to finalTrial
+		_ = backoff.Sleep(ctx, dist.TrialCapacityWait) // cancellation leads to finalTrial
 		step := dist.retryTrial
 		if ctx.Err() != nil || time.Since(start) > dist.DistributeTimeout {
 			step = dist.finalTrial

@@ -40,16 +40,11 @@ type CollectorConfig struct {
 	ArtifactGCAfter time.Duration
 }
 
-// CollectorTimings are the intervals and limits of a Collector that have no setting.
-type CollectorTimings struct {
-	Interval       time.Duration // between collections
-	OrphanRowGrace time.Duration // minimum age of an orphaned row; a younger one may still be in use
-}
-
 // Collector runs garbage collection of unused artifacts and orphaned rows.
 type Collector struct {
 	CollectorConfig
-	Timings CollectorTimings
+	Interval       time.Duration // between collections
+	OrphanRowGrace time.Duration // minimum age of an orphaned row; a younger one may still be in use
 
 	LastRun time.Time // of the last periodic collection; only the sweep uses it
 }
@@ -57,10 +52,8 @@ type Collector struct {
 func NewCollector(c CollectorConfig) *Collector {
 	return &Collector{
 		CollectorConfig: c,
-		Timings: CollectorTimings{
-			Interval:       10 * time.Minute,
-			OrphanRowGrace: 10 * time.Minute,
-		},
+		Interval:        10 * time.Minute,
+		OrphanRowGrace:  10 * time.Minute,
 	}
 }
 
@@ -85,7 +78,7 @@ func (gc *Collector) serveGC(r *http.Request, req client.GCRequest) (resp client
 // sweepGC runs the periodic garbage collection if it is due. It finds what jobs leave behind when
 // they are interrupted between two steps.
 func (gc *Collector) sweepGC(ctx context.Context) error {
-	if time.Since(gc.LastRun) < gc.Timings.Interval {
+	if time.Since(gc.LastRun) < gc.Interval {
 		return nil
 	}
 	_, err := gc.collect(ctx, false)
@@ -118,7 +111,7 @@ func (gc *Collector) collect(ctx context.Context, dryRun bool) (client.GCRespons
 			}
 			views = append(views, client.GCArtifact{ArtifactID: string(a.ID), Status: cubeapi.ArtifactStatus.Word(a.State), SizeBytes: a.SizeBytes, UnusedSince: httpapi.Timestamp(a.ChangedAt), Hosts: sortedHostIDs(placed)})
 		}
-		old := tx.Now.Add(-gc.Timings.OrphanRowGrace)
+		old := tx.Now.Add(-gc.OrphanRowGrace)
 		if replicas, err = templatedb.OrphanReplicas(ctx, tx, old, sweep.BatchSize); err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func (dist *Distributor) beginFetch(ctx context.Context, id template.ArtifactID,
 		s.mu.Unlock()
 		select {
 		case <-changed:
-		case <-time.After(dist.Timings.PeerWait):
+		case <-time.After(dist.PeerWait):
 			s.mu.Lock()
 			if changed == r.changed { // no progress, and no other waiter timed out first
 				r.extra++

@@ -53,7 +53,7 @@ func (dist *Distributor) runTrial(ctx context.Context, j template.Job, a templat
 			return err
 		}
 		wait := retry.Next()
-		if time.Since(start)+wait > dist.Timings.TrialCapacityWait {
+		if time.Since(start)+wait > dist.TrialCapacityWait {
 			return fault.Wrap(fault.InsufficientCapacity, err, "no capacity for a trial sandbox of template %s", j.TemplateID)
 		}
 		if err := backoff.Sleep(ctx, wait); err != nil {

@@ -55,7 +55,7 @@ func (svc *Service) authenticate(r *http.Request, key string) (auth.Principal, e
 		return store.Read(r.Context(), svc.DB, func(tx *store.Tx) (auth.Principal, error) { return svc.principalOf(r.Context(), tx, key) })
 	}
 	operator := auth.Operator()
-	operator.TenantName = svc.OperatorTenant
+	operator.TenantName = svc.DB.OperatorTenant
 	return operator, auth.CheckAPIKey(r, svc.Auth.APIKey, svc.Auth.InsecureOpen)
 }
 

@@ -57,7 +57,7 @@ func (svc *Service) checkKeyRequest(req client.KeyCreateRequest) error {
 	case role != auth.RoleOperator && role != auth.RoleMember && role != auth.RoleReadOnly:
 		return fault.New(fault.InvalidInput, "role %.20q: must be operator, member or read-only", req.Role)
 	case role == auth.RoleOperator && req.Tenant != "" && idOf(req.Tenant) != svc.operatorID:
-		return fault.New(fault.InvalidInput, "an operator key manages every tenant and belongs to tenant %s; omit the tenant", svc.OperatorTenant)
+		return fault.New(fault.InvalidInput, "an operator key manages every tenant and belongs to tenant %s; omit the tenant", svc.DB.OperatorTenant)
 	case role != auth.RoleOperator && req.Tenant == "":
 		return fault.New(fault.InvalidInput, "tenant: required for a %s key (--tenant)", role)
 	case role == auth.RoleReadOnly && req.Admin:
@@ -89,7 +89,7 @@ func (svc *Service) serveKeyCreate(r *http.Request, req client.KeyCreateRequest)
 }
 
 func (svc *Service) createKey(ctx context.Context, tx *store.Tx, req client.KeyCreateRequest) (client.Key, error) {
-	t, err := svc.byName(ctx, tx, cmp.Or(req.Tenant, svc.OperatorTenant))
+	t, err := svc.byName(ctx, tx, cmp.Or(req.Tenant, svc.DB.OperatorTenant))
 	if err == nil && t.ID == svc.operatorID {
 		err = svc.ensureOperatorRecord(ctx, tx)
 	}
@@ -120,7 +120,7 @@ func (svc *Service) ensureOperatorRecord(ctx context.Context, tx *store.Tx) erro
 	if _, err := tenantdb.Get(ctx, tx, svc.operatorID); !errors.Is(err, fault.TenantNotFound) {
 		return err
 	}
-	if _, err := tenantdb.Add(ctx, tx, svc.OperatorTenant); err != nil {
+	if _, err := tenantdb.Add(ctx, tx, svc.DB.OperatorTenant); err != nil {
 		return err
 	}
 	return tenantdb.AddMember(ctx, tx, svc.operatorID, svc.OperatorUser, true)

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/cubeapi"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/platform/config"
@@ -16,17 +18,12 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// Config holds the dependencies and settings of a Service.
-type Config struct {
-	DB   *masterdb.DB
-	Auth config.Auth
-	// The slug of the operator's tenant, and that tenant's first administrator in the Workspace API.
-	OperatorTenant, OperatorUser string
-}
-
 // Service manages tenants and keys.
 type Service struct {
-	Config
+	DB   *masterdb.DB
+	Auth config.Auth
+	// OperatorUser is the first administrator of the operator's tenant in the Workspace API.
+	OperatorUser string
 	// RecheckInterval is how often the key of a request in progress is checked again.
 	RecheckInterval time.Duration
 
@@ -34,8 +31,8 @@ type Service struct {
 }
 
 // New returns a Service.
-func New(c Config) *Service {
-	return &Service{Config: c, RecheckInterval: 5 * time.Second, operatorID: idOf(c.OperatorTenant)}
+func New(db *masterdb.DB, a config.Auth, operatorUser string) *Service {
+	return &Service{DB: db, Auth: a, OperatorUser: operatorUser, RecheckInterval: 5 * time.Second, operatorID: idOf(db.OperatorTenant)}
 }
 
 func idOf(nameOrID string) string { return string(workspace.TenantIDOf(nameOrID)) }
@@ -43,7 +40,7 @@ func idOf(nameOrID string) string { return string(workspace.TenantIDOf(nameOrID)
 // operatorTenant returns the operator's tenant, which exists with or without a record. Its grants
 // apply to its member and read-only keys.
 func (svc *Service) operatorTenant() tenantdb.Tenant {
-	return tenantdb.Tenant{ID: svc.operatorID, Slug: svc.OperatorTenant, Grants: auth.Grants{Sandboxes: true}}
+	return tenantdb.Tenant{ID: svc.operatorID, Slug: svc.DB.OperatorTenant, Grants: auth.Grants{Sandboxes: true}}
 }
 
 // byOwner returns the tenant of a stored owner, even a deleted one.
@@ -72,4 +69,26 @@ func notFound(name string) error {
 		return fault.New(fault.TenantNotFound, "a key was given in place of a tenant's name")
 	}
 	return fault.New(fault.TenantNotFound, "tenant %.64q", name)
+}
+
+// Routes returns the routes of tenants and keys. They reject unknown fields: a misspelled expiry or
+// quota must not silently mean none.
+func (svc *Service) Routes() []httpapi.Route {
+	return httpapi.Tagged("tenants",
+		httpapi.AnyKey.Route("GET", cubeapi.PathWhoAmI, "Get the role, tenant and grants of the caller's key.", httpapi.NoBody(svc.serveWhoAmI)),
+		httpapi.Operator.Route("POST", cubeapi.PathTenant, "Create a tenant.", httpapi.JSON(httpapi.Strict, svc.serveCreate)),
+		httpapi.AnyKey.Route("GET", cubeapi.PathTenant, "Get a tenant with its grants and quota. Only an operator key can get another tenant than its own.",
+			httpapi.NoBody(svc.serveGet), httpapi.Query("name", "the tenant's name or ID; the default is the caller's tenant")),
+		httpapi.Operator.Route("GET", cubeapi.PathTenants, "List tenants.", httpapi.NoBody(svc.serveList), httpapi.LimitParam, httpapi.NextParam),
+		httpapi.Operator.Route("POST", cubeapi.PathTenantUpdate, "Change a tenant's grants and quota.",
+			httpapi.JSON(httpapi.Strict, svc.serveUpdate)),
+		httpapi.Operator.Route("DELETE", cubeapi.PathTenant, "Delete a tenant that owns nothing, and revoke its keys.",
+			httpapi.JSON(httpapi.Strict, svc.serveDelete)),
+		httpapi.Operator.Route("POST", cubeapi.PathKey, "Create an API key. Only this response contains its secret.",
+			noStore(httpapi.JSON(httpapi.Strict, svc.serveKeyCreate))),
+		httpapi.Operator.Route("GET", cubeapi.PathKeys, "List API keys by ID.", httpapi.NoBody(svc.serveKeyList),
+			httpapi.Query("tenant", "filter by tenant"), httpapi.LimitParam, httpapi.NextParam),
+		httpapi.Operator.Route("POST", cubeapi.PathKeyRevoke, "Revoke an API key on every server at once.",
+			noStore(httpapi.JSON(httpapi.Strict, svc.serveKeyRevoke))),
+	)
 }

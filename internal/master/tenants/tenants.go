@@ -69,7 +69,7 @@ func save(ctx context.Context, tx *store.Tx, action string, t tenantdb.Tenant) e
 // serveGet shows other tenants only to an operator.
 func (svc *Service) serveGet(r *http.Request) (client.TenantResponse, error) {
 	p := auth.PrincipalOf(r.Context())
-	name := cmp.Or(r.URL.Query().Get("name"), p.Tenant, svc.OperatorTenant)
+	name := cmp.Or(r.URL.Query().Get("name"), p.Tenant, svc.DB.OperatorTenant)
 	t, err := tenantdb.Tenant{}, notFound(name)
 	if p.Sees(svc.DB.OwnerOf(name)) {
 		t, err = store.Read(r.Context(), svc.DB, func(tx *store.Tx) (tenantdb.Tenant, error) { return svc.byName(r.Context(), tx, name) })
@@ -111,7 +111,7 @@ const afterOperator = "0"
 func (svc *Service) change(ctx context.Context, name string, fn func(*store.Tx, tenantdb.Tenant) error) error {
 	if idOf(name) == svc.operatorID {
 		return &fault.Error{
-			Code: fault.InvalidInput, Message: "tenant " + svc.OperatorTenant + " is the operator's, and cannot be changed or deleted",
+			Code: fault.InvalidInput, Message: "tenant " + svc.DB.OperatorTenant + " is the operator's, and cannot be changed or deleted",
 			Remedy: "create another tenant with `paddock tenant create`",
 		}
 	}
@@ -159,4 +159,13 @@ func (svc *Service) serveDelete(r *http.Request, req client.TenantDeleteRequest)
 		}
 		return audit.Record(ctx, tx, audit.ActionTenantDelete, t.Slug)
 	})
+}
+
+func (svc *Service) serveWhoAmI(r *http.Request) (client.CallerResponse, error) {
+	p := auth.PrincipalOf(r.Context())
+	caller := client.Caller{KeyID: "anonymous", Role: string(p.Role), Tenant: p.TenantName, TenantID: cmp.Or(p.Tenant, svc.operatorID), Grants: client.TenantGrants(p.Grants)}
+	if key := auth.APIKeyOf(r.Header); key != "" {
+		caller.KeyID = auth.KeyID(key)
+	}
+	return client.CallerResponse{Envelope: httpapi.OK(r, ""), Caller: caller}, nil
 }
