@@ -158,3 +158,10 @@ func (s *Store) checkSteps(ctx context.Context, all bool) (err error) {
 	}
 	return rows.Err()
 }
+
+// UpgradedFrom reports whether the database was once in the given released format.
+func (s *Store) UpgradedFrom(ctx context.Context, format int) (bool, error) {
+	return Read(ctx, s, func(tx *Tx) (bool, error) {
+		return tx.Row(ctx, `SELECT format FROM upgraded_from WHERE format = ?`, []any{format}, new(int))
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/paddock-dev/paddock/internal/platform/auth"
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -38,9 +37,9 @@ func PageSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 
 // CountSandboxes returns how many sandboxes match f, whatever its position and limit.
 func CountSandboxes(ctx context.Context, tx *store.Tx, f Filter) (n int64, err error) {
-	where, args, err := f.where(ctx, tx)
+	w, err := f.where(ctx, tx)
 	if err == nil {
-		_, err = tx.Row(ctx, `SELECT COUNT(*) FROM sandbox WHERE `+strings.Join(where, " AND "), args, &n)
+		_, err = tx.Row(ctx, `SELECT COUNT(*) FROM sandbox`+w.SQL(), w.Args, &n)
 	}
 	return n, err
 }

@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -137,44 +136,29 @@ type Place struct {
 }
 
 // where returns the conditions of f, except for its position.
-func (f Filter) where(ctx context.Context, tx *store.Tx) (where []string, args []any, err error) {
-	where, args = f.Owners.where(ctx, "tenant")
-	where = append(where, "1 = 1")
-	if len(f.States) > 0 {
-		where = append(where, "state IN ("+store.Marks(len(f.States))+")")
-		args = append(args, store.Strings(f.States)...)
-	}
-	if f.HostID != "" {
-		where, args = append(where, "host_id = ?"), append(args, []byte(f.HostID))
-	}
-	if f.TemplateID != "" {
-		where, args = append(where, "template_id = ?"), append(args, string(f.TemplateID))
-	}
-	if !f.ChangedBefore.IsZero() {
-		where, args = append(where, "changed_us < ?"), append(args, f.ChangedBefore.UnixMicro())
-	}
-	if !f.ExpiredBy.IsZero() {
-		where, args = append(where, "expires_us > 0 AND expires_us <= ?"), append(args, f.ExpiredBy.UnixMicro())
-	}
+func (f Filter) where(ctx context.Context, tx *store.Tx) (store.Where, error) {
+	w := f.Owners.where(ctx, "tenant")
+	w.AndIn("state", store.Strings(f.States))
+	w.AndIf(f.HostID != "", "host_id = ?", []byte(f.HostID))
+	w.AndIf(f.TemplateID != "", "template_id = ?", string(f.TemplateID))
+	w.AndIf(!f.ChangedBefore.IsZero(), "changed_us < ?", f.ChangedBefore.UnixMicro())
+	w.AndIf(!f.ExpiredBy.IsZero(), "expires_us > 0 AND expires_us <= ?", f.ExpiredBy.UnixMicro())
 	if f.Search != "" {
-		found, more := search(ctx, tx, f.Search)
-		where, args = append(where, found), append(args, more...)
+		found, args := search(ctx, tx, f.Search)
+		w.And(found, args...)
 	}
-	labels, more, err := labelled(f.Labels)
-	where, args = append(where, labels...), append(args, more...)
-	if !f.CreatedSince.IsZero() {
-		where, args = append(where, "created_us >= ?"), append(args, f.CreatedSince.UnixMicro())
-	}
-	return where, args, err
+	err := requireLabels(&w, f.Labels)
+	w.AndIf(!f.CreatedSince.IsZero(), "created_us >= ?", f.CreatedSince.UnixMicro())
+	return w, err
 }
 
 // ListSandboxes returns sandboxes, newest first unless asked otherwise.
 func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandbox, error) {
-	where, args, err := f.where(ctx, tx)
+	w, err := f.where(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
-	owner, _ := f.Owners.where(ctx, "tenant")
+	owner := f.Owners.where(ctx, "tenant")
 	// The first comparison of after lets the database seek in an index.
 	order, after := "created_us DESC, id DESC", "created_us <= ? AND (created_us < ? OR id < ?)"
 	if f.Ascending {
@@ -183,47 +167,45 @@ func ListSandboxes(ctx context.Context, tx *store.Tx, f Filter) ([]sandbox.Sandb
 	index := ""
 	switch {
 	case len(f.States) != 1 || f.HostID != "" || f.TemplateID != "":
-	case len(owner) > 0:
+	case !owner.Empty():
 		index = tx.ByIndex("sandbox_tenant")
 	case f.After.ID != "":
 		index = tx.ByIndex("sandbox_created")
 	}
-	if f.After.ID != "" {
-		at := f.After.At.UnixMicro()
-		where, args = append(where, after), append(args, at, at, string(f.After.ID))
-	}
+	at := f.After.At.UnixMicro()
+	w.AndIf(f.After.ID != "", after, at, at, string(f.After.ID))
 	if f.OldestFirst {
 		order = "changed_us, id"
 	}
 	if f.Limit <= 0 {
 		f.Limit = 1000
 	}
-	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+index+` WHERE `+strings.Join(where, " AND ")+` ORDER BY `+order+` LIMIT ?`, append(args, f.Limit)...)
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox`+index+w.SQL()+` ORDER BY `+order+` LIMIT ?`, append(w.Args, f.Limit)...)
 }
 
-// labelled is the condition that a sandbox has all of these labels.
-func labelled(labels map[string]string) (where []string, args []any, err error) {
+// requireLabels adds the condition that a sandbox has all of these labels.
+func requireLabels(w *store.Where, labels map[string]string) error {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		// As it stands in the column: a quote inside of a text is escaped there, so
 		// that nothing else reads like this.
 		one, err := json.Marshal(map[string]string{k: labels[k]})
 		if err != nil {
-			return nil, nil, err
+			return err
 		}
-		where, args = append(where, "INSTR(metadata, ?) > 0"), append(args, one[1:len(one)-1])
+		w.And("INSTR(metadata, ?) > 0", one[1:len(one)-1])
 	}
-	return where, args, nil
+	return nil
 }
 
 // CountByHost returns how many sandboxes of a tenant with all of these labels each
 // host has, or is about to have.
 func CountByHost(ctx context.Context, tx *store.Tx, tenant string, labels map[string]string) (map[host.ID]int, error) {
-	args := store.Strings(holding)
-	where, more, err := labelled(labels)
-	if err != nil {
+	var w store.Where
+	w.AndIn("state", store.Strings(holding))
+	if err := requireLabels(&w, labels); err != nil {
 		return nil, err
 	}
-	where, args = append(where, "tenant = ?"), append(append(args, more...), []byte(tenant))
+	w.And("tenant = ?", []byte(tenant))
 	type counted struct {
 		id host.ID
 		n  int
@@ -233,7 +215,7 @@ func CountByHost(ctx context.Context, tx *store.Tx, tenant string, labels map[st
 		err = r.Scan(&id, &c.n)
 		c.id = host.ID(id)
 		return c, err
-	}, `SELECT host_id, COUNT(*) FROM sandbox WHERE state IN (?`+strings.Repeat(", ?", len(holding)-1)+`)`+strings.Join(append([]string{""}, where...), " AND ")+` GROUP BY host_id`, args...)
+	}, `SELECT host_id, COUNT(*) FROM sandbox`+w.SQL()+` GROUP BY host_id`, w.Args...)
 	byHost := map[host.ID]int{}
 	for _, c := range list {
 		if c.id != "" {
@@ -255,12 +237,11 @@ type Placed struct {
 
 // ListPlaced returns all sandboxes in these states, however many there are.
 func ListPlaced(ctx context.Context, tx *store.Tx, states []sandbox.State) ([]Placed, error) {
-	where, args := Owners{}.where(ctx, "tenant")
-	where = append(where, "state IN ("+store.Marks(len(states))+")")
-	args = append(args, store.Strings(states)...)
+	w := Owners{}.where(ctx, "tenant")
+	w.And("state IN ("+store.Marks(len(states))+")", store.Strings(states)...)
 	return store.Collect(ctx, tx, func(r store.Scanner) (p Placed, err error) {
 		return p, r.Scan(&p.ID, &p.HostID, &p.IP)
-	}, `SELECT id, host_id, ip FROM sandbox WHERE `+strings.Join(where, " AND ")+` ORDER BY id`, args...)
+	}, `SELECT id, host_id, ip FROM sandbox`+w.SQL()+` ORDER BY id`, w.Args...)
 }
 
 // Change is that a sandbox's row became another.
@@ -407,4 +388,14 @@ func ForgetSandboxes(ctx context.Context, tx *store.Tx, before time.Time, limit 
 		}
 	}
 	return len(old), nil
+}
+
+// e2bOptions occurs in the stored request of a sandbox whose timeout is a fixed deadline. No text
+// of a user can match it: quotes in strings are escaped, and the values of maps are strings.
+const e2bOptions = `"e2b":{`
+
+// ListPastDeadline returns up to limit running E2B sandboxes whose deadline has passed.
+func ListPastDeadline(ctx context.Context, tx *store.Tx, limit int) ([]sandbox.Sandbox, error) {
+	return store.Collect(ctx, tx, scanSandbox, `SELECT `+sandboxColumns+` FROM sandbox WHERE state = ? AND expires_us > 0 AND expires_us <= ? AND INSTR(request, ?) > 0 ORDER BY changed_us LIMIT ?`,
+		string(sandbox.Running), tx.Now.UnixMicro(), []byte(e2bOptions), limit)
 }

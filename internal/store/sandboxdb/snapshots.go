@@ -3,7 +3,6 @@ package sandboxdb
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -64,41 +63,20 @@ type SnapshotFilter struct {
 // ListSnapshots returns snapshots in the order of their ids, which is that of
 // their making.
 func ListSnapshots(ctx context.Context, tx *store.Tx, f SnapshotFilter) ([]sandbox.Snapshot, error) {
-	where, args := f.Owners.where(ctx, "tenant")
-	where = append(where, "1 = 1")
-	and := func(text string, arg any) { where, args = append(where, text), append(args, arg) }
-	if len(f.States) > 0 {
-		where = append(where, "state IN ("+store.Marks(len(f.States))+")")
-		args = append(args, store.Strings(f.States)...)
-	}
-	if f.HostID != "" {
-		and("host_id = ?", []byte(f.HostID))
-	}
-	if f.SandboxID != "" {
-		and("sandbox_id = ?", string(f.SandboxID))
-	}
-	if f.NamePrefix != "" {
-		and("INSTR(name, ?) = 1", []byte(f.NamePrefix))
-	}
-	if f.TemplateID != "" {
-		and("template_id = ?", string(f.TemplateID))
-	}
-	if f.ArtifactID != "" {
-		and("artifact_id = ?", string(f.ArtifactID))
-	}
-	if !f.ChangedBefore.IsZero() {
-		and("changed_us < ?", f.ChangedBefore.UnixMicro())
-	}
-	if !f.ExpiredBy.IsZero() {
-		and("expires_us > 0 AND expires_us <= ?", f.ExpiredBy.UnixMicro())
-	}
-	if f.After != "" {
-		and("id > ?", string(f.After))
-	}
+	w := f.Owners.where(ctx, "tenant")
+	w.AndIn("state", store.Strings(f.States))
+	w.AndIf(f.HostID != "", "host_id = ?", []byte(f.HostID))
+	w.AndIf(f.SandboxID != "", "sandbox_id = ?", string(f.SandboxID))
+	w.AndIf(f.NamePrefix != "", "INSTR(name, ?) = 1", []byte(f.NamePrefix))
+	w.AndIf(f.TemplateID != "", "template_id = ?", string(f.TemplateID))
+	w.AndIf(f.ArtifactID != "", "artifact_id = ?", string(f.ArtifactID))
+	w.AndIf(!f.ChangedBefore.IsZero(), "changed_us < ?", f.ChangedBefore.UnixMicro())
+	w.AndIf(!f.ExpiredBy.IsZero(), "expires_us > 0 AND expires_us <= ?", f.ExpiredBy.UnixMicro())
+	w.AndIf(f.After != "", "id > ?", string(f.After))
 	if f.Limit <= 0 {
 		f.Limit = 1000
 	}
-	return store.Collect(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM snapshot WHERE `+strings.Join(where, " AND ")+` ORDER BY id LIMIT ?`, append(args, f.Limit)...)
+	return store.Collect(ctx, tx, scanSnapshot, `SELECT `+snapshotColumns+` FROM snapshot`+w.SQL()+` ORDER BY id LIMIT ?`, append(w.Args, f.Limit)...)
 }
 
 // MoveSnapshot is the only statement that changes a snapshot's state. It writes

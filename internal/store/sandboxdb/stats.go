@@ -18,12 +18,13 @@ type StateTotal struct {
 
 // ownRows returns the table and the first conditions of a query, for the caller's rows in some states.
 func ownRows(ctx context.Context, tx *store.Tx, states string) (string, []any) {
-	where, args := Owners{}.where(ctx, "tenant")
+	w := Owners{}.where(ctx, "tenant")
 	index := "sandbox_created"
-	if len(where) > 0 {
+	if !w.Empty() {
 		index = "sandbox_tenant"
 	}
-	return `sandbox` + tx.ByIndex(index) + ` WHERE ` + strings.Join(append(where, "state IN "+states), " AND "), args
+	w.And("state IN " + states)
+	return `sandbox` + tx.ByIndex(index) + w.SQL(), w.Args
 }
 
 // TotalsByState sums the caller's sandboxes that have not terminated.

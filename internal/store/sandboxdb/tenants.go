@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/store"
 )
 
 // Owners narrows a list to one tenant. The zero value lists what the caller in the context may see:
@@ -22,17 +23,17 @@ func OwnedBy(tenant string) Owners { return Owners{only: true, tenant: tenant} }
 func AllOwners() Owners { return Owners{all: true} }
 
 // where returns the conditions on a tenant column; there are none if all rows are listed.
-func (o Owners) where(ctx context.Context, column string) (where []string, args []any) {
+func (o Owners) where(ctx context.Context, column string) (w store.Where) {
 	p := auth.PrincipalOf(ctx)
 	switch {
 	case o.only && !p.Sees(o.tenant):
-		return []string{"1 = 0"}, nil
+		w.And("1 = 0")
 	case o.only:
-		return []string{column + " = ?"}, []any{[]byte(o.tenant)}
-	case o.all || p.IsOperator():
-		return nil, nil
+		w.And(column+" = ?", []byte(o.tenant))
+	case !o.all && !p.IsOperator():
+		w.And(column+" = ?", []byte(p.Tenant))
 	}
-	return []string{column + " = ?"}, []any{[]byte(p.Tenant)}
+	return w
 }
 
 // visible reports whether a row exists for the caller in ctx.

@@ -3,7 +3,6 @@ package sandboxdb
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/sandbox"
@@ -51,24 +50,27 @@ func UsageBetween(ctx context.Context, tx *store.Tx, owners Owners, from, to tim
 	if start >= end {
 		return all, nil
 	}
-	owned, ownerArgs := owners.where(ctx, "tenant")
 	// The products would overflow in SQL, so the query sums time for each size.
 	const size = `tenant, milli_cpu, mem_bytes, disk_bytes`
 	for _, q := range []struct {
 		sum, table, where string
-		args              []any
+		sumArgs, args     []any
 	}{
 		{
 			`CASE WHEN ended_us < ? THEN ended_us ELSE ? END - CASE WHEN started_us > ? THEN started_us ELSE ? END`,
 			`usage_interval`, `ended_us > ? AND started_us < ?`,
-			[]any{end, end, start, start, start, end},
+			[]any{end, end, start, start},
+			[]any{start, end},
 		},
 		{
 			`? - CASE WHEN running_since_us > ? THEN running_since_us ELSE ? END`,
 			`sandbox`, `state IN ` + runningStates + ` AND running_since_us > 0 AND running_since_us < ?`,
-			[]any{end, start, start, end},
+			[]any{end, start, start},
+			[]any{end},
 		},
 	} {
+		w := owners.where(ctx, "tenant")
+		w.And(q.where, q.args...)
 		_, err := store.Collect(ctx, tx, func(r store.Scanner) (struct{}, error) {
 			var tenant string
 			var cpu, mem, disk, micros float64
@@ -76,7 +78,7 @@ func UsageBetween(ctx context.Context, tx *store.Tx, owners Owners, from, to tim
 			u, seconds := all[tenant], micros/1e6
 			all[tenant] = Usage{u.SandboxSeconds + seconds, u.MilliCPUSeconds + cpu*seconds, u.MemByteSeconds + mem*seconds, u.DiskByteSeconds + disk*seconds}
 			return struct{}{}, err
-		}, `SELECT `+size+`, SUM(`+q.sum+`) FROM `+q.table+` WHERE `+strings.Join(slices.Concat([]string{q.where}, owned), " AND ")+` GROUP BY `+size, slices.Concat(q.args, ownerArgs)...)
+		}, `SELECT `+size+`, SUM(`+q.sum+`) FROM `+q.table+w.SQL()+` GROUP BY `+size, slices.Concat(q.sumArgs, w.Args)...)
 		if err != nil {
 			return nil, err
 		}

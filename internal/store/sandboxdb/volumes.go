@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -64,21 +63,12 @@ type VolumeFilter struct {
 
 // ListVolumes returns volumes ordered by tenant and name.
 func ListVolumes(ctx context.Context, tx *store.Tx, f VolumeFilter) ([]sandbox.Volume, error) {
-	where, args := f.Owners.where(ctx, "v.tenant")
-	where = append(where, "1 = 1")
-	if f.State != "" {
-		where, args = append(where, "v.state = ?"), append(args, string(f.State))
-	}
-	if f.HostID != "" {
-		where, args = append(where, "v.host_id = ?"), append(args, []byte(f.HostID))
-	}
-	if f.Named {
-		where, args = append(where, "v.name > ?"), append(args, []byte(afterDiscarded))
-	}
-	if tenant := []byte(f.AfterTenant); f.AfterName != "" {
-		where, args = append(where, "v.tenant >= ? AND (v.tenant > ? OR v.name > ?)"), append(args, tenant, tenant, []byte(f.AfterName))
-	}
-	return store.Collect(ctx, tx, scanVolume, selectVolumes+` WHERE `+strings.Join(where, " AND ")+` ORDER BY v.tenant, v.name LIMIT ?`, append(args, cmp.Or(f.Limit, 1<<31-1))...)
+	w := f.Owners.where(ctx, "v.tenant")
+	w.AndIf(f.State != "", "v.state = ?", string(f.State))
+	w.AndIf(f.HostID != "", "v.host_id = ?", []byte(f.HostID))
+	w.AndIf(f.Named, "v.name > ?", []byte(afterDiscarded))
+	w.AndIf(f.AfterName != "", "v.tenant >= ? AND (v.tenant > ? OR v.name > ?)", []byte(f.AfterTenant), []byte(f.AfterTenant), []byte(f.AfterName))
+	return store.Collect(ctx, tx, scanVolume, selectVolumes+w.SQL()+` ORDER BY v.tenant, v.name LIMIT ?`, append(w.Args, cmp.Or(f.Limit, 1<<31-1))...)
 }
 
 // sameVolume matches a row that has not changed since it was read. The time of creation tells it

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -59,15 +58,10 @@ type ArtifactFilter struct {
 
 // ListArtifacts returns artifacts, the one that waits longest first.
 func ListArtifacts(ctx context.Context, tx *store.Tx, f ArtifactFilter) ([]template.Artifact, error) {
-	where, args := []string{"1 = 1"}, []any{}
-	if len(f.States) > 0 {
-		where = append(where, in("state", len(f.States)))
-		args = append(args, store.Strings(f.States)...)
-	}
-	if !f.ChangedBefore.IsZero() {
-		where, args = append(where, "changed_us < ?"), append(args, f.ChangedBefore.UnixMicro())
-	}
-	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact WHERE `+strings.Join(where, " AND ")+` ORDER BY changed_us, id LIMIT ?`, append(args, limitOf(f.Limit))...)
+	var w store.Where
+	w.AndIn("state", store.Strings(f.States))
+	w.AndIf(!f.ChangedBefore.IsZero(), "changed_us < ?", f.ChangedBefore.UnixMicro())
+	return store.Collect(ctx, tx, scanArtifact, `SELECT `+artifactColumns+` FROM artifact`+w.SQL()+` ORDER BY changed_us, id LIMIT ?`, append(w.Args, limitOf(f.Limit))...)
 }
 
 // MoveArtifact is the only statement that changes an artifact's state. It
@@ -155,4 +149,33 @@ func TenantHasArtifact(ctx context.Context, tx *store.Tx, tenant string, id temp
 // NoArtifact is the error for an artifact that is missing or hidden from the caller.
 func NoArtifact(id template.ArtifactID) error {
 	return fault.New(fault.ArtifactNotFound, "artifact %.128q", id)
+}
+
+// PutManifest notes the sha256 of the chunk manifest of an artifact's bytes;
+// empty: it is not known.
+func PutManifest(ctx context.Context, tx *store.Tx, id template.ArtifactID, sha256 string) error {
+	if _, err := tx.Exec(ctx, `DELETE FROM artifact_manifest WHERE artifact_id = ?`, string(id)); err != nil || sha256 == "" {
+		return err
+	}
+	return tx.Insert(ctx, nil, `INSERT INTO artifact_manifest (artifact_id, sha256) VALUES (?, ?)`, string(id), sha256)
+}
+
+// ManifestOf returns what PutManifest noted.
+func ManifestOf(ctx context.Context, tx *store.Tx, id template.ArtifactID) (sha256 string, err error) {
+	_, err = tx.Row(ctx, `SELECT sha256 FROM artifact_manifest WHERE artifact_id = ?`, []any{string(id)}, &sha256)
+	return sha256, err
+}
+
+// PutVersion notes which guest an artifact has inside, by its sha256.
+func PutVersion(ctx context.Context, tx *store.Tx, id template.ArtifactID, guest string) error {
+	n, err := tx.Exec(ctx, `UPDATE artifact_version SET guest = ?, noted_us = ? WHERE artifact_id = ?`, []byte(guest), tx.Now.UnixMicro(), string(id))
+	if err != nil || n > 0 {
+		return err
+	}
+	return tx.Insert(ctx, nil, `INSERT INTO artifact_version (artifact_id, guest, noted_us) VALUES (?, ?, ?)`, string(id), []byte(guest), tx.Now.UnixMicro())
+}
+
+// Versions returns which guest each artifact has inside, of those that are known.
+func Versions(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
+	return byArtifact(ctx, tx, `SELECT artifact_id, guest FROM artifact_version`, "artifact_id", ids)
 }

@@ -35,11 +35,9 @@ type Place struct {
 }
 
 // behind is the condition for rows of a list, newest first, that stand behind p.
-func (p Place) behind(at, id string) (string, []any) {
-	if p.ID == "" {
-		return "1 = 1", nil
-	}
-	return "(" + at + " < ? OR (" + at + " = ? AND " + id + " < ?))", []any{p.At.UnixMicro(), p.At.UnixMicro(), p.ID}
+func (p Place) behind(at, id string) (w store.Where) {
+	w.AndIf(p.ID != "", "("+at+" < ? OR ("+at+" = ? AND "+id+" < ?))", p.At.UnixMicro(), p.At.UnixMicro(), p.ID)
+	return w
 }
 
 // AuditFilter narrows ListAudit; zero fields do not.
@@ -53,30 +51,17 @@ type AuditFilter struct {
 
 // ListAudit returns what was changed, newest first, at most limit (0: 100).
 func ListAudit(ctx context.Context, tx *store.Tx, f AuditFilter, after Place, limit int) ([]template.AuditEntry, error) {
-	where, args := after.behind("at_us", "id")
-	and := func(condition string, more ...any) { where, args = where+" AND "+condition, append(args, more...) }
+	w := after.behind("at_us", "id")
 	if f.Tenant != nil {
-		and("tenant = ?", []byte(*f.Tenant))
+		w.And("tenant = ?", []byte(*f.Tenant))
 	}
-	if f.Subject != "" {
-		and("subject = ?", []byte(f.Subject))
-	}
-	if f.Action != "" {
-		and("INSTR(CAST(action AS CHAR), ?) = 1", f.Action)
-	}
-	if f.Actor != "" {
-		and("INSTR(CAST(actor AS CHAR), ?) = 1", f.Actor)
-	}
-	if f.Search != "" {
-		found, more := tx.Search(f.Search).In("subject", "action", "actor", "request_id").InMap("detail").Where()
-		and(found, more...)
-	}
-	if !f.Since.IsZero() {
-		and("at_us >= ?", f.Since.UnixMicro())
-	}
-	if !f.Until.IsZero() {
-		and("at_us < ?", f.Until.UnixMicro())
-	}
+	w.AndIf(f.Subject != "", "subject = ?", []byte(f.Subject))
+	w.AndIf(f.Action != "", "INSTR(CAST(action AS CHAR), ?) = 1", f.Action)
+	w.AndIf(f.Actor != "", "INSTR(CAST(actor AS CHAR), ?) = 1", f.Actor)
+	found, args := tx.Search(f.Search).In("subject", "action", "actor", "request_id").InMap("detail").Where()
+	w.AndIf(f.Search != "", found, args...)
+	w.AndIf(!f.Since.IsZero(), "at_us >= ?", f.Since.UnixMicro())
+	w.AndIf(!f.Until.IsZero(), "at_us < ?", f.Until.UnixMicro())
 	return store.Collect(ctx, tx, func(r store.Scanner) (e template.AuditEntry, err error) {
 		var at int64
 		var detail []byte
@@ -85,7 +70,7 @@ func ListAudit(ctx context.Context, tx *store.Tx, f AuditFilter, after Place, li
 		}
 		e.At = time.UnixMicro(at)
 		return e, json.Unmarshal(detail, &e.Detail)
-	}, `SELECT id, at_us, actor, action, subject, request_id, detail, tenant FROM audit WHERE `+where+` ORDER BY at_us DESC, id DESC LIMIT ?`, append(args, limitOf(limit))...)
+	}, `SELECT id, at_us, actor, action, subject, request_id, detail, tenant FROM audit`+w.SQL()+` ORDER BY at_us DESC, id DESC LIMIT ?`, append(w.Args, limitOf(limit))...)
 }
 
 // ForgetAudit removes entries older than the given time, at most limit.

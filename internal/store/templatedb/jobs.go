@@ -142,22 +142,13 @@ type JobFilter struct {
 
 // ListJobs returns jobs, the one that waits longest first.
 func ListJobs(ctx context.Context, tx *store.Tx, f JobFilter) ([]template.Job, error) {
-	where, args := []string{"1 = 1"}, []any{}
-	if len(f.States) > 0 {
-		where = append(where, in("state", len(f.States)))
-		args = append(args, store.Strings(f.States)...)
-	}
-	if f.TemplateID != "" {
-		where, args = append(where, "template_id = ?"), append(args, string(f.TemplateID))
-	}
-	if !f.ChangedBefore.IsZero() {
-		where, args = append(where, "changed_us < ?"), append(args, f.ChangedBefore.UnixMicro())
-	}
-	if f.After.ID != "" {
-		at := f.After.At.UnixMicro()
-		where, args = append(where, "(changed_us > ? OR (changed_us = ? AND id > ?))"), append(args, at, at, f.After.ID)
-	}
-	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job WHERE `+strings.Join(where, " AND ")+` ORDER BY changed_us, id LIMIT ?`, append(args, limitOf(f.Limit))...)
+	var w store.Where
+	w.AndIn("state", store.Strings(f.States))
+	w.AndIf(f.TemplateID != "", "template_id = ?", string(f.TemplateID))
+	w.AndIf(!f.ChangedBefore.IsZero(), "changed_us < ?", f.ChangedBefore.UnixMicro())
+	at := f.After.At.UnixMicro()
+	w.AndIf(f.After.ID != "", "(changed_us > ? OR (changed_us = ? AND id > ?))", at, at, f.After.ID)
+	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job`+w.SQL()+` ORDER BY changed_us, id LIMIT ?`, append(w.Args, limitOf(f.Limit))...)
 }
 
 func in(column string, n int) string {

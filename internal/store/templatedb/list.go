@@ -21,39 +21,25 @@ type Filter struct {
 	Limit        int // 0: 100
 }
 
-func (f Filter) where(tx *store.Tx, created, id, templateID, alias, image, digest string) (string, []any) {
-	first, args := f.After.behind(created, id)
-	where := []string{first}
-	if f.AliasPrefix != "" {
-		where, args = append(where, "SUBSTR("+alias+", 1, ?) = ?"), append(args, len(f.AliasPrefix), []byte(f.AliasPrefix))
-	}
-	if f.Image != "" {
-		where, args = append(where, "(INSTR("+image+", ?) > 0 OR INSTR("+digest+", ?) > 0)"), append(args, []byte(f.Image), []byte(f.Image))
-	}
-	if f.Search != "" {
-		found, more := tx.Search(f.Search).In(templateID, alias, image).Where()
-		where, args = append(where, found), append(args, more...)
-	}
-	if f.NotImage != "" {
-		where, args = append(where, image+" <> ?"), append(args, []byte(f.NotImage))
-	}
-	return strings.Join(where, " AND "), args
+func (f Filter) where(tx *store.Tx, created, id, templateID, alias, image, digest string) store.Where {
+	w := f.After.behind(created, id)
+	w.AndIf(f.AliasPrefix != "", "SUBSTR("+alias+", 1, ?) = ?", len(f.AliasPrefix), []byte(f.AliasPrefix))
+	w.AndIf(f.Image != "", "(INSTR("+image+", ?) > 0 OR INSTR("+digest+", ?) > 0)", []byte(f.Image), []byte(f.Image))
+	found, args := tx.Search(f.Search).In(templateID, alias, image).Where()
+	w.AndIf(f.Search != "", found, args...)
+	w.AndIf(f.NotImage != "", image+" <> ?", []byte(f.NotImage))
+	return w
 }
 
 // PageOfDefinitions returns templates, newest first.
 func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.Definition, error) {
-	where, args := f.where(tx, "created_us", "id", "id", "alias", "image_ref", "digest")
+	w := f.where(tx, "created_us", "id", "id", "alias", "image_ref", "digest")
 	if f.Tenant != nil {
-		where, args = where+" AND (tenant = ? OR shared = 1)", append(args, []byte(*f.Tenant))
+		w.And("(tenant = ? OR shared = 1)", []byte(*f.Tenant))
 	}
-	if len(f.States) > 0 {
-		where += " AND " + in("state", len(f.States))
-		args = append(args, store.Strings(f.States)...)
-	}
-	if f.InstanceType != "" {
-		where, args = where+" AND instance_type = ?", append(args, []byte(f.InstanceType))
-	}
-	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE `+where+` ORDER BY created_us DESC, id DESC LIMIT ?`, append(args, limitOf(f.Limit))...)
+	w.AndIn("state", store.Strings(f.States))
+	w.AndIf(f.InstanceType != "", "instance_type = ?", []byte(f.InstanceType))
+	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition`+w.SQL()+` ORDER BY created_us DESC, id DESC LIMIT ?`, append(w.Args, limitOf(f.Limit))...)
 }
 
 // PageOfPending returns the newest job of each template that has no definition,
@@ -61,9 +47,9 @@ func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.
 // Creating and Failed can be met. The instance type is not looked at: only the
 // request has it.
 func PageOfPending(ctx context.Context, tx *store.Tx, f Filter) ([]template.Job, error) {
-	where, args := f.where(tx, "j.created_us", "j.id", "j.template_id", "j.alias", "j.image_ref", "j.digest")
+	w := f.where(tx, "j.created_us", "j.id", "j.template_id", "j.alias", "j.image_ref", "j.digest")
 	if f.Tenant != nil {
-		where, args = where+" AND j.tenant = ?", append(args, []byte(*f.Tenant))
+		w.And("j.tenant = ?", []byte(*f.Tenant))
 	}
 	if len(f.States) > 0 {
 		var jobs []string
@@ -78,12 +64,12 @@ func PageOfPending(ctx context.Context, tx *store.Tx, f Filter) ([]template.Job,
 		if len(jobs) == 0 {
 			return nil, nil
 		}
-		where += " AND (" + strings.Join(jobs, " OR ") + ")"
+		w.And("(" + strings.Join(jobs, " OR ") + ")")
 	}
-	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job j
-		WHERE NOT EXISTS (SELECT 1 FROM definition d WHERE d.id = j.template_id)
+	return store.Collect(ctx, tx, scanJob, `SELECT `+jobColumns+` FROM job j`+w.SQL()+`
+		AND NOT EXISTS (SELECT 1 FROM definition d WHERE d.id = j.template_id)
 		AND NOT EXISTS (SELECT 1 FROM job n WHERE n.template_id = j.template_id AND n.attempt_no > j.attempt_no)
-		AND `+where+` ORDER BY j.created_us DESC, j.id DESC LIMIT ?`, append(args, limitOf(f.Limit))...)
+		ORDER BY j.created_us DESC, j.id DESC LIMIT ?`, append(w.Args, limitOf(f.Limit))...)
 }
 
 // Backends returns where the bytes of artifacts are.

@@ -1,10 +1,40 @@
 package store
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
 )
+
+// Where builds the conditions of a query, all of which must hold. Its zero value matches every row.
+type Where struct {
+	terms []string
+	Args  []any
+}
+
+// And adds a condition.
+func (w *Where) And(condition string, args ...any) {
+	w.terms, w.Args = append(w.terms, condition), append(w.Args, args...)
+}
+
+// AndIf adds a condition if its filter is set.
+func (w *Where) AndIf(set bool, condition string, args ...any) {
+	if set {
+		w.And(condition, args...)
+	}
+}
+
+// AndIn limits a column to the given values, if there are any.
+func (w *Where) AndIn(column string, values []any) {
+	w.AndIf(len(values) > 0, column+" IN ("+Marks(len(values))+")", values...)
+}
+
+// Empty reports whether there is no condition.
+func (w *Where) Empty() bool { return len(w.terms) == 0 }
+
+// SQL returns the WHERE clause, with a leading space.
+func (w *Where) SQL() string { return " WHERE " + cmp.Or(strings.Join(w.terms, " AND "), "1 = 1") }
 
 // Search builds a condition that holds if any of several columns contains a text, whatever the case
 // of ASCII letters. No index serves it.
