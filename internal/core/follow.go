@@ -41,3 +41,18 @@ func (c FollowRun) run(ctx context.Context, t *txn) (RunProgress, error) {
 	}
 	return RunProgress{r, entries}, err
 }
+
+// runDeleted is the topic of every deleted run. Other topics are run ids.
+const runDeleted workspace.RunID = "deleted"
+
+// wakeRuns notifies the followers of every run that the committed transaction may have changed.
+func (t *txn) wakeRuns() {
+	for _, a := range t.opens {
+		if a.Run == nil {
+			continue
+		}
+		if t.s.wakers.Fire(a.Run.ID); a.Run.Deleted && a.Run.Settled() {
+			t.s.wakers.Fire(runDeleted)
+		}
+	}
+}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/tenantdb"
 	"github.com/paddock-dev/paddock/internal/store/workspacedb"
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
@@ -138,4 +140,11 @@ func paged[I, T any](ctx context.Context, of I, p Page, read func(context.Contex
 		return List[T]{}, err
 	}
 	return read(ctx, of, p)
+}
+
+// Authenticate returns the issued API key with the given secret, or fault.Unauthenticated.
+func (s *Store) Authenticate(ctx context.Context, secret string) (tenantdb.Key, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.CallTime, callTime))
+	defer cancel()
+	return store.Read(ctx, s.DB, func(tx *store.Tx) (tenantdb.Key, error) { return tenantdb.Authenticate(ctx, tx, secret) })
 }

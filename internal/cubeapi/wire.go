@@ -22,18 +22,6 @@ var JobStatus = map[template.JobState]string{
 	template.JobFailed:       client.StatusFailed,
 }
 
-// JobStatesOf returns the states that a status stands for, in the order of the
-// machine; none for a word that is no status.
-func JobStatesOf(word string) []template.JobState {
-	var states []template.JobState
-	for _, s := range template.Jobs.States() {
-		if JobStatus[s] == word {
-			states = append(states, s)
-		}
-	}
-	return states
-}
-
 // Words is a two-way table between our constants and the wire's words. It is
 // immutable.
 type Words[S ~string] struct {
@@ -78,9 +66,6 @@ var (
 
 // Word writes a state, phase or operation as the wire does.
 func Word[S ~string](s S) string { return strings.ToUpper(string(s)) }
-
-// PhaseOf reads a phase, or refuses an unknown one with fault.InvalidInput.
-func PhaseOf(word string) (template.Phase, error) { return Phases.Of(word) }
 
 // ReplicaPhaseOf is what a replica is at: its state, and while that is pending the
 // phase of the work on it.

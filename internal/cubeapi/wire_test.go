@@ -72,14 +72,14 @@ func TestEveryJobStateHasAStatus(t *testing.T) {
 	}
 	for _, s := range template.Jobs.States() {
 		word := cubeapi.JobStatus[s]
-		if word != want[s] || !slices.Contains(cubeapi.JobStatesOf(word), s) {
-			t.Errorf("%s is %q on the wire, which reads as %v; want %q", s, word, cubeapi.JobStatesOf(word), want[s])
+		if word != want[s] || !slices.Contains(jobStatesOf(word), s) {
+			t.Errorf("%s is %q on the wire, which reads as %v; want %q", s, word, jobStatesOf(word), want[s])
 		}
 	}
-	if got := len(cubeapi.JobStatesOf(client.StatusRunning)); got != 3 {
+	if got := len(jobStatesOf(client.StatusRunning)); got != 3 {
 		t.Errorf("RUNNING stands for %d states, want 3", got)
 	}
-	if got := cubeapi.JobStatesOf("running"); got != nil {
+	if got := jobStatesOf("running"); got != nil {
 		t.Errorf("an unknown status reads as %v", got)
 	}
 }
@@ -94,4 +94,16 @@ func TestReplicaStatusIsReadyOrFailed(t *testing.T) {
 			t.Errorf("%s is %q, want %q", s, got, want)
 		}
 	}
+}
+
+// jobStatesOf returns the states that a status stands for, in the order of the
+// machine; none for a word that is no status.
+func jobStatesOf(word string) []template.JobState {
+	var states []template.JobState
+	for _, s := range template.Jobs.States() {
+		if cubeapi.JobStatus[s] == word {
+			states = append(states, s)
+		}
+	}
+	return states
 }

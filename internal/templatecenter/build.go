@@ -343,7 +343,7 @@ func (c *Center) unstore(ctx context.Context, id template.ArtifactID) {
 		return // the sweep looks again
 	}
 	forget := c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.ForgetStore(ctx, tx, id) })
-	if err := errors.Join(forget, c.abortUploadsOf(ctx, id), c.discard(ctx, id)); err != nil {
+	if err := errors.Join(forget, c.abortUploadsOf(ctx, objectKey(id)), c.discard(ctx, id)); err != nil {
 		c.log.WarnContext(ctx, "failed to remove unused artifact data; the sweep will retry", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
 	}
 }
@@ -412,7 +412,7 @@ func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, say func(s
 		return done, err // a store may not look
 	}
 	if j.Epoch > 1 { // an earlier builder may have begun to store these
-		if err := c.abortUploadsOf(ctx, id); err != nil {
+		if err := c.abortUploadsOf(ctx, objectKey(id)); err != nil {
 			return done, err
 		}
 	}

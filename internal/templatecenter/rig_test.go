@@ -172,7 +172,7 @@ func (m *master) write(ctx context.Context, jobID template.JobID, r cubeapi.JobR
 		if err != nil {
 			return err
 		}
-		if p, err := cubeapi.PhaseOf(r.Phase); err == nil {
+		if p, err := cubeapi.Phases.Of(r.Phase); err == nil {
 			j.Phase, j.Progress = p, r.Progress
 		}
 		event := template.OnJobStarted

@@ -219,14 +219,14 @@ func (c *Center) abortUploads(ctx context.Context) error {
 	return err
 }
 
-// abortUploadsOf ends uploads of one artifact that broke off. The caller has the
-// lock of its bytes.
-func (c *Center) abortUploadsOf(ctx context.Context, id template.ArtifactID) error {
+// abortUploadsOf ends the uploads of one key that broke off. For an artifact's key, the caller has
+// the lock of its bytes.
+func (c *Center) abortUploadsOf(ctx context.Context, key string) error {
 	s, ok := c.keep.(uploader)
 	if !ok {
 		return nil
 	}
 	// A server's clock may be ahead of ours.
-	_, err := s.AbortUploads(ctx, time.Now().Add(uploadAfter), func(key string) bool { return key == objectKey(id) })
+	_, err := s.AbortUploads(ctx, time.Now().Add(uploadAfter), func(k string) bool { return k == key })
 	return err
 }

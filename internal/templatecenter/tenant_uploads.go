@@ -22,6 +22,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/periodic"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/rootfs"
+	"github.com/paddock-dev/paddock/internal/rootfs/source"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
 	"github.com/paddock-dev/paddock/internal/template"
@@ -65,16 +66,12 @@ func (c *Center) serveUploadLimits(w http.ResponseWriter, r *http.Request) {
 	held, err := store.Read(r.Context(), c.db, func(tx *store.Tx) ([]template.Upload, error) {
 		return templatedb.TenantUploads(r.Context(), tx, r.URL.Query().Get("tenant"))
 	})
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
 	t := c.cfg.TemplateCenter
 	limits := client.UploadLimits{Platform: "linux/" + runtime.GOARCH, MaxBytes: int64(t.MaxUploadMiB) << 20, QuotaBytes: int64(t.UploadQuotaMiB) << 20}
 	for _, u := range held {
 		limits.UsedBytes += u.Charge()
 	}
-	serve.WriteJSON(w, http.StatusOK, limits)
+	serve.Reply(w, r, limits, err)
 }
 
 func (c *Center) checkUploadCall(ref string) error {
@@ -85,12 +82,8 @@ func (c *Center) checkUploadCall(ref string) error {
 }
 
 func (c *Center) replyUpload(w http.ResponseWriter, r *http.Request, u template.Upload, err error) {
-	if err != nil {
-		serve.WriteError(w, r, err)
-		return
-	}
 	expires := u.UsedAt.Add(c.cfg.TemplateCenter.UploadTTL).UTC().Format(time.RFC3339)
-	serve.WriteJSON(w, http.StatusOK, client.Upload{Ref: u.Ref, SHA256: u.SHA256, SizeBytes: u.Size, ExpiresAt: expires})
+	serve.Reply(w, r, client.Upload{Ref: u.Ref, SHA256: u.SHA256, SizeBytes: u.Size, ExpiresAt: expires}, err)
 }
 
 // receiveUpload stores a user's upload. It reads nothing from body if the upload cannot fit.
@@ -332,10 +325,8 @@ func (c *Center) removeUpload(ctx context.Context, key string, usedBy time.Time)
 	if err != nil || !retired {
 		return err
 	}
-	if s, ok := c.keep.(uploader); ok { // the server's clock may be ahead of ours
-		if _, err := s.AbortUploads(ctx, time.Now().Add(uploadAfter), func(k string) bool { return k == key }); err != nil {
-			c.log.WarnContext(ctx, "failed to abort an incomplete upload", slog.String("key", key), slog.String("error", err.Error()))
-		}
+	if err := c.abortUploadsOf(ctx, key); err != nil {
+		c.log.WarnContext(ctx, "failed to abort an incomplete upload", slog.String("key", key), slog.String("error", err.Error()))
 	}
 	if err := errors.Join(c.keep.Remove(ctx, key), c.removeLegacy(ctx, key)); err != nil {
 		return err
@@ -372,4 +363,14 @@ func (c *Center) removeOrphanUploads(ctx context.Context, keys []string) error {
 		}
 	}
 	return err
+}
+
+// uploadedBlobs returns the blobs of an image that the tenant uploaded, or nil for other images.
+func (c *Center) uploadedBlobs(tenant, ref string) source.Blobs {
+	if !strings.HasPrefix(ref, client.UploadRefPrefix) {
+		return nil
+	}
+	return func(ctx context.Context, digest string) (io.ReadCloser, error) {
+		return c.openUpload(ctx, tenant, digest)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"mime/multipart"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -131,22 +132,16 @@ func sumOf(ctx context.Context, data io.Reader) (sum string, size int64, err err
 	return hex.EncodeToString(h.Sum(nil)), size, err
 }
 
-// serveMove makes the store have an artifact's bytes that are in the directory
-// of before.
+// serveMove copies an artifact's bytes from the legacy directory to the store. The legacy copy is
+// removed once the row says that they are in the store. The call is idempotent.
 func (c *Center) serveMove(w http.ResponseWriter, r *http.Request) {
 	var req cubeapi.TCArtifactRequest
 	err := serve.ReadJSON(r, maxBody, &req)
 	var answer cubeapi.TCArtifactAnswer
 	if err == nil {
-		answer, err = c.move(r.Context(), req.ArtifactID)
+		answer, err = c.withReady(r.Context(), req.ArtifactID, c.moveLocked)
 	}
 	serve.Reply(w, r, answer, err)
-}
-
-// move copies the bytes to the store. Those of before go once the row says that
-// they are in the store: until then both are there. It may be asked again.
-func (c *Center) move(ctx context.Context, id string) (cubeapi.TCArtifactAnswer, error) {
-	return c.withReady(ctx, id, c.moveLocked)
 }
 
 // withReady calls do with the row of a ready artifact, under the lock of its bytes.
@@ -268,10 +263,8 @@ func nextPart(form *multipart.Reader, names ...string) (*multipart.Part, error) 
 	if err != nil {
 		return nil, fault.Wrap(fault.InvalidInput, err, "the form has no field %s", names[0])
 	}
-	for _, name := range names {
-		if part.FormName() == name {
-			return part, nil
-		}
+	if slices.Contains(names, part.FormName()) {
+		return part, nil
 	}
 	return nil, fault.New(fault.InvalidInput, "found form field %.80q where %s is expected", part.FormName(), names[0])
 }

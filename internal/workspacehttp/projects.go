@@ -29,10 +29,6 @@ func showProject(_ *request, p *workspace.Project) Project {
 	}
 }
 
-func showProjects(r *request, l core.List[*workspace.Project]) ProjectList {
-	return ProjectList(showPage(r, l, showProject))
-}
-
 // ProjectChange is a Project with the operation that has begun on it.
 type ProjectChange struct {
 	Resource  Project    `json:"resource"`
@@ -101,10 +97,6 @@ func showOperation(_ *request, o *workspace.Operation) Operation {
 		out.RetryAt = showTime(o.ClaimAt)
 	}
 	return out
-}
-
-func showOperations(r *request, l core.List[*workspace.Operation]) OperationList {
-	return OperationList(showPage(r, l, showOperation))
 }
 
 func getOperation(r *request) core.GetOperation { return core.GetOperation{Operation: r.operation()} }

@@ -28,10 +28,6 @@ func showModel(_ *request, m *workspace.Model) Model {
 	}
 }
 
-func showModels(r *request, l core.List[*workspace.Model]) ModelList {
-	return ModelList(showPage(r, l, showModel))
-}
-
 // ModelRequest replaces a model, including its key.
 type ModelRequest struct {
 	Protocol    workspace.Protocol `json:"protocol" api:"required"`
@@ -72,10 +68,6 @@ func showCredential(_ *request, c *workspace.Credential) Credential {
 	return Credential{Name: c.Name, Host: c.Host, Username: c.Username, UpdatedAt: showTime(c.Updated)}
 }
 
-func showCredentials(r *request, l core.List[*workspace.Credential]) CredentialList {
-	return CredentialList(showPage(r, l, showCredential))
-}
-
 // CredentialRequest replaces a Git credential.
 type CredentialRequest struct {
 	Host     string `json:"host" api:"required"` // with an optional port
@@ -108,10 +100,6 @@ type AgentList page[Agent]
 func showAgent(_ *request, a *workspace.Agent) Agent {
 	protocols := append([]workspace.Protocol{}, a.Protocols...)
 	return Agent{Name: a.Name, Version: a.Version, SHA256: a.SHA256, Protocols: protocols, UpdatedAt: showTime(a.Updated)}
-}
-
-func showAgents(r *request, l core.List[*workspace.Agent]) AgentList {
-	return AgentList(showPage(r, l, showAgent))
 }
 
 // AgentRequest replaces an agent by an uploaded package.

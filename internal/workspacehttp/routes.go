@@ -30,11 +30,11 @@ func routes() []route {
 		tagged("tenants",
 			write(post, atTenants, created, "Create a tenant and its space, with the caller as administrator", createTenant, showTenant),
 			read(atTenant, "Get a tenant", getTenant, showTenant),
-			read(atTenant+"/members", "List members", listMembers, showMembers).paged(),
+			read(atTenant+"/members", "List members", listMembers, showPage[MemberList](showMember)).paged(),
 			write(put, atTenant+"/members/{user}", ok, "Add or change a member (administrators)", setMember, showMember),
 		),
 		tagged("plugins",
-			read(atSpace+"/plugins/catalog", "List the plugin catalog", listCatalog, showCatalog).paged(),
+			read(atSpace+"/plugins/catalog", "List the plugin catalog", listCatalog, showPage[PluginList](showCatalogEntry)).paged(),
 			write(post, atSpace+"/plugins/catalog", created, "Publish a plugin version (administrators)", publishPlugin, showCatalogEntry),
 			read(atSpace+"/plugins", "Get the selected plugins", getTenant, showSelection),
 			write(post, atSpace+"/plugins", ok, "Select a plugin (administrators)", selectPlugin, showSelection),
@@ -43,20 +43,20 @@ func routes() []route {
 		tagged("projects",
 			write(post, atTenant+"/projects", accepted, "Create a Project and its main Workspace", createProject, showProjectChange),
 			write(post, atSpace+"/projects", accepted, "Create a Project in a space", createProject, showProjectChange),
-			read(atTenant+"/projects", "List Projects", listProjects, showProjects).paged(),
-			read(atSpace+"/projects", "List the Projects of a space", listProjects, showProjects).paged(),
+			read(atTenant+"/projects", "List Projects", listProjects, showPage[ProjectList](showProject)).paged(),
+			read(atSpace+"/projects", "List the Projects of a space", listProjects, showPage[ProjectList](showProject)).paged(),
 			read(atProject, "Get a Project", getProject, showProject),
 			write(del, atProject, accepted, "Delete a Project whose Workspaces are all unused", deleteProject, showProjectChange),
 			retiredClones(),
 		),
 		tagged("operations",
-			read(atProject+"/operations", "List a Project's operations", listOperations, showOperations).paged(),
+			read(atProject+"/operations", "List a Project's operations", listOperations, showPage[OperationList](showOperation)).paged(),
 			read(atOperation, "Get an operation", getOperation, showOperation),
 			write(post, atOperation+"/retry", accepted, "Retry a waiting or blocked operation", retryOperation, showOperation),
 		),
 		tagged("workspaces",
 			write(post, atProject+"/workspaces", accepted, "Create a Workspace", createWorkspace, showChange),
-			read(atProject+"/workspaces", "List a Project's Workspaces", listWorkspaces, showWorkspaces).paged(),
+			read(atProject+"/workspaces", "List a Project's Workspaces", listWorkspaces, showPage[WorkspaceList](showWorkspace)).paged(),
 			read(atWorkspace, "Get a Workspace", getWorkspace, showWorkspace),
 			write(post, atWorkspace+"/start", accepted, "Start a Workspace", change(workspace.Start), showChange),
 			write(post, atWorkspace+"/stop", accepted, "Stop a Workspace", change(workspace.Stop), showChange),
@@ -74,24 +74,24 @@ func routes() []route {
 		),
 		tagged("agents",
 			write(put, atTenant+"/models/{name}", ok, "Add or replace a model (administrators)", putModel, showModel),
-			read(atTenant+"/models", "List models", listModels, showModels).paged(),
+			read(atTenant+"/models", "List models", listModels, showPage[ModelList](showModel)).paged(),
 			read(atTenant+"/models/{name}", "Get a model", getModel, showModel),
 			write(del, atTenant+"/models/{name}", ok, "Delete a model (administrators)", deleteModel, showModel),
 			write(put, atTenant+"/credentials/{name}", ok, "Add or replace a Git credential (administrators)", putCredential, showCredential),
-			read(atTenant+"/credentials", "List Git credentials", listCredentials, showCredentials).paged(),
+			read(atTenant+"/credentials", "List Git credentials", listCredentials, showPage[CredentialList](showCredential)).paged(),
 			write(del, atTenant+"/credentials/{name}", ok, "Delete a Git credential (administrators)", deleteCredential, showCredential),
 			write(put, atTenant+"/agents/{name}", ok, "Add or replace an agent from an uploaded package (administrators)", putAgent, showAgent),
-			read(atTenant+"/agents", "List agents", listAgents, showAgents).paged(),
+			read(atTenant+"/agents", "List agents", listAgents, showPage[AgentList](showAgent)).paged(),
 			write(del, atTenant+"/agents/{name}", ok, "Delete an agent (administrators)", deleteAgent, showAgent),
 		),
 		tagged("runs",
 			write(post, atTenant+"/runs", accepted, "Run an agent on a repository", startRun, showRun).withPrompt(),
-			read(atTenant+"/runs", "List all runs, newest first", listTenantRuns, showRuns).paged().
+			read(atTenant+"/runs", "List all runs, newest first", listTenantRuns, showPage[RunList](showRun)).paged().
 				withParam("show", "active, finished, or all (default)"),
 			write(post, atTenant+"/issues/{issue}/runs", accepted, "Run an agent on an issue", createRun, showRun).withPrompt(),
 			write(post, atTenant+"/workflows/{workflow}/runs", accepted, "Run an agent for a workflow", createRun, showRun).withPrompt(),
-			read(atTenant+"/issues/{issue}/runs", "List an issue's runs", listRuns, showRuns).paged(),
-			read(atTenant+"/workflows/{workflow}/runs", "List a workflow's runs", listRuns, showRuns).paged(),
+			read(atTenant+"/issues/{issue}/runs", "List an issue's runs", listRuns, showPage[RunList](showRun)).paged(),
+			read(atTenant+"/workflows/{workflow}/runs", "List a workflow's runs", listRuns, showPage[RunList](showRun)).paged(),
 			read(atRun, "Get a run", getRun, showRun),
 			write(post, atRun+"/cancel", accepted, "Cancel a run", cancelRun, showRun),
 			write(del, atRun, accepted, "Delete a run", deleteRun, showRun),
@@ -198,8 +198,14 @@ type page[T any] struct {
 	NextCursor string `json:"nextCursor"`
 }
 
-func showPage[A, T any](r *request, list core.List[A], show func(*request, A) T) page[T] {
-	return page[T]{each(list.Items, func(a A) T { return show(r, a) }), list.Next}
+// showPage returns the function that shows a list as L, which is a named page type.
+func showPage[L ~struct {
+	Items      []T    `json:"items"`
+	NextCursor string `json:"nextCursor"`
+}, A, T any](show func(*request, A) T) func(*request, core.List[A]) L {
+	return func(r *request, list core.List[A]) L {
+		return L{each(list.Items, func(a A) T { return show(r, a) }), list.Next}
+	}
 }
 
 // each maps a list. It never returns nil, which JSON would show as null.

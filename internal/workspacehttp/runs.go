@@ -94,10 +94,6 @@ func showRevision(v *workspace.Revision) *Revision {
 	return out
 }
 
-func showRuns(r *request, l core.List[*workspace.Run]) RunList {
-	return RunList(showPage(r, l, showRun))
-}
-
 // CreateRunRequest gives a task to an agent, which is a selected plugin or agent/NAME.
 type CreateRunRequest struct {
 	ExecutorType string   `json:"executorType" api:"required" enum:"agent"`

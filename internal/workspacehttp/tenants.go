@@ -67,10 +67,6 @@ func showMember(_ *request, m *workspace.Member) Member {
 	return out
 }
 
-func showMembers(r *request, l core.List[*workspace.Member]) MemberList {
-	return MemberList(showPage(r, l, showMember))
-}
-
 func listMembers(r *request) core.ListMembers { return core.ListMembers{Page: r.page()} }
 
 // MemberRequest replaces a member's role and status.
@@ -120,10 +116,6 @@ func showPlugin(p workspace.Plugin) Plugin {
 }
 
 func showCatalogEntry(_ *request, e *workspace.CatalogEntry) Plugin { return showPlugin(e.Plugin) }
-
-func showCatalog(r *request, l core.List[*workspace.CatalogEntry]) PluginList {
-	return PluginList(showPage(r, l, showCatalogEntry))
-}
 
 func listCatalog(r *request) core.ListCatalog { return core.ListCatalog{Page: r.page()} }
 

@@ -53,10 +53,6 @@ func showWorkspace(r *request, w *workspace.Workspace) Workspace {
 	}
 }
 
-func showWorkspaces(r *request, l core.List[*workspace.Workspace]) WorkspaceList {
-	return WorkspaceList(showPage(r, l, showWorkspace))
-}
-
 // WorkspaceChange is a Workspace with the operation that has begun on it.
 type WorkspaceChange struct {
 	Resource  Workspace `json:"resource"`

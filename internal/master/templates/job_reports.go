@@ -115,7 +115,7 @@ func (svc *Service) reportProgress(ctx context.Context, id template.JobID, rep c
 	var phase template.Phase
 	if rep.Phase != "" {
 		var err error
-		if phase, err = cubeapi.PhaseOf(rep.Phase); err != nil {
+		if phase, err = cubeapi.Phases.Of(rep.Phase); err != nil {
 			return err
 		}
 		if !slices.Contains(centerPhases, phase) {
