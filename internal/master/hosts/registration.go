@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -50,9 +49,14 @@ func (svc *Service) serveHeartbeat(r *http.Request, req cubeapi.HostStatusReques
 	warm, err := svc.ResolveWarmTemplates(ctx, req.KeepWarm)
 	var deleted []string
 	if err == nil && len(req.Warm) > 0 {
-		names := slices.Collect(maps.Keys(req.Warm))
+		var names []string
+		for name := range req.Warm { // collecting all keys would allocate many times the request's size
+			if names = append(names, name); len(names) == maxWarmChecked {
+				break
+			}
+		}
 		deleted, err = store.Read(ctx, svc.DB, func(tx *store.Tx) ([]string, error) {
-			return templatedb.DeletedAmong(ctx, tx, names[:min(len(names), maxWarmChecked)])
+			return templatedb.DeletedAmong(ctx, tx, names)
 		})
 	}
 	if err != nil {
