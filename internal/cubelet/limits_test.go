@@ -289,7 +289,7 @@ func (w *world) delayNextControlReply(id string, delay time.Duration) {
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
 	check(w.t, err)
 	listener.SetUnlinkOnClose(false)
-	w.t.Cleanup(func() { _ = listener.Close() })
+	w.t.Cleanup(func() { check(w.t, listener.Close()) })
 	go func() {
 		caller, err := listener.Accept()
 		if err != nil {
@@ -304,13 +304,15 @@ func (w *world) delayNextControlReply(id string, delay time.Duration) {
 			return
 		}
 		defer sandbox.Close()
-		go func() { _, _ = io.Copy(sandbox, caller) }()
+		go func() { _, _ = io.Copy(sandbox, caller) }() // ends with an error when the connections close
 		var reply json.RawMessage
 		if err := json.NewDecoder(sandbox).Decode(&reply); err != nil {
 			w.t.Error(err)
 		}
-		time.Sleep(delay)
-		_, _ = caller.Write(reply)
+		time.Sleep(delay) // the injected fault, not a wait for an event
+		if _, err := caller.Write(reply); err != nil {
+			w.t.Error(err)
+		}
 	}()
 }
 

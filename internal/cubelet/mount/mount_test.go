@@ -96,10 +96,12 @@ func TestLoopDeviceOutlivesItsMount(t *testing.T) {
 	f, err := os.Open(filepath.Join(at, "file"))
 	check(t, err)
 	check(t, mount.DetachBelow(dir))
-	time.AfterFunc(200*time.Millisecond, func() { _ = f.Close() })
+	closed := make(chan error, 1)
+	time.AfterFunc(200*time.Millisecond, func() { closed <- f.Close() })
 	if m, l := mounts(t, dir, path); m != 0 || l != 0 {
 		t.Errorf("%d mounts, %d loop devices", m, l)
 	}
+	check(t, <-closed)
 }
 
 // An unmount that fails gives up nothing: the count stays true.

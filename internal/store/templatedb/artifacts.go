@@ -151,8 +151,8 @@ func NoArtifact(id template.ArtifactID) error {
 	return fault.New(fault.ArtifactNotFound, "artifact %.128q", id)
 }
 
-// PutManifest notes the sha256 of the chunk manifest of an artifact's bytes;
-// empty: it is not known.
+// PutManifest stores the SHA-256 of an artifact's chunk manifest. An empty value deletes
+// the stored one.
 func PutManifest(ctx context.Context, tx *store.Tx, id template.ArtifactID, sha256 string) error {
 	if _, err := tx.Exec(ctx, `DELETE FROM artifact_manifest WHERE artifact_id = ?`, string(id)); err != nil || sha256 == "" {
 		return err
@@ -160,13 +160,13 @@ func PutManifest(ctx context.Context, tx *store.Tx, id template.ArtifactID, sha2
 	return tx.Insert(ctx, nil, `INSERT INTO artifact_manifest (artifact_id, sha256) VALUES (?, ?)`, string(id), sha256)
 }
 
-// ManifestOf returns what PutManifest noted.
+// ManifestOf returns the SHA-256 that PutManifest stored, or "".
 func ManifestOf(ctx context.Context, tx *store.Tx, id template.ArtifactID) (sha256 string, err error) {
 	_, err = tx.Row(ctx, `SELECT sha256 FROM artifact_manifest WHERE artifact_id = ?`, []any{string(id)}, &sha256)
 	return sha256, err
 }
 
-// PutVersion notes which guest an artifact has inside, by its sha256.
+// PutVersion stores the SHA-256 of the guest program in an artifact.
 func PutVersion(ctx context.Context, tx *store.Tx, id template.ArtifactID, guest string) error {
 	n, err := tx.Exec(ctx, `UPDATE artifact_version SET guest = ?, noted_us = ? WHERE artifact_id = ?`, []byte(guest), tx.Now.UnixMicro(), string(id))
 	if err != nil || n > 0 {
@@ -175,7 +175,7 @@ func PutVersion(ctx context.Context, tx *store.Tx, id template.ArtifactID, guest
 	return tx.Insert(ctx, nil, `INSERT INTO artifact_version (artifact_id, guest, noted_us) VALUES (?, ?, ?)`, string(id), []byte(guest), tx.Now.UnixMicro())
 }
 
-// Versions returns which guest each artifact has inside, of those that are known.
+// Versions returns the SHA-256 of each artifact's guest program, where it is known.
 func Versions(ctx context.Context, tx *store.Tx, ids []template.ArtifactID) (map[template.ArtifactID]string, error) {
 	return byArtifact(ctx, tx, `SELECT artifact_id, guest FROM artifact_version`, "artifact_id", ids)
 }

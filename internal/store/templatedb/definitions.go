@@ -253,9 +253,9 @@ func MoveReplica(ctx context.Context, tx *store.Tx, p template.Replica, on templ
 	return p, nil
 }
 
-// Pin keeps a usable template from being deleted until the transaction ends:
-// what the transaction adds to it is then seen by whoever deletes. Otherwise
-// fault.TemplateNotReady.
+// Pin locks a template's row until the transaction ends, so that a concurrent delete sees
+// the rows that the transaction adds. It returns fault.TemplateNotReady unless the template
+// is ready or partially ready.
 func Pin(ctx context.Context, tx *store.Tx, d template.Definition) error {
 	n, err := tx.Exec(ctx, `UPDATE definition SET changed_us = changed_us WHERE id = ? AND state IN (?, ?)`, string(d.ID), string(template.Ready), string(template.PartiallyReady))
 	if err == nil && n == 0 {
@@ -264,13 +264,13 @@ func Pin(ctx context.Context, tx *store.Tx, d template.Definition) error {
 	return err
 }
 
-// DefinitionsIn returns the templates in a state, the one that waits longest
-// first, at most limit.
+// DefinitionsIn returns up to limit templates in a state, starting with the least recently
+// changed.
 func DefinitionsIn(ctx context.Context, tx *store.Tx, state template.State, limit int) ([]template.Definition, error) {
 	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE state = ? ORDER BY changed_us, id LIMIT ?`, string(state), limitOf(limit))
 }
 
-// RemoveReplicas removes the rows of a template that never came to be.
+// RemoveReplicas deletes the replica rows of a template that was never created.
 func RemoveReplicas(ctx context.Context, tx *store.Tx, id template.ID) error {
 	_, err := tx.Exec(ctx, `DELETE FROM replica WHERE template_id = ?`, string(id))
 	return err
