@@ -3,7 +3,9 @@ package oci_test
 import (
 	"encoding/json"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/oci"
@@ -12,7 +14,7 @@ import (
 )
 
 // A runc that is killed while it starts has made cgroups, and no state that
-// names them.
+// names them. A process may still be exiting inside.
 func TestCgroupsWithoutStateAreRemoved(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
@@ -49,4 +51,16 @@ func TestCgroupsWithoutStateAreRemoved(t *testing.T) {
 	must(p.Kill())
 	must(p.Wait(t.Context()))
 	must(os.Remove(file))
+	left := exec.Command("sh", "-c", "cat; sleep 0.5")
+	stdin, err := left.StdinPipe()
+	must(err)
+	must(left.Start())
+	for _, dir := range state.Cgroups {
+		must(os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(left.Process.Pid)), 0))
+	}
+	must(stdin.Close())
+	if err := w.Driver.Delete(t.Context(), s.ID); err != nil {
+		t.Error(err)
+	}
+	must(left.Wait())
 }

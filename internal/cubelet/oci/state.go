@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/layer"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
@@ -128,7 +130,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		return err
 	}
 	t := tree{dir}
-	if err := errors.Join(mount.Detach(t.root()), mount.Detach(t.layer()), mount.Detach(t.proc()), removeStrayCgroups(id)); err != nil {
+	if err := errors.Join(mount.Detach(t.root()), mount.Detach(t.layer()), mount.Detach(t.proc()), removeStrayCgroups(ctx, id)); err != nil {
 		return err
 	}
 	return errors.Join(remove(t.image()), remove(filepath.Join(d.places, id)))
@@ -265,7 +267,7 @@ const cgroupRoot = "/sys/fs/cgroup"
 // removeStrayCgroups removes what a runc left that was killed before it wrote
 // its state. In v1 hierarchies that the cubelet does not use, such as the
 // freezer, those cgroups are below this process's own.
-func removeStrayCgroups(id string) error {
+func removeStrayCgroups(ctx context.Context, id string) error {
 	b, err := os.ReadFile("/proc/self/cgroup")
 	for line := range strings.Lines(string(b)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -273,8 +275,17 @@ func removeStrayCgroups(id string) error {
 		hierarchy = cmp.Or(hierarchy, "unified")
 		dir := filepath.Join(cgroupRoot, strings.TrimPrefix(hierarchy, "name="), own, id)
 		if _, absent := os.Stat(dir); absent == nil {
-			err = errors.Join(err, remove(dir))
+			err = errors.Join(err, removeCgroup(ctx, dir))
 		}
 	}
 	return err
+}
+
+// removeCgroup removes a cgroup, which is busy until its killed processes have finished exiting.
+func removeCgroup(ctx context.Context, dir string) error {
+	for retry := backoff.New(time.Millisecond, 50*time.Millisecond); ; {
+		if err := remove(dir); !errors.Is(err, unix.EBUSY) || retry.Wait(ctx) != nil {
+			return err
+		}
+	}
 }

@@ -24,26 +24,30 @@ type Process struct {
 // Find returns the process that has number pid now; ok is false when there is
 // none, or only its remains.
 func Find(pid int) (p Process, ok bool) {
-	p, err := lookUp(pid)
-	return p, err == nil && p.PID != 0
+	p, zombie, err := lookUp(pid)
+	if err != nil || zombie {
+		return Process{}, false
+	}
+	return p, p.PID != 0
 }
 
-// lookUp returns the zero Process if no live process has that number, and an error
-// if it cannot tell, as when this process is out of file descriptors.
-func lookUp(pid int) (Process, error) {
+// lookUp returns the zero Process if no process has that number, and an error if it
+// cannot tell, as when this process is out of file descriptors. zombie means that the
+// main thread has exited; other threads may still hold the process's resources.
+func lookUp(pid int) (p Process, zombie bool, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
-		return Process{}, nil
+		return p, false, nil
 	}
 	if err != nil {
-		return Process{}, err
+		return p, false, err
 	}
 	// The command's name, in brackets, may hold anything.
 	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	if len(fields) < 20 || fields[0] == "Z" || fields[0] == "X" {
-		return Process{}, nil
+	if len(fields) < 20 {
+		return p, false, nil
 	}
-	return Process{pid, fields[19] + "@" + boot()}, nil
+	return Process{pid, fields[19] + "@" + boot()}, fields[0] == "Z" || fields[0] == "X", nil
 }
 
 // boot names this start of the machine: a number and a time of birth may meet
@@ -62,11 +66,11 @@ func (p Process) FromEarlierBoot() bool { return p.PID > 0 && !strings.HasSuffix
 // Alive reports whether p may still run. It is false only on proof, because
 // callers delete a sandbox whose kernel is dead.
 func (p Process) Alive() bool {
-	now, err := lookUp(p.PID)
-	return p.PID > 0 && (err != nil || now == p)
+	now, zombie, err := lookUp(p.PID)
+	return p.PID > 0 && (err != nil || now == p && !zombie)
 }
 
-// Wait returns nil when p has ended, or ctx's error. It costs no thread.
+// Wait returns nil when all threads of p have ended, or ctx's error. It costs no thread.
 func (p Process) Wait(ctx context.Context) error {
 	fd, err := unix.PidfdOpen(p.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
@@ -79,7 +83,7 @@ func (p Process) Wait(ctx context.Context) error {
 	// process's end.
 	f := os.NewFile(uintptr(fd), "pidfd")
 	defer f.Close()
-	if !p.Alive() {
+	if now, _, err := lookUp(p.PID); err == nil && now != p {
 		return nil // it ended before we held it, and the number may be another's
 	}
 	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) }) // wakes the wait below
@@ -110,7 +114,7 @@ func (p Process) Kill() error {
 		return fmt.Errorf("process %d: %w", p.PID, err)
 	}
 	defer unix.Close(fd)
-	if now, err := lookUp(p.PID); err != nil || now != p { // the number may be another process's
+	if now, _, err := lookUp(p.PID); err != nil || now != p { // the number may be another process's
 		return err
 	}
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {

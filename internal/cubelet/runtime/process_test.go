@@ -3,10 +3,13 @@ package runtime_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/runtime"
 )
@@ -78,5 +81,47 @@ func TestNumberAloneIsNoProcess(t *testing.T) {
 	}
 	if err := other.Wait(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+const exitMainThreadEnv = "PADDOCK_TEST_EXIT_MAIN_THREAD"
+
+// Package initialization runs on the main thread. The Go runtime's other threads keep the process alive.
+func init() {
+	if os.Getenv(exitMainThreadEnv) != "" {
+		_, _ = os.Stdin.Read(make([]byte, 1)) // returns when the test closes the pipe
+		_, _, _ = unix.Syscall(unix.SYS_EXIT, 0, 0, 0)
+	}
+}
+
+// The main thread of a killed process is often a zombie while another thread still releases its
+// memory, mounts and child processes.
+func TestWaitAndKillCoverAllThreads(t *testing.T) {
+	c := exec.CommandContext(t.Context(), os.Args[0])
+	c.Env = append(os.Environ(), exitMainThreadEnv+"=1")
+	stdin, err := c.StdinPipe()
+	if err := errors.Join(err, c.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Wait() }) // it was killed
+	p, ok := runtime.Find(c.Process.Pid)
+	if err := stdin.Close(); err != nil || !ok {
+		t.Fatal(ok, err)
+	}
+	for p.Alive() {
+		time.Sleep(time.Millisecond)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if err := p.Wait(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Wait returned %v while threads were running", err)
+	}
+	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := errors.Join(p.Kill(), p.Wait(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	if threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.PID)); len(threads) != 1 {
+		t.Errorf("%d threads after Kill and Wait, want only the zombie: %v", len(threads), err)
 	}
 }
