@@ -136,7 +136,7 @@ var copyBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 // kernel returns what the kernel says about every entry of an image.
 func kernel(t testing.TB, path string) map[string]view {
 	t.Helper()
-	at, end := mountAs(t, path, "ro,loop")
+	at, end := mountAs(t, path, unix.MS_RDONLY)
 	defer end()
 	return mounted(t, at)
 }

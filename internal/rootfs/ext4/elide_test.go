@@ -168,22 +168,28 @@ func TestWritable(t *testing.T) {
 	fsck(t, path)
 }
 
+// holdMounts keeps a copy of the current mounts until the test ends. Any sandbox that starts on the
+// machine does the same for a moment, so the tests must work with it.
+func holdMounts(t *testing.T) {
+	t.Helper()
+	holder := exec.CommandContext(t.Context(), "sleep", "600")
+	holder.SysProcAttr = &unix.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
+	must(t, holder.Start())
+	t.Cleanup(func() { _ = holder.Wait() }) // killed when the test ends
+}
+
 // scribble mounts an image, changes much of it, and unmounts it.
 func scribble(t *testing.T, path string) {
 	t.Helper()
-	at, end := mountAs(t, path, "loop")
+	at, end := mountAs(t, path, 0)
 	defer func() {
 		end()
 		if out, err := run(t, "debugfs", "-R", "stat /d1000/new-file-499", path); err != nil || !strings.Contains(out, "Size: 20000") {
 			t.Errorf("the changes did not reach the image: %v\n%s", err, out)
 		}
 	}()
-	// Any sandbox that starts now copies the mount into its namespace. Do so on every run.
-	holder := exec.CommandContext(t.Context(), "sleep", "600")
-	holder.SysProcAttr = &unix.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
-	must(t, holder.Start())
-	t.Cleanup(func() { _ = holder.Wait() }) // killed when the test ends
-	for i := range 500 {                    // splits a leaf of the htree
+	holdMounts(t)
+	for i := range 500 { // splits a leaf of the htree
 		must(t, os.WriteFile(fmt.Sprintf("%s/d1000/new-file-%d", at, i), make([]byte, 20000), 0o644))
 	}
 	for i := range 300 {
@@ -205,7 +211,10 @@ func TestGrow(t *testing.T) {
 		t.Fatalf("resize2fs: %v\n%s", err, out)
 	}
 	fsck(t, path)
-	differ(t, "kernel", expected(t, items), kernel(t, path))
+	at, end := mountAs(t, path, unix.MS_RDONLY)
+	holdMounts(t)
+	differ(t, "kernel", expected(t, items), mounted(t, at))
+	end()
 	scribble(t, path)
 	fsck(t, path)
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -63,7 +64,7 @@ func sound(t *testing.T, path string, l ext4.Layout, items []item) {
 		t.Errorf("the superblock says %+v, the writer %+v", i, l)
 	}
 	dumpe2fs(t, path).same(t, im.Info())
-	at, end := mountAs(t, path, "ro,loop")
+	at, end := mountAs(t, path, syscall.MS_RDONLY)
 	defer end()
 	for _, it := range items[:min(len(items), 10)] {
 		if v := kernelView(t, filepath.Join(at, it.path), make([]byte, 1<<16)); v["size"] != strconv.FormatInt(it.size, 10) {

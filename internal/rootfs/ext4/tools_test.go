@@ -207,17 +207,30 @@ func fsckBy(t testing.TB, prog, path string) {
 // mount mounts an image read-only for the time of the test.
 func mount(t testing.TB, path string) string {
 	t.Helper()
-	at, end := mountAs(t, path, "ro,loop")
+	at, end := mountAs(t, path, syscall.MS_RDONLY)
 	t.Cleanup(end)
 	return at
 }
 
 // mountAs mounts an image until end is called.
-func mountAs(t testing.TB, path, options string) (at string, end func()) {
+func mountAs(t testing.TB, path string, flags uintptr) (at string, end func()) {
 	t.Helper()
 	at = t.TempDir()
-	if out, err := run(t, "mount", "-o", options, "-t", "ext4", path, at); err != nil {
-		t.Fatalf("mount: %v\n%s", err, out)
+	// `mount -o loop` would reuse the device of an earlier mount that another mount namespace
+	// still holds, along with its cached blocks and its read-only mode.
+	args := []string{"--find", "--show", path}
+	if flags&syscall.MS_RDONLY != 0 {
+		args = append(args, "--read-only")
+	}
+	out, err := run(t, "losetup", args...)
+	if err != nil {
+		t.Fatalf("losetup: %v\n%s", err, out)
+	}
+	device := strings.TrimSpace(out)
+	mountErr := syscall.Mount(device, at, "ext4", flags, "")
+	out, err = run(t, "losetup", "--detach", device) // takes effect after the unmount
+	if err := errors.Join(mountErr, err); err != nil {
+		t.Fatalf("mount %s: %v\n%s", path, err, out)
 	}
 	return at, func() {
 		// Unmounting writes nothing back while another mount namespace has a copy of the mount,
