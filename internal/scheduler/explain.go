@@ -129,7 +129,11 @@ func (c *cycle) refusal(d *Decision) error {
 	if c.req.Pin != "" {
 		reasons += "; its volumes are on host " + string(c.req.Pin)
 	}
-	return fault.New(code, "place sandbox %s: %d hosts considered, %s", c.req.Sandbox, d.Considered, reasons)
+	hosts := "hosts"
+	if d.Considered == 1 {
+		hosts = "host"
+	}
+	return fault.New(code, "place sandbox %s: %d %s considered, %s", c.req.Sandbox, d.Considered, hosts, reasons)
 }
 
 // droppedFor counts the hosts that reached the filter called plugin and were dropped for that cause.
