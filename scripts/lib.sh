@@ -43,6 +43,11 @@ await() {
 	done
 }
 
+# go_test ARGS...: runs tests without reusing results. `make check` runs vet.
+go_test() {
+	go test -trimpath -vet=off -count=1 -toolexec "'$ROOT/scripts/link-cache.sh'" -exec "'$ROOT/scripts/own-mounts.sh'" "$@"
+}
+
 # isolate_tests ARGS...: restarts the calling script in a network namespace that has
 # only loopback. `setup.sh test` has already downloaded everything the tests need.
 isolate_tests() {

@@ -16,9 +16,6 @@ export GOGC=${GOGC:-300} GODEBUG=madvdontneed=0${GODEBUG:+,$GODEBUG}
 export GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=33554432 ${GORACE:-}"
 export NODE_COMPILE_CACHE=$ROOT/.cache/node
 
-# `make check` runs vet.
-go_test() { go test -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 -timeout 30m "$@"; }
-
 # SQLite and its libc are C translated to Go. They work on memory outside the Go heap,
 # which the detector ignores, yet instrumenting them costs most of a database test's time.
 # Do not add a package that uses sync.Map or atomic.Pointer, such as the driver
@@ -26,7 +23,7 @@ go_test() { go test -trimpath -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'"
 # the whole program, and the detector then reports false races.
 uninstrumented=(-gcflags=modernc.org/{sqlite/lib,libc,memory}=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0)
 # Many tests mostly wait, so more packages run than there are CPUs.
-race_test() { go_test -race "${uninstrumented[@]}" -p $(($(nproc) + 2)) "$@"; }
+race_test() { go_test -timeout 30m -race "${uninstrumented[@]}" -p $(($(nproc) + 2)) "$@"; }
 
 if [ $# -gt 0 ]; then
 	race_test "$@"
@@ -43,7 +40,7 @@ listed=$(go list -find ./... && go list -find "${sequential[@]}" ./internal/mast
 mapfile -t others < <(sort <<<"$listed" | uniq -u)
 {
 	trap - INT # background jobs ignore Ctrl-C by default
-	CGO_ENABLED=0 go_test -p 1 "${sequential[@]}" && race_test ./internal/rootfs/ext4 -run '^TestSameBytes$'
+	CGO_ENABLED=0 go_test -timeout 30m -p 1 "${sequential[@]}" && race_test ./internal/rootfs/ext4 -run '^TestSameBytes$'
 } &
 plain=$!
 

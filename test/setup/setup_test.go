@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paddock-dev/paddock/test/tier"
@@ -165,5 +166,23 @@ func TestSuiteHasNoNetwork(t *testing.T) {
 	must(t, err)
 	if out := s.must("../../scripts/test.sh ./..."); !strings.HasPrefix(out, "off lo 1\n") || strings.Contains(out, ours) {
 		t.Errorf("want GOPROXY=off and only loopback, in a namespace other than %s:\n%s", ours, out)
+	}
+}
+
+// TestEachPackageHasItsOwnMounts runs the scripts' go_test on a test that mounts a file system and leaves it.
+func TestEachPackageHasItsOwnMounts(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	s := &system{t, t.TempDir()}
+	write(t, s.path("p/go.mod"), "module p\n\ngo 1.26\n")
+	write(t, s.path("p/p_test.go"), `package p
+import ("syscall"; "testing")
+func TestMount(t *testing.T) {
+	if err := syscall.Mount("left-by-a-test", ".", "tmpfs", 0, ""); err != nil { t.Fatal(err) }
+}
+`)
+	s.must("cd " + s.path("p") + " && CGO_ENABLED=0 LINK_CACHE=" + s.path("links") + " go_test .")
+	if err := syscall.Unmount(s.path("p"), 0); err == nil {
+		t.Error("the test's mount was visible outside its package")
 	}
 }
