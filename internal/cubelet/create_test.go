@@ -88,11 +88,12 @@ func TestCancelledCreateLeavesNothing(t *testing.T) {
 	for _, after := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 80 * time.Millisecond, 200 * time.Millisecond, 400 * time.Millisecond} {
 		ctx, cancel := context.WithTimeout(t.Context(), after)
 		r := request()
+		// The probe never passes. A create that finished just before the deadline would keep its sandbox.
+		r.Probe = tcp(asks(4*time.Minute), 1)
 		_, err := w.host.CreateSandbox(ctx, r)
 		cancel()
-		if err == nil {
-			t.Logf("it was made within %s", after)
-			w.delete(r.GetSandboxId())
+		if err == nil || errors.Is(fromGRPC(err), fault.InvalidInput) {
+			t.Fatalf("with a deadline of %s: %v", after, err)
 		}
 		runtimetest.Eventually(t, "the create is forgotten", func() bool {
 			_, err := w.get(r.GetSandboxId())
