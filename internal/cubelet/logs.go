@@ -36,7 +36,15 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 		return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
 	}
 	defer f.Close()
-	at, closing, err := sandboxlog.View(f, tail, exit)
+	initial, err := f.Stat()
+	if err != nil {
+		return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
+	}
+	var log io.ReaderAt = f
+	if !follow {
+		log = io.NewSectionReader(f, 0, initial.Size()) // later output would exceed tail
+	}
+	at, closing, err := sandboxlog.View(f, initial.Size(), tail, exit)
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "log of sandbox %s", id)
 	}
@@ -44,7 +52,7 @@ func (c *Cubelet) ReadLogs(ctx context.Context, id string, tail int, follow bool
 	defer tick.Stop()
 	buffer := make([]byte, ChunkSize)
 	for last := !follow; ; {
-		n, err := f.ReadAt(buffer, at)
+		n, err := log.ReadAt(buffer, at)
 		if n > 0 {
 			if err := send(buffer[:n]); err != nil {
 				return fault.Wrap(fault.Cancelled, err, "logs of sandbox %s", id)

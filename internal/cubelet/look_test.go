@@ -187,7 +187,9 @@ func logText(t *testing.T, path string, tail int) string {
 	f, err := os.Open(path)
 	check(t, err)
 	defer f.Close()
-	at, err := sandboxlog.TailOffset(f, tail)
+	info, err := f.Stat()
+	check(t, err)
+	at, err := sandboxlog.TailOffset(f, info.Size(), tail)
 	check(t, err)
 	b, err := io.ReadAll(io.NewSectionReader(f, at, 1<<40))
 	check(t, err)
@@ -242,5 +244,28 @@ func TestStatsDuringAStart(t *testing.T) {
 	w.create(r)
 	if w.stats(r.GetSandboxId()).GetMemLimitBytes() == 0 {
 		t.Error("the statistics have no memory limit")
+	}
+}
+
+// Otherwise a tail has too many lines, and the read of a busy log may never end.
+func TestReadLogsWithoutFollowOmitsLaterOutput(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).open().hold()
+	id := w.create(request()).GetSandboxId()
+	log, err := os.OpenFile(w.path("sandboxes", id, "log"), os.O_WRONLY|os.O_APPEND, 0)
+	check(t, err)
+	defer log.Close()
+	_, err = log.WriteString("first\nsecond\n")
+	check(t, err)
+	var got string
+	check(t, w.cube.ReadLogs(w.ctx(), id, 1, false, func(b []byte) (err error) {
+		if got == "" {
+			_, err = log.WriteString("later\n")
+		}
+		got += string(b)
+		return err
+	}))
+	if got != "second\n" {
+		t.Errorf("the last line is %q", got)
 	}
 }

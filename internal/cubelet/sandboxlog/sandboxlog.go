@@ -45,48 +45,39 @@ func Trim(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// View returns the offset to read from. If the start command has exited and the log has no line for
-// that, closing is the line, and counts toward tail. The line is missing in a clone's log, after
-// trimming, and with an older guest.
-func View(f *os.File, tail int, exit *hostpb.StartExit) (at int64, closing []byte, err error) {
+// View returns the offset to read from in the first size bytes of a log. If the start command has
+// exited and the log has no line for that, closing is the line, and counts toward tail. The line is
+// missing in a clone's log, after trimming, and with an older guest.
+func View(f *os.File, size int64, tail int, exit *hostpb.StartExit) (at int64, closing []byte, err error) {
 	if exit == nil {
-		at, err = TailOffset(f, tail)
+		at, err = TailOffset(f, size, tail)
 		return at, nil, err
 	}
-	info, err := f.Stat()
-	if err != nil {
-		return 0, nil, err
-	}
-	retained := make([]byte, min(info.Size(), 2*maxBytes))
-	if _, err := f.ReadAt(retained, info.Size()-int64(len(retained))); err != nil && !errors.Is(err, io.EOF) {
+	retained := make([]byte, min(size, 2*maxBytes))
+	if _, err := f.ReadAt(retained, size-int64(len(retained))); err != nil && !errors.Is(err, io.EOF) {
 		return 0, nil, err
 	}
 	if !bytes.Contains(retained, []byte(exitLinePrefix)) {
 		closing = []byte(exitLine(exit))
 		if tail == 1 {
-			return info.Size(), closing, nil
+			return size, closing, nil
 		}
 		tail = max(0, tail-1)
 		if len(retained) > 0 && !bytes.HasSuffix(retained, []byte("\n")) {
 			closing = append([]byte("\n"), closing...)
 		}
 	}
-	at, err = TailOffset(f, tail)
+	at, err = TailOffset(f, size, tail)
 	return at, closing, err
 }
 
-// TailOffset returns the offset of the last tail lines, or of the first complete retained line if
-// tail is 0.
-func TailOffset(f *os.File, tail int) (int64, error) {
-	info, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	end := info.Size()
+// TailOffset returns the offset of the last tail lines before end, or of the first complete retained
+// line if tail is 0.
+func TailOffset(f *os.File, end int64, tail int) (int64, error) {
 	begin, err := unix.Seek(int(f.Fd()), 0, unix.SEEK_DATA)
 	switch {
-	case errors.Is(err, unix.ENXIO):
-		return end, nil // the file has no data
+	case errors.Is(err, unix.ENXIO), begin >= end:
+		return end, nil // the file has no data before end
 	case err != nil:
 		begin = 0
 	}
