@@ -104,10 +104,8 @@ func (c *Cubelet) release(ctx context.Context, s *Instance) error {
 	s.guest.Close()
 	c.cores.Forget(s.box.ID)
 	// Kill the processes first: they use the other resources.
-	if k, ok := s.driver.(runtime.Killer); ok {
-		if err := k.Kill(ctx, s.box.ID); err != nil {
-			return err
-		}
+	if err := killFrozen(ctx, s.driver, s.box.ID); err != nil {
+		return err
 	}
 	if err := s.group.Destroy(ctx); err != nil {
 		return err
@@ -136,6 +134,15 @@ func (c *Cubelet) release(ctx context.Context, s *Instance) error {
 	if s.reserved {
 		s.reserved = false
 		c.bumpRevisionLocked()
+	}
+	return nil
+}
+
+// killFrozen kills a sandbox through its driver, if that driver's sandboxes can be frozen so that
+// SIGKILL alone does not end them.
+func killFrozen(ctx context.Context, d driver, box string) error {
+	if k, ok := d.(runtime.Killer); ok {
+		return k.Kill(ctx, box)
 	}
 	return nil
 }

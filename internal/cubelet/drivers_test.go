@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/paddock-dev/paddock/internal/cubelet"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
 	"github.com/paddock-dev/paddock/internal/hostpb"
@@ -180,4 +182,27 @@ func TestOCIReportsAnOOMKill(t *testing.T) {
 	if got := w.exec(id, "probe", "die"); got.signal != "killed" || got.reason != "" {
 		t.Errorf("a later SIGKILL: %+v", got)
 	}
+}
+
+// A sandbox that lost its journal entry is removed at the next start, even if runc no longer knows
+// its processes, or they are frozen.
+func TestOCIOrphansAreRemoved(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	_, died := w.openChild("cubelet.pause.kept=crash")
+	unknown := w.hold().create(requestOn(host.DriverOCI)).GetSandboxId()
+	states, err := filepath.Glob(filepath.Join(cubelet.RunDir(w.cfg.DataDir), host.DriverOCI, "state", "*", "state.json"))
+	if err != nil || len(states) != 1 {
+		t.Fatalf("runc's states: %v, %v", states, err)
+	}
+	frozen := w.create(requestOn(host.DriverOCI)).GetSandboxId()
+	if w.pause(frozen, 2, false) == nil {
+		t.Fatal("the pause did not crash")
+	}
+	<-died
+	check(t, os.Remove(states[0]))
+	for _, id := range []string{unknown, frozen} {
+		check(t, os.WriteFile(w.path("sandboxes", id, "journal.json"), []byte("{"), 0o600))
+	}
+	w.open().mustBeEmpty()
 }

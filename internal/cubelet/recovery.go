@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -177,14 +178,13 @@ func (c *Cubelet) sweepOrphans(ctx context.Context) error {
 	defer cancel()
 	boxes, nets := c.inUse()
 	keep := func(box string) bool { return boxes[box] }
-	errs := []error{c.eachDriver(func(d driver) error { return d.Reclaim(ctx, keep) }), c.roots.Sweep(keep)}
+	// Kill the processes first, as release does. The cgroup also holds those that no driver knows.
 	groups, err := c.cgroups.List()
-	errs = append(errs, err)
-	for _, id := range groups {
-		if !boxes[id] {
-			errs = append(errs, c.cgroups.Group(id).Destroy(ctx))
-		}
+	errs := []error{err}
+	for _, id := range slices.DeleteFunc(groups, keep) {
+		errs = append(errs, c.eachDriver(func(d driver) error { return killFrozen(ctx, d, id) }), c.cgroups.Group(id).Destroy(ctx))
 	}
+	errs = append(errs, c.eachDriver(func(d driver) error { return d.Reclaim(ctx, keep) }), c.roots.Sweep(keep))
 	errs = append(errs, c.nets.Sweep(nets), c.mounts.Sweep(), c.images.Sweep())
 	if err := errors.Join(errs...); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "removing the orphaned resources of an earlier process")
