@@ -4,4 +4,5 @@
 # their file systems and loop devices in use after they are unmounted.
 # usage: own-mounts.sh TEST-BINARY ARG...
 # The new /run/netns hides the other packages' entries, which `ip` would report as invalid.
-exec unshare --mount sh -ec 'mkdir -p /run/netns; mount -t tmpfs netns /run/netns; exec "$@"' sh "$@"
+# Mounts are shared inside the namespace, as systemd makes them on a host.
+exec unshare --mount sh -ec 'mount --make-rshared /; mkdir -p /run/netns; mount -t tmpfs netns /run/netns; exec "$@"' sh "$@"

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -182,7 +183,7 @@ func TestMount(t *testing.T) {
 }
 `)
 	s.must("cd " + s.path("p") + " && CGO_ENABLED=0 LINK_CACHE=" + s.path("links") + " go_test .")
-	if err := syscall.Unmount(s.path("p"), 0); err == nil {
-		t.Error("the test's mount was visible outside its package")
+	if err := syscall.Unmount(s.path("p"), 0); !errors.Is(err, syscall.EINVAL) {
+		t.Errorf("the test's mount must not be visible outside its package; unmount returned %v", err)
 	}
 }

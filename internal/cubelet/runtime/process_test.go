@@ -108,8 +108,10 @@ func TestWaitAndKillCoverAllThreads(t *testing.T) {
 	if err := stdin.Close(); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
-	for p.Alive() {
-		time.Sleep(time.Millisecond)
+	for late := time.Now().Add(time.Minute); p.Alive(); time.Sleep(time.Millisecond) {
+		if time.Now().After(late) {
+			t.Fatal("the main thread did not exit")
+		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
