@@ -4,9 +4,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"log"
 	"os"
+	"slices"
 
 	"gvisor.dev/gvisor/pkg/seccomp/precompiledseccomp"
 	boot "gvisor.dev/gvisor/runsc/boot/filter/config"
@@ -19,6 +21,8 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	// They come in the order of a map, which would make every build of runsc differ.
+	slices.SortFunc(programs, func(a, b precompiledseccomp.Program) int { return cmp.Compare(a.Name, b.Name) })
 	for _, p := range programs {
 		fmt.Print(p.Registration("\t", "precompiledseccomp", "programs"))
 	}
