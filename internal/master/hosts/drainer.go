@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/host"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
@@ -24,7 +24,9 @@ type Drainer struct {
 	DB        *masterdb.DB
 	Log       *slog.Logger
 	Outbox    *outbox.Dispatcher
-	Lifecycle *lifecycle.Service
+	Lifecycle interface {
+		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
+	}
 }
 
 func (dr *Drainer) SweepSteps() []sweep.Step {

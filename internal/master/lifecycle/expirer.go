@@ -19,7 +19,11 @@ import (
 type Expirer struct {
 	DB        *masterdb.DB
 	Outbox    *outbox.Dispatcher
-	Lifecycle *Service
+	Lifecycle interface {
+		TerminateTx(ctx context.Context, tx *store.Tx, id sandbox.ID, reason string, after time.Duration) (sandbox.Sandbox, error)
+		beginTransition(ctx context.Context, tx *store.Tx, s sandbox.Sandbox, on sandbox.Event, after time.Duration) (sandbox.Sandbox, error)
+		pauseAttemptsExhausted(attempts int) bool
+	}
 }
 
 func (ex *Expirer) SweepSteps() []sweep.Step {

@@ -8,19 +8,25 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/host"
+	"github.com/paddock-dev/paddock/internal/hostpb"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
-	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/sweep"
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
+
+// Lifecycle applies the corrections that a Reconciler finds.
+type Lifecycle interface {
+	ReconcileSandbox(ctx context.Context, row sandbox.Sandbox, reported *hostpb.Sandbox, now time.Time) error
+	RemoveFromHost(ctx context.Context, id sandbox.ID, h host.ID, reason string) error
+}
 
 // Config holds the dependencies and settings of a Reconciler.
 type Config struct {
 	DB                 *masterdb.DB
 	Log                *slog.Logger
 	Hosts              *hostconn.Pool
-	Lifecycle          *lifecycle.Service
+	Lifecycle          Lifecycle
 	ReconcileArtifacts func(context.Context, host.Facts) error
 
 	HostStaleAfter time.Duration
