@@ -14,7 +14,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// LeaseSubject names the one lease of a deployment's controllers.
+// LeaseSubject names the one lease of a deployment's controllers. Its holder is the leader.
 const LeaseSubject = "global"
 
 // holderOf is how the lease row begins for every process under a controller's

@@ -1,4 +1,5 @@
-// Package lease holds the rules of who may act, and until when.
+// Package lease holds the rules of leases, which Paddock uses for leader election and for
+// the ownership of jobs.
 //
 // The database decides: its row says who holds a subject, at which epoch,
 // until what time by its own clock. A holder's clock is used for one thing

@@ -19,12 +19,12 @@ import (
 // admit ends a rule that lets a sandbox's packet through the barrier.
 const admit = "meta pkttype set host accept"
 
-// rules shut sandboxes in. The first chain sees a packet before it is known
-// whether it is for this machine or for another, so it holds also where the
-// machine forwards nothing, and says no at once instead of letting it get lost.
-// A source that has no route by the link it came from is not the sandbox's, and
-// is dropped before anything else: what it says may look like another's reply.
-// What a sandbox may do besides is a chain of its own: see Permit.
+// rules are the nftables firewall that filters the egress of sandboxes. The first
+// chain sees a packet before routing, so it also applies where the machine does
+// not forward, and it rejects the packet instead of letting it time out. A packet
+// whose source has no route through its link is spoofed. It is dropped first,
+// because it could look like another sandbox's reply. A sandbox's policy is a
+// chain of its own: see Permit.
 //
 // Emptying any chain or set must not open anything. So a packet passes the
 // barrier only by the rule that accepts it, and what is forbidden is listed in
