@@ -16,7 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/workspace"
 )
 
-// Group commit (ADRs 0013, 0014). Writes that arrive while groups are at the database
+// Group commit (ADR 0013). Writes that arrive while groups are at the database
 // form the next, which shares one transaction and its statements. A group commits
 // first-time successes and decides nothing else: a call that is refused, replayed
 // or in anybody's way has written nothing, and passes the pipeline alone.

@@ -2,7 +2,7 @@
 //
 // Source: envd/filesystem/filesystem.proto
 
-// Files of a sandbox. Names and numbers are E2B's wire.
+// Files of a sandbox. Names and field numbers match E2B's protocol.
 package envdpb
 
 import (
@@ -64,7 +64,7 @@ type FilesystemClient interface {
 	// Move renames; it makes the parents of the destination.
 	Move(context.Context, *connect.Request[MoveRequest]) (*connect.Response[MoveResponse], error)
 	ListDir(context.Context, *connect.Request[ListDirRequest]) (*connect.Response[ListDirResponse], error)
-	// Remove removes a file, or a directory with all in it. Absent is success.
+	// Remove removes a file, or a directory and its contents. A missing path is not an error.
 	Remove(context.Context, *connect.Request[RemoveRequest]) (*connect.Response[RemoveResponse], error)
 	WatchDir(context.Context, *connect.Request[WatchDirRequest]) (*connect.ServerStreamForClient[WatchDirResponse], error)
 	// CreateWatcher watches without a stream: events wait to be fetched.
@@ -207,7 +207,7 @@ type FilesystemHandler interface {
 	// Move renames; it makes the parents of the destination.
 	Move(context.Context, *connect.Request[MoveRequest]) (*connect.Response[MoveResponse], error)
 	ListDir(context.Context, *connect.Request[ListDirRequest]) (*connect.Response[ListDirResponse], error)
-	// Remove removes a file, or a directory with all in it. Absent is success.
+	// Remove removes a file, or a directory and its contents. A missing path is not an error.
 	Remove(context.Context, *connect.Request[RemoveRequest]) (*connect.Response[RemoveResponse], error)
 	WatchDir(context.Context, *connect.Request[WatchDirRequest], *connect.ServerStream[WatchDirResponse]) error
 	// CreateWatcher watches without a stream: events wait to be fetched.

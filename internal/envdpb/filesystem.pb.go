@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: envd/filesystem/filesystem.proto
 
-// Files of a sandbox. Names and numbers are E2B's wire.
+// Files of a sandbox. Names and field numbers match E2B's protocol.
 
 package envdpb
 
@@ -134,7 +134,7 @@ func (EventType) EnumDescriptor() ([]byte, []int) {
 	return file_envd_filesystem_filesystem_proto_rawDescGZIP(), []int{1}
 }
 
-// EntryInfo is one file. A symlink carries what its target is.
+// EntryInfo is one file. A symlink has the attributes of its target.
 type EntryInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -723,7 +723,7 @@ type FilesystemEvent struct {
 	// Relative to the watched directory.
 	Name string    `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Type EventType `protobuf:"varint,2,opt,name=type,proto3,enum=filesystem.EventType" json:"type,omitempty"`
-	// Of create, write and chmod, when it was asked for and the file was there.
+	// Set for create, write and chmod events, if requested and the file still exists.
 	Entry         *EntryInfo `protobuf:"bytes,3,opt,name=entry,proto3,oneof" json:"entry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

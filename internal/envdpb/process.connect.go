@@ -2,7 +2,7 @@
 //
 // Source: envd/process/process.proto
 
-// Processes of a sandbox. Names and numbers are E2B's wire.
+// Processes of a sandbox. Names and field numbers match E2B's protocol.
 package envdpb
 
 import (
@@ -53,17 +53,17 @@ const (
 
 // ProcessClient is a client for the process.Process service.
 type ProcessClient interface {
-	// List tells the processes that run now.
+	// List returns the running processes.
 	List(context.Context, *connect.Request[ListRequest]) (*connect.Response[ListResponse], error)
-	// Connect follows a process that runs: start, then what it writes from now
-	// on, then end. An ended process can still be asked for 30 seconds.
+	// Connect attaches to a process and streams a start event, new output, and an
+	// end event. It still works for 30 seconds after the process has exited.
 	Connect(context.Context, *connect.Request[ConnectRequest]) (*connect.ServerStreamForClient[ConnectResponse], error)
-	// Start runs a process and follows it. A caller that goes away leaves the
-	// process running; the timeout of the call ends the process.
+	// Start runs a process and streams its events. The process keeps running if
+	// the caller disconnects, and is killed when the call's timeout expires.
 	Start(context.Context, *connect.Request[StartRequest]) (*connect.ServerStreamForClient[StartResponse], error)
 	// Update changes the size of a terminal.
 	Update(context.Context, *connect.Request[UpdateRequest]) (*connect.Response[UpdateResponse], error)
-	// StreamInput feeds a process; the first message names it.
+	// StreamInput writes to a process, which the first message selects.
 	StreamInput(context.Context) *connect.ClientStreamForClient[StreamInputRequest, StreamInputResponse]
 	// SendInput writes to the standard input or the terminal of a process.
 	SendInput(context.Context, *connect.Request[SendInputRequest]) (*connect.Response[SendInputResponse], error)
@@ -189,17 +189,17 @@ func (c *processClient) CloseStdin(ctx context.Context, req *connect.Request[Clo
 
 // ProcessHandler is an implementation of the process.Process service.
 type ProcessHandler interface {
-	// List tells the processes that run now.
+	// List returns the running processes.
 	List(context.Context, *connect.Request[ListRequest]) (*connect.Response[ListResponse], error)
-	// Connect follows a process that runs: start, then what it writes from now
-	// on, then end. An ended process can still be asked for 30 seconds.
+	// Connect attaches to a process and streams a start event, new output, and an
+	// end event. It still works for 30 seconds after the process has exited.
 	Connect(context.Context, *connect.Request[ConnectRequest], *connect.ServerStream[ConnectResponse]) error
-	// Start runs a process and follows it. A caller that goes away leaves the
-	// process running; the timeout of the call ends the process.
+	// Start runs a process and streams its events. The process keeps running if
+	// the caller disconnects, and is killed when the call's timeout expires.
 	Start(context.Context, *connect.Request[StartRequest], *connect.ServerStream[StartResponse]) error
 	// Update changes the size of a terminal.
 	Update(context.Context, *connect.Request[UpdateRequest]) (*connect.Response[UpdateResponse], error)
-	// StreamInput feeds a process; the first message names it.
+	// StreamInput writes to a process, which the first message selects.
 	StreamInput(context.Context, *connect.ClientStream[StreamInputRequest]) (*connect.Response[StreamInputResponse], error)
 	// SendInput writes to the standard input or the terminal of a process.
 	SendInput(context.Context, *connect.Request[SendInputRequest]) (*connect.Response[SendInputResponse], error)

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: envd/process/process.proto
 
-// Processes of a sandbox. Names and numbers are E2B's wire.
+// Processes of a sandbox. Names and field numbers match E2B's protocol.
 
 package envdpb
 

@@ -11,8 +11,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// I1 (spec section 3.7): of one template spec one job is active, whichever
-// master is asked, also when it is built and not yet distributed.
+// A template spec has at most one active job, whichever master gets the request, and also when
+// the artifact is built but not yet distributed.
 func TestOneActiveJobPerSpec(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, dsn string) {

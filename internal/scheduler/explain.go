@@ -97,11 +97,11 @@ func (c *cycle) parts(n int32) []Part {
 // first needs an operator, the second only time or another host.
 func (c *cycle) refusal(d *Decision) error {
 	if c.req.Volumes && c.driver == nil && c.view.Len() > 0 {
-		return fault.New(fault.Unsupported, "place sandbox %s: none of %d hosts can mount volumes with %s: use driver runsc or oci, and upgrade older cubelets",
-			c.req.Sandbox, c.view.Len(), driverName(c.req.Driver))
+		return fault.New(fault.Unsupported, "place sandbox %s: no host can mount volumes with %s: use driver runsc or oci, and upgrade older cubelets",
+			c.req.Sandbox, driverName(c.req.Driver))
 	}
 	if c.req.Driver != "" && c.driver == nil && c.view.Len() > 0 {
-		return fault.New(fault.DriverMissing, "place sandbox %s: none of %d hosts offers driver %s", c.req.Sandbox, c.view.Len(), c.req.Driver)
+		return fault.New(fault.DriverMissing, "place sandbox %s: no host offers driver %s", c.req.Sandbox, c.req.Driver)
 	}
 	code, parts := fault.NoHost, []string{}
 	for _, o := range d.Out {

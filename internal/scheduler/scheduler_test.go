@@ -119,6 +119,15 @@ func TestNoHostAtAll(t *testing.T) {
 	}
 }
 
+func TestOneHostIsCountedInTheSingular(t *testing.T) {
+	r := ask()
+	r.Resources.MilliCPU = 1 << 30
+	_, err := newScheduler(t).Decide(scheduler.NewView([]host.Facts{fit("h1")}, now), scheduler.NewLedger(), r, now)
+	if err == nil || !strings.Contains(err.Error(), "1 host considered") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestLeastAllocatedWins(t *testing.T) {
 	busy, idle := fit("a"), fit("b")
 	busy.Allocated = host.Resources{MilliCPU: 5000, MemBytes: 5 * gib}

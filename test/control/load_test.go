@@ -29,7 +29,7 @@ const (
 	phaseWrites    = 100
 )
 
-// Group commit as a controller sees it (ADRs 0013, 0014): two processes on one
+// Group commit as a controller sees it (ADR 0013): two processes on one
 // MariaDB, under writers that compete, cancel, resend and replay.
 func TestLoadSurvivesTakeoversAndKills(t *testing.T) {
 	database := service.OwnMariaDB(t)

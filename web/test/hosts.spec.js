@@ -77,7 +77,7 @@ spec('a dry run pictures the filters and scores of a fleet', async ({ page, open
   await check('placement-fits');
 
   await page.getByLabel('Memory (MiB)').fill(String(60 * 1024));
-  await heading(page, 'No host has room');
+  await heading(page, 'No host has enough capacity');
   await page.getByRole('list', { name: 'The request on the nearest host' }).getByText('4 GiB short').waitFor();
   await check('placement-full');
 

@@ -220,7 +220,7 @@ func (t *attempts) explain(err error) error {
 	case t.last == nil || !errors.As(err, &u):
 		return err
 	case t.full > 0 && errors.Is(err, fault.NoHost):
-		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d hosts reported insufficient capacity; %s", t.full, err), u.decision}
+		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d of the hosts tried reported insufficient capacity; %s", t.full, err), u.decision}
 	}
 	return fmt.Errorf("%w; last attempt: %w", err, t.last)
 }

@@ -123,7 +123,7 @@ func (dist *Distributor) selectRedoTargets(r *distribution, all []host.Facts, ta
 		}
 	}
 	if len(r.hosts) == 0 {
-		return fault.New(fault.NoTemplateHosts, "none of the %d target hosts is healthy", len(targets))
+		return fault.New(fault.NoTemplateHosts, "no target host is healthy (%d checked)", len(targets))
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (dist *Distributor) targetHosts(all []host.Facts, req client.FromImageReque
 		if req.Driver != "" {
 			kind += " with driver " + req.Driver
 		}
-		return nil, fault.New(fault.NoTemplateHosts, "none of the %d hosts is healthy and serves instance_type %s", len(all), kind)
+		return nil, fault.New(fault.NoTemplateHosts, "no host is healthy and serves instance_type %s (%d checked)", kind, len(all))
 	}
 	return list, nil
 }

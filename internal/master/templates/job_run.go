@@ -116,7 +116,7 @@ func (svc *Service) runDistribution(ctx context.Context, id template.JobID) erro
 	}
 	svc.Verifier.recheck(ctx, r)
 	if len(r.failed) == r.expected {
-		return svc.failJob(ctx, r.job, len(r.failed), fmt.Errorf("distribution failed on all %d hosts: %w", r.expected, errors.Join(r.failures()...)))
+		return svc.failJob(ctx, r.job, len(r.failed), fmt.Errorf("distribution failed on every host (%d tried): %w", r.expected, errors.Join(r.failures()...)))
 	}
 	if err := svc.publish(ctx, r); err != nil {
 		return err
@@ -171,7 +171,7 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 		if r.job, err = templatedb.MoveJob(ctx, tx, current, template.OnJobResumed); err != nil {
 			return err
 		}
-		return logJob(ctx, tx, j.ID, "distributing artifact %s, %d bytes, to %d hosts", r.artifact.ID, r.artifact.SizeBytes, len(r.hosts))
+		return logJob(ctx, tx, j.ID, "distributing artifact %s, %d bytes; target hosts: %d", r.artifact.ID, r.artifact.SizeBytes, len(r.hosts))
 	})
 	return r, err
 }

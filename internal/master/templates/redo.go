@@ -207,11 +207,11 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req client.Re
 		before := len(r.targets)
 		r.targets = slices.DeleteFunc(r.targets, func(f host.Facts) bool { return !failed(f) })
 		if len(r.targets) == 0 && len(req.DistributionScope) > 0 {
-			return fault.New(fault.StateConflict, "template %s: no failed replicas matched on the %d hosts of distribution_scope", r.id(), before)
+			return fault.New(fault.StateConflict, "template %s: no failed replicas matched on the hosts of distribution_scope (%d checked)", r.id(), before)
 		}
 	}
 	if len(r.targets) == 0 {
-		return fault.New(fault.NoTemplateHosts, "template %s: none of the %d hosts is both eligible and healthy", r.id(), len(all))
+		return fault.New(fault.NoTemplateHosts, "template %s: no host is both eligible and healthy (%d checked)", r.id(), len(all))
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (s *Stream) Begin(d Data) error {
 		return s.err
 	}
 	if s.open || s.closed {
-		return s.fail(fault.New(fault.Internal, "a file's contents begin before the last one's end"))
+		return s.fail(fault.New(fault.Internal, "a file was started while another was open, or after the stream was closed"))
 	}
 	segs, exts, err := s.w.take(d, &s.whole)
 	if err != nil {
@@ -180,7 +180,7 @@ func (s *Stream) End() error {
 		return s.err
 	}
 	if !s.open {
-		return s.fail(fault.New(fault.Internal, "a file's contents end before they began"))
+		return s.fail(fault.New(fault.Internal, "a file was ended, but none was open"))
 	}
 	if s.inSeg > 0 {
 		return s.fail(fault.Wrap(fault.InvalidInput, io.ErrUnexpectedEOF, "a file is shorter than its declared size of %d bytes", s.d.size))

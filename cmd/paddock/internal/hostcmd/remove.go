@@ -33,8 +33,8 @@ is still running, or restarts, registers again without its cordon, labels and qu
 func revokeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke HOST...", Short: "Stop trusting hosts", Args: cli.Args(1, -1),
-		Long: `Make every master refuse the reports and renewals of hosts, and stop calling them. Their sandboxes
-become unreachable. Use "paddock host remove --force" to give those up.`,
+		Long: `Revoke the identity of hosts. Every master rejects their heartbeats and certificate renewals, and
+stops calling them. Their sandboxes become unreachable; "paddock host remove --force" marks them as lost.`,
 		Example: "  paddock host revoke worker-3",
 		RunE:    a.RunForEach("host revoked", (*client.Client).RevokeHost),
 	}

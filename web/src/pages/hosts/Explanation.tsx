@@ -111,8 +111,8 @@ export function Explanation({ out, ...scoring }: Scoring & { out?: Master['Dropp
   const { host_id, code, reason = '', relaxed, after, considered } = decision;
   const filter = culprit(decision);
   const [here, full, none] = out
-    ? ['It would run on', 'No host has room', 'No host is eligible']
-    : ['Placed on', 'No host had room', 'No host was eligible'];
+    ? ['It would run on', 'No host has enough capacity', 'No host is eligible']
+    : ['Placed on', 'No host had enough capacity', 'No host was eligible'];
   return (
     <>
       {after && <Notice tone="warn">The previous attempt failed: {after}</Notice>}

@@ -1,7 +1,7 @@
 /** What a filter requires of a host, and what to do when it drops too many. */
 const filters: Record<string, [requires: string, remedy: string]> = {
   excluded: ['Not tried before', 'An earlier attempt failed on these hosts. Its cause is shown with the next attempt.'],
-  breaker: ['Answers calls', 'Recent calls to these hosts failed. The master tries them again by itself.'],
+  breaker: ['Responds to calls', 'Recent calls to these hosts failed. The master tries them again by itself.'],
   health: ['Healthy and not cordoned', 'Uncordon a host, or find out why it is not ready or sends no heartbeat.'],
   scope: ['In the requested scope', "Widen the request's scope. A sandbox with volumes can only run on their host."],
   instance_type: ['Serves the instance type', 'Request an instance type that a host serves.'],
