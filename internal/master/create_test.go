@@ -283,15 +283,17 @@ func TestABrokenConnectionLeavesNothing(t *testing.T) {
 	r, hosts := ready(t, sqlite(t), 1, plenty)
 	r.strict()
 	h := hosts[0]
-	h.set(func(h *fakeHost) {
-		h.made = func() error { go h.server.Stop(); <-time.After(50 * time.Millisecond); return nil }
-	})
-	_, err := r.create("base")
-	if !errors.Is(err, fault.NoHost) {
+	made, broken := make(chan struct{}), make(chan struct{})
+	h.set(func(h *fakeHost) { h.made = sync.OnceValue(func() error { close(made); <-broken; return nil }) })
+	ended := make(chan error, 1)
+	go func() { ended <- errOf(r.create("base")) }()
+	wait(t, "the host has made it", made)
+	h.away()
+	close(broken)
+	if err := <-ended; !errors.Is(err, fault.NoHost) {
 		t.Errorf("got %v", err)
 	}
 	h.set(func(h *fakeHost) { h.made = nil })
-	h.server.Stop()
 	h.back()
 	eventually(t, "nothing is left", func() bool { return total(hosts) == 0 && r.sandboxes()[0].State == sandbox.Terminated })
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -35,7 +36,8 @@ type fakeHost struct {
 	id     host.ID
 	port   int
 	server *grpc.Server
-	mute   net.Listener // holds the port while the host is away
+	socket *os.File     // holds the port until the test ends, so that no other test gets it
+	mute   net.Listener // hangs up on callers while the host is away
 	tell   *cubeapi.HostClient
 
 	mu        sync.Mutex
@@ -88,7 +90,7 @@ func (r *rig) hostWith(i int, turn func(*fakeHost)) *fakeHost {
 		artifacts: map[string]bool{}, boxes: map[string]*hostpb.Sandbox{}, files: map[string][]byte{}, calls: map[string]int{}, life: newFakeLife(),
 	}
 	turn(h)
-	h.listen("127.0.0.1:0")
+	h.listen()
 	r.t.Cleanup(func() { h.server.Stop() })
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -102,24 +104,31 @@ func (r *rig) hostWith(i int, turn func(*fakeHost)) *fakeHost {
 	return h
 }
 
-func (h *fakeHost) listen(addr string) {
+// listen serves on a new port.
+func (h *fakeHost) listen() {
 	h.t.Helper()
-	l, err := net.Listen("tcp", addr)
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must(h.t, err)
-	h.port = l.Addr().(*net.TCPAddr).Port //nolint:forcetypeassert // it listens on TCP
+	socket, err := l.File()
+	must(h.t, err)
+	h.t.Cleanup(func() { _ = socket.Close() })
+	h.socket, h.port = socket, l.Addr().(*net.TCPAddr).Port //nolint:forcetypeassert // it listens on TCP
+	h.serve(l)
+}
+
+func (h *fakeHost) serve(l net.Listener) {
 	s := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}), grpc.ChainUnaryInterceptor(auth.UnaryServer(hostToken, false)), grpc.ChainStreamInterceptor(auth.StreamServer(hostToken, false)))
 	hostpb.RegisterHostServiceServer(s, h)
 	h.server = s
 	go func() { _ = s.Serve(l) }()
 }
 
-// away takes the host off the network. Its port stays taken by a listener that
-// answers nobody: another test's host must not be met in its place.
+// away takes the host off the network: it hangs up on every caller.
 func (h *fakeHost) away() {
 	h.t.Helper()
 	h.server.Stop()
 	var err error
-	h.mute, err = net.Listen("tcp", h.address())
+	h.mute, err = net.FileListener(h.socket)
 	must(h.t, err)
 	go func(l net.Listener) {
 		for {
@@ -156,7 +165,9 @@ func (h *fakeHost) back() {
 		must(h.t, h.mute.Close())
 		h.mute = nil
 	}
-	h.listen(h.address())
+	l, err := net.FileListener(h.socket)
+	must(h.t, err)
+	h.serve(l)
 }
 
 func (h *fakeHost) address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(h.port)) }

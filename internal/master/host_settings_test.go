@@ -3,7 +3,6 @@ package master_test
 import (
 	"context"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -397,17 +396,14 @@ func TestAHostIsCalledAtItsPort(t *testing.T) {
 	r, h, id := one(t, sqlite(t))
 	h.server.Stop()
 	h.hush()
-	held, err := net.Listen("tcp", h.address()) // the old port is another's now
-	must(t, err)
-	t.Cleanup(func() { _ = held.Close() })
-	h.listen("127.0.0.1:0")
+	h.listen() // nobody answers on the old port
 	must(t, h.register(t.Context()))
 	must(t, h.say(t.Context()))
 	must(t, r.api.DeleteSandbox(t.Context(), id))
 	if len(h.live()) != 0 {
 		t.Error("another was called")
 	}
-	_, err = r.create("base")
+	_, err := r.create("base")
 	must(t, err)
 }
 

@@ -70,7 +70,7 @@ func newRig(t *testing.T) *rig {
 	r.template = string(id)
 	var urls []string
 	for i := range r.masters {
-		r.masters[i] = r.start("127.0.0.1:0")
+		r.masters[i] = r.start(service.FreeAddr(r.t)) // a master restarts on it
 		urls = append(urls, r.masters[i].url)
 	}
 	r.fleet, err = cubelets.Start(t.Context(), cubelets.Options{
