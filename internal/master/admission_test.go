@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -118,6 +119,10 @@ func TestInstanceTypesTakeTurns(t *testing.T) {
 
 func TestWhoMayNotWaitIsToldWhenToComeAgain(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testShedding) // the time that a request has left decides why it is shed
+}
+
+func testShedding(t *testing.T) {
 	g := newGate(t, func(c *scheduler.QueueConfig) { c.InFlight, c.PerTenant, c.Total = 1, 1, 2 })
 	leave, err := g.Enter(t.Context(), "a", "", 1)
 	must(t, err)
