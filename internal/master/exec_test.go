@@ -46,9 +46,14 @@ func TestExec(t *testing.T) {
 	refused(t, err, fault.SandboxNotFound)
 	_, _, _, err = run(client.ExecRequest{Command: []string{"break"}})
 	refused(t, err, fault.GuestUnreachable)
-	_, _, _, err = run(client.ExecRequest{Command: []string{"sleep"}, TimeoutMS: 200})
-	refused(t, err, fault.DeadlineExceeded)
-	eventually(t, "the process is ended", func() bool { return h.called("exec_ended") == 1 })
+	sleep := client.ExecRequest{Command: []string{"sleep"}, TimeoutMS: 100}
+	eventually(t, "a command starts before its timeout", func() bool {
+		sleep.TimeoutMS *= 2
+		_, _, _, err := run(sleep)
+		refused(t, err, fault.DeadlineExceeded)
+		return h.called("exec_sleep") > 0
+	})
+	eventually(t, "the process is ended", func() bool { return h.called("exec_ended") == h.called("exec_sleep") })
 
 	ctx, goAway := context.WithCancel(t.Context())
 	started := make(chan struct{})

@@ -223,9 +223,12 @@ func TestALifeGoesOnAfterTheMaster(t *testing.T) {
 // say so.
 func TestASilentHostSettlesNothing(t *testing.T) {
 	t.Parallel()
-	r, h := lively(t, sqlite(t), func(c *config.Config) { c.Master.LifeTimeout = 500 * time.Millisecond })
+	r, h := lively(t, sqlite(t))
 	id := r.live()
 	must(t, r.pause(id))
+	r.crash()
+	r.cfg.Master.LifeTimeout = 500 * time.Millisecond // only now: the pause had to succeed
+	r.start()
 	h.away()
 	if err := r.resume(id); !errors.Is(err, fault.HostUnreachable) && !errors.Is(err, fault.SandboxNotReady) && !errors.Is(err, fault.DeadlineExceeded) {
 		t.Errorf("a resume: %v", err)

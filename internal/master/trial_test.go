@@ -187,7 +187,7 @@ func TestATrialWaitsForRoom(t *testing.T) {
 
 func TestATrialThatFindsNoRoomFailsItsReplica(t *testing.T) {
 	t.Parallel()
-	r, _ := ready(t, sqlite(t), 1, roomFor(1), patient, func(c *config.Config) { c.Master.DistributeTimeout = time.Second })
+	r, _ := ready(t, sqlite(t), 1, roomFor(1), patient)
 	_, err := r.create("base")
 	must(t, err)
 	j, err := r.api.CreateTemplateFromImage(t.Context(), image(alias("app"), probed, func(q *client.FromImageRequest) { q.SourceImageRef = "registry.local/other:1" }))
