@@ -96,9 +96,9 @@ func TestEqualBytesAreBuiltOnce(t *testing.T) {
 	databases(t, func(t *testing.T, db *store.Store) {
 		r := newRig(t, db, nil)
 		ref := r.image("app", "1")
+		r.gate.shut()
 		// Other ports make another template of the same bytes.
 		one, two := r.job(ref), r.job(ref)
-		r.gate.shut()
 		r.submit(one)
 		r.submit(two)
 		eventually(t, "both builds ask for the image", func() bool { return r.gate.waiting() == 2 })
@@ -563,7 +563,7 @@ func TestSpansJoinTheTrace(t *testing.T) {
 	t.Cleanup(func() { otel.SetTracerProvider(before); otel.SetTextMapPropagator(beforeP) })
 	r := newRig(t, open(t, sqlite(t)), nil)
 	const traceID = "0af7651916cd43dd8448eb211c80319c"
-	b := r.job(r.image("app", "1"))
+	b := r.job(r.image("app", "1"), privately) // the center cannot begin it before it has the trace
 	b.Trace = map[string]string{"traceparent": "00-" + traceID + "-b7ad6b7169203331-01"}
 	r.submit(b)
 	r.master.outcome(b.JobID)

@@ -102,6 +102,7 @@ func TestThePriorityAndThenTheTimeDecide(t *testing.T) {
 		first := r.job(r.image("first", "1"))
 		r.submit(first)
 		eventually(t, "the first build asks", func() bool { return r.gate.waiting() == 1 })
+		eventually(t, "its job has left the queue", func() bool { return r.jobRow(first.JobID).State == template.JobBuilding })
 		var want [6]string
 		var jobs []cubeapi.TCBuildRequest
 		for i, c := range []struct{ priority, place int }{{0, 3}, {-5, 5}, {100, 0}, {0, 4}, {7, 1}, {7, 2}} {
@@ -199,7 +200,6 @@ func TestABuilderThatLostItsLeaseStops(t *testing.T) {
 			t.Run(place, func(t *testing.T) {
 				r := newRig(t, db, nil)
 				r.quicken()
-				b := r.job(r.image("app", place))
 				release := r.gate.open
 				at := func() bool { return r.gate.waiting() == 1 }
 				if place == "pulling" {
@@ -209,6 +209,7 @@ func TestABuilderThatLostItsLeaseStops(t *testing.T) {
 					at = func() bool { return fail.Visits(place) == 1 }
 				}
 				defer release()
+				b := r.job(r.image("app", place))
 				r.submit(b)
 				eventually(t, "the build is there", at)
 				l, _ := r.leaseOf(b)
@@ -425,7 +426,6 @@ func TestACancelledBuildLeavesNothing(t *testing.T) {
 			t.Run(place, func(t *testing.T) {
 				r := newRig(t, db, nil)
 				r.quicken()
-				b := r.job(r.image("app", place))
 				release := r.gate.open
 				at := func() bool { return r.gate.waiting() == 1 }
 				if place == "pulling" {
@@ -435,6 +435,7 @@ func TestACancelledBuildLeavesNothing(t *testing.T) {
 					at = func() bool { return fail.Visits(place) == 1 }
 				}
 				defer release()
+				b := r.job(r.image("app", place))
 				r.submit(b)
 				eventually(t, "the build is there", at)
 				r.update(func(ctx context.Context, tx *store.Tx) error {

@@ -389,7 +389,8 @@ func (r *rig) image(name, content string) string {
 	return strings.Replace(ref, r.registry, r.gate.host, 1)
 }
 
-// job stores a job for ref, as the master would.
+// job stores a job for ref, as the master would. The center may claim a public job at
+// once, so shut the gate or arm a failpoint first.
 func (r *rig) job(ref string, change ...func(*client.FromImageRequest)) cubeapi.TCBuildRequest {
 	r.t.Helper()
 	return r.jobOf("", ref, change...)
