@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -52,6 +53,13 @@ type cluster struct {
 
 	subnet  string               // the first three bytes of its sandboxes' subnet
 	spawned map[string]time.Time // when each log's latest process began
+	outputs map[*exec.Cmd]output
+}
+
+// output locates what a process has written.
+type output struct {
+	path string
+	from int64
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -68,7 +76,7 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatalf("%v: run `make build`", err)
 	}
 	dir := networktest.TempDir(t, "data", "host0", "host1", "host2")
-	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}, spawned: map[string]time.Time{}}
+	c := &cluster{t: t, bin: bin, dir: dir, data: []string{filepath.Join(dir, "data")}, spawned: map[string]time.Time{}, outputs: map[*exec.Cmd]output{}}
 	master, centre := service.FreeAddr(t), service.FreeAddr(t)
 	c.subnet = nextSubnet()
 	c.env = append(os.Environ(), "PADDOCK_SANDBOX_SUBNET="+c.subnet+".0/22",
@@ -97,6 +105,7 @@ func (c *cluster) start(roles ...string) {
 // report, then not ready from its registration until its first report.
 func (c *cluster) hosts(n int) {
 	c.t.Helper()
+	c.awaitBanners()
 	c.eventually(fmt.Sprintf("%d healthy hosts", n), time.Minute, func() bool {
 		var list []struct {
 			ID           string    `json:"node_id"`
@@ -117,6 +126,19 @@ func (c *cluster) hosts(n int) {
 	})
 }
 
+// awaitBanners waits until every process has printed its banner. Before that, the files that the
+// CLI reads may be missing, and SIGTERM makes the start fail.
+func (c *cluster) awaitBanners() {
+	c.t.Helper()
+	for _, cmd := range c.cmds {
+		out := c.outputs[cmd]
+		c.eventually("the banner in "+filepath.Base(out.path), time.Minute, func() bool {
+			text, err := os.ReadFile(out.path)
+			return err == nil && bytes.Contains(text[out.from:], []byte(", data in "))
+		})
+	}
+}
+
 // spawn runs a role, with more in its environment, and writes what it says to a
 // log called name.
 func (c *cluster) spawn(name, role string, env ...string) *exec.Cmd {
@@ -128,7 +150,11 @@ func (c *cluster) spawn(name, role string, env ...string) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(c.bin, "paddock"), role)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(slices.Clone(c.env), env...), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	c.spawned[name] = time.Now()
+	from, err := log.Seek(0, io.SeekEnd)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.spawned[name], c.outputs[cmd] = time.Now(), output{log.Name(), from}
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}

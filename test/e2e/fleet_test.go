@@ -293,6 +293,7 @@ func TestFleetWithoutTheDead(t *testing.T) {
 			}
 		}
 		f.launch(dead.name) // what it left in a directory of its own, only it can remove
+		f.awaitBanners()
 		f.converge()
 		f.nothingLeft()
 	}

@@ -32,6 +32,7 @@ type Process struct {
 
 	cmd     *exec.Cmd
 	started time.Time
+	logFrom int64 // offset of its output in the log
 }
 
 // Running reports whether the process has not ended yet.
@@ -101,6 +102,8 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 	log, err := os.OpenFile(filepath.Join(c.Dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	c.Check(err)
 	defer log.Close()
+	logFrom, err := log.Seek(0, io.SeekEnd)
+	c.Check(err)
 	cmd := exec.Command(c.program, role)
 	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(c.env, env), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
@@ -111,7 +114,7 @@ func (c *Cluster) Spawn(name, role string, env ...string) *Process {
 		defer close(exited)
 		_ = cmd.Wait() // the status is in ProcessState
 	}()
-	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd, started: started}
+	p := &Process{Name: name, Role: role, PID: cmd.Process.Pid, Exited: exited, cmd: cmd, started: started, logFrom: logFrom}
 	c.processes.put(p)
 	return p
 }
@@ -132,8 +135,15 @@ func (c *Cluster) Stop(name string) {
 
 // WaitReady waits until the Workspace API responds and the master has a healthy host. A
 // restarted host still looks healthy until it registers again, so WaitReady waits for that too.
+// It also waits for each process's banner, which follows the files that the CLI reads.
 func (c *Cluster) WaitReady() {
 	c.tb.Helper()
+	for _, p := range c.processes.all() {
+		c.Eventually("the banner of "+p.Name, func() bool {
+			text, err := os.ReadFile(filepath.Join(c.Dir, p.Name+".log"))
+			return !p.Running() || err == nil && strings.Contains(string(text[p.logFrom:]), ", data in ")
+		})
+	}
 	cubelet := cmp.Or(c.Process("cubelet"), c.Process("up"), &Process{})
 	c.Eventually("a healthy host and the Workspace API", func() bool {
 		hosts, err := c.Master.ListHosts(c.tb.Context())
