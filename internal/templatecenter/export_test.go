@@ -17,10 +17,10 @@ func (c *Center) Routes() map[string]string {
 // Document returns the document of the face.
 func (c *Center) Document() ([]byte, error) { return document(c.table(http.NotFoundHandler())).YAML() }
 
-// Quicken makes the queue look often, and leases short, for tests in which a
-// builder is lost.
-func (c *Center) Quicken() {
-	c.queue.pace = pace{look: 50 * time.Millisecond, leaseFor: 4 * time.Second, renew: 200 * time.Millisecond, margin: time.Second, lost: 100 * time.Millisecond}
+// Quicken makes the queue poll and renew its leases often. A builder stops when it
+// could not renew its lease for patience, which must be below a minute.
+func (c *Center) Quicken(patience time.Duration) {
+	c.queue.pace = pace{look: 50 * time.Millisecond, leaseFor: time.Minute, renew: 200 * time.Millisecond, margin: time.Minute - patience, lost: 100 * time.Millisecond}
 }
 
 // Keeps reports how many jobs' credentials are in memory.

@@ -1,6 +1,7 @@
 package templatecenter_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -32,10 +33,10 @@ func (r *rig) second() *rig {
 	return &other
 }
 
-// quicken starts the centre anew with short leases.
+// quicken starts the center anew with frequent polls and lease renewals.
 func (r *rig) quicken() {
 	r.stop()
-	r.quick = true
+	r.patience = cmp.Or(r.patience, 50*time.Second)
 	r.start()
 }
 
@@ -248,7 +249,7 @@ func TestABuilderThatCannotRenewStopsInTime(t *testing.T) {
 	dsn := sqlite(t)
 	r := newRig(t, open(t, dsn), nil)
 	cut := open(t, dsn)
-	r.deps.Store = cut
+	r.deps.Store, r.patience = cut, 3*time.Second
 	r.quicken()
 	r.gate.shut()
 	b := r.job(r.image("app", "1"))

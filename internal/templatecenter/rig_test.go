@@ -306,7 +306,7 @@ type rig struct {
 	url      string
 	client   *cubeapi.CenterClient
 	stop     func()
-	quick    bool // leases are short
+	patience time.Duration // if set, the center is quickened with it
 	log      testLog
 }
 
@@ -343,8 +343,8 @@ func (r *rig) start() {
 		r.t.Fatal(err)
 	}
 	r.center = c
-	if r.quick {
-		c.Quicken()
+	if r.patience > 0 {
+		c.Quicken(r.patience)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
