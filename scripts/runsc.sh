@@ -125,11 +125,17 @@ go mod edit -replace $module=./gvisor
 if [ "$(go env GOARCH)" = "$(go env GOHOSTARCH)" ]; then
 	package=gvisor/runsc/boot/filter/config
 	edit config_precompiled.go 's/\{netstack, hostNet, hostNetRaw\}/{netstack}/' 's/range nvconf.PopularCapabilitySets\(\)/&[:0]/' 's/\{\w+ProxyYes, /{/'
+	# Two platforms' rules name the current process, which here would be the filter compiler. Systrap
+	# gets the variable for runsc's process id instead, and ptrace is left out.
+	edit config_precompiled.go '/range platform.List\(\)/a if platformName == "ptrace" { continue }'
+	package=gvisor/pkg/sentry/platform/systrap
+	edit filters.go 's/os.Getpid\(\)/vars.GetUint64("self_pid")/' '/^\t"os"$/d'
 	mkdir gvisor/precompile
 	add precompile precompile
 	go build -trimpath -ldflags "-s -w" -o precompile $module/precompile
 	for program in boot fsgofer; do
 		./precompile $program >programs
+		cmp -s programs <(./precompile $program) || die "the $program filters depend on the process that compiles them: adapt scripts/runsc.sh"
 		package=gvisor/runsc/$program/filter
 		edit filter_precompiled.go '/programs := make\(/r programs' '/^const PrecompilationDisabledAtBuildTime/s/true/false/'
 	done
