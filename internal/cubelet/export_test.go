@@ -98,6 +98,9 @@ func (c *Cubelet) SkipWarmRest() {
 	c.warm.notBefore = time.Time{}
 }
 
+// HoldRefill starts no warm sandbox until SkipWarmRest is called.
+func (c *Cubelet) HoldRefill() { c.delayRefill(time.Hour) }
+
 // HideKernel makes the kernel of a sandbox look dead while its watcher still
 // waits, as in the moment after a crash.
 func (c *Cubelet) HideKernel(id string) (restore func()) {

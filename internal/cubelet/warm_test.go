@@ -129,6 +129,7 @@ func TestNoneThatWaitsIsGivenTwice(t *testing.T) {
 	w := newWorld(t).warmly(2).open().hold()
 	w.delete(w.create(request()).GetSandboxId())
 	w.awaitWarm(2)
+	w.cube.HoldRefill() // a late create must not find a third warm sandbox
 	const n = 5
 	made := make([]*hostpb.Sandbox, n)
 	var all sync.WaitGroup
