@@ -75,6 +75,9 @@ func (m *Master) AgentPace(wait, read time.Duration) {
 	m.templates.Timings.GuestUploadWait, m.templates.Timings.GuestUploadTimeout = wait, read
 }
 
+// StepWithin sets how long one step of a sweep may take.
+func (m *Master) StepWithin(d time.Duration) { m.sweeper.StepTimeout = d }
+
 // HostGrace sets how long after a start hosts are waited for.
 func (m *Master) HostGrace(d time.Duration) { m.templates.Timings.StartupGrace = d }
 

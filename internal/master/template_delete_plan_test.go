@@ -266,7 +266,7 @@ func TestDeletesThatWaitHoldUpNone(t *testing.T) {
 		}
 		return nil
 	}))
-	r.start()
+	r.start(func(p *running) { p.StepWithin(time.Minute) }) // a step has a full batch to go through
 	r.gone(deletingID(many), "")
 	if list, err := r.api.ListTemplates(t.Context(), client.TemplateQuery{Status: "DELETING"}); err != nil || len(list) != many {
 		t.Errorf("%d still wait for their host, want %d: %v", len(list), many, err)
