@@ -107,7 +107,7 @@ func startUp(t *testing.T) *up {
 	// The host has room for the sandboxes of all scripts at once.
 	check(t, os.WriteFile(u.config, fmt.Appendf(nil, `data_dir: %s
 log: {level: debug, format: json}
-master: {listen: %s, sweep_interval: 500ms, host_stale_after: 5s}
+master: {listen: %s, sweep_interval: 500ms, host_stale_after: 20s}
 templatecenter: {listen: %s, guest_binary: %s}
 cubelet: {listen: %s, runsc: %s, heartbeat_interval: 300ms, capacity_cpu_milli: 2000, cpu_overcommit: 20, mem_overcommit: 3, max_sandboxes: 32, on_stop: kill, drivers: [runsc, oci]}
 proxy: {listen: %s}
