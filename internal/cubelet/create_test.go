@@ -168,13 +168,14 @@ func TestFailureOfAnyStepIsUndone(t *testing.T) {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			kill, _ := w.openChild(fmt.Sprintf("cubelet.create.%s=error", step))
+			kill, died := w.openChild(fmt.Sprintf("cubelet.create.%s=error", step))
 			w.hold()
 			if _, err := w.host.CreateSandbox(w.ctx(), request()); err == nil {
 				t.Fatal("the injected failure was not met")
 			}
 			w.mustBeEmpty()
 			kill()
+			<-died
 			w.open() // with it, what is left of the host is removed
 		})
 	}
