@@ -62,7 +62,7 @@ func TestTheLogTellsTheStoryOfAJob(t *testing.T) {
 		h.set(func(h *fakeHost) { h.ensure = broken })
 		j := r.template(alias("told"))
 		lines := r.log(j.JobID)
-		says(t, lines, "master: queued with priority 0: registry.local/base:1", "started after", "phase unpacking, after", "of pulling", "phase storing", "master: built: artifact "+j.ArtifactID, "to 2 hosts", "ready on 1 of 2 hosts")
+		says(t, lines, "master: queued with priority 0: registry.local/base:1", "started after", "phase unpacking, after", "of pulling", "phase storing", "master: built: artifact "+j.ArtifactID, "target hosts: 2", "ready on 1 of 2 hosts")
 		says(t, lines, "host host-a is ready after")
 		says(t, lines, "host host-b failed after", "ready on 1 of 2")
 		says(t, lines, "alias told points to template "+j.TemplateID)
