@@ -31,9 +31,9 @@ func setCommonHeaders(h http.Header) {
 	h.Set("Permissions-Policy", "camera=(), microphone=(), geolocation=()")
 }
 
-// checkOrigin rejects a request that another origin's page made. SameSite is not enough, because
-// another port or a sibling domain is the same site, and may serve a sandbox. Browsers name the
-// origin of every write and WebSocket, so those must have one.
+// checkOrigin prevents CSRF: it rejects a request from another origin's page. SameSite is not enough,
+// because another port or a sibling domain is the same site, and may serve a sandbox. Browsers name
+// the origin of every write and WebSocket, so those must have one.
 func (c *Console) checkOrigin(r *http.Request) error {
 	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
 	read := (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.Header.Get("Upgrade") == ""

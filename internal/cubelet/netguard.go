@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/journal"
-	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewallcheck"
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
@@ -39,7 +39,7 @@ func (c *Cubelet) warnAboutFirewalls(ctx context.Context) {
 	}
 	if len(blocks) > 0 {
 		c.log.WarnContext(ctx, "the host's firewall drops sandbox traffic; run the commands as root to let it pass",
-			slog.String("found", firewall.Describe(blocks)), slog.String("commands", strings.Join(firewall.Commands(blocks), " && ")))
+			slog.String("found", firewallcheck.Describe(blocks)), slog.String("commands", strings.Join(firewallcheck.Commands(blocks), " && ")))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 )
 
-// Renewer keeps a host's certificate valid. With a configured token it also joins.
+// Renewer rotates a host's certificate before it expires. With a configured token it also joins.
 type Renewer struct {
 	// Interval is the time between checks of the certificate, and the longest between two retries.
 	Interval time.Duration

@@ -28,8 +28,8 @@ const (
 )
 
 // process is one that the API started. Output goes to its followers, and the
-// slowest of them sets its pace: nothing is piled up. Without followers output
-// is dropped.
+// slowest of them applies backpressure, so no output accumulates. Without
+// followers, output is dropped.
 type process struct {
 	config  *envdpb.ProcessConfig
 	tag     *string

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reaper collects the dead. As the first process of a sandbox the guest
-// inherits every orphan, and must not take the exit status of its own children
-// from those who wait for them: so all waiting is done here.
+// reaper reaps zombie processes. As PID 1 of a sandbox, the guest inherits every
+// orphan. All waiting is done here, so that reaping an orphan cannot consume
+// the exit status of one of the guest's own children.
 type reaper struct {
 	all bool // reap orphans too; only for the first process
 

@@ -18,8 +18,8 @@ import (
 // too coarse to tell a missing program from a missing process.
 const HeaderCode = "X-Paddock-Code"
 
-// refusal is a failure that both faces show: as an error of the Connect
-// protocol, and as JSON of a plain route.
+// refusal is an error that both APIs return: as a Connect error, and as JSON
+// on a plain HTTP route.
 type refusal struct {
 	code    connect.Code
 	fault   *fault.Code

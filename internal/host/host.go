@@ -104,7 +104,7 @@ type Facts struct {
 // Health is what a host is fit for.
 type Health string
 
-// Unknown is not Dead: nobody said so.
+// Unknown does not mean dead: missed heartbeats do not prove that a host has failed.
 const (
 	Healthy  Health = "healthy"
 	NotReady Health = "not_ready"

@@ -1,9 +1,8 @@
-// Package proxy brings requests of the world to the ports of sandboxes.
+// Package proxy is the reverse proxy (ingress) for the ports of sandboxes.
 //
-// It knows where a sandbox is by the master's word, hears of changes, and cuts
-// what is open to a life that is over. It must never hold a body, reach an
-// address that is no sandbox's, or take what a caller says for the state of a
-// sandbox.
+// It gets a sandbox's route from the master, watches for changes, and closes
+// the connections to a generation that has ended. It never buffers a body, dials
+// an address that is not a sandbox's, or trusts a caller about a sandbox's state.
 package proxy
 
 import (
@@ -66,7 +65,7 @@ type Proxy struct {
 	waking  singleflight.Group
 	forward *httputil.ReverseProxy
 	hosts   *hosts
-	plain   *http.Transport // HTTP/1.1, for what may be upgraded too
+	plain   *http.Transport // HTTP/1.1, including WebSocket upgrades
 	framed  *http.Transport // HTTP/2 without TLS, for gRPC
 	count   *prometheus.CounterVec
 

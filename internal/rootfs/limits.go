@@ -7,8 +7,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/rootfs/tarfile"
 )
 
-// Limits bound what an image may hold. A zero field takes its default, which
-// images that people use pass.
+// Limits bound the size of an image, which stops decompression bombs. A zero
+// field takes its default, which is large enough for ordinary images.
 type Limits struct {
 	Entries     int64 // of all layers, and directories that no entry names; 2 million
 	FileBytes   int64 // stored bytes of files of all layers; 64 GiB
@@ -77,9 +77,9 @@ func set[T int | int64](field *T, def, most T) {
 }
 
 // archive returns the limits of one layer's archive. The longest name can be
-// hidden too, so the mark before it is not counted.
+// hidden too, so the whiteout prefix is not counted.
 func (l Limits) archive() tarfile.Limits {
-	return tarfile.Limits{Name: mostName + len(markPrefix), Path: l.PathBytes, Depth: l.Depth, Xattrs: l.Xattrs, XattrBytes: l.XattrBytes, HeaderBytes: l.HeaderBytes, AbsoluteNames: l.AbsoluteNames}
+	return tarfile.Limits{Name: mostName + len(whiteoutPrefix), Path: l.PathBytes, Depth: l.Depth, Xattrs: l.Xattrs, XattrBytes: l.XattrBytes, HeaderBytes: l.HeaderBytes, AbsoluteNames: l.AbsoluteNames}
 }
 
 // count takes one more entry, or answers fault.ImageEntries.

@@ -8,17 +8,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/rootfs/tarfile"
 )
 
-const (
-	markPrefix = ".wh."
-	markOpaque = ".wh..wh..opq"
-	markMeta   = ".wh..wh." // at the root: what a union filesystem kept for itself
-)
-
 // begin starts the next layer.
 func (t *tree) begin() { t.layer++ }
 
-// apply lays one entry of the current layer over the tree. It returns the node
-// that waits for the entry's contents, or 0 when nobody does. Every fault
+// apply merges one entry of the current layer into the tree. It returns the node
+// that needs the entry's contents, or 0 if there is none. Every fault
 // names the entry: fault.LayerRoot, LayerPath, LayerLink, LayerWhiteout,
 // LayerDuplicate, LayerDevice, LayerSetuid, LayerCapability, LayerXattr,
 // ImageEntries, ImageBytes.
@@ -38,7 +32,7 @@ func (t *tree) lay(e *tarfile.Entry) (nodeID, error) {
 		return 0, t.layRoot(e)
 	}
 	dir, base := splitPath(e.Name)
-	if mark, err := t.layMark(e.Name, dir, base); err != nil || mark {
+	if whiteout, err := t.applyWhiteout(e.Name, dir, base); err != nil || whiteout {
 		return 0, err
 	}
 	if err := t.policy.judge(e); err != nil {
@@ -61,50 +55,6 @@ func (t *tree) layRoot(e *tarfile.Entry) error {
 		return fault.New(fault.LayerRoot, "the root of the image must be a directory")
 	}
 	return t.describe(root, e)
-}
-
-// layMark obeys an entry whose name is a whiteout. It says whether it was one.
-func (t *tree) layMark(full, dir, base string) (bool, error) {
-	switch {
-	case strings.HasPrefix(full, markMeta) && full != markOpaque && !strings.HasPrefix(full, markOpaque+"/"):
-		return true, nil
-	case strings.HasPrefix(dir, markPrefix) || strings.Contains(dir, "/"+markPrefix):
-		return true, fault.New(fault.LayerWhiteout, "a parent directory has a whiteout name")
-	case !strings.HasPrefix(base, markPrefix):
-		return false, nil
-	}
-	hidden := base[len(markPrefix):]
-	if hidden == "" || hidden == "." || hidden == ".." {
-		return true, fault.New(fault.LayerWhiteout, "whiteout target %q is not a valid name", hidden)
-	}
-	at, err := t.resolve(dir)
-	switch {
-	case err != nil:
-		return true, err
-	case t.blocked(at):
-		return true, fault.New(fault.LayerWhiteout, "parent %.200q is not a directory", at.missing[0])
-	case len(at.missing) > 0: // nothing is there to be hidden
-	case base == markOpaque:
-		t.clear(at.dir)
-	default:
-		t.hide(at.dir, hidden)
-	}
-	return true, nil
-}
-
-// hide removes what lower layers have under a name.
-func (t *tree) hide(dir nodeID, text string) {
-	id := t.find(dir, text)
-	if id == 0 || t.name(id).node == 0 {
-		return
-	}
-	nm := t.name(id)
-	switch {
-	case nm.layer != t.layer:
-		t.unbind(id)
-	case t.node(nm.node).is(modeDir):
-		t.clear(nm.node)
-	}
 }
 
 // layAt puts the entry under a name of a directory, over what has the name.

@@ -20,9 +20,8 @@ type place struct {
 
 // resolve follows a path of directories as a process within the image would:
 // symlinks are followed, absolute ones begin at the root of the image, and
-// nothing leads out of it. Names that are not there are taken as they are
-// written, so that ".." after them goes back. It answers fault.LayerPath for a
-// path without an end.
+// path traversal cannot escape it. Missing names are taken literally, so that
+// ".." after one goes back. It returns fault.LayerPath if that takes too many steps.
 func (t *tree) resolve(path string) (place, error) {
 	p := place{dir: root}
 	steps, followed := 0, 0

@@ -16,7 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// BreakerState is whether a host may be called.
+// BreakerState is the state of a host's circuit breaker: whether it may be called.
 type BreakerState string
 
 // The states of a breaker.
@@ -37,7 +37,7 @@ const (
 	OnProbeFailed BreakerEvent = "probe_failed"
 )
 
-// Breaking is the life of a breaker.
+// Breaking is the state machine of a circuit breaker.
 var Breaking = fsm.Must(fsm.Spec[BreakerState, BreakerEvent, fsm.None]{
 	Name:    "breaker",
 	Initial: BreakerClosed,

@@ -4,15 +4,15 @@ import (
 	"math/bits"
 )
 
-// score adds w times the score of each of the hosts m of the page at work to
+// score adds w times the score of each host in mask m of the current page to
 // total. Scores are 0..100 and finite; more is better.
 //
 // Products are converted before they are added: otherwise some machines fuse
 // the two and round once, and a decision is not the same everywhere.
 type score func(c *cycle, m uint64, w float64, total *[lanes]float64)
 
-// idle tells, for some scores, that every host would get 100 of it: the
-// request says nothing of what it looks at.
+// idle reports that a score does not apply to the request, so that every host
+// would get 100.
 var idle = map[string]func(c *cycle) bool{
 	"template_locality":   func(c *cycle) bool { return c.req.Artifact == "" },
 	"affinity_score":      func(c *cycle) bool { return len(c.preferred) == 0 },
@@ -46,7 +46,7 @@ var scores = map[string]score{
 	"real_time_weighted_average": perHost(func(c *cycle, i int) float64 { return c.average(i) }),
 	"multi_factor_weighted_average": func(c *cycle, m uint64, w float64, total *[lanes]float64) {
 		own := c.h
-		c.h = &nothing // of what the host itself reported alone
+		c.h = &nothing // use only what the host reported
 		perHost(func(c *cycle, i int) float64 { return c.average(i) })(c, m, w, total)
 		c.h = own
 	},
@@ -106,7 +106,7 @@ func createPressure(c *cycle, m uint64, w float64, total *[lanes]float64) {
 	}
 }
 
-// affinityScore is the weight of the preferred terms that hold, of all.
+// affinityScore is the matching preferred terms' share of the total weight.
 func affinityScore(c *cycle, m uint64, w float64, total *[lanes]float64) {
 	sum := 0
 	for _, p := range c.req.Affinity.Preferred {
@@ -139,8 +139,8 @@ const (
 	imageMost  = 80000 << 20
 )
 
-// imageScore is the size of the request's image, by how many hosts hold it, if
-// this one does. Of an image of unknown size only that counts.
+// imageScore favors a host that has the request's image, by the image's size times
+// the share of hosts that have it. If the size is unknown, such a host gets 100.
 func imageScore(c *cycle, i int) float64 {
 	if c.req.Artifact == "" || c.holders.word(c.k)>>i&1 == 0 {
 		return 0

@@ -98,9 +98,9 @@ func connectMySQL(source string, o Options) (dialect, pools, error) {
 	}
 	c.Params["time_zone"] = "'+00:00'"
 	c.Logger = &mysql.NopLogger{} // its errors reach us as errors
-	c.Timeout = cmp.Or(c.Timeout, dialTime)
-	c.ReadTimeout = cmp.Or(c.ReadTimeout, answerTime)
-	c.WriteTimeout = cmp.Or(c.WriteTimeout, answerTime)
+	c.Timeout = cmp.Or(c.Timeout, dialTimeout)
+	c.ReadTimeout = cmp.Or(c.ReadTimeout, queryTimeout)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, queryTimeout)
 	locking, errLocking := mysql.NewConnector(c.Clone())
 	if c.Params["wait_timeout"] == "" {
 		c.Params["wait_timeout"] = strconv.Itoa(int(maxSilence.Seconds()))

@@ -15,8 +15,8 @@ func OptionsOf(c config.Database, log *slog.Logger) Options {
 	return Options{DSN: c.DSN.Reveal(), AutoMigrate: c.AutoMigrate, Log: log, Password: c.Password, CAFile: c.CAFile, MaxConnections: c.MaxConnections}
 }
 
-// size sets the limits of the pools. With MySQL, they divide total in the proportion of their
-// default sizes.
+// size sets the limits of the connection pools. With MySQL, they divide total in the proportion of
+// their default sizes.
 func (p *pools) size(d dialect, total int) {
 	p.idle = map[*sql.DB]int{p.db: d.maxConns}
 	if p.locks != nil {

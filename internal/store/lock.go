@@ -44,7 +44,7 @@ func (s *Store) WithLock(ctx context.Context, name string, wait time.Duration, f
 }
 
 const (
-	lockWait  = 10 * time.Second // of one question to the server, well below answerTime
+	lockWait  = 10 * time.Second // of one question to the server, well below queryTimeout
 	lockWatch = 5 * time.Second  // how often a holder asks whether it still holds
 )
 
@@ -61,7 +61,7 @@ const (
 // longer than wait is an outage like any other: it is told, not waited for
 // without end.
 func (s *Store) lockConn(ctx context.Context, wait time.Duration) (*sql.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait+dialTime)
+	ctx, cancel := context.WithTimeout(ctx, wait+dialTimeout)
 	defer cancel()
 	return s.locks.Conn(ctx)
 }
@@ -126,7 +126,7 @@ func getLock(ctx context.Context, c *sql.Conn, name string, wait time.Duration) 
 func watchLock(held context.Context, lose context.CancelCauseFunc, c *sql.Conn, name string) {
 	for backoff.Sleep(held, lockWatch) == nil {
 		// Not on held: its end must not break the connection under the question.
-		ask, cancel := context.WithTimeout(context.WithoutCancel(held), dialTime)
+		ask, cancel := context.WithTimeout(context.WithoutCancel(held), dialTimeout)
 		var ours sql.NullInt64
 		err := c.QueryRowContext(ask, "SELECT IS_USED_LOCK(?) = CONNECTION_ID()", name).Scan(&ours)
 		cancel()
@@ -140,7 +140,7 @@ func watchLock(held context.Context, lose context.CancelCauseFunc, c *sql.Conn, 
 // releaseLock lets the lock go on a context of its own: it must not outlive a
 // cancelled call. In doubt the connection goes, and the lock with it.
 func releaseLock(ctx context.Context, c *sql.Conn, name string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
 	defer cancel()
 	var freed sql.NullInt64
 	if c.QueryRowContext(ctx, "SELECT RELEASE_LOCK(?)", name).Scan(&freed) != nil || freed.Int64 != 1 {

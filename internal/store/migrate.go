@@ -21,16 +21,16 @@ import (
 )
 
 const (
-	dialTime    = 5 * time.Second
-	answerTime  = 60 * time.Second
-	migrateTime = 60 * time.Second
+	dialTimeout    = 5 * time.Second
+	queryTimeout   = 60 * time.Second
+	migrateTimeout = 60 * time.Second
 )
 
 //go:embed migrations/sqlite/*.sql migrations/mysql/*.sql
 var migrations embed.FS
 
 // Schema returns all migrations of one dialect, joined, for tests that compare
-// them with the machines.
+// them with the state machines.
 func Schema(dialect string) string {
 	var b strings.Builder
 	for _, m := range stepsOf(dialect) {
@@ -62,19 +62,19 @@ func stepsOf(dialect string) []step {
 
 // migrate brings the schema up to date. Steps can be run twice, since MySQL
 // commits each statement at once; a table of ours keeps their checksums, which
-// goose does not. Two programs that start together take turns.
+// goose does not. A lock serializes processes that start together.
 func (s *Store) migrate(ctx context.Context, apply bool) error {
 	if !apply {
 		return s.checkSteps(ctx, true)
 	}
-	locked, err := s.WithLock(ctx, "paddock_migration", migrateTime, s.applySteps)
+	locked, err := s.WithLock(ctx, "paddock_migration", migrateTimeout, s.applySteps)
 	if err == nil && !locked {
 		err = errMigrating
 	}
 	return err
 }
 
-var errMigrating = fault.New(fault.StoreUnavailable, "schema: another process has been running migrations for over %s", migrateTime)
+var errMigrating = fault.New(fault.StoreUnavailable, "schema: another process has been running migrations for over %s", migrateTimeout)
 
 // stepLock names a MySQL lock that goose takes on the connection of the steps. The
 // server goes on with the ALTER of a program that died, and this lock lasts as long,
@@ -82,7 +82,7 @@ var errMigrating = fault.New(fault.StoreUnavailable, "schema: another process ha
 type stepLock string
 
 func (l stepLock) SessionLock(ctx context.Context, c *sql.Conn) error {
-	locked, err := getLock(ctx, c, string(l), migrateTime)
+	locked, err := getLock(ctx, c, string(l), migrateTimeout)
 	if err == nil && !locked {
 		err = errMigrating
 	}

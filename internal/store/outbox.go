@@ -157,7 +157,7 @@ func scanMessage(r Scanner) (m Message, err error) {
 func (s *Store) settle(ctx context.Context, m Message, failed error) error {
 	// On a context of its own: work that was done must not be done again
 	// because the deliverer was stopped after it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
 	return s.Update(ctx, func(tx *Tx) error {
 		if failed == nil {
@@ -176,8 +176,8 @@ func (s *Store) settle(ctx context.Context, m Message, failed error) error {
 	})
 }
 
-// ForgetDead removes messages that were given up, and that were last tried
-// before the given time, at most limit.
+// ForgetDead removes at most limit dead letters: messages whose retries have ended,
+// and that were last tried before the given time.
 func (tx *Tx) ForgetDead(ctx context.Context, before time.Time, limit int) (int64, error) {
 	ids, err := Collect(ctx, tx, ScanValue[string], `SELECT id FROM outbox WHERE dead = 1 AND due_us < ? ORDER BY due_us LIMIT ?`, before.UnixMicro(), limit)
 	if err != nil {

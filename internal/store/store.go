@@ -92,7 +92,7 @@ func (s *Store) Dialect() string { return s.d.name }
 
 // Ping asks the database for an answer, for at most five seconds.
 func (s *Store) Ping(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if err := s.db.PingContext(ctx); err != nil {
 		return fault.Wrap(fault.StoreUnavailable, err, "database")
@@ -103,7 +103,7 @@ func (s *Store) Ping(ctx context.Context) error {
 // meet is the first Ping. SQLite refuses at once, whatever its busy timeout,
 // who meets a file while another makes it a database with a write-ahead log.
 func (s *Store) meet(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	for {
 		err := s.Ping(ctx)

@@ -363,7 +363,8 @@ func (c *Center) row(ctx context.Context, id template.ArtifactID) (a template.Ar
 	return a, err == nil, err
 }
 
-// make finds or makes the artifact of im. It calls storing when the image has been written.
+// make builds the artifact of im, unless one with the same content key exists (deduplication).
+// It calls storing when the image has been written.
 func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, say func(string, ...any), storing func()) (done cubeapi.JobReport, err error) {
 	key := im.ContentKey()
 	id := template.ArtifactIDOf(key)

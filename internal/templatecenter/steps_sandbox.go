@@ -87,7 +87,7 @@ func worthWaiting(err error) bool {
 	return fault.Of(err).Class.Retry && !errors.Is(err, fault.QuotaExceeded) || errors.Is(err, fault.TemplateNotReady) || errors.Is(err, fault.TemplateNotFound)
 }
 
-// keepAlive keeps the sandbox from its idle timeout while the builder does other work.
+// keepAlive resets the sandbox's idle timeout while the builder does other work.
 func (s *buildSandbox) keepAlive(ctx context.Context) {
 	ctx, s.stopPings = context.WithCancel(ctx)
 	s.pingsEnded.Go(func() {
@@ -238,6 +238,6 @@ func (s *buildSandbox) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer cancel()
 	if err := s.c.report.ReleaseBuildSandbox(ctx, s.job, cubeapi.BuildSandboxRelease{SandboxID: s.id}); err != nil {
-		s.c.log.WarnContext(ctx, "failed to delete a build's sandbox; its idle timeout will", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
+		s.c.log.WarnContext(ctx, "failed to delete a build's sandbox; it will be deleted at its idle timeout", slog.String("sandbox_id", s.id), slog.String("error", err.Error()))
 	}
 }

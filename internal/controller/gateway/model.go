@@ -154,6 +154,7 @@ func (c *modelCall) served() {
 	c.exec.modelServed.Store(true)
 }
 
+// upstreamRequest builds the request to the provider and injects the model's API key.
 func (c *modelCall) upstreamRequest() (*http.Request, error) {
 	address := strings.TrimSuffix(c.model.GetUrl(), "/") + "/" + c.rest
 	if c.rest == pathMessages && c.URL.Query().Get("beta") == "true" {

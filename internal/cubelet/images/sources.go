@@ -138,8 +138,8 @@ type crew struct {
 	turn  int
 }
 
-// takeRemote fetches what is missing: from hosts that have it, as long as any
-// of them is of use, and else from the store.
+// takeRemote downloads the missing chunks peer-to-peer (P2P) from other hosts,
+// and from the store once no peer can supply them.
 func (a *assembly) takeRemote(ctx context.Context, r *hostpb.EnsureArtifactRequest) (err error) {
 	c := &crew{a: a, store: &storeSource{a.m.origin(r), a.m.stall.origin}, runs: a.runs()}
 	if len(c.runs) == 0 {

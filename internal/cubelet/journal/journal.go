@@ -1,4 +1,4 @@
-// Package journal stores the cubelet's record of each sandbox on disk.
+// Package journal stores the cubelet's write-ahead record of each sandbox on disk.
 //
 // An entry is written before the resources that it describes are created, so recovery after a
 // crash finds all of them. Its JSON keys are a stored format that later releases must read.

@@ -1,6 +1,6 @@
-// Package layer reads and tells what a sandbox changed over its template, as
-// the image specification of OCI has it. It must never write into a directory:
-// a layer is foreign, and only a sandbox unpacks it.
+// Package layer converts a sandbox's copy-on-write changes to its template into
+// an OCI image layer, and reads such layers. It never writes into a directory:
+// a layer is untrusted, and only a sandbox unpacks it.
 package layer
 
 import (

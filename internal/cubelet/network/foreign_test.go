@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewallcheck"
 )
 
 // The chains have the structure that each program gives them. Docker, ufw and
@@ -54,34 +54,36 @@ func TestOtherFirewallsAreFoundAndTheirCommandsWork(t *testing.T) {
 		s := newSniffer(t, r.world)
 		for _, c := range []struct {
 			setup, owner, command string
-			traffic               []firewall.Traffic
+			traffic               []firewallcheck.Traffic
 			instead               string // of the commands
 		}{
 			{setup: "iptables -A FORWARD -i docker0 -j DROP; iptables -A INPUT ! -i pd+ -p tcp --dport 22 -j REJECT"},
 			{setup: "nft 'table ip6 filter { chain forward { type filter hook forward priority 0; policy drop; }; }'"},
-			{dockerChains, "Docker", "iptables -I DOCKER-USER -i pd+ -j ACCEPT", []firewall.Traffic{firewall.Egress}, ""},
-			{"iptables -P FORWARD DROP; iptables -A FORWARD -i pd+ -j ACCEPT", "iptables", "iptables -I FORWARD -o pd+ -j ACCEPT", []firewall.Traffic{firewall.Egress}, ""},
-			{"iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -j REJECT", "iptables", "iptables -I INPUT -i pd+ -p udp --dport 20053 -j ACCEPT", []firewall.Traffic{firewall.DNS, firewall.Replies}, ""},
-			{nftChains, "nftables", `nft 'insert rule inet filter forward iifname pd* accept'`, []firewall.Traffic{firewall.Egress, firewall.DNS}, ""},
+			{dockerChains, "Docker", "iptables -I DOCKER-USER -i pd+ -j ACCEPT", []firewallcheck.Traffic{firewallcheck.Egress}, ""},
+			{"iptables -P FORWARD DROP; iptables -A FORWARD -i pd+ -j ACCEPT", "iptables", "iptables -I FORWARD -o pd+ -j ACCEPT", []firewallcheck.Traffic{firewallcheck.Egress}, ""},
+			{"iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -j REJECT", "iptables", "iptables -I INPUT -i pd+ -p udp --dport 20053 -j ACCEPT", []firewallcheck.Traffic{firewallcheck.DNS, firewallcheck.Replies}, ""},
+			{nftChains, "nftables", `nft 'insert rule inet filter forward iifname pd* accept'`, []firewallcheck.Traffic{firewallcheck.Egress, firewallcheck.DNS}, ""},
 			{
 				ufwChains, "ufw", "ufw route allow in on pd+",
-				[]firewall.Traffic{firewall.Egress, firewall.DNS},
+				[]firewallcheck.Traffic{firewallcheck.Egress, firewallcheck.DNS},
 				"iptables -A ufw-user-forward -i pd+ -j ACCEPT; for p in tcp udp; do iptables -A ufw-user-input -i pd+ -p $p --dport 20053 -j ACCEPT; done",
 			},
 			{
 				firewalldChains, "firewalld", "firewall-cmd --permanent --zone=trusted --add-interface=pd+",
-				[]firewall.Traffic{firewall.Egress},
+				[]firewallcheck.Traffic{firewallcheck.Egress},
 				`nft 'insert rule inet firewalld zones iifname pd* goto trusted'`,
 			},
 			// Last, because a flush leaves legacy tables.
-			{strings.ReplaceAll(dockerChains, "iptables", "iptables-legacy"), "Docker", "iptables-legacy -I DOCKER-USER -i pd+ -j ACCEPT", []firewall.Traffic{firewall.Egress}, ""},
+			{strings.ReplaceAll(dockerChains, "iptables", "iptables-legacy"), "Docker", "iptables-legacy -I DOCKER-USER -i pd+ -j ACCEPT", []firewallcheck.Traffic{firewallcheck.Egress}, ""},
 		} {
 			shell("nft flush ruleset; " + c.setup)
 			check(t, r.p.Permit(t.Context(), nil))
 			blocks, err := r.p.Blocks(t.Context())
 			check(t, err)
-			commands := firewall.Commands(blocks)
-			if !slices.EqualFunc(blocks, c.traffic, func(b firewall.Block, want firewall.Traffic) bool { return b.Traffic == want && b.Firewall == c.owner }) ||
+			commands := firewallcheck.Commands(blocks)
+			if !slices.EqualFunc(blocks, c.traffic, func(b firewallcheck.Block, want firewallcheck.Traffic) bool {
+				return b.Traffic == want && b.Firewall == c.owner
+			}) ||
 				c.command != "" && !slices.Contains(commands, c.command) {
 				t.Fatalf("%s:\nfound %v with %q", c.setup, blocks, commands)
 			}

@@ -44,8 +44,8 @@ var ErrTaken = errors.New("another program has taken the address")
 
 var errExhausted = errors.New("no address is free")
 
-// Pool hands out the networks of one cubelet. It is safe for concurrent use,
-// but calls about the same network must not overlap.
+// Pool allocates the IP addresses (IPAM) and networks of one cubelet. It is safe
+// for concurrent use, but calls about the same network must not overlap.
 type Pool struct {
 	// Log hears of what fails in the background. Set it before the first call.
 	Log *slog.Logger

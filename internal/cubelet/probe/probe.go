@@ -23,7 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/child"
 	"github.com/paddock-dev/paddock/internal/cubelet/mount"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewallcheck"
 	"github.com/paddock-dev/paddock/internal/rootfs/ext4"
 )
 
@@ -98,7 +98,7 @@ func Rules(ctx context.Context) error {
 
 // Firewall returns the chains of the host that drop the traffic of a pool's
 // sandboxes. It only reads.
-func Firewall(ctx context.Context, pool *network.Pool) (blocks []firewall.Block, err error) {
+func Firewall(ctx context.Context, pool *network.Pool) (blocks []firewallcheck.Block, err error) {
 	err = bounded(ctx, "reading the firewall's rules", func(ctx context.Context) error {
 		blocks, err = pool.Blocks(ctx)
 		return err

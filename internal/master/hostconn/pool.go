@@ -27,7 +27,7 @@ const dialTimeout = 3 * time.Second
 // reconnect is a short backoff, so that a host is not considered dead long after it returns.
 var reconnect = backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 3 * time.Second}
 
-// Pool keeps one connection to each host.
+// Pool is a connection pool with one connection to each host.
 type Pool struct {
 	db    *masterdb.DB
 	token config.Secret

@@ -1,5 +1,5 @@
 // Package httpapi holds what the master's HTTP handlers share: the route type,
-// authentication schemes, paging and response helpers.
+// authentication schemes, pagination and response helpers.
 package httpapi
 
 import (

@@ -104,7 +104,7 @@ func (pl *Placer) logWarnings(r *Rules) {
 	}
 }
 
-// Run polls the rules file until ctx ends.
+// Run polls the rules file for hot reloads until ctx ends.
 func (pl *Placer) Run(ctx context.Context) {
 	if pl.ruleFile.path == "" {
 		return

@@ -1,6 +1,6 @@
-// Package quota enforces tenants' quotas and reports their usage.
+// Package quota enforces tenants' quotas and their rate limit on creates, and reports their usage.
 //
-// Use is not a counter. It is summed from the tenant's rows under a lock that every transaction
+// Usage is not a counter. It is summed from the tenant's rows under a lock that every transaction
 // which takes resources holds until it commits, so it is exact under several masters, and nothing
 // has to be given back when a sandbox ends.
 package quota
@@ -37,7 +37,7 @@ func ForCreate(sizes ...host.Resources) (d Demand) {
 	return d
 }
 
-// ForResume returns the demand of a paused sandbox, which has kept its place and its disk.
+// ForResume returns the demand of a paused sandbox, which has kept its slot and its disk.
 func ForResume(r host.Resources) Demand { return Demand{MilliCPU: r.MilliCPU, MemBytes: r.MemBytes} }
 
 // ForSnapshot returns the most that a snapshot of a sandbox can store. Its row holds that much until

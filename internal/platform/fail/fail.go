@@ -1,7 +1,6 @@
-// Package fail names places where a test may break the program: an error, a
-// kill or a stop that lasts for ever. In production every place does nothing
-// and costs one atomic load. It must never be armed by anything but the
-// environment or a test.
+// Package fail provides failpoints for fault injection: a test can make one
+// return an error, kill the process or block forever. In production a failpoint
+// does nothing and costs one atomic load. Only the environment or a test arms one.
 package fail
 
 import (

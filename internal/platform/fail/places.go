@@ -2,8 +2,8 @@ package fail
 
 import "slices"
 
-// places are all that a program may be broken at, sorted. internal/archtest
-// holds that each is in the code, and each of the code's is here.
+// places are the names of all failpoints, sorted. internal/archtest checks
+// that they match those in the code.
 var places = []string{
 	"blobcache.claimed",
 	"blobcache.evict",

@@ -1,10 +1,10 @@
 // Package blobcache keeps the layers of images on disk, by digest.
 //
-// A layer is verified while it is written and again while it is read; last
-// uses decide what goes when the quota is full. Several processes may share a
-// directory: what one writes or reads is locked, and the locks end with it. The
-// package must never hand out bytes of another digest without saying so, never
-// remember a failure, and never remove what somebody reads.
+// A layer is verified while it is written and again while it is read. When the
+// quota is full, the least recently used (LRU) layers are evicted. Processes may
+// share a directory: each locks the layers that it writes or reads until it exits.
+// The package always reports a digest mismatch, never caches a failure, and never
+// removes a layer that is being read.
 package blobcache
 
 import (

@@ -95,7 +95,7 @@ func (c *Cache) trimBriefly() error {
 	return c.diskFault(err)
 }
 
-// list returns the layers, the longest unused first, and the bytes of all,
+// list returns the layers in LRU order, oldest first, and the bytes of all,
 // with those that are being written.
 func (c *Cache) list() ([]stored, int64, error) {
 	if err := c.flush(); err != nil {

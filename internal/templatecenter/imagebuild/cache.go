@@ -8,7 +8,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 )
 
-// reuse takes a step's layer from the cache, and reports whether it was there.
+// reuse takes a step's layer from the build cache, and reports whether it was there.
 func (b *builder) reuse(ctx context.Context, s *stage, st step, key string) (bool, error) {
 	if s.force {
 		return false, nil

@@ -23,7 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/cubelet/cgroup"
 	"github.com/paddock-dev/paddock/internal/cubelet/microvm"
 	"github.com/paddock-dev/paddock/internal/cubelet/network"
-	"github.com/paddock-dev/paddock/internal/cubelet/network/firewall"
+	"github.com/paddock-dev/paddock/internal/cubelet/network/firewallcheck"
 	"github.com/paddock-dev/paddock/internal/cubelet/probe"
 	"github.com/paddock-dev/paddock/internal/cubelet/runsc"
 	"github.com/paddock-dev/paddock/internal/cubelet/sysstat"
@@ -223,10 +223,10 @@ func checkFirewall(ctx context.Context, pool *network.Pool) finding {
 		f.Needed = f.OK
 		return f
 	}
-	commands := firewall.Commands(blocks)
-	f := newFinding(check, false, firewall.Describe(blocks), strings.Join(commands, " && "))
+	commands := firewallcheck.Commands(blocks)
+	f := newFinding(check, false, firewallcheck.Describe(blocks), strings.Join(commands, " && "))
 	f.Commands = commands
-	f.Needed = slices.ContainsFunc(blocks, func(b firewall.Block) bool { return b.Traffic == firewall.Replies })
+	f.Needed = slices.ContainsFunc(blocks, func(b firewallcheck.Block) bool { return b.Traffic == firewallcheck.Replies })
 	return f
 }
 

@@ -24,8 +24,8 @@ var ErrCursor = fault.New(fault.InvalidInput, "cursor: not a cursor returned by 
 // endOfTime is later than any row.
 var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Cursor is the position at which a page ended. Pending marks a position among the templates that
-// exist only as jobs, which are listed last.
+// Cursor is a pagination token: the position at which a page ended. Pending marks a position among
+// the templates that exist only as jobs, which are listed last.
 type Cursor struct {
 	templatedb.Place
 	Pending bool `json:",omitempty"`

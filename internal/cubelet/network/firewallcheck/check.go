@@ -1,8 +1,8 @@
-// Package firewall finds the chains of other programs that drop sandbox traffic.
+// Package firewallcheck finds the chains of other programs that drop sandbox traffic.
 // A packet must pass every netfilter table, so Paddock's own rules cannot
 // override them. The package reads the host's rules and walks sample packets
 // through them; it sends nothing and changes nothing.
-package firewall
+package firewallcheck
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package firewall
+package firewallcheck
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package firewall
+package firewallcheck
 
 import (
 	"fmt"
@@ -7,8 +7,8 @@ import (
 )
 
 // remedy names the program that owns the base chain, and returns its commands
-// that accept the traffic, which the chain at drops. They cover the links of all
-// cubelets and open nothing: Paddock's own rules still apply.
+// that accept the traffic, which is dropped in the chain named by at. They cover
+// the links of all cubelets and open nothing: Paddock's own rules still apply.
 func (t *table) remedy(base, at string, traffic Traffic, port int) (firewall string, commands []string) {
 	switch {
 	case t.name == "firewalld" || t.jumps(base, "FORWARD_ZONES", "FORWARD_IN_ZONES", "INPUT_ZONES") && at != "DOCKER-USER":

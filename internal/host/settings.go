@@ -2,21 +2,21 @@ package host
 
 import "time"
 
-// Wish is what operators want of a host, beside its cordon. It is theirs alone:
-// no registration and no report changes it.
+// Wish is the desired state that operators set for a host, apart from its cordon.
+// No registration or heartbeat changes it.
 type Wish struct {
-	// Labels stand over those that the host gives itself.
+	// Labels override the host's own.
 	Labels map[string]string `json:"labels,omitempty"`
 	Quota  Quota             `json:"quota,omitzero"`
 	Drain  Drain             `json:"drain,omitzero"`
-	// Version counts the changes of the wish and of the cordon.
+	// Version counts the changes of these settings and of the cordon.
 	Version int64 `json:"-"`
 }
 
-// Quota is what a host shall let sandboxes have. Where a field is nil, it is
-// as the host has it by itself.
+// Quota overrides the resources that a host offers to sandboxes. A nil field keeps
+// the host's own value.
 type Quota struct {
-	Revision    int64  `json:"revision"` // 0: nobody ever set one
+	Revision    int64  `json:"revision"` // 0: never set
 	MilliCPU    *int64 `json:"milli_cpu,omitempty"`
 	MemBytes    *int64 `json:"mem_bytes,omitempty"`
 	DiskBytes   *int64 `json:"disk_bytes,omitempty"`
@@ -24,8 +24,7 @@ type Quota struct {
 	CreateLimit *int64 `json:"create_concurrent_num,omitempty"` // 0: none
 }
 
-// Over returns what a host has that follows q: own and limit are what it has by
-// itself. Nothing is under 0.
+// Over applies q to a host's own resources and create limit. Negative overrides count as 0.
 func (q Quota) Over(own Resources, limit int64) (Resources, int64) {
 	for _, f := range []struct{ to, by *int64 }{
 		{&own.MilliCPU, q.MilliCPU}, {&own.MemBytes, q.MemBytes}, {&own.DiskBytes, q.DiskBytes}, {&own.Slots, q.Slots}, {&limit, q.CreateLimit},
@@ -37,33 +36,33 @@ func (q Quota) Over(own Resources, limit int64) (Resources, int64) {
 	return own, limit
 }
 
-// Drain is the wish that a host be empty.
+// Drain is a request to empty a host.
 type Drain struct {
-	AskedAt  time.Time `json:"asked_at,omitzero"` // zero: nobody asked
+	AskedAt  time.Time `json:"asked_at,omitzero"` // zero: not requested
 	Deadline time.Time `json:"deadline,omitzero"` // zero: none
-	// Force: what is left at the deadline is ended.
+	// Force deletes the sandboxes that remain at the deadline.
 	Force bool `json:"force,omitempty"`
 }
 
-// Asked reports whether somebody wants the host to be empty.
+// Asked reports whether a drain was requested.
 func (d Drain) Asked() bool { return !d.AskedAt.IsZero() }
 
-// Due reports whether what is left is to be ended.
+// Due reports whether the remaining sandboxes must be deleted.
 func (d Drain) Due(now time.Time) bool { return d.Asked() && d.Force && !now.Before(d.Deadline) }
 
-// DrainState is how far a drain is.
+// DrainState is the progress of a drain.
 type DrainState string
 
 // The states of a drain.
 const (
 	NoDrain  DrainState = ""
-	Draining DrainState = "draining" // it is waited for sandboxes to end
-	Ending   DrainState = "ending"   // they are being ended
-	Overdue  DrainState = "overdue"  // the deadline is over and nobody may end them
+	Draining DrainState = "draining" // waiting for sandboxes to end
+	Ending   DrainState = "ending"   // deleting the remaining sandboxes
+	Overdue  DrainState = "overdue"  // past the deadline, and not forced
 	Drained  DrainState = "drained"
 )
 
-// State judges d at now, with so many sandboxes left.
+// State returns the state of d at now, given the number of sandboxes left.
 func (d Drain) State(now time.Time, left int) DrainState {
 	switch {
 	case !d.Asked():

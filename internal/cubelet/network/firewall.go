@@ -86,9 +86,9 @@ table inet {{.Table}} {
 }
 `))
 
-// Open lays the rules that shut sandboxes in. No policy is left after it: those
-// of sandboxes that run must be permitted again. The plane is where the control
-// plane listens: no policy opens it, wherever that is.
+// Open installs the firewall rules, which deny all egress by default. It removes
+// every policy, so those of running sandboxes must be permitted again. No policy
+// can allow the control plane's addresses, given in plane.
 func (p *Pool) Open(ctx context.Context, plane ...netip.AddrPort) error {
 	ports := make([]string, len(p.control))
 	for i, port := range p.control {
