@@ -1,8 +1,8 @@
 // Package proxy is the reverse proxy (ingress) for the ports of sandboxes.
 //
 // It gets a sandbox's route from the master, watches for changes, and closes
-// the connections to a generation that has ended. It never buffers a body, dials
-// an address that is not a sandbox's, or trusts a caller about a sandbox's state.
+// the connections to a generation that has ended. It must never buffer a body,
+// dial an address that is not a sandbox's, or trust a caller about a sandbox's state.
 package proxy
 
 import (

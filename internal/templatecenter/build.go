@@ -363,7 +363,7 @@ func (c *Center) row(ctx context.Context, id template.ArtifactID) (a template.Ar
 	return a, err == nil, err
 }
 
-// make builds the artifact of im, unless one with the same content key exists (deduplication).
+// make builds the artifact of im, unless a usable one has the same content key (deduplication).
 // It calls storing when the image has been written.
 func (c *Center) make(ctx context.Context, j claim, im *rootfs.Image, say func(string, ...any), storing func()) (done cubeapi.JobReport, err error) {
 	key := im.ContentKey()

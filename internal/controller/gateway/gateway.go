@@ -1,5 +1,5 @@
 // Package gateway serves the gateway link of [nodelink]. It makes a sandbox's model, Git, package
-// and Revision requests on its behalf and injects the credentials, so that they never enter it.
+// and Revision requests on its behalf and injects keys, credentials and grants, which stay outside.
 //
 // Every request is untrusted. It names a pending execution, and the gateway takes the destination
 // from that execution's input or from the cloud role, never from the request.

@@ -67,8 +67,9 @@ func (l allowList) check(host string, to netip.AddrPort) error {
 	return fault.New(fault.AddressForbidden, "%.300q is a loopback or private address", net.JoinHostPort(host, port))
 }
 
-// guard is the transport for URLs that users choose. It prevents SSRF by checking each address
-// just before it connects, so neither a redirect nor a changing DNS record gets past it.
+// guard is the transport for URLs that users choose. Against SSRF, it checks each address just
+// before it connects, so neither a redirect nor a changing DNS record gets past it. Behind an HTTP
+// proxy the check is weaker: see checkProxied.
 type guard struct {
 	allowed allowList
 	checked *http.Transport

@@ -1,5 +1,5 @@
 // Package layer converts a sandbox's copy-on-write changes to its template into
-// an OCI image layer, and reads such layers. It never writes into a directory:
+// an OCI image layer, and reads such layers. It must never write into a directory:
 // a layer is untrusted, and only a sandbox unpacks it.
 package layer
 

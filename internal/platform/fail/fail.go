@@ -1,6 +1,7 @@
-// Package fail provides failpoints for fault injection: a test can make one
-// return an error, kill the process or block forever. In production a failpoint
-// does nothing and costs one atomic load. Only the environment or a test arms one.
+// Package fail provides failpoints for fault injection: named places that a test
+// can make return an error, kill the process or block forever. In production a
+// place does nothing and costs one atomic load. Only the environment or a test may
+// arm one.
 package fail
 
 import (

@@ -2,9 +2,9 @@
 //
 // A layer is verified while it is written and again while it is read. When the
 // quota is full, the least recently used (LRU) layers are evicted. Processes may
-// share a directory: each locks the layers that it writes or reads until it exits.
-// The package always reports a digest mismatch, never caches a failure, and never
-// removes a layer that is being read.
+// share a directory: each locks a layer while it writes or reads it, and its locks
+// are released if it exits. The package must always report a digest mismatch, and
+// must never cache a failure or remove a layer that is being read.
 package blobcache
 
 import (

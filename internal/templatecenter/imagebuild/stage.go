@@ -198,7 +198,7 @@ func (b *builder) copyFromContext(ctx context.Context, s *stage, st step) error 
 	return err
 }
 
-// copyFromStage runs COPY --from in a multi-stage build.
+// copyFromStage runs COPY --from, which names an image or another stage of a multi-stage build.
 func (b *builder) copyFromStage(ctx context.Context, s *stage, st step) error {
 	op := st.Copy
 	key := keyOf(s.key, "copy from", st.from.key, op.Sources, op.Inline, op.Dest, op.Chown, op.Chmod, op.Unpack)

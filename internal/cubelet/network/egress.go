@@ -18,7 +18,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/sandbox"
 )
 
-// Policy is what a sandbox may reach by itself. The zero one is nothing.
+// Policy is the egress policy of a sandbox. The zero value denies everything.
 //
 // Some addresses it never reaches, whatever the policy says: this machine,
 // other sandboxes, link-local addresses and others where clouds serve
