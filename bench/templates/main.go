@@ -1,8 +1,4 @@
-// Command templates measures how templates come to hosts: what a new version
-// costs, how long one host takes beside a plain copy of the file, and what the
-// store sends to many. Master, template centre, registry and the hosts' stores
-// of images are the real ones, in one process; the hosts have no runtime. It
-// must never count what did not cross a socket.
+// Command templates measures the cost of storing templates and of distributing them to hosts.
 package main
 
 import (
@@ -13,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/paddock-dev/paddock/bench"
@@ -25,24 +23,52 @@ type options struct {
 	bin    string
 }
 
+// parts are the measurements that -only selects from.
+var parts = []struct {
+	name    string
+	measure func(context.Context, options) []bench.Figure
+}{
+	{"distribution", distribution},
+}
+
 func main() {
 	var o options
-	asJSON := flag.Bool("json", false, "print one JSON object for each figure")
-	flag.IntVar(&o.rounds, "n", 5, "rounds of what is timed")
-	flag.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
-	flag.StringVar(&o.bin, "bin", "bin", "directory of paddock-guest")
-	flag.Parse()
+	flags := flag.NewFlagSet("templates", flag.ExitOnError) // the default set gets the flags of package testing
+	asJSON := flags.Bool("json", false, "print one JSON object for each figure")
+	var names []string
+	for _, p := range parts {
+		names = append(names, p.name)
+	}
+	only := flags.String("only", "", "measure only one of: "+strings.Join(names, ", "))
+	flags.IntVar(&o.rounds, "n", 5, "rounds of what is timed")
+	flags.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
+	flags.StringVar(&o.bin, "bin", "bin", "directory of paddock-guest")
+	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	bench.Main("bench/templates", func(ctx context.Context) error {
 		if o.rounds < 1 {
 			return fmt.Errorf("-n %d: at least one round is needed", o.rounds)
 		}
-		return bench.Print(os.Stdout, *asJSON, measure(ctx, o)...)
+		if *only != "" && !slices.Contains(names, *only) {
+			return fmt.Errorf("-only must be one of: %s", strings.Join(names, ", "))
+		}
+		if err := bench.Isolate(); err != nil {
+			return fmt.Errorf("enter a network namespace: %w", err)
+		}
+		var figures []bench.Figure
+		for _, p := range parts {
+			if *only == "" || *only == p.name {
+				figures = append(figures, p.measure(ctx, o)...)
+			}
+		}
+		return bench.Print(os.Stdout, *asJSON, figures...)
 	})
 }
 
 const fleet = 8
 
-func measure(ctx context.Context, o options) []bench.Figure {
+// distribution runs the master, the template center and the hosts' image stores in one process, without a
+// runtime. It counts only bytes that crossed a socket.
+func distribution(ctx context.Context, o options) []bench.Figure {
 	r := newRig(ctx, o)
 	r.ready(ctx, 1, r.host("first"))
 	next := r.next(ctx)
