@@ -75,7 +75,7 @@ func (svc *Service) clone(r *http.Request, req client.CloneRequest) ([]*member, 
 		}
 	}
 	// The snapshot expires if this process stops before deleting it.
-	n, err := svc.Lifecycle.CreateSnapshot(ctx, taken, svc.CloneSnapshotTTL)
+	n, err := svc.Lifecycle.CreateSnapshotForClones(ctx, taken, svc.CloneSnapshotTTL, batch.Count)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func (svc *Service) handleSnapshot(ctx context.Context, msg store.Message) error
 	case n.State != sandbox.SnapCreating:
 		return nil
 	}
-	n, err = svc.takeSnapshot(ctx, n, false)
+	n, err = svc.takeSnapshot(ctx, n, false, 0)
 	if n.State != sandbox.SnapCreating {
 		return nil // the result is recorded, whether success or failure
 	}
@@ -40,7 +40,7 @@ func (svc *Service) handleSnapshot(ctx context.Context, msg store.Message) error
 
 // takeSnapshot calls the host and records the result. If the driver cannot save memory, it retries
 // with files only, unless requireMemory is set. An unreachable host leaves the row unchanged.
-func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requireMemory bool) (sandbox.Snapshot, error) {
+func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requireMemory bool, clones int) (sandbox.Snapshot, error) {
 	ctx, cancel := svc.Tasks.Detach(ctx, svc.TransitionTimeout)
 	defer cancel()
 	client, err := svc.Hosts.ClientByID(ctx, n.HostID)
@@ -51,7 +51,7 @@ func (svc *Service) takeSnapshot(ctx context.Context, n sandbox.Snapshot, requir
 		return n, err
 	}
 	record := spec.SnapshotRecord(n).Encode()
-	resp, err := client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory, Record: record})
+	resp, err := client.CreateSnapshot(ctx, &hostpb.CreateSnapshotRequest{SnapshotId: string(n.ID), SandboxId: string(n.SandboxID), WithMemory: n.WithMemory, Clones: int32(clones), Record: record})
 	err = hostconn.Error(ctx, err, n.HostID)
 	if errors.Is(err, fault.Unsupported) && n.WithMemory && !requireMemory {
 		n.WithMemory = false

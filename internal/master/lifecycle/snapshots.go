@@ -66,7 +66,13 @@ func (svc *Service) serveSnapshot(r *http.Request, req client.SnapshotRequest) (
 
 // CreateSnapshot snapshots a sandbox and returns when the snapshot is ready. A positive ttl makes
 // it expire. A repeated request ID returns the same snapshot.
-func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRequest, ttl time.Duration) (n sandbox.Snapshot, err error) {
+func (svc *Service) CreateSnapshot(ctx context.Context, req client.SnapshotRequest, ttl time.Duration) (sandbox.Snapshot, error) {
+	return svc.CreateSnapshotForClones(ctx, req, ttl, 0)
+}
+
+// CreateSnapshotForClones is like CreateSnapshot. If clones is positive, the host saves only what
+// creates need, and prepares for that many.
+func (svc *Service) CreateSnapshotForClones(parent context.Context, req client.SnapshotRequest, ttl time.Duration, clones int) (n sandbox.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(parent, svc.TransitionTimeout)
 	defer cancel()
 	sub := store.Submission{Holder: masterdb.Holder(ctx, snapshotCreator), ID: req.RequestID}
@@ -150,7 +156,7 @@ func (svc *Service) CreateSnapshot(parent context.Context, req client.SnapshotRe
 	if err := svc.Failpoint("master.snapshot.after_commit"); err != nil {
 		return n, err
 	}
-	return svc.takeSnapshot(ctx, n, req.Memory != nil && *req.Memory)
+	return svc.takeSnapshot(ctx, n, req.Memory != nil && *req.Memory, clones)
 }
 
 // earlierSnapshot finds the snapshot of an earlier request with the same ID and waits for it. A

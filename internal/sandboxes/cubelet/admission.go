@@ -55,8 +55,9 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 		return nil, false, err
 	}
 	var w *Instance
-	if source == nil && warmEligible(e.Spec) {
-		w = c.warm.takeLocked(e)
+	pool, pooled := c.poolFor(e.Spec, source)
+	if pooled {
+		w = c.warm.takeLocked(pool)
 	}
 	if w != nil {
 		e.Box, e.Network = w.id, w.status.Network
@@ -71,8 +72,9 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 	s.source = source
 	if e.Snapshot != "" {
 		c.snapshots.RefLocked(e.Snapshot)
-	} else if source == nil && warmEligible(e.Spec) {
-		c.warm.recordDemandLocked(e)
+	}
+	if pooled && (source == nil || !source.ForClones) { // expectClonesLocked has counted those
+		c.warm.recordDemandLocked(pool, 1)
 	}
 	c.sandboxes[e.ID] = s
 	c.reserveVolumesLocked(e)

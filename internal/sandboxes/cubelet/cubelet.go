@@ -144,6 +144,8 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that are ready to be claimed."}, c.warm.ready))
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "paddock_standby_runtimes", Help: "Runtimes that were created ahead and are ready to restore a memory image."}, c.warm.standbys))
+	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_start_checkpoints", Help: "Checkpoints in the cache of slow starts."}, c.startCheckpoints))
 	c.baseCtx, c.cancelBase = context.WithCancel(context.WithoutCancel(ctx))
 	if err := c.checkpoints.Open(); err != nil {

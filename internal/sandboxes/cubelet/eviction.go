@@ -13,9 +13,15 @@ import (
 // evictForCapacityLocked evicts warm sandboxes until the rest fit beside the admitted ones. Creates
 // do not wait for the eviction, because a warm sandbox's reservation is only an upper bound.
 func (p *warmPool) evictForCapacityLocked(now time.Time) {
-	for _, w := range p.instances {
+	fit := func() bool {
 		left := p.freeLocked().Sub(p.retainedLocked())
-		if left.MemBytes >= 0 && left.Slots >= 0 {
+		return left.MemBytes >= 0 && left.Slots >= 0
+	}
+	for len(p.instances) > 0 && !fit() && p.evictStandbyLocked("evicted to free capacity") != nil {
+		p.notBefore = now.Add(evictionCooldown)
+	}
+	for _, w := range p.instances {
+		if fit() {
 			return
 		}
 		if !w.removing {
@@ -89,8 +95,11 @@ func (p *warmPool) Shrink(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.demand, func(_ shape, d demand) bool { return d.floor == 0 && now.Sub(d.last) > demandRetention })
-	keep := poolTargets(p.demand, now, p.cfg)
+	keep, size := poolTargets(p.demand, now, p.cfg), 0
 	for _, w := range p.instances {
+		if !w.spec.Standby {
+			size++
+		}
 		if w.removing {
 			continue
 		}
@@ -100,5 +109,5 @@ func (p *warmPool) Shrink(now time.Time) {
 			p.terminateLocked(w, "evicted because demand fell", errDeleted)
 		}
 	}
-	p.size.Set(float64(len(p.instances)))
+	p.size.Set(float64(size))
 }

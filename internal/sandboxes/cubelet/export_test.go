@@ -38,6 +38,9 @@ func (c *Cubelet) Warm() (n int) {
 	return n
 }
 
+// Standbys returns the number of standby runtimes that are ready.
+func (c *Cubelet) Standbys() int { return int(c.warm.standbys()) }
+
 // WarmKernels returns the kernel PIDs of all warm sandboxes.
 func (c *Cubelet) WarmKernels() (pids []int) {
 	c.mu.Lock()

@@ -81,7 +81,8 @@ func child(dir string) error {
 		return err
 	}
 	if warm {
-		go signalWarm(c, filepath.Join(dir, "cubelet", "waits")) // until the kill
+		go signalWarm(c, c.Warm, filepath.Join(dir, "cubelet", "waits")) // until the kill
+		go signalWarm(c, c.Standbys, filepath.Join(dir, "cubelet", "stands-by"))
 	}
 	go func() { _ = c.Run(context.Background()) }() // until the kill
 	s := grpc.NewServer()
@@ -90,9 +91,9 @@ func child(dir string) error {
 	return s.Serve(l)
 }
 
-// signalWarm creates a file once a warm sandbox is ready.
-func signalWarm(c *cubelet.Cubelet, path string) {
-	for c.Warm() == 0 {
+// signalWarm creates a file once ready counts a member of the warm pool.
+func signalWarm(c *cubelet.Cubelet, ready func() int, path string) {
+	for ready() == 0 {
 		c.SkipWarmBackoff()
 		<-time.After(10 * time.Millisecond)
 	}

@@ -47,6 +47,9 @@ func (c *Cubelet) prepareRollbackLocked(s *Instance, snapshotID string) (*states
 	if _, err := c.snapshots.SourceLocked(e); err != nil {
 		return nil, err
 	}
+	if snap, _ := c.snapshots.GetLocked(snapshotID); snap.NoLayer {
+		return nil, snap.CheckLayer()
+	}
 	if s.state == paused && s.reserved {
 		return nil, fault.New(fault.SandboxNotReady, "sandbox %s is still being paused", s.id)
 	}

@@ -15,8 +15,9 @@ import (
 )
 
 // Snapshot saves a copy of a sandbox's state. A running sandbox is frozen while it is saved. A
-// retry joins the first call or returns the existing snapshot.
-func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory bool, record []byte) (*hostpb.Snapshot, error) {
+// retry joins the first call or returns the existing snapshot. If clones is positive, the snapshot
+// is only for that many creates.
+func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory bool, clones int, record []byte) (*hostpb.Snapshot, error) {
 	if !statestore.IsSnapshotID(id) {
 		return nil, fault.New(fault.InvalidInput, "%q is not a valid snapshot ID", id)
 	}
@@ -44,6 +45,10 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 		err = fault.New(fault.Unsupported, "sandbox %s was paused without its memory", s.id)
 	default:
 		snap = c.snapshots.BeginLocked(id, s.spec, withMemory, record)
+		if snap.ForClones = withMemory && clones > 0; snap.ForClones {
+			snap.NoLayer = s.state == running && !c.saved.Autosaves // a clone's first autosave is the layer
+			c.expectClonesLocked(s.spec, clones)
+		}
 	}
 	c.mu.Unlock()
 	if err != nil {
@@ -93,7 +98,9 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 		if err := c.checkSpare(s, c.measureSandbox(s)); err != nil {
 			return savedstate.State{}, err
 		}
-		written, err := s.stateWriter().Save(ctx, c.dir, draft, snap.WithMemory)
+		writer := s.stateWriter()
+		writer.SkipLayer = snap.NoLayer
+		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
 			err = c.checkSpare(s, 0) // only now is its size known
 		}

@@ -109,7 +109,7 @@ func (c *Cubelet) setUpNetwork(ctx context.Context, s *Instance) error {
 	}
 }
 
-// startRuntime starts the runtime and waits for the guest.
+// startRuntime completes the root file system and starts the runtime.
 func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
 	if err := c.roots.Bind(&s.box, s.spec.HostMounts); err != nil {
 		return err
@@ -123,6 +123,14 @@ func (c *Cubelet) startRuntime(ctx context.Context, s *Instance) error {
 	if err := c.roots.Compose(&s.box); err != nil {
 		return err
 	}
+	if s.spec.Standby {
+		return c.createStandby(ctx, s)
+	}
+	return c.runRuntime(ctx, s)
+}
+
+// runRuntime starts or restores the programs of s, and waits for the guest.
+func (c *Cubelet) runRuntime(ctx context.Context, s *Instance) error {
 	if s.source != nil {
 		if err := s.raiseMemory(); err != nil {
 			return err
@@ -308,10 +316,10 @@ func (c *Cubelet) awaitReady(ctx context.Context, s *Instance) error {
 }
 
 // record journals a step of the start of s. A new sandbox skips the fsync, because a crash of the
-// machine destroys everything that its entry describes. A restored sandbox does not, because its
-// saved state must be found again.
+// machine destroys everything that its entry describes. One with saved state or an autosave does
+// not, because those must be found again.
 func (c *Cubelet) record(s *Instance) error {
-	if s.source != nil {
+	if s.source != nil && (s.source.Paused || c.saved.Autosaves) {
 		return c.journal.Put(s.entry())
 	}
 	return c.journal.PutNoSync(s.entry())

@@ -25,8 +25,12 @@ func (c *Cubelet) claimWarm(ctx context.Context, s *Instance) error {
 	w := s.warm
 	s.warm = nil
 	s.mounted, w.mounted = true, false
-	err := c.configureWarm(ctx, s, w.status.Kernel)
-	if err == nil {
+	var err error
+	if w.spec.Standby {
+		if err = c.restoreIntoStandby(ctx, s, w); err == nil {
+			return c.initGuest(ctx, s)
+		}
+	} else if err = c.configureWarm(ctx, s, w.status.Kernel); err == nil {
 		c.metrics.starts.WithLabelValues("warm").Inc()
 		return nil
 	}
@@ -37,8 +41,9 @@ func (c *Cubelet) claimWarm(ctx context.Context, s *Instance) error {
 	return c.discardWarm(ctx, s, w)
 }
 
-// configureWarm gives a claimed warm sandbox the name, limits, egress policy and settings of s.
-func (c *Cubelet) configureWarm(ctx context.Context, s *Instance, kernel runtime.Process) error {
+// takeOver gives a claimed member of the pool the journal entry, egress policy and cgroup limits of s.
+// resize passes the name and the limits to its runtime.
+func (c *Cubelet) takeOver(ctx context.Context, s *Instance, kernel runtime.Process, resize func(context.Context) error) error {
 	if err := c.timed(s, "claim", func() error { return c.record(s) }); err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "journal of sandbox %s", s.id)
 	}
@@ -62,13 +67,18 @@ func (c *Cubelet) configureWarm(ctx context.Context, s *Instance, kernel runtime
 					return err
 				}
 			}
-			return errors.Join(s.group.LimitMemory(s.cgroupMemory()), s.group.SetCPUWeight(100), s.resize(ctx))
+			return errors.Join(s.group.LimitMemory(s.cgroupMemory()), s.group.SetCPUWeight(100), resize(ctx))
 		})
 	})
 	if err := parts.Wait(); err != nil {
 		return fault.Wrap(fault.RuntimeFailed, err, "sandbox %s", s.id)
 	}
-	if err := point(ctx, "cubelet.claim.parts"); err != nil {
+	return point(ctx, "cubelet.claim.parts")
+}
+
+// configureWarm gives a claimed warm sandbox the name, limits, egress policy and settings of s.
+func (c *Cubelet) configureWarm(ctx context.Context, s *Instance, kernel runtime.Process) error {
+	if err := c.takeOver(ctx, s, kernel, s.resize); err != nil {
 		return err
 	}
 	settings := guestSettings(s.entry())
@@ -102,5 +112,5 @@ func (c *Cubelet) discardWarm(ctx context.Context, s, w *Instance) error {
 	return errColdStart
 }
 
-// errColdStart means that a claim failed and the sandbox must be booted from its template.
+// errColdStart means that a claim failed and the sandbox needs a new runtime.
 var errColdStart = errors.New("a cold start is required")

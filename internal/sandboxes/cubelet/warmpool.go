@@ -36,10 +36,11 @@ type shape struct {
 	driver             string
 	writable           int64
 	openFiles          uint64
+	standby            bool // see standby.go
 }
 
 func shapeOf(e journal.Spec) shape {
-	return shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles}
+	return shape{template: e.TemplateID, artifact: e.ArtifactID, driver: e.Driver, writable: e.Writable, openFiles: e.OpenFiles, standby: e.Standby}
 }
 
 // warmEligible reports whether a warm sandbox could serve e. Warm sandboxes have default privileges
@@ -74,8 +75,17 @@ func (d demand) target(now time.Time, w config.Warm) int {
 	return max(d.floor, min(max(n, w.MinPerTemplate), w.MaxPerTemplate))
 }
 
+// standbyTarget returns the desired number of standbys: one for each recent restore, because the
+// clones of a fork all start at once.
+func (d demand) standbyTarget(now time.Time, w config.Warm) int {
+	if now.Sub(d.last) > demandRetention {
+		return 0
+	}
+	return max(int(math.Ceil(d.at(now)-0.01)), w.MinPerTemplate)
+}
+
 // poolTargets divides the host's warm budget among the shapes. It satisfies the operator's minimums
-// first and then the targets, each round-robin in order of demand.
+// first, then the warm sandboxes and then the standbys, each round-robin in order of demand.
 func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]int {
 	budget := min(w.MaxTotal, int(int64(w.MemoryMiB)<<20/warmMem))
 	type row struct {
@@ -86,7 +96,11 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 	}
 	var rows []row
 	for s, d := range all {
-		if n := d.target(now, w); n > 0 {
+		n := d.target(now, w)
+		if s.standby {
+			n = d.standbyTarget(now, w)
+		}
+		if n > 0 {
 			rows = append(rows, row{s, d.at(now), d.last, n})
 		}
 	}
@@ -107,6 +121,12 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 		}
 	}
 	distribute(func(r row) int { return all[r.shape].floor })
+	distribute(func(r row) int {
+		if r.standby {
+			return 0
+		}
+		return r.want
+	})
 	distribute(func(r row) int { return r.want })
 	return given
 }
@@ -130,13 +150,15 @@ type warmPool struct {
 	rejected map[string]string // the last logged reason why a configured template has no pool
 }
 
-func (p *warmPool) recordDemandLocked(e journal.Entry) {
+// recordDemandLocked counts n creates.
+func (p *warmPool) recordDemandLocked(s shape, n int) {
 	if p.cfg.MaxPerTemplate == 0 {
 		return
 	}
 	now := time.Now()
-	s := shapeOf(e.Spec)
-	p.demand[s] = p.demand[s].record(now)
+	d := p.demand[s].record(now)
+	d.level += float64(n - 1)
+	p.demand[s] = d
 	if len(p.demand) > maxShapes {
 		least := s
 		for other, d := range p.demand {
@@ -148,10 +170,9 @@ func (p *warmPool) recordDemandLocked(e journal.Entry) {
 	}
 }
 
-// takeLocked removes the oldest idle warm sandbox that matches e from the pool and returns it,
+// takeLocked removes the oldest idle warm sandbox of a shape from the pool and returns it,
 // or returns nil.
-func (p *warmPool) takeLocked(e journal.Entry) *Instance {
-	want := shapeOf(e.Spec)
+func (p *warmPool) takeLocked(want shape) *Instance {
 	var found *Instance
 	for _, w := range p.instances {
 		if w.state == warmIdle && !w.removing && shapeOf(w.spec) == want && (found == nil || w.spec.CreatedAt.Before(found.spec.CreatedAt)) {
@@ -178,7 +199,7 @@ func (p *warmPool) usedLocked() (used host.Resources) {
 func (p *warmPool) countLocked() map[string]int {
 	var n map[string]int
 	for _, w := range p.instances {
-		if w.state == warmIdle {
+		if w.state == warmIdle && !w.spec.Standby {
 			if n == nil {
 				n = map[string]int{}
 			}

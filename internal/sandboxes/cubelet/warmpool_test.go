@@ -20,6 +20,35 @@ func TestWarmPolicyOutranksDemand(t *testing.T) {
 	}
 }
 
+func TestStandbysGetWhatWarmSandboxesLeave(t *testing.T) {
+	now, plain, forked := time.Now(), shape{template: "a"}, shape{template: "a", standby: true}
+	cfg := config.Warm{MinPerTemplate: 1, MaxPerTemplate: 4, MaxTotal: 16, MemoryMiB: 8192}
+	all := map[shape]demand{plain: {floor: 4}, forked: {level: 40, last: now}}
+	for after, want := range map[time.Duration]int{0: 12, 2 * demandHalfLife: 10, demandRetention: 1, 2 * demandRetention: 0} {
+		if got := poolTargets(all, now.Add(after), cfg); got[plain] != 4 || got[forked] != want {
+			t.Errorf("after %s: %v, want %d standbys", after, got, want)
+		}
+	}
+
+	standby := &Instance{immutable: immutable{spec: journal.Spec{TemplateID: "a", Standby: true, Resources: host.Resources{Slots: 1}}}, guarded: guarded{state: warmIdle}}
+	p := warmPool{
+		mu: &sync.Mutex{}, cfg: cfg, demand: all, instances: map[string]*Instance{"": standby},
+		freeLocked:      func() host.Resources { return host.Resources{MemBytes: warmMem, Slots: 1} },
+		busyLocked:      func() bool { return false },
+		terminateLocked: func(w *Instance, _ string, _ error) *Instance { w.removing = true; return w },
+	}
+	if p.takeLocked(plain) != nil {
+		t.Fatal("a plain create claimed a standby")
+	}
+	if _, ok := p.Next(now); ok || !standby.removing {
+		t.Fatal("a standby kept the last slot from a warm sandbox")
+	}
+	clear(p.instances)
+	if e, ok := p.Next(now); !ok || e.Standby {
+		t.Errorf("the free slot goes to %+v", e)
+	}
+}
+
 func TestWarmPoolFollowsDemandAndYieldsCapacity(t *testing.T) {
 	free := host.Resources{MemBytes: 2 * warmMem, Slots: 10}
 	p := warmPool{
@@ -29,8 +58,8 @@ func TestWarmPoolFollowsDemandAndYieldsCapacity(t *testing.T) {
 		busyLocked:      func() bool { return false },
 		terminateLocked: func(w *Instance, _ string, _ error) *Instance { w.removing = true; return w },
 	}
-	create := journal.Entry{Spec: journal.Spec{TemplateID: "busy"}}
-	p.recordDemandLocked(create)
+	create := shapeOf(journal.Spec{TemplateID: "busy"})
+	p.recordDemandLocked(create, 1)
 	now := time.Now()
 	for e, ok := p.Next(now); ok; e, ok = p.Next(now) {
 		p.instances[e.ID] = &Instance{immutable: immutable{id: e.ID, spec: e.Spec, cancelAlive: func() {}}, guarded: guarded{state: warmIdle}}

@@ -53,10 +53,6 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 	if p.busyLocked() || now.Before(p.notBefore) {
 		return e, false
 	}
-	one := host.Resources{MemBytes: warmMem, Slots: 1}
-	if left := p.freeLocked().Sub(p.usedLocked()); !one.Fits(left) {
-		return e, false
-	}
 	missing := poolTargets(p.demand, now, p.cfg)
 	for _, w := range p.instances {
 		if !w.removing {
@@ -65,15 +61,30 @@ func (p *warmPool) Next(now time.Time) (e journal.Entry, ok bool) {
 	}
 	best := shape{}
 	for s, n := range missing {
-		if n > 0 && (!ok || p.demand[s].at(now) > p.demand[best].at(now)) {
+		if n > 0 && (!ok || p.refillsFirstLocked(s, best, now)) {
 			best, ok = s, true
 		}
+	}
+	one, free := host.Resources{MemBytes: warmMem, Slots: 1}, p.freeLocked()
+	if !one.Fits(free.Sub(p.usedLocked())) {
+		if ok && !best.standby && !one.Fits(free.Sub(p.retainedLocked())) {
+			p.evictStandbyLocked("evicted for a warm sandbox")
+		}
+		return e, false
 	}
 	name := id.New("i")
 	return journal.Entry{Spec: journal.Spec{
 		ID: name, TemplateID: best.template, ArtifactID: best.artifact, Writable: best.writable, OpenFiles: best.openFiles,
-		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver,
+		Resources: one, Hostname: name, CreatedAt: now.UTC(), Driver: best.driver, Standby: best.standby,
 	}}, ok
+}
+
+// refillsFirstLocked orders the pools: warm sandboxes before standbys, and each by demand.
+func (p *warmPool) refillsFirstLocked(a, b shape, now time.Time) bool {
+	if a.standby != b.standby {
+		return b.standby
+	}
+	return p.demand[a].at(now) > p.demand[b].at(now)
 }
 
 func hasSpareMemory() bool {
@@ -118,7 +129,7 @@ func (c *Cubelet) startWarm(ctx context.Context, e journal.Entry) {
 	start := time.Now()
 	w.opMu.Lock()
 	err = errors.Join(c.boot(opCtx, w), fail.Point("cubelet.warm.started"))
-	if err == nil {
+	if err == nil && !e.Standby {
 		err = w.whileAlive(opCtx, func(ctx context.Context) error {
 			if err := w.guest.Init(ctx, guestclient.Settings{Interim: e.Hostname}); err != nil {
 				return err
@@ -141,7 +152,9 @@ func (c *Cubelet) startWarm(ctx context.Context, e journal.Entry) {
 	default:
 		w.state = warmIdle
 		c.watchWarm(w)
-		c.heartbeatSoon()
+		if !e.Standby { // the master does not count those
+			c.heartbeatSoon()
+		}
 	}
 	// A slow boot means that the machine is busy, so back off unless the operator configured this
 	// pool.

@@ -3124,6 +3124,9 @@ type CreateSnapshotRequest struct {
 	SnapshotId string                 `protobuf:"bytes,1,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
 	SandboxId  string                 `protobuf:"bytes,2,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	WithMemory bool                   `protobuf:"varint,3,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
+	// If positive, the snapshot is temporary, and only this many creates will use it.
+	// The host may then refuse to roll back to it or to export its files.
+	Clones int32 `protobuf:"varint,11,opt,name=clones,proto3" json:"clones,omitempty"`
 	// Opaque data that the host stores for GetRecord.
 	Record        []byte `protobuf:"bytes,10,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3179,6 +3182,13 @@ func (x *CreateSnapshotRequest) GetWithMemory() bool {
 		return x.WithMemory
 	}
 	return false
+}
+
+func (x *CreateSnapshotRequest) GetClones() int32 {
+	if x != nil {
+		return x.Clones
+	}
+	return 0
 }
 
 func (x *CreateSnapshotRequest) GetRecord() []byte {
@@ -5709,7 +5719,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\faccess_token\x18\x05 \x01(\tR\vaccessToken\"r\n" +
 	"\x15UpdateSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x12%\n" +
-	"\x0erotates_tokens\x18\x02 \x01(\bR\rrotatesTokens\"\x90\x01\n" +
+	"\x0erotates_tokens\x18\x02 \x01(\bR\rrotatesTokens\"\xa8\x01\n" +
 	"\x15CreateSnapshotRequest\x12\x1f\n" +
 	"\vsnapshot_id\x18\x01 \x01(\tR\n" +
 	"snapshotId\x12\x1d\n" +
@@ -5717,6 +5727,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"sandbox_id\x18\x02 \x01(\tR\tsandboxId\x12\x1f\n" +
 	"\vwith_memory\x18\x03 \x01(\bR\n" +
 	"withMemory\x12\x16\n" +
+	"\x06clones\x18\v \x01(\x05R\x06clones\x12\x16\n" +
 	"\x06record\x18\n" +
 	" \x01(\fR\x06record\"\x81\x01\n" +
 	"\x16CreateSnapshotResponse\x125\n" +

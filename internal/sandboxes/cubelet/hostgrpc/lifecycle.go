@@ -131,7 +131,7 @@ func (s *Server) CreateSnapshot(ctx context.Context, r *hostpb.CreateSnapshotReq
 	if err := sandbox.CheckID(r.GetSandboxId()); err != nil {
 		return nil, serve.GRPCError(err)
 	}
-	snapshot, err := s.c.Snapshot(ctx, r.GetSnapshotId(), r.GetSandboxId(), r.GetWithMemory(), r.GetRecord())
+	snapshot, err := s.c.Snapshot(ctx, r.GetSnapshotId(), r.GetSandboxId(), r.GetWithMemory(), int(r.GetClones()), r.GetRecord())
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}

@@ -48,6 +48,9 @@ type Spec struct {
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 	Volumes    []volume.Mount         `json:"volumes,omitempty"`
 
+	// Standby marks a runtime of the warm pool that runs no program and waits for a memory image.
+	Standby bool `json:"standby,omitempty"`
+
 	// Record is opaque data from which a master can recover the sandbox's row.
 	Record []byte `json:"record,omitempty"`
 }

@@ -39,6 +39,7 @@ type Build struct {
 	Version     string // empty if the program does not run
 	bundled     string // the older version that it contains
 	exactLayers bool   // it loads the sockets and holes of a layer
+	assigns     bool   // see standby.go
 }
 
 // Describe runs binary to learn its version.
@@ -52,7 +53,7 @@ func Describe(binary string) Build {
 	first, rest, _ := strings.Cut(string(out), "\n")
 	_, bundled, _ := strings.Cut(rest, "bundled: ")
 	bundled, _, _ = strings.Cut(bundled, "\n")
-	return Build{strings.TrimPrefix(first, "runsc version "), bundled, strings.Contains(rest, "layers: exact\n")}
+	return Build{strings.TrimPrefix(first, "runsc version "), bundled, strings.Contains(rest, "layers: exact\n"), strings.Contains(rest, "standby: assign\n")}
 }
 
 // Needs returns the version that restores a memory image with the recorded one.

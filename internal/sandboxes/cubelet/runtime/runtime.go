@@ -66,6 +66,18 @@ type Checkpointer interface {
 	WrittenBy(dir string) string
 }
 
+// Preparer is a Checkpointer that can create a runtime before its checkpoint is known.
+type Preparer interface {
+	// StandbyVersion returns the version whose checkpoints a standby runtime can restore, as WrittenBy
+	// names it. It is empty if the installed runtime cannot stand by.
+	StandbyVersion() string
+	// CreateStandby is like Start, but runs no program.
+	CreateStandby(ctx context.Context, s Sandbox) (Process, error)
+	// Assign gives a standby runtime the hostname and the limits of s, which is otherwise what
+	// CreateStandby got. Restore then uses that runtime. The caller updates the cgroup.
+	Assign(ctx context.Context, s Sandbox) error
+}
+
 // Differ is a driver that can export a sandbox's file changes.
 type Differ interface {
 	// Diff writes a sandbox's changes to its RootFS to path, as an OCI layer with whiteouts that is

@@ -26,7 +26,7 @@ func (b Boxes) Path(box string, generation int64) string {
 
 // Source locates the saved state that the journal entry of a box names.
 func (b Boxes) Source(box string, saved *savedstate.State) *Source {
-	return &Source{Path: filepath.Join(b.Journal.Path(box), saved.Dir), Memory: saved.WithMemory, Token: saved.Token}
+	return &Source{Path: filepath.Join(b.Journal.Path(box), saved.Dir), Memory: saved.WithMemory, Token: saved.Token, Paused: true}
 }
 
 // Install links the files of a snapshot into a box, as the saved state of a generation. It takes
@@ -73,7 +73,7 @@ func (b Boxes) ReplaceAutosave(box string, save func(dir string) error, thaw fun
 
 // SeedAutosave makes the saved state that a sandbox starts from its first autosave.
 func (b Boxes) SeedAutosave(box string, from *Source) error {
-	if !b.Autosaves || from == nil || from.Cached {
+	if !b.Autosaves || from == nil || from.Cached || from.NoLayer {
 		return nil
 	}
 	return errors.Join(b.RemoveAutosave(box), os.Link(from.LayerPath(), b.autosavePath(box)))

@@ -33,6 +33,9 @@ type Snapshot struct {
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 	Record     []byte                 `json:"record,omitempty"` // see journal.Spec
 
+	ForClones bool `json:"for_clones,omitempty"` // temporary, and with memory
+	NoLayer   bool `json:"no_layer,omitempty"`   // its files are only in the memory image
+
 	path string
 
 	// Guarded by the admission lock.
@@ -102,6 +105,17 @@ func (s *Snapshot) commit(draft string, write func(draft string) (savedstate.Sta
 
 // Discard removes the files of a snapshot that failed after Save.
 func (s *Snapshot) Discard() error { return os.RemoveAll(s.path) }
+
+// CheckLayer returns fault.Unsupported if s has no layer, which a rollback and a commit need.
+func (s *Snapshot) CheckLayer() error {
+	if !s.NoLayer {
+		return nil
+	}
+	return &fault.Error{
+		Code: fault.Unsupported, Message: "snapshot " + s.ID + " is the temporary snapshot of a clone, and can only start sandboxes",
+		Remedy: "take a snapshot with `paddock sandbox snapshot`, and use that",
+	}
+}
 
 // checkCompatible returns an error if the sandbox e cannot be restored from s.
 func (s *Snapshot) checkCompatible(e journal.Entry) error {

@@ -142,7 +142,7 @@ func (s *Snapshots) SourceLocked(e journal.Entry) (*Source, error) {
 	if err := snap.checkCompatible(e); err != nil {
 		return nil, err
 	}
-	return &Source{Path: snap.path, Memory: snap.WithMemory, Token: snap.Token}, nil
+	return &Source{Path: snap.path, Memory: snap.WithMemory, Token: snap.Token, Runtime: snap.Runtime, ForClones: snap.ForClones, NoLayer: snap.NoLayer}, nil
 }
 
 // RefLocked keeps the files of a snapshot until UnrefLocked. SourceLocked must have accepted the
@@ -182,6 +182,8 @@ func (s *Snapshots) LinkLayer(snapshotID, path string) (artifact string, err err
 	switch {
 	case !ok:
 		return "", fault.New(fault.SnapshotNotFound, "snapshot %q on host %s", snapshotID, s.NodeID)
+	case snap.NoLayer:
+		return "", snap.CheckLayer()
 	case err != nil:
 		return "", fault.Wrap(fault.DataDirUnusable, err, "layer of snapshot %s", snapshotID)
 	}

@@ -19,6 +19,11 @@ type Source struct {
 	Memory bool
 	Token  string // see savedstate.State.Token
 	Cached bool   // a start checkpoint, which the caller did not ask for
+	Paused bool   // the sandbox's own saved state
+
+	// These are set only for a snapshot: see Snapshot.
+	Runtime            string
+	ForClones, NoLayer bool
 }
 
 // WithMemory reports whether the start restores a memory image. A nil Source is the template.

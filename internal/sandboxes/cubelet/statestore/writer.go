@@ -20,6 +20,9 @@ type Writer struct {
 	Box    string
 	Token  string // the guest's access token
 	Driver runtime.Driver
+	// SkipLayer makes a save with memory leave out the layer, a second copy of the files. The
+	// sandbox is then stopped only for the checkpoint, and runs while the result is synced.
+	SkipLayer bool
 
 	FileBytes, MemoryBytes func() int64 // current usage
 	RaiseMemory            func() error // makes room in the sandbox's cgroup for the save
@@ -51,10 +54,13 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			err = errors.Join(err, os.RemoveAll(draft))
 		}
 	}()
-	if err := freezer.Freeze(ctx, w.Box); err != nil {
+	if withMemory && w.SkipLayer {
+		if err := w.RaiseMemory(); err != nil {
+			return saved, err
+		}
+	} else if err := freezer.Freeze(ctx, w.Box); err != nil {
 		return saved, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", w.Spec.ID)
-	}
-	if err := w.WriteLayer(ctx, differ, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
+	} else if err := w.WriteLayer(ctx, differ, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
 		return saved, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
 	}
 	if withMemory {
@@ -78,6 +84,9 @@ func (w Writer) CheckSpace(dir string, withMemory bool) (limit int64, err error)
 	written, memory := w.FileBytes(), int64(0)
 	if withMemory {
 		memory = written + w.MemoryBytes()
+		if w.SkipLayer {
+			written = 0
+		}
 	}
 	free, err := diskbudget.FreeBeyondReserve(dir)
 	if err != nil {
