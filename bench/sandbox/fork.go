@@ -9,8 +9,6 @@ import (
 	"github.com/paddock-dev/paddock/client"
 )
 
-const forkSize = 20
-
 // marked creates a sandbox with a file that its clones must have.
 func (r *rig) marked(ctx context.Context, q client.SandboxCreateRequest) string {
 	id := r.add(ctx, q)
@@ -26,7 +24,7 @@ func (r *rig) fork(ctx context.Context, id string, count int, into *samples) []s
 	if len(ids) != count {
 		bench.Check(fmt.Errorf("got %d of %d clones", len(ids), count))
 	}
-	each(ctx, ids, func(ctx context.Context, id string) error { return r.exec(ctx, id, "/bin/busybox", "cat", "/mark") })
+	each(ctx, ids, func(ctx context.Context, id string) error { return r.exec(ctx, id, "/bin/sh", "-c", "read x </mark") })
 	return ids
 }
 
@@ -43,17 +41,40 @@ func measureClone(ctx context.Context, r *rig) {
 	r.median(fmt.Sprintf("sandbox.clone_%d_wall_ms", r.clones), wall, "one call, snapshot included, without a first command; "+r.driver)
 }
 
-func measureFork(ctx context.Context, r *rig) {
-	model := r.marked(ctx, plain)
-	var perClone, cold samples
-	for round := range r.fewRounds() {
-		for range 3 {
-			bench.Check(r.api.DeleteSandbox(ctx, r.create(ctx, plain, &cold).SandboxID))
-		}
-		each(ctx, r.fork(ctx, model, forkSize, &perClone), r.api.DeleteSandbox)
-		perClone[round] /= forkSize
+// measureFork takes turns between a host whose pool has a standby runtime for each clone, and one without a pool.
+func measureFork(ctx context.Context, o options) {
+	size := fmt.Sprint(o.forkSize)
+	withRig(ctx, o, []string{"up"}, []string{"PADDOCK_SANDBOX_SUBNET=10.236.0.0/22"}, func(bare *rig) {
+		withRig(ctx, o, []string{"up"}, []string{
+			"PADDOCK_SANDBOX_SUBNET=10.236.4.0/22", "PADDOCK_WARM_MEMORY_MIB=1000000",
+			"PADDOCK_WARM_MIN_PER_TEMPLATE=" + size, "PADDOCK_WARM_MAX_PER_TEMPLATE=" + size, fmt.Sprint("PADDOCK_WARM_MAX_TOTAL=", 2*o.forkSize),
+		}, func(pooled *rig) { compareForks(ctx, bare, pooled) })
+	})
+}
+
+func compareForks(ctx context.Context, bare, pooled *rig) {
+	size, models := bare.forkSize, map[*rig]string{bare: bare.marked(ctx, plain), pooled: pooled.marked(ctx, plain)}
+	fork := func(r *rig, count int) (perClone time.Duration) {
+		var took samples
+		each(ctx, r.fork(ctx, models[r], count, &took), r.api.DeleteSandbox)
+		pooled.awaitMetric(ctx, "paddock_standby_runtimes", size) // nothing is timed during a refill
+		time.Sleep(time.Second)                                   // nor while the kernel frees the networks
+		return took[0] / time.Duration(count)
 	}
-	r.ratio("sandbox.clone_vs_cold", perClone, cold, "wall time per clone in a fork of 20, snapshot included, over a cold create; bound 0.5")
+	fork(pooled, 1) // starts the pool
+	var cold, sustained, filled, single samples
+	for range bare.fewRounds() {
+		for range 3 {
+			bench.Check(bare.api.DeleteSandbox(ctx, bare.create(ctx, plain, &cold).SandboxID))
+		}
+		sustained, filled, single = append(sustained, fork(bare, size)), append(filled, fork(pooled, size)), append(single, fork(pooled, 1))
+	}
+	if failed := pooled.metric(ctx, `paddock_sandbox_starts_total{how="warm_failed"}`); failed != "" {
+		bench.Check(fmt.Errorf("%s claims failed:\n%s", failed, pooled.logTail()))
+	}
+	bare.ratio("sandbox.clone_vs_cold", filled, cold, fmt.Sprintf("wall time per clone in a fork of %d, snapshot included, with the pool filled, over a cold create; bound 0.5", size))
+	bare.ratio("sandbox.clone_vs_cold_sustained", sustained, cold, "the same without a pool, so that the fork creates every runtime")
+	bare.median("sandbox.clone_single_ms", single, "a fork of one, snapshot included, with the pool filled")
 }
 
 // holdGiB leaves a process with 1 GiB of random bytes in its memory, blocked on a pipe.

@@ -51,6 +51,7 @@ func countKind(found, begins []string) (n int) {
 type churn struct {
 	*rig
 	idleRules    []string // the lines of the nft table before the first sandbox
+	snapshot     string   // with memory, if the driver has that
 	done, failed atomic.Int64
 	kills        int
 }
@@ -91,6 +92,9 @@ func (c *churn) calibrate(ctx context.Context) {
 		if countKind(found, k.begins) == 0 {
 			bench.Check(fmt.Errorf("the count is blind: a live sandbox shows no %s", k.name))
 		}
+	}
+	if c.driver == "runsc" {
+		c.snapshot = bench.Must(c.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
 	}
 	bench.Check(c.api.DeleteSandbox(ctx, id))
 }
@@ -142,12 +146,20 @@ func (c *churn) cycle(ctx context.Context) bool {
 		c.failed.Add(1)
 		return false
 	}
+	if c.snapshot != "" && rand.N(8) == 0 { // keeps standby runtimes in use
+		if restored, err := c.api.CreateSandbox(ctx, client.SandboxCreateRequest{SnapshotID: c.snapshot}); err == nil {
+			_ = c.api.DeleteSandbox(ctx, restored.SandboxID) // as below
+		}
+	}
 	_ = c.api.DeleteSandbox(ctx, box.SandboxID) // a delete that is lost shows as a leak
 	return true
 }
 
 // leaks counts twice: under the running cubelet, whose stop would sweep leaks away, and after that stop.
 func (c *churn) leaks(ctx context.Context) (found []string, err error) {
+	if c.snapshot != "" {
+		bench.Check(c.api.DeleteSnapshot(ctx, c.snapshot))
+	}
 	deleted := false
 	_ = poll(ctx, 500*time.Millisecond, func() bool { // what is there when the time is over has leaked
 		deleted = deleted || c.api.DeleteTemplate(ctx, template) == nil // empties the warm pool

@@ -30,6 +30,8 @@ type options struct {
 	warmCreates int
 	egress      bool
 	clones      int
+	forkSize    int
+	filesMiB    int
 	densityMiB  int
 	cycles      int
 	killEvery   int
@@ -51,7 +53,12 @@ var families = []family{
 	{"first", true, onUp(measureFirstCommand, pool(1)...)},
 	{"containerd", true, measureContainerd},
 	{"work", true, onUp(measureWork)},
-	{"fork", true, onUp(measureFork)},
+	{"fork", true, measureFork},
+	{"share", true, onUp(measureShare)},
+	{"files", true, onUp(measureRestoreFiles)},
+	{"project", true, onUp(measureProject, "PADDOCK_WARM_MAX_PER_TEMPLATE=4")},
+	{"clonework", true, onUp(measureCloneWork)},
+	{"interpreter", true, onUp(measureInterpreter)},
 	{"resume", true, onUp(measureResume)},
 	{"growth", true, onUp(measureGrowth)},
 	{"restore", true, onUp(measureRestore, "PADDOCK_CHECKPOINT_TEMPLATES=cached")},
@@ -71,15 +78,17 @@ func run(ctx context.Context) error {
 	only := flag.String("only", "", "families, with commas: "+familyNames()+" (default all)")
 	levels := flag.String("concurrent", "1,10,50", "warm: creates at once")
 	flag.StringVar(&o.bin, "bin", cmp.Or(os.Getenv("PADDOCK_BIN"), "bin"), "directory of the paddock, paddock-guest and runsc to measure; also PADDOCK_BIN")
-	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
-	flag.StringVar(&o.work, "work", "", "work: kinds of work, with commas (default all)")
+	flag.StringVar(&o.peers, "peers", ".tools/peers", "first, containerd, work, project: directory of stock runsc and containerd, which `scripts/setup.sh bench` fills")
+	flag.StringVar(&o.work, "work", "", "work, clonework: kinds of work, with commas (default all)")
 	flag.IntVar(&o.growthFrom, "growth-from", 10, "growth: the smaller count of sandboxes; the larger is ten times that")
 	flag.StringVar(&o.released, "released", ".tools/released-0c01bd3c", "released: directory of the last release's programs, which scripts/released.sh builds")
 	flag.StringVar(&o.driver, "driver", "runsc", "runtime driver; many families need runsc")
-	flag.IntVar(&o.rounds, "n", 11, "rounds; work, fork, resume and growth make at most 5")
+	flag.IntVar(&o.rounds, "n", 11, "rounds; families whose rounds take seconds make at most 5")
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
+	flag.IntVar(&o.forkSize, "fork-size", 20, "fork: clones in one call")
+	flag.IntVar(&o.filesMiB, "files-mib", 1024, "files: size of the files in the snapshot")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
 	flag.IntVar(&o.cycles, "cycles", 5000, "leaks: create/kill cycles")
 	flag.IntVar(&o.killEvery, "kill-every", 50, "leaks: mean number of cycles between two kill -9 of the cubelet")
@@ -92,7 +101,7 @@ func run(ctx context.Context) error {
 		}
 		o.levels = append(o.levels, n)
 	}
-	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
+	if min(o.rounds, o.growthFrom, o.warmCreates, o.clones, o.forkSize, o.filesMiB, o.densityMiB, o.cycles, o.killEvery, slices.Min(o.levels)) < 1 {
 		return errors.New("every count and size must be at least 1")
 	}
 	chosen := bench.Must(choose(*only, o.driver))

@@ -150,11 +150,20 @@ func (r *rig) await(ctx context.Context, what string, ok func() bool) {
 
 // awaitWarm waits until n warm sandboxes are ready.
 func (r *rig) awaitWarm(ctx context.Context, n int) {
-	line := fmt.Sprint("paddock_warm_ready_sandboxes ", n)
-	r.await(ctx, line, func() bool {
-		var page strings.Builder
-		return get(ctx, "http://"+r.master+roleapi.PathMetrics, "", &page) == nil && strings.Contains(page.String(), "\n"+line+"\n")
-	})
+	r.awaitMetric(ctx, "paddock_warm_ready_sandboxes", n)
+}
+
+func (r *rig) awaitMetric(ctx context.Context, series string, n int) {
+	r.await(ctx, fmt.Sprint(series, " ", n), func() bool { return r.metric(ctx, series) == fmt.Sprint(n) })
+}
+
+// metric returns the value of a series of `paddock up`, or "" if it has none.
+func (r *rig) metric(ctx context.Context, series string) string {
+	var page strings.Builder
+	bench.Check(get(ctx, "http://"+r.master+roleapi.PathMetrics, "", &page))
+	_, rest, _ := strings.Cut(page.String(), "\n"+series+" ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
 }
 
 // awaitPool waits for a warm sandbox, if the pool is on.

@@ -3,22 +3,19 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/opencontainers/runtime-spec/specs-go"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"github.com/paddock-dev/paddock/bench"
 	"github.com/paddock-dev/paddock/client"
-	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/test/ociimage"
 )
 
@@ -75,30 +72,43 @@ func onHost(name string, prefix ...string) place {
 	}}
 }
 
-// measureWork runs every job in turn in a chroot, in a sandbox with the default limits, and under runc and stock runsc
-// with their defaults and no limits.
-func measureWork(ctx context.Context, r *rig) {
-	chosen := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return r.work != "" && !slices.Contains(strings.Split(r.work, ","), j.name) })
-	if len(chosen) == 0 {
-		bench.Check(fmt.Errorf("-work: no kind of work is called %q", r.work))
-	}
-	files := ociimage.File(bench.Script(ctx, "scripts/image.sh", workPackages))
-	root, image := filepath.Join(r.dir, "root"), r.image+"-work"
-	unpack(ctx, files, root)
-	push(ctx, image, files)
-	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "work", WritableLayerSize: "1Gi"})
-	id := r.add(ctx, client.SandboxCreateRequest{TemplateID: "work"})
-	ours := place{"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
+func (r *rig) inSandbox(id string) place {
+	return place{"paddock", func(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
 		exit, err := r.api.Exec(ctx, client.ExecRequest{SandboxID: id, Command: args}, stdout, stderr)
 		if err == nil && exit.Code != 0 {
 			err = fmt.Errorf("exit status %d", exit.Code)
 		}
 		return err
 	}}
+}
+
+// chosenJobs returns those of all that -work names.
+func (o options) chosenJobs(all []job) []job {
+	chosen := slices.DeleteFunc(slices.Clone(all), func(j job) bool { return o.work != "" && !slices.Contains(strings.Split(o.work, ","), j.name) })
+	if len(chosen) == 0 {
+		bench.Check(fmt.Errorf("-work: no kind of work is called %q", o.work))
+	}
+	return chosen
+}
+
+// makeWorkTemplate builds the template "work", and returns its files.
+func (r *rig) makeWorkTemplate(ctx context.Context) tarball.Opener {
+	files, image := ociimage.File(bench.Script(ctx, "scripts/image.sh", workPackages)), r.image+"-work"
+	push(ctx, image, files)
+	r.buildTemplate(ctx, client.FromImageRequest{SourceImageRef: image, Alias: "work", WritableLayerSize: "1Gi"})
+	return files
+}
+
+// measureWork runs every job in turn in a chroot, in a sandbox with the default limits, and under runc and stock runsc
+// with their defaults and no limits.
+func measureWork(ctx context.Context, r *rig) {
+	chosen, root := r.chosenJobs(jobs), filepath.Join(r.dir, "root")
+	unpack(ctx, r.makeWorkTemplate(ctx), root)
+	ours := r.inSandbox(r.add(ctx, client.SandboxCreateRequest{TemplateID: "work"}))
 	// The containers must end before the rig, which holds their files.
 	bench.Check(bench.Try("compare", func() {
-		runc := r.container(ctx, root, []string{"runc"})
-		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"})
+		runc := r.container(ctx, root, []string{"runc"}, "/bin/sleep", "infinity").place()
+		runsc := r.container(ctx, root, []string{r.stockRunsc(), "--network=none", "--ignore-cgroups"}, "/bin/sleep", "infinity").place()
 		r.compare(ctx, chosen, []place{onHost("chroot", "chroot", root), ours, runc, runsc})
 	}))
 }
@@ -139,33 +149,4 @@ func (r *rig) compare(ctx context.Context, chosen []job, places []place) {
 	for i := 2; i < len(places); i++ {
 		r.report("sandbox.work_peer_vs_native."+places[i].name, mean(i), "x", r.fewRounds(), "the same for a peer")
 	}
-}
-
-// container starts an idle container on root under an OCI runtime. The current bench.Try removes it.
-func (r *rig) container(ctx context.Context, root string, runtime []string) place {
-	name, id := filepath.Base(runtime[0]), fmt.Sprintf("paddock-bench-%d", os.Getpid())
-	dir := filepath.Join(r.dir, "work-"+name)
-	runtime = append(slices.Clone(runtime), "--root", filepath.Join(dir, "state"))
-	bench.Cleanup(func() error {
-		return command(context.WithoutCancel(ctx), runtime[0], append(runtime[1:], "delete", "-force", id)...)
-	})
-	may := sandbox.DefaultCapabilities()
-	spec := bench.Must(json.Marshal(specs.Spec{
-		Version: "1.0.2", Root: &specs.Root{Path: root},
-		Process: &specs.Process{
-			Args: []string{"/bin/sleep", "infinity"}, Cwd: "/", Env: []string{"PATH=/usr/bin:/bin"},
-			Capabilities: &specs.LinuxCapabilities{Bounding: may, Effective: may, Permitted: may},
-		},
-		Mounts: []specs.Mount{{Destination: "/proc", Type: "proc", Source: "proc"}, {Destination: "/dev", Type: "tmpfs", Source: "tmpfs"}},
-		Linux: &specs.Linux{CgroupsPath: "/" + id + "-" + name, Namespaces: []specs.LinuxNamespace{
-			{Type: specs.PIDNamespace}, {Type: specs.MountNamespace}, {Type: specs.NetworkNamespace},
-		}},
-	}))
-	bench.Check(os.MkdirAll(dir, 0o700))
-	bench.Check(os.WriteFile(filepath.Join(dir, "config.json"), spec, 0o600))
-	// The container inherits the output, so a pipe would never close.
-	if err := exec.CommandContext(ctx, runtime[0], append(runtime[1:], "run", "-detach", "-bundle", dir, id)...).Run(); err != nil {
-		bench.Check(fmt.Errorf("%s run: %w", name, err))
-	}
-	return onHost(name, slices.Concat(runtime, []string{"exec", id})...)
 }

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client"
+)
+
+const interpreter = "code-interpreter-v1"
+
+// measureInterpreter builds the starter template, and times a create and a first cell with and without its checkpoint.
+func measureInterpreter(ctx context.Context, r *rig) {
+	mirror := httptest.NewServer(http.FileServer(http.Dir(bench.Script(ctx, "scripts/debian-mirror.sh"))))
+	defer mirror.Close()
+	build := exec.CommandContext(ctx, filepath.Join(r.bin, "paddock"), "tpl", "starter", interpreter, "--mirror", mirror.URL, "--security-mirror", "none")
+	build.Env = r.env
+	if out, err := build.CombinedOutput(); err != nil {
+		bench.Check(fmt.Errorf("paddock tpl starter: %w: %s", err, out))
+	}
+	usual := client.SandboxCreateRequest{TemplateID: interpreter, Secure: new(false)}
+	cold := usual
+	cold.Envs = map[string]string{"PADDOCK_CHECKPOINT": ""}
+	r.await(ctx, "a create from the checkpoint", func() bool { return r.firstCell(ctx, usual, new(samples)) })
+	bench.Settle(r.dir)
+	var took [2]samples
+	for range r.fewRounds() {
+		for i, q := range []client.SandboxCreateRequest{usual, cold} {
+			if restored := r.firstCell(ctx, q, &took[i]); restored != (i == 0) {
+				bench.Check(fmt.Errorf("a create with the variables %v: restored: %t", q.Envs, restored))
+			}
+		}
+	}
+	r.ratio("sandbox.interpreter_vs_cold", took[0], took[1], "create to the result of the first Python cell, over the same from a cold start; bound 0.25")
+}
+
+// firstCell times a create and the request that an SDK's runCode sends. It reports whether the sandbox was restored.
+func (r *rig) firstCell(ctx context.Context, q client.SandboxCreateRequest, into *samples) (restored bool) {
+	const restores = `paddock_sandbox_starts_total{how="restored"}`
+	var id string
+	before := r.metric(ctx, restores)
+	into.take(func() {
+		id = r.add(ctx, q)
+		r.await(ctx, "the interpreter's port", func() bool { return r.runCode(ctx, id) })
+	})
+	bench.Check(r.api.DeleteSandbox(ctx, id))
+	return r.metric(ctx, restores) != before
+}
+
+// runCode checks the result of a cell. It returns false if the server does not listen yet.
+func (r *rig) runCode(ctx context.Context, id string) bool {
+	q := bench.Must(http.NewRequestWithContext(ctx, http.MethodPost, "http://"+r.proxy+"/execute", strings.NewReader(`{"code": "111111 * 111111"}`)))
+	q.Host = "49999-" + id + ".localhost"
+	q.Header.Set("Content-Type", "application/json")
+	resp, err := web.Do(q)
+	bench.Check(err)
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusBadGateway {
+		return false
+	}
+	if events := bench.Must(io.ReadAll(resp.Body)); !strings.Contains(string(events), "12345654321") {
+		bench.Check(fmt.Errorf("the cell in sandbox %s: %s: %s", id, resp.Status, events))
+	}
+	return true
+}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client"
+)
+
+const (
+	sharedBytes  = 256 << 20
+	sharedClones = 10
+	// holdString leaves a process with a string of sharedBytes. Once /go exists, it scans all of it.
+	holdString = `awk 'BEGIN {
+	s = "0123456789abcdef"; for (i = 0; i < 24; i++) s = s s
+	system("touch /full; until [ -e /go ]; do sleep 1; done")
+	system("echo " length(s) " >/length; sleep 100000")
+}' </dev/null >/dev/null 2>&1 &
+until [ -e /full ]; do kill -0 $! || exit; sleep 0.1; done`
+	readString = `touch /go; until [ -s /length ]; do pidof awk || exit; sleep 0.2; done; [ "$(cat /length)" = "$0" ]`
+)
+
+func measureShare(ctx context.Context, r *rig) {
+	model := r.marked(ctx, sized("1", "1Gi"))
+	bench.Check(r.exec(ctx, model, "/bin/sh", "-c", holdString))
+	clones := r.fork(ctx, model, sharedClones, new(samples))
+	idle := proportionalBytes(clones)
+	each(ctx, clones, func(ctx context.Context, id string) error {
+		return r.exec(ctx, id, "/bin/sh", "-c", readString, fmt.Sprint(sharedBytes))
+	})
+	read := proportionalBytes(clones)
+	if read < sharedBytes {
+		bench.Check(fmt.Errorf("the clones map only %d MiB, less than one copy of what they have read", read>>20))
+	}
+	r.report("sandbox.clone_memory_share", float64(read)/(sharedClones*sharedBytes), "x", sharedClones, fmt.Sprintf(
+		"PSS of ten clones that have read 256 MiB, over ten copies: %d MiB, %d before reading; their cgroups are charged %d; bound 0.25",
+		read>>20, idle>>20, bench.Must(r.memory(ctx, clones...))>>20))
+}
+
+// proportionalBytes returns the PSS of all host processes of sandboxes that did not come from a pool.
+// Unlike a cgroup's charge, it includes shared pages that another cgroup has loaded.
+func proportionalBytes(ids []string) (sum int64) {
+	var counted []int
+	for _, dir := range bench.Must(filepath.Glob("/proc/[0-9]*")) {
+		groups, _ := os.ReadFile(filepath.Join(dir, "cgroup")) // the process may have ended
+		if !slices.ContainsFunc(ids, func(id string) bool { return strings.Contains(string(groups), "/"+id) }) {
+			continue
+		}
+		var pid int
+		bench.Must(fmt.Sscan(filepath.Base(dir), &pid))
+		if slices.ContainsFunc(counted, func(other int) bool { return sameAddressSpace(pid, other) }) {
+			continue
+		}
+		counted = append(counted, pid)
+		rollup, _ := os.ReadFile(filepath.Join(dir, "smaps_rollup")) // likewise
+		if _, rest, ok := strings.Cut(string(rollup), "\nPss:"); ok {
+			var kib int64
+			bench.Must(fmt.Sscan(rest, &kib))
+			sum += kib << 10
+		}
+	}
+	return sum
+}
+
+// sameAddressSpace is true for the processes that gVisor uses as threads of one stub. Each reports the
+// PSS of them all.
+func sameAddressSpace(a, b int) bool {
+	const kcmpVM = 1
+	order, _, errno := unix.Syscall(unix.SYS_KCMP, uintptr(a), uintptr(b), kcmpVM)
+	if errno != 0 && errno != unix.ESRCH {
+		bench.Check(fmt.Errorf("kcmp: %w", errno))
+	}
+	return errno == 0 && order == 0
+}
+
+// writeFiles writes $0 files of 1 MiB.
+const writeFiles = `set -e; mkdir /files; cd /files; head -c 1048576 /dev/urandom >1; for i in $(seq 2 "$0"); do cp 1 $i; done`
+
+func measureRestoreFiles(ctx context.Context, r *rig) {
+	q, count := plain, fmt.Sprint(r.filesMiB)
+	q.WritableLayerSize = fmt.Sprintf("%dMi", r.filesMiB+64)
+	parents := [2]string{r.add(ctx, q), r.add(ctx, q)} // with files, and empty
+	bench.Check(r.exec(ctx, parents[0], "/bin/sh", "-c", writeFiles, count))
+	var from [2]client.SandboxCreateRequest
+	for i, id := range parents {
+		from[i].SnapshotID = bench.Must(r.api.CreateSnapshot(ctx, client.SnapshotRequest{SandboxID: id})).SnapshotID
+		bench.Check(r.api.DeleteSandbox(ctx, id))
+	}
+	var cpu [2]samples
+	for range r.fewRounds() {
+		for i := range from {
+			before := r.serverCPU()
+			id := r.add(ctx, from[i])
+			server := r.serverCPU() - before
+			bench.Check(r.answers(ctx, id))
+			cpu[i] = append(cpu[i], server+r.settledCPU(ctx, id))
+			if i == 0 {
+				bench.Check(r.exec(ctx, id, "/bin/busybox", "cmp", "/files/1", "/files/"+count))
+			}
+			bench.Check(r.api.DeleteSandbox(ctx, id))
+		}
+	}
+	r.ratio("sandbox.restore_files_vs_empty", cpu[0], cpu[1], fmt.Sprintf(
+		"CPU time of server and sandbox for a create from a snapshot, until it is idle, with %s files of 1 MiB (%s) over none; bound 2", count, bench.Range(cpu[0])))
+}
+
+// serverCPU returns the CPU time that `paddock up` has used, without that of its children.
+func (r *rig) serverCPU() time.Duration {
+	var used unix.Timespec
+	clock := ^r.roles["up"].Process.Pid<<3 | 2 // as from clock_getcpuclockid(3)
+	bench.Check(unix.ClockGettime(int32(clock), &used))
+	return time.Duration(used.Nano())
+}
+
+// settledCPU returns the CPU time that a sandbox had used when it fell idle, and so includes any loading in the background.
+func (r *rig) settledCPU(ctx context.Context, id string) (used time.Duration) {
+	bench.Check(poll(ctx, time.Second, func() bool {
+		now := time.Duration(bench.Must(r.api.GetSandboxUsage(ctx, id))[0].CPUMicros) * time.Microsecond
+		if used > 0 && now-used < 10*time.Millisecond {
+			return true
+		}
+		used = now
+		return false
+	}))
+	return used
+}
