@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import json
+import time
 import unittest
 
 from e2b import NotFoundException, SandboxException
@@ -13,9 +14,24 @@ PATIENT = {"timeout": 1800, "request_timeout": 600}
 
 def setUpModule():
     global sandbox
-    sandbox = Sandbox.create(envs={"FROM_CREATE": "created"}, **PATIENT)
+    sandbox = restored(envs={"FROM_CREATE": "created"})
     unittest.addModuleCleanup(sandbox.kill)
-    await_server()  # the template of unpack.py has no health check
+
+
+def is_restored(box):
+    first_environment = box.run_code("print(open('/proc/self/environ').read())", **PATIENT).logs.stdout
+    return f"HOSTNAME={box.sandbox_id}" not in "".join(first_environment)
+
+
+def restored(**options):
+    """Creates sandboxes until the host has its checkpoint."""
+    for _ in range(30):
+        box = Sandbox.create(**PATIENT | options)
+        if is_restored(box):
+            return box
+        box.kill(request_timeout=600)
+        time.sleep(2)
+    raise AssertionError("no sandbox started from a checkpoint")
 
 
 def attempt(code, **options):
@@ -88,6 +104,56 @@ class Calls(unittest.TestCase):
         }.items():
             self.assertEqual([is_png(r) for r in run(code).results], [True] * count, code)
         self.assertEqual(attempt("image.save('/missing/a.png')").error.name, "FileNotFoundError")
+
+
+class Copies(unittest.TestCase):
+    SECRETS = """import ipykernel, multiprocessing, random, ssl, tempfile
+session = get_ipython().kernel.session
+print(random.random(), ssl.RAND_bytes(16).hex(), tempfile.mktemp(), multiprocessing.current_process().authkey.hex())
+print(session.key.decode(), session.session, ipykernel.get_connection_info(unpack=True)["key"])"""
+
+    def create(self, *template, **options):
+        box = Sandbox.create(*template, **PATIENT | options)
+        self.addCleanup(box.kill, request_timeout=600)
+        return box
+
+    def words(self, box, code, **options):
+        execution = box.run_code(code, **PATIENT | options)
+        self.assertIsNone(execution.error)
+        return "".join(execution.logs.stdout).split()
+
+    def test_sandboxes_of_one_checkpoint_have_their_own_secrets(self):
+        seen, hashes = [], set()
+        for options in ({"metadata": {"a": "b"}}, {"envs": {"OWN": "1"}, "allow_internet_access": False}):
+            box = self.create(**options)
+            key = json.loads(box.commands.run("cat /tmp/kernels-*/*/connection.json", **PATIENT).stdout)["key"]
+            seen.append({*self.words(box, self.SECRETS), *(c.id for c in box.list_code_contexts())})
+            self.assertIn(key, seen[-1], "the key was not renewed during the create")
+            hashes.update(self.words(box, "print(hash('text'))"))
+            variables = self.words(box, "import os; print(*map(os.getenv, ['HOSTNAME', 'OWN', 'FROM_CREATE']))")
+            self.assertEqual(variables, [box.sandbox_id, "1" if "envs" in options else "None", "None"])
+            box.kill(request_timeout=600)
+        self.assertEqual(seen[0] & seen[1], set())
+        self.assertEqual(len(hashes), 1, "the kernels are not copies of one")
+
+    def test_variable_that_python_reads_at_its_start(self):
+        self.assertIn("/mine", self.words(self.create(envs={"PYTHONPATH": "/mine"}), "import sys; print(*sys.path)"))
+
+    def test_variables_outlast_a_shell(self):
+        attempt("exit", language="bash")
+        self.assertEqual(self.words(sandbox, "echo $FROM_CREATE", language="bash"), ["created"])
+
+    def test_copy_of_a_used_kernel_keeps_its_seed_and_context(self):
+        box = self.create()
+        context = box.list_code_contexts()[0]
+        self.words(box, "import random, ssl; random.seed(1); ssl.RAND_bytes(1)")
+        snapshot = box.create_snapshot(request_timeout=600).snapshot_id
+        self.addCleanup(Sandbox.delete_snapshot, snapshot, request_timeout=600)
+        code = "print(random.random(), ssl.RAND_bytes(16).hex())"
+        original = self.words(box, code)
+        box.kill(request_timeout=600)
+        copy = self.words(self.create(snapshot), code, context=context)
+        self.assertEqual([a == b for a, b in zip(original, copy, strict=True)], [True, False])
 
 
 class Charts(unittest.TestCase):

@@ -44,7 +44,7 @@ tar --numeric-owner -cf ../root.tar *
 subprocess.run(["bash", "-ec", configure], cwd=root, check=True)
 shutil.rmtree(root)
 
-command = re.search(r"^CMD .*/opt/interpreter/.*", (STARTER / "Dockerfile").read_text(), re.MULTILINE)[0]
+command = re.search(r"^ENV PADDOCK_CHECKPOINT=(?s:.*?)^CMD .*", (STARTER / "Dockerfile").read_text(), re.MULTILINE)[0]
 (context / "Dockerfile").write_text(f"""FROM scratch
 ADD root.tar /
 ENV PATH=/usr/bin LANG=C.UTF-8 PYTHONPYCACHEPREFIX=/tmp/pycache

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -49,6 +48,8 @@ type plan struct {
 	rejected    *placement.Choice // the decision that found no host
 	queue       string            // for fair admission; see queueOf
 
+	addedEnvs []string // names in envs that the template lacks
+
 	ownWritable int64 // of a build's sandbox; 0 means the template's
 
 	from sandbox.Snapshot // zero unless created from a snapshot
@@ -87,6 +88,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 		WorkingDir: p.workingDir, User: p.user, PreferredUser: p.preferredUser, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: spec.ProbeProto(p.probe),
 		Privileges: p.privileges, Mounts: p.mounts, Volumes: p.volumeMounts, ShmBytes: p.shmBytes, Record: spec.SandboxRecord(p.row).Encode(),
 		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Lifecycle.AccessToken, Generation: int64(p.row.Lifecycle.Generation), NetworkRevision: p.row.Lifecycle.Revision,
+		Tenant: cmp.Or(p.owner, "operator"), CheckpointTerms: p.checkpointTerms(),
 		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
 	}
 }
@@ -213,22 +215,19 @@ func (p *plan) merge() error {
 	}
 	// Start from scratch, because the transaction may be retried.
 	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, image.WorkingDir, image.User
-	p.driver = cmp.Or(p.req.Driver, t.Driver)
+	p.driver, p.addedEnvs = cmp.Or(p.req.Driver, t.Driver), nil
 	run := program{image.Entrypoint, image.Cmd}
 	for _, kv := range image.Env {
 		if k, v, ok := strings.Cut(kv, "="); ok && k != "" {
 			p.envs[k] = v
 		}
 	}
-	add := func(list []client.KeyValue) {
-		for _, e := range list {
-			p.envs[e.Key] = e.Value
-		}
-	}
 	if o := t.Overrides; o != nil {
 		run = run.with(o.Command, o.Args)
 		p.workingDir = cmp.Or(o.WorkingDir, p.workingDir)
-		add(o.Envs)
+		for _, e := range o.Envs {
+			p.envs[e.Key] = e.Value
+		}
 		p.probe = spec.Probe(o.Probe)
 	}
 	var requested *client.ResourceSpec
@@ -248,12 +247,16 @@ func (p *plan) merge() error {
 	}
 	for _, c := range p.req.Containers {
 		requested, run, p.workingDir = c.Resources, run.with(c.Command, c.Args), cmp.Or(c.WorkingDir, p.workingDir)
-		add(c.Envs)
+		for _, e := range c.Envs {
+			p.setRequestEnv(e.Key, e.Value)
+		}
 	}
 	if p.command = run.args; len(run.entrypoint) > 0 {
 		p.command = slices.Concat(run.entrypoint, run.args)
 	}
-	maps.Copy(p.envs, p.req.Envs)
+	for name, value := range p.req.Envs {
+		p.setRequestEnv(name, value)
+	}
 	p.annotations = p.req.Annotations
 	if t.Overrides != nil {
 		p.annotations = spec.MergeAnnotations(p.req.Annotations, t.Overrides.Annotations)

@@ -45,6 +45,7 @@ func (svc *Service) PlanTrial(j template.Job, a template.Artifact) (spec.Trial, 
 	if err := p.merge(); err != nil {
 		return spec.Trial{}, err
 	}
+	p.owner = j.Tenant // so that a startup checkpoint is ready for its first create
 	p.row.ID = sandbox.ID(id.New(sandbox.ValidationPrefix)[:len(p.row.ID)])
 	return spec.Trial{ID: p.row.ID, Probe: p.probe, Run: func(ctx context.Context, f host.Record) error { return svc.runTrial(ctx, p, f) }}, nil
 }

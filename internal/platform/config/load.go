@@ -110,7 +110,7 @@ func Default() Config {
 			HeartbeatInterval: 2 * time.Second,
 			MicroVM:           MicroVM{Accel: "auto", QEMU: "qemu-system-x86_64"},
 			StartTimeout:      30 * time.Second,
-			Warm:              Warm{MaxPerTemplate: 4, MinPerTemplate: 1, MaxTotal: 16, MemoryMiB: 8192},
+			Warm:              Warm{AutoCheckpoints: true, MaxPerTemplate: 4, MinPerTemplate: 1, MaxTotal: 16, MemoryMiB: 8192},
 			OnStop:            "keep",
 		},
 	}

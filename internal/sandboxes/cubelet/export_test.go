@@ -126,5 +126,13 @@ func (c *Cubelet) KernelPID(id string) int {
 	return c.sandboxes[id].status.Kernel.PID
 }
 
+// FromCheckpoint reports whether a sandbox started from a checkpoint.
+func (c *Cubelet) FromCheckpoint(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	source := c.sandboxes[id].source
+	return source != nil && source.Cached
+}
+
 // StartCheckpoints returns the number of checkpoints available to creates.
 func (c *Cubelet) StartCheckpoints() int { return int(c.startCheckpoints()) }

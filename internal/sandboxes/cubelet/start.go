@@ -241,7 +241,7 @@ func (c *Cubelet) activate(ctx context.Context, s *Instance) error {
 	if err := point(ctx, "cubelet.create.init"); err != nil {
 		return err
 	}
-	if s.spec.Probe != nil && !s.source.WithMemory() {
+	if s.needsProbe() {
 		if err := c.timed(s, "probe", func() error { return c.awaitReadyOrOOM(ctx, s) }); err != nil {
 			return err
 		}
@@ -289,8 +289,10 @@ func (c *Cubelet) startCommand(ctx context.Context, s *Instance) error {
 // awaitReady runs the start command and waits until the readiness probe passes. It collects the
 // command's output for the error message.
 func (c *Cubelet) awaitReady(ctx context.Context, s *Instance) error {
-	monitor := &guestclient.Monitor{}
-	if len(s.spec.Command) > 0 {
+	monitor, probe := &guestclient.Monitor{}, *s.spec.Probe
+	if s.source.WithMemory() { // the command is running
+		probe.InitialDelay, probe.Successes = 0, 1
+	} else if len(s.spec.Command) > 0 {
 		listening, stop := context.WithCancel(ctx)
 		events, err := s.guest.Launch(listening, s.spec.Command)
 		if err != nil {
@@ -300,7 +302,7 @@ func (c *Cubelet) awaitReady(ctx context.Context, s *Instance) error {
 		defer monitor.Follow(events, stop)()
 	}
 	return s.whileAlive(ctx, func(alive context.Context) error {
-		result := readiness.Run(alive, s.spec.Probe, func(ctx context.Context) error {
+		result := readiness.Run(alive, &probe, func(ctx context.Context) error {
 			return readiness.Check(ctx, s.spec.Probe, s.status.Network.IP, s.guest)
 		})
 		switch {

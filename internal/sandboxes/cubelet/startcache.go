@@ -48,7 +48,7 @@ func (c *Cubelet) beginCheckpointLocked(like journal.Entry) {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		finishLocked(err)
+		finishLocked(errors.Join(err, ctx.Err()))
 		close(w.started)
 		c.terminateLocked(w, "the start checkpoint has finished", nil)
 	})
@@ -69,6 +69,12 @@ func (c *Cubelet) checkpointStart(ctx context.Context, w *Instance, path string)
 		return err
 	}
 	return c.checkSpare(w, 0)
+}
+
+// needsProbe reports whether the start of s waits for its probe. Restored programs are ready, except
+// that one from a declared checkpoint must renew its secrets.
+func (s *Instance) needsProbe() bool {
+	return s.spec.Probe != nil && (!s.source.WithMemory() || s.source.Cached && s.spec.Terms != nil)
 }
 
 // restoreFailed reports whether the create of s failed on a cached checkpoint and should be retried

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/guestclient"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime/runtimetest"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
 
 // masterWithTemplate returns a master that resolves "box" to the template used by request.
@@ -100,6 +101,34 @@ func TestSlowStartIsRestoredFromCheckpoint(t *testing.T) {
 		left, err := os.ReadDir(f.path("starts"))
 		return err == nil && len(left) == 0
 	})
+}
+
+func TestDeclaredCheckpointStaysWithinItsTenant(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.open().withImage()
+	restored := func(tenant, late string) bool {
+		t.Helper()
+		r := request()
+		r.Command, r.Probe = []string{"/bin/probe", "serve", ":7000"}, tcp(newProbe(time.Minute), 7000)
+		r.Tenant, r.Envs["LATE"], r.CheckpointTerms = tenant, late, &hostpb.CheckpointTerms{LateEnvs: []string{"LATE"}}
+		s := f.create(r)
+		defer f.delete(s.GetSandboxId())
+		if env := f.exec(s.GetSandboxId(), "probe", "env").out; !strings.Contains(env, "LATE="+late) || s.GetStepUs()["probe"] == 0 {
+			t.Errorf("steps %v, environment: %s", s.GetStepUs(), env)
+		}
+		return f.cube.FromCheckpoint(s.GetSandboxId())
+	}
+	for i, tenant := range []string{"a", "b"} {
+		if restored(tenant, "first") {
+			t.Errorf("the first sandbox of tenant %s was restored", tenant)
+		}
+		runtimetest.Eventually(t, "a checkpoint", func() bool { return f.cube.StartCheckpoints() == i+1 })
+		if !restored(tenant, "second") {
+			t.Errorf("the second sandbox of tenant %s was not restored", tenant)
+		}
+	}
+	f.drainWarmPool()
 }
 
 func mustListen(t *testing.T, address string) {

@@ -676,9 +676,13 @@ type CreateSandboxRequest struct {
 	// If the image has this user, it replaces user for everything but the start command.
 	PreferredUser string `protobuf:"bytes,30,opt,name=preferred_user,json=preferredUser,proto3" json:"preferred_user,omitempty"`
 	// Opaque data that the host stores for GetRecord.
-	Record        []byte `protobuf:"bytes,40,opt,name=record,proto3" json:"record,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Record []byte `protobuf:"bytes,40,opt,name=record,proto3" json:"record,omitempty"`
+	// The owner; empty from an older master. Only its sandboxes share a startup checkpoint.
+	Tenant string `protobuf:"bytes,50,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Present if the template declares that its start command can be checkpointed.
+	CheckpointTerms *CheckpointTerms `protobuf:"bytes,51,opt,name=checkpoint_terms,json=checkpointTerms,proto3" json:"checkpoint_terms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CreateSandboxRequest) Reset() {
@@ -900,6 +904,67 @@ func (x *CreateSandboxRequest) GetRecord() []byte {
 	return nil
 }
 
+func (x *CreateSandboxRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *CreateSandboxRequest) GetCheckpointTerms() *CheckpointTerms {
+	if x != nil {
+		return x.CheckpointTerms
+	}
+	return nil
+}
+
+// CheckpointTerms describes a program that starts without a network, and that renews its
+// secrets in a restored sandbox before the probe passes there.
+type CheckpointTerms struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names in envs that the program does not need at its start.
+	LateEnvs      []string `protobuf:"bytes,1,rep,name=late_envs,json=lateEnvs,proto3" json:"late_envs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointTerms) Reset() {
+	*x = CheckpointTerms{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointTerms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointTerms) ProtoMessage() {}
+
+func (x *CheckpointTerms) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointTerms.ProtoReflect.Descriptor instead.
+func (*CheckpointTerms) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CheckpointTerms) GetLateEnvs() []string {
+	if x != nil {
+		return x.LateEnvs
+	}
+	return nil
+}
+
 type VolumeMount struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	VolumeId  string                 `protobuf:"bytes,1,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
@@ -913,7 +978,7 @@ type VolumeMount struct {
 
 func (x *VolumeMount) Reset() {
 	*x = VolumeMount{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[9]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +990,7 @@ func (x *VolumeMount) String() string {
 func (*VolumeMount) ProtoMessage() {}
 
 func (x *VolumeMount) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[9]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1003,7 @@ func (x *VolumeMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMount.ProtoReflect.Descriptor instead.
 func (*VolumeMount) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{9}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *VolumeMount) GetVolumeId() string {
@@ -978,7 +1043,7 @@ type DeleteVolumeRequest struct {
 
 func (x *DeleteVolumeRequest) Reset() {
 	*x = DeleteVolumeRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[10]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1055,7 @@ func (x *DeleteVolumeRequest) String() string {
 func (*DeleteVolumeRequest) ProtoMessage() {}
 
 func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[10]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1068,7 @@ func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{10}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteVolumeRequest) GetVolumeId() string {
@@ -1022,7 +1087,7 @@ type DeleteVolumeResponse struct {
 
 func (x *DeleteVolumeResponse) Reset() {
 	*x = DeleteVolumeResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[11]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1099,7 @@ func (x *DeleteVolumeResponse) String() string {
 func (*DeleteVolumeResponse) ProtoMessage() {}
 
 func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[11]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1112,7 @@ func (x *DeleteVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVolumeResponse.ProtoReflect.Descriptor instead.
 func (*DeleteVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{11}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteVolumeResponse) GetTruth() *HostTruth {
@@ -1071,7 +1136,7 @@ type Privileges struct {
 
 func (x *Privileges) Reset() {
 	*x = Privileges{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[12]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1148,7 @@ func (x *Privileges) String() string {
 func (*Privileges) ProtoMessage() {}
 
 func (x *Privileges) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[12]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1161,7 @@ func (x *Privileges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Privileges.ProtoReflect.Descriptor instead.
 func (*Privileges) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{12}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Privileges) GetCapabilities() []string {
@@ -1138,7 +1203,7 @@ type HostMount struct {
 
 func (x *HostMount) Reset() {
 	*x = HostMount{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[13]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1215,7 @@ func (x *HostMount) String() string {
 func (*HostMount) ProtoMessage() {}
 
 func (x *HostMount) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[13]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1228,7 @@ func (x *HostMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostMount.ProtoReflect.Descriptor instead.
 func (*HostMount) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{13}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HostMount) GetSource() string {
@@ -1205,7 +1270,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[14]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1282,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[14]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1295,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{14}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Egress) GetInternet() bool {
@@ -1279,7 +1344,7 @@ type Resolver struct {
 
 func (x *Resolver) Reset() {
 	*x = Resolver{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[15]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1356,7 @@ func (x *Resolver) String() string {
 func (*Resolver) ProtoMessage() {}
 
 func (x *Resolver) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[15]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1369,7 @@ func (x *Resolver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolver.ProtoReflect.Descriptor instead.
 func (*Resolver) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{15}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Resolver) GetServers() []string {
@@ -1353,7 +1418,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[16]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1430,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[16]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1443,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{16}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Probe) GetHandler() isProbe_Handler {
@@ -1493,7 +1558,7 @@ type HttpGetProbe struct {
 
 func (x *HttpGetProbe) Reset() {
 	*x = HttpGetProbe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[17]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1570,7 @@ func (x *HttpGetProbe) String() string {
 func (*HttpGetProbe) ProtoMessage() {}
 
 func (x *HttpGetProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[17]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1583,7 @@ func (x *HttpGetProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpGetProbe.ProtoReflect.Descriptor instead.
 func (*HttpGetProbe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{17}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HttpGetProbe) GetPort() int32 {
@@ -1559,7 +1624,7 @@ type HttpHeader struct {
 
 func (x *HttpHeader) Reset() {
 	*x = HttpHeader{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1636,7 @@ func (x *HttpHeader) String() string {
 func (*HttpHeader) ProtoMessage() {}
 
 func (x *HttpHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1649,7 @@ func (x *HttpHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpHeader.ProtoReflect.Descriptor instead.
 func (*HttpHeader) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{18}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HttpHeader) GetName() string {
@@ -1611,7 +1676,7 @@ type TcpSocketProbe struct {
 
 func (x *TcpSocketProbe) Reset() {
 	*x = TcpSocketProbe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1688,7 @@ func (x *TcpSocketProbe) String() string {
 func (*TcpSocketProbe) ProtoMessage() {}
 
 func (x *TcpSocketProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1701,7 @@ func (x *TcpSocketProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TcpSocketProbe.ProtoReflect.Descriptor instead.
 func (*TcpSocketProbe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{19}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TcpSocketProbe) GetPort() int32 {
@@ -1656,7 +1721,7 @@ type ExecProbe struct {
 
 func (x *ExecProbe) Reset() {
 	*x = ExecProbe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1733,7 @@ func (x *ExecProbe) String() string {
 func (*ExecProbe) ProtoMessage() {}
 
 func (x *ExecProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1746,7 @@ func (x *ExecProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecProbe.ProtoReflect.Descriptor instead.
 func (*ExecProbe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{20}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExecProbe) GetCommand() []string {
@@ -1702,7 +1767,7 @@ type CreateSandboxResponse struct {
 
 func (x *CreateSandboxResponse) Reset() {
 	*x = CreateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1779,7 @@ func (x *CreateSandboxResponse) String() string {
 func (*CreateSandboxResponse) ProtoMessage() {}
 
 func (x *CreateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1792,7 @@ func (x *CreateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*CreateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{21}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateSandboxResponse) GetSandbox() *Sandbox {
@@ -1763,7 +1828,7 @@ type HostTruth struct {
 
 func (x *HostTruth) Reset() {
 	*x = HostTruth{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1840,7 @@ func (x *HostTruth) String() string {
 func (*HostTruth) ProtoMessage() {}
 
 func (x *HostTruth) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1853,7 @@ func (x *HostTruth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTruth.ProtoReflect.Descriptor instead.
 func (*HostTruth) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{22}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HostTruth) GetRevision() int64 {
@@ -1838,7 +1903,7 @@ type DeleteSandboxRequest struct {
 
 func (x *DeleteSandboxRequest) Reset() {
 	*x = DeleteSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1850,7 +1915,7 @@ func (x *DeleteSandboxRequest) String() string {
 func (*DeleteSandboxRequest) ProtoMessage() {}
 
 func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1863,7 +1928,7 @@ func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{23}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteSandboxRequest) GetSandboxId() string {
@@ -1899,7 +1964,7 @@ type DeleteSandboxResponse struct {
 
 func (x *DeleteSandboxResponse) Reset() {
 	*x = DeleteSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +1976,7 @@ func (x *DeleteSandboxResponse) String() string {
 func (*DeleteSandboxResponse) ProtoMessage() {}
 
 func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +1989,7 @@ func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{24}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteSandboxResponse) GetExisted() bool {
@@ -1950,7 +2015,7 @@ type GetSandboxRequest struct {
 
 func (x *GetSandboxRequest) Reset() {
 	*x = GetSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2027,7 @@ func (x *GetSandboxRequest) String() string {
 func (*GetSandboxRequest) ProtoMessage() {}
 
 func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2040,7 @@ func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxRequest.ProtoReflect.Descriptor instead.
 func (*GetSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{25}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetSandboxRequest) GetSandboxId() string {
@@ -1994,7 +2059,7 @@ type GetSandboxResponse struct {
 
 func (x *GetSandboxResponse) Reset() {
 	*x = GetSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2071,7 @@ func (x *GetSandboxResponse) String() string {
 func (*GetSandboxResponse) ProtoMessage() {}
 
 func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2084,7 @@ func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxResponse.ProtoReflect.Descriptor instead.
 func (*GetSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{26}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetSandboxResponse) GetSandbox() *Sandbox {
@@ -2037,7 +2102,7 @@ type ListSandboxesRequest struct {
 
 func (x *ListSandboxesRequest) Reset() {
 	*x = ListSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2114,7 @@ func (x *ListSandboxesRequest) String() string {
 func (*ListSandboxesRequest) ProtoMessage() {}
 
 func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2127,7 @@ func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{27}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{28}
 }
 
 type ListSandboxesResponse struct {
@@ -2076,7 +2141,7 @@ type ListSandboxesResponse struct {
 
 func (x *ListSandboxesResponse) Reset() {
 	*x = ListSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2153,7 @@ func (x *ListSandboxesResponse) String() string {
 func (*ListSandboxesResponse) ProtoMessage() {}
 
 func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2166,7 @@ func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{28}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -2128,7 +2193,7 @@ type VolumeList struct {
 
 func (x *VolumeList) Reset() {
 	*x = VolumeList{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2205,7 @@ func (x *VolumeList) String() string {
 func (*VolumeList) ProtoMessage() {}
 
 func (x *VolumeList) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2218,7 @@ func (x *VolumeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeList.ProtoReflect.Descriptor instead.
 func (*VolumeList) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{29}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *VolumeList) GetSizes() map[string]int64 {
@@ -2173,7 +2238,7 @@ type GetRecordRequest struct {
 
 func (x *GetRecordRequest) Reset() {
 	*x = GetRecordRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2250,7 @@ func (x *GetRecordRequest) String() string {
 func (*GetRecordRequest) ProtoMessage() {}
 
 func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2263,7 @@ func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordRequest.ProtoReflect.Descriptor instead.
 func (*GetRecordRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{30}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetRecordRequest) GetId() string {
@@ -2222,7 +2287,7 @@ type GetRecordResponse struct {
 
 func (x *GetRecordResponse) Reset() {
 	*x = GetRecordResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2299,7 @@ func (x *GetRecordResponse) String() string {
 func (*GetRecordResponse) ProtoMessage() {}
 
 func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2312,7 @@ func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordResponse.ProtoReflect.Descriptor instead.
 func (*GetRecordResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{31}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetRecordResponse) GetRecord() []byte {
@@ -2315,7 +2380,7 @@ type Sandbox struct {
 
 func (x *Sandbox) Reset() {
 	*x = Sandbox{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2327,7 +2392,7 @@ func (x *Sandbox) String() string {
 func (*Sandbox) ProtoMessage() {}
 
 func (x *Sandbox) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2340,7 +2405,7 @@ func (x *Sandbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sandbox.ProtoReflect.Descriptor instead.
 func (*Sandbox) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Sandbox) GetSandboxId() string {
@@ -2482,7 +2547,7 @@ type StartExit struct {
 
 func (x *StartExit) Reset() {
 	*x = StartExit{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2559,7 @@ func (x *StartExit) String() string {
 func (*StartExit) ProtoMessage() {}
 
 func (x *StartExit) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2572,7 @@ func (x *StartExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartExit.ProtoReflect.Descriptor instead.
 func (*StartExit) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StartExit) GetExitCode() int32 {
@@ -2541,7 +2606,7 @@ type StatSandboxesRequest struct {
 
 func (x *StatSandboxesRequest) Reset() {
 	*x = StatSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2618,7 @@ func (x *StatSandboxesRequest) String() string {
 func (*StatSandboxesRequest) ProtoMessage() {}
 
 func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2631,7 @@ func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*StatSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StatSandboxesRequest) GetSandboxIds() []string {
@@ -2585,7 +2650,7 @@ type StatSandboxesResponse struct {
 
 func (x *StatSandboxesResponse) Reset() {
 	*x = StatSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2662,7 @@ func (x *StatSandboxesResponse) String() string {
 func (*StatSandboxesResponse) ProtoMessage() {}
 
 func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2675,7 @@ func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*StatSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StatSandboxesResponse) GetSandboxes() []*SandboxStats {
@@ -2641,7 +2706,7 @@ type SandboxStats struct {
 
 func (x *SandboxStats) Reset() {
 	*x = SandboxStats{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2718,7 @@ func (x *SandboxStats) String() string {
 func (*SandboxStats) ProtoMessage() {}
 
 func (x *SandboxStats) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2731,7 @@ func (x *SandboxStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxStats.ProtoReflect.Descriptor instead.
 func (*SandboxStats) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SandboxStats) GetSandboxId() string {
@@ -2767,7 +2832,7 @@ type PauseSandboxRequest struct {
 
 func (x *PauseSandboxRequest) Reset() {
 	*x = PauseSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2844,7 @@ func (x *PauseSandboxRequest) String() string {
 func (*PauseSandboxRequest) ProtoMessage() {}
 
 func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2857,7 @@ func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxRequest.ProtoReflect.Descriptor instead.
 func (*PauseSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PauseSandboxRequest) GetSandboxId() string {
@@ -2833,7 +2898,7 @@ type PauseSandboxResponse struct {
 
 func (x *PauseSandboxResponse) Reset() {
 	*x = PauseSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2910,7 @@ func (x *PauseSandboxResponse) String() string {
 func (*PauseSandboxResponse) ProtoMessage() {}
 
 func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2923,7 @@ func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxResponse.ProtoReflect.Descriptor instead.
 func (*PauseSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PauseSandboxResponse) GetSandbox() *Sandbox {
@@ -2887,7 +2952,7 @@ type ResumeSandboxRequest struct {
 
 func (x *ResumeSandboxRequest) Reset() {
 	*x = ResumeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +2964,7 @@ func (x *ResumeSandboxRequest) String() string {
 func (*ResumeSandboxRequest) ProtoMessage() {}
 
 func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +2977,7 @@ func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResumeSandboxRequest) GetSandboxId() string {
@@ -2946,7 +3011,7 @@ type ResumeSandboxResponse struct {
 
 func (x *ResumeSandboxResponse) Reset() {
 	*x = ResumeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3023,7 @@ func (x *ResumeSandboxResponse) String() string {
 func (*ResumeSandboxResponse) ProtoMessage() {}
 
 func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3036,7 @@ func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResumeSandboxResponse) GetSandbox() *Sandbox {
@@ -3003,7 +3068,7 @@ type UpdateSandboxRequest struct {
 
 func (x *UpdateSandboxRequest) Reset() {
 	*x = UpdateSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3080,7 @@ func (x *UpdateSandboxRequest) String() string {
 func (*UpdateSandboxRequest) ProtoMessage() {}
 
 func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3093,7 @@ func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UpdateSandboxRequest) GetSandboxId() string {
@@ -3077,7 +3142,7 @@ type UpdateSandboxResponse struct {
 
 func (x *UpdateSandboxResponse) Reset() {
 	*x = UpdateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3154,7 @@ func (x *UpdateSandboxResponse) String() string {
 func (*UpdateSandboxResponse) ProtoMessage() {}
 
 func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3167,7 @@ func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UpdateSandboxResponse) GetSandbox() *Sandbox {
@@ -3135,7 +3200,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3147,7 +3212,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3160,7 +3225,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotId() string {
@@ -3208,7 +3273,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3285,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3298,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -3270,7 +3335,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3347,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3360,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Snapshot) GetSnapshotId() string {
@@ -3377,7 +3442,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3454,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3467,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotId() string {
@@ -3422,7 +3487,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3499,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3512,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteSnapshotResponse) GetExisted() bool {
@@ -3472,7 +3537,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3484,7 +3549,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3497,7 +3562,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
 }
 
 type ListSnapshotsResponse struct {
@@ -3509,7 +3574,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3521,7 +3586,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3534,7 +3599,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -3555,7 +3620,7 @@ type RollbackSandboxRequest struct {
 
 func (x *RollbackSandboxRequest) Reset() {
 	*x = RollbackSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3632,7 @@ func (x *RollbackSandboxRequest) String() string {
 func (*RollbackSandboxRequest) ProtoMessage() {}
 
 func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3645,7 @@ func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxRequest.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RollbackSandboxRequest) GetSandboxId() string {
@@ -3614,7 +3679,7 @@ type RollbackSandboxResponse struct {
 
 func (x *RollbackSandboxResponse) Reset() {
 	*x = RollbackSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3691,7 @@ func (x *RollbackSandboxResponse) String() string {
 func (*RollbackSandboxResponse) ProtoMessage() {}
 
 func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3704,7 @@ func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxResponse.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RollbackSandboxResponse) GetSandbox() *Sandbox {
@@ -3667,7 +3732,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3744,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3757,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -3718,7 +3783,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3795,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3808,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -3766,7 +3831,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3843,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +3856,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -3824,7 +3889,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +3901,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +3914,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -3874,7 +3939,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3886,7 +3951,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3899,7 +3964,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -3984,7 +4049,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +4061,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +4074,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -4047,7 +4112,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4059,7 +4124,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4072,7 +4137,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -4146,7 +4211,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4158,7 +4223,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4171,7 +4236,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -4254,7 +4319,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4331,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4344,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -4303,7 +4368,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4315,7 +4380,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4328,7 +4393,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -4372,7 +4437,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4384,7 +4449,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4397,7 +4462,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -4429,7 +4494,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4506,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4519,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
 }
 
 type ResizeTerminalRequest struct {
@@ -4469,7 +4534,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4481,7 +4546,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4494,7 +4559,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -4526,7 +4591,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +4603,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +4616,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
 }
 
 type ReadFileRequest struct {
@@ -4567,7 +4632,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4644,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4657,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -4636,7 +4701,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4713,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4726,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -4699,7 +4764,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4776,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4789,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -4773,7 +4838,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4785,7 +4850,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4798,7 +4863,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -4833,7 +4898,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +4910,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +4923,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -4923,7 +4988,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5000,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5013,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -5009,7 +5074,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5086,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5099,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -5092,7 +5157,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5104,7 +5169,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5117,7 +5182,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -5154,7 +5219,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5231,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5244,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -5238,7 +5303,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5250,7 +5315,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5263,7 +5328,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -5308,7 +5373,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5320,7 +5385,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5333,7 +5398,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -5401,7 +5466,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +5478,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +5491,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -5480,7 +5545,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\xd5\t\n" +
+	"\x16RemoveArtifactResponse\"\xba\n" +
+	"\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -5519,13 +5585,17 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\tshm_bytes\x18\x1c \x01(\x03R\bshmBytes\x126\n" +
 	"\avolumes\x18\x1d \x03(\v2\x1c.paddock.host.v1.VolumeMountR\avolumes\x12%\n" +
 	"\x0epreferred_user\x18\x1e \x01(\tR\rpreferredUser\x12\x16\n" +
-	"\x06record\x18( \x01(\fR\x06record\x1a7\n" +
+	"\x06record\x18( \x01(\fR\x06record\x12\x16\n" +
+	"\x06tenant\x182 \x01(\tR\x06tenant\x12K\n" +
+	"\x10checkpoint_terms\x183 \x01(\v2 .paddock.host.v1.CheckpointTermsR\x0fcheckpointTerms\x1a7\n" +
 	"\tEnvsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"y\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\".\n" +
+	"\x0fCheckpointTerms\x12\x1b\n" +
+	"\tlate_envs\x18\x01 \x03(\tR\blateEnvs\"y\n" +
 	"\vVolumeMount\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1d\n" +
@@ -5956,7 +6026,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(*ErrorDetail)(nil),             // 1: paddock.host.v1.ErrorDetail
@@ -5968,198 +6038,200 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*RemoveArtifactRequest)(nil),   // 7: paddock.host.v1.RemoveArtifactRequest
 	(*RemoveArtifactResponse)(nil),  // 8: paddock.host.v1.RemoveArtifactResponse
 	(*CreateSandboxRequest)(nil),    // 9: paddock.host.v1.CreateSandboxRequest
-	(*VolumeMount)(nil),             // 10: paddock.host.v1.VolumeMount
-	(*DeleteVolumeRequest)(nil),     // 11: paddock.host.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),    // 12: paddock.host.v1.DeleteVolumeResponse
-	(*Privileges)(nil),              // 13: paddock.host.v1.Privileges
-	(*HostMount)(nil),               // 14: paddock.host.v1.HostMount
-	(*Egress)(nil),                  // 15: paddock.host.v1.Egress
-	(*Resolver)(nil),                // 16: paddock.host.v1.Resolver
-	(*Probe)(nil),                   // 17: paddock.host.v1.Probe
-	(*HttpGetProbe)(nil),            // 18: paddock.host.v1.HttpGetProbe
-	(*HttpHeader)(nil),              // 19: paddock.host.v1.HttpHeader
-	(*TcpSocketProbe)(nil),          // 20: paddock.host.v1.TcpSocketProbe
-	(*ExecProbe)(nil),               // 21: paddock.host.v1.ExecProbe
-	(*CreateSandboxResponse)(nil),   // 22: paddock.host.v1.CreateSandboxResponse
-	(*HostTruth)(nil),               // 23: paddock.host.v1.HostTruth
-	(*DeleteSandboxRequest)(nil),    // 24: paddock.host.v1.DeleteSandboxRequest
-	(*DeleteSandboxResponse)(nil),   // 25: paddock.host.v1.DeleteSandboxResponse
-	(*GetSandboxRequest)(nil),       // 26: paddock.host.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),      // 27: paddock.host.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),    // 28: paddock.host.v1.ListSandboxesRequest
-	(*ListSandboxesResponse)(nil),   // 29: paddock.host.v1.ListSandboxesResponse
-	(*VolumeList)(nil),              // 30: paddock.host.v1.VolumeList
-	(*GetRecordRequest)(nil),        // 31: paddock.host.v1.GetRecordRequest
-	(*GetRecordResponse)(nil),       // 32: paddock.host.v1.GetRecordResponse
-	(*Sandbox)(nil),                 // 33: paddock.host.v1.Sandbox
-	(*StartExit)(nil),               // 34: paddock.host.v1.StartExit
-	(*StatSandboxesRequest)(nil),    // 35: paddock.host.v1.StatSandboxesRequest
-	(*StatSandboxesResponse)(nil),   // 36: paddock.host.v1.StatSandboxesResponse
-	(*SandboxStats)(nil),            // 37: paddock.host.v1.SandboxStats
-	(*PauseSandboxRequest)(nil),     // 38: paddock.host.v1.PauseSandboxRequest
-	(*PauseSandboxResponse)(nil),    // 39: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 40: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 41: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 42: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 43: paddock.host.v1.UpdateSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 44: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 45: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 46: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 47: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 48: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 49: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 50: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 51: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 52: paddock.host.v1.RollbackSandboxResponse
-	(*ExportRootRequest)(nil),       // 53: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 54: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 55: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 56: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 57: paddock.host.v1.ExecRequest
-	(*TerminalSize)(nil),            // 58: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 59: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 60: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 61: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 62: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 63: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 64: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 65: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 66: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 67: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 68: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 69: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 70: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 71: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 72: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 73: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 74: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 75: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 76: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 77: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 78: paddock.host.v1.ForwardOpened
-	nil,                             // 79: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 80: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 81: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 82: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 83: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 84: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 85: google.protobuf.Timestamp
+	(*CheckpointTerms)(nil),         // 10: paddock.host.v1.CheckpointTerms
+	(*VolumeMount)(nil),             // 11: paddock.host.v1.VolumeMount
+	(*DeleteVolumeRequest)(nil),     // 12: paddock.host.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),    // 13: paddock.host.v1.DeleteVolumeResponse
+	(*Privileges)(nil),              // 14: paddock.host.v1.Privileges
+	(*HostMount)(nil),               // 15: paddock.host.v1.HostMount
+	(*Egress)(nil),                  // 16: paddock.host.v1.Egress
+	(*Resolver)(nil),                // 17: paddock.host.v1.Resolver
+	(*Probe)(nil),                   // 18: paddock.host.v1.Probe
+	(*HttpGetProbe)(nil),            // 19: paddock.host.v1.HttpGetProbe
+	(*HttpHeader)(nil),              // 20: paddock.host.v1.HttpHeader
+	(*TcpSocketProbe)(nil),          // 21: paddock.host.v1.TcpSocketProbe
+	(*ExecProbe)(nil),               // 22: paddock.host.v1.ExecProbe
+	(*CreateSandboxResponse)(nil),   // 23: paddock.host.v1.CreateSandboxResponse
+	(*HostTruth)(nil),               // 24: paddock.host.v1.HostTruth
+	(*DeleteSandboxRequest)(nil),    // 25: paddock.host.v1.DeleteSandboxRequest
+	(*DeleteSandboxResponse)(nil),   // 26: paddock.host.v1.DeleteSandboxResponse
+	(*GetSandboxRequest)(nil),       // 27: paddock.host.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),      // 28: paddock.host.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),    // 29: paddock.host.v1.ListSandboxesRequest
+	(*ListSandboxesResponse)(nil),   // 30: paddock.host.v1.ListSandboxesResponse
+	(*VolumeList)(nil),              // 31: paddock.host.v1.VolumeList
+	(*GetRecordRequest)(nil),        // 32: paddock.host.v1.GetRecordRequest
+	(*GetRecordResponse)(nil),       // 33: paddock.host.v1.GetRecordResponse
+	(*Sandbox)(nil),                 // 34: paddock.host.v1.Sandbox
+	(*StartExit)(nil),               // 35: paddock.host.v1.StartExit
+	(*StatSandboxesRequest)(nil),    // 36: paddock.host.v1.StatSandboxesRequest
+	(*StatSandboxesResponse)(nil),   // 37: paddock.host.v1.StatSandboxesResponse
+	(*SandboxStats)(nil),            // 38: paddock.host.v1.SandboxStats
+	(*PauseSandboxRequest)(nil),     // 39: paddock.host.v1.PauseSandboxRequest
+	(*PauseSandboxResponse)(nil),    // 40: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 41: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 42: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 43: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 44: paddock.host.v1.UpdateSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 45: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 46: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 47: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 48: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 49: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 50: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 51: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 52: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 53: paddock.host.v1.RollbackSandboxResponse
+	(*ExportRootRequest)(nil),       // 54: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 55: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 56: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 57: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 58: paddock.host.v1.ExecRequest
+	(*TerminalSize)(nil),            // 59: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 60: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 61: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 62: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 63: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 64: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 65: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 66: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 67: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 68: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 69: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 70: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 71: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 72: paddock.host.v1.DirectoryEntry
+	(*WriteFileRequest)(nil),        // 73: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 74: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 75: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 76: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 77: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 78: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 79: paddock.host.v1.ForwardOpened
+	nil,                             // 80: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 81: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 82: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 83: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 84: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 85: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 86: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	2,  // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	79, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	80, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	15, // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	16, // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
-	17, // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
-	13, // 6: paddock.host.v1.CreateSandboxRequest.privileges:type_name -> paddock.host.v1.Privileges
-	14, // 7: paddock.host.v1.CreateSandboxRequest.mounts:type_name -> paddock.host.v1.HostMount
-	10, // 8: paddock.host.v1.CreateSandboxRequest.volumes:type_name -> paddock.host.v1.VolumeMount
-	23, // 9: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
-	18, // 10: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
-	20, // 11: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
-	21, // 12: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
-	19, // 13: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
-	33, // 14: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	23, // 15: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	2,  // 16: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
-	2,  // 17: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
-	23, // 18: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	33, // 19: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	33, // 20: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
-	30, // 21: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	81, // 22: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	82, // 23: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,  // 24: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	2,  // 25: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	85, // 26: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	83, // 27: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	34, // 28: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	85, // 29: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	37, // 30: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	85, // 31: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	33, // 32: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	23, // 33: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	33, // 34: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	23, // 35: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	15, // 36: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	33, // 37: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	46, // 38: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	23, // 39: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	85, // 40: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	2,  // 41: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	23, // 42: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	46, // 43: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	33, // 44: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	23, // 45: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	59, // 46: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	84, // 47: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	58, // 48: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	61, // 49: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	62, // 50: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	58, // 51: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	71, // 52: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	85, // 53: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	73, // 54: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	76, // 55: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	78, // 56: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	3,  // 57: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	5,  // 58: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	7,  // 59: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	9,  // 60: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	24, // 61: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	26, // 62: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	28, // 63: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	35, // 64: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	38, // 65: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	40, // 66: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	42, // 67: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	44, // 68: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	47, // 69: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	49, // 70: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	31, // 71: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	11, // 72: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	51, // 73: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	53, // 74: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	55, // 75: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	57, // 76: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	63, // 77: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	65, // 78: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	67, // 79: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	72, // 80: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	69, // 81: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	75, // 82: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	4,  // 83: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	6,  // 84: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	8,  // 85: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	22, // 86: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	25, // 87: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	27, // 88: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	29, // 89: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	36, // 90: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	39, // 91: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	41, // 92: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	43, // 93: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	45, // 94: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	48, // 95: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	50, // 96: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	32, // 97: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	12, // 98: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	52, // 99: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	54, // 100: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	56, // 101: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	60, // 102: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	64, // 103: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	66, // 104: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	68, // 105: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	74, // 106: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	70, // 107: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	77, // 108: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	83, // [83:109] is the sub-list for method output_type
-	57, // [57:83] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	80, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	81, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	16, // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	17, // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
+	18, // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
+	14, // 6: paddock.host.v1.CreateSandboxRequest.privileges:type_name -> paddock.host.v1.Privileges
+	15, // 7: paddock.host.v1.CreateSandboxRequest.mounts:type_name -> paddock.host.v1.HostMount
+	11, // 8: paddock.host.v1.CreateSandboxRequest.volumes:type_name -> paddock.host.v1.VolumeMount
+	10, // 9: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
+	24, // 10: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
+	19, // 11: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
+	21, // 12: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
+	22, // 13: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
+	20, // 14: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
+	34, // 15: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	24, // 16: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	2,  // 17: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
+	2,  // 18: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
+	24, // 19: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	34, // 20: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	34, // 21: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
+	31, // 22: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
+	82, // 23: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	83, // 24: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,  // 25: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	2,  // 26: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	86, // 27: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	84, // 28: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	35, // 29: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	86, // 30: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	38, // 31: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	86, // 32: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	34, // 33: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	24, // 34: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	34, // 35: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	24, // 36: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	16, // 37: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	34, // 38: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	47, // 39: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	24, // 40: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	86, // 41: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	2,  // 42: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	24, // 43: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	47, // 44: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	34, // 45: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	24, // 46: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	60, // 47: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	85, // 48: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	59, // 49: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	62, // 50: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	63, // 51: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	59, // 52: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	72, // 53: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	86, // 54: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	74, // 55: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	77, // 56: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	79, // 57: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	3,  // 58: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	5,  // 59: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	7,  // 60: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	9,  // 61: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	25, // 62: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	27, // 63: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	29, // 64: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	36, // 65: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	39, // 66: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	41, // 67: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	43, // 68: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	45, // 69: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	48, // 70: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	50, // 71: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	32, // 72: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	12, // 73: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	52, // 74: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	54, // 75: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	56, // 76: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	58, // 77: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	64, // 78: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	66, // 79: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	68, // 80: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	73, // 81: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	70, // 82: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	76, // 83: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	4,  // 84: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	6,  // 85: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	8,  // 86: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	23, // 87: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	26, // 88: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	28, // 89: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	30, // 90: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	37, // 91: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	40, // 92: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	42, // 93: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	44, // 94: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	46, // 95: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	49, // 96: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	51, // 97: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	33, // 98: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	13, // 99: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	53, // 100: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	55, // 101: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	57, // 102: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	61, // 103: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	65, // 104: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	67, // 105: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	69, // 106: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	75, // 107: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	71, // 108: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	78, // 109: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	84, // [84:110] is the sub-list for method output_type
+	58, // [58:84] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -6167,34 +6239,34 @@ func file_paddock_host_v1_host_proto_init() {
 	if File_paddock_host_v1_host_proto != nil {
 		return
 	}
-	file_paddock_host_v1_host_proto_msgTypes[16].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[17].OneofWrappers = []any{
 		(*Probe_HttpGet)(nil),
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[56].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[57].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[59].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[60].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_Exited)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[67].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[71].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[68].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[72].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[72].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[74].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[73].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[75].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[76].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[77].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -6205,7 +6277,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   84,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

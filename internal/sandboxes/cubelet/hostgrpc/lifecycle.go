@@ -57,6 +57,10 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if len(volumes) > 0 && r.GetSnapshotId() != "" {
 		return nil, serve.GRPCError(fault.New(fault.Unsupported, "sandbox %s: a sandbox that starts from a snapshot cannot mount volumes", r.GetSandboxId()))
 	}
+	var terms *journal.CheckpointTerms
+	if t := r.GetCheckpointTerms(); t != nil && probe != nil && cfg.Warm.AutoCheckpoints {
+		terms = &journal.CheckpointTerms{LateEnvs: t.GetLateEnvs()}
+	}
 	i, err := s.c.Create(ctx, journal.Entry{
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
@@ -64,7 +68,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
-			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(),
+			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms,
 		},
 		Status: journal.Status{Generation: r.GetGeneration(), Egress: egress, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(), AccessToken: r.GetAccessToken()},
 	})

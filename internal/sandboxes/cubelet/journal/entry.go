@@ -51,8 +51,17 @@ type Spec struct {
 	// Standby marks a runtime of the warm pool that runs no program and waits for a memory image.
 	Standby bool `json:"standby,omitempty"`
 
+	Tenant string           `json:"tenant,omitempty"`
+	Terms  *CheckpointTerms `json:"-"` // nil unless the template declares them; only the create needs them
+
 	// Record is opaque data from which a master can recover the sandbox's row.
 	Record []byte `json:"record,omitempty"`
+}
+
+// CheckpointTerms describes a start command that needs no network, and that renews its secrets in a
+// restored sandbox before the probe passes there.
+type CheckpointTerms struct {
+	LateEnvs []string // names of the variables that it does not need at its start
 }
 
 // Status is the part of an Entry that changes.

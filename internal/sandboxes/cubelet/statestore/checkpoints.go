@@ -2,8 +2,10 @@ package statestore
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"maps"
 	"os"
@@ -24,6 +26,8 @@ const (
 	maxSlowRestores = 3
 	// checkpointCooldown is the delay after a checkpoint failed or was dropped.
 	checkpointCooldown = 10 * time.Minute
+	// evictedCooldown replaces it if a create needed the capacity of the temporary sandbox.
+	evictedCooldown = 10 * time.Second
 )
 
 // Checkpoints holds checkpoints taken just after a readiness probe passed, which identical creates
@@ -48,10 +52,11 @@ func (c *Checkpoints) Open() error {
 	return os.MkdirAll(c.Dir, 0o700)
 }
 
-// AllowLocked sets the templates that may have checkpoints and removes those of all others.
+// AllowLocked sets the templates that the operator lists, and removes the checkpoints of those no
+// longer listed.
 func (c *Checkpoints) AllowLocked(templates map[string]bool) {
 	c.allowed = templates
-	c.removeStartsLocked(func(cached *cachedStart) bool { return !templates[cached.template] })
+	c.removeStartsLocked(func(cached *cachedStart) bool { return cached.listed && !templates[cached.template] })
 }
 
 // RemoveArtifactLocked removes the checkpoints that are based on an artifact.
@@ -63,7 +68,8 @@ type startKey [sha256.Size]byte
 
 // cachedStart tracks one kind of create.
 type cachedStart struct {
-	template, artifact string
+	tenant, template, artifact string
+	listed                     bool // by the operator, rather than declared by the template
 
 	coldStart    time.Duration // duration of the last create without the checkpoint
 	lastUsed     time.Time
@@ -75,11 +81,17 @@ type cachedStart struct {
 // Anonymous returns e without the fields that distinguish identical sandboxes. All other fields
 // may have affected the start command's memory.
 func Anonymous(e journal.Entry) journal.Entry {
+	if e.Terms != nil {
+		e.Envs, e.Egress = maps.Clone(e.Envs), nil
+		for _, name := range e.Terms.LateEnvs {
+			delete(e.Envs, name)
+		}
+	}
 	return journal.Entry{
 		Spec: journal.Spec{
 			TemplateID: e.TemplateID, ArtifactID: e.ArtifactID, Driver: e.Driver, Resources: e.Resources, Writable: e.Writable,
 			OpenFiles: e.OpenFiles, Envs: e.Envs, Command: e.Command, WorkingDir: e.WorkingDir, User: e.User, Probe: e.Probe,
-			Resolver: e.Resolver, Shm: e.Shm,
+			Resolver: e.Resolver, Shm: e.Shm, Tenant: e.Tenant,
 		},
 		Status: journal.Status{Egress: e.Egress},
 	}
@@ -87,7 +99,7 @@ func Anonymous(e journal.Entry) journal.Entry {
 
 // startKeyLocked returns the cache key of e; ok is false if e must not start from a checkpoint.
 func (c *Checkpoints) startKeyLocked(e journal.Entry) (key startKey, ok bool) {
-	if !c.allowed[e.TemplateID] || !c.Eligible(e.Spec) || e.Snapshot != "" {
+	if e.Terms == nil && !c.allowed[e.TemplateID] || !c.Eligible(e.Spec) || e.Snapshot != "" {
 		return key, false
 	}
 	b, err := json.Marshal(Anonymous(e))
@@ -122,16 +134,22 @@ func (c *Checkpoints) RecordLocked(e journal.Entry, start Start) (wanted bool) {
 		if cached == nil || cached.checkpoint != start.Source {
 			return false // already dropped
 		}
-		if cached.lastUsed, cached.slowRestores = now, cached.slowRestores+1; took < cached.coldStart {
+		// A declared checkpoint is kept, because a burst of creates makes any restore slow.
+		if cached.lastUsed, cached.slowRestores = now, cached.slowRestores+1; took < cached.coldStart || !cached.listed {
 			cached.slowRestores = 0
 		}
 		if start.Failed || cached.slowRestores == maxSlowRestores {
 			c.dropStartLocked(cached)
 		}
-	case start.Failed || start.Probe < slowProbe:
-	case cached == nil: // wait for a repeat: a create with unique variables never recurs
+	case start.Failed || start.Probe < slowProbe && e.Terms == nil:
+	case cached == nil:
+		first := !slices.ContainsFunc(slices.Collect(maps.Values(c.known)), func(other *cachedStart) bool {
+			return other.tenant == e.Tenant && other.template == e.TemplateID
+		})
 		c.evictStartLocked()
-		c.known[key] = &cachedStart{template: e.TemplateID, artifact: e.ArtifactID, lastUsed: now}
+		c.known[key] = &cachedStart{tenant: e.Tenant, template: e.TemplateID, artifact: e.ArtifactID, listed: e.Terms == nil, lastUsed: now}
+		// Otherwise wait for a repeat: a create with unique variables never recurs.
+		return first && e.Terms != nil && !c.busy
 	default:
 		cached.coldStart, cached.lastUsed = took, now
 		return cached.checkpoint == nil && now.After(cached.notBefore) && !c.busy
@@ -150,6 +168,9 @@ func (c *Checkpoints) BeginLocked(e journal.Entry, name, token string) (path str
 		cached.checkpoint, c.busy = checkpoint, false
 		if err != nil || c.known[key] != cached {
 			c.dropStartLocked(cached)
+		}
+		if errors.Is(err, context.Canceled) {
+			cached.notBefore = time.Now().Add(evictedCooldown)
 		}
 	}
 }

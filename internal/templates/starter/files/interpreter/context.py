@@ -1,11 +1,16 @@
 """A context: one Jupyter kernel, which runs one piece of code at a time."""
 
 import asyncio
+import contextlib
+import json
 import os
 import queue
+import secrets
 import shutil
+import socket
 import tempfile
 import time
+import uuid
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -14,7 +19,7 @@ from jupyter_client.kernelspec import KernelSpec, KernelSpecManager
 from jupyter_client.manager import AsyncKernelManager
 
 from events import Event, error_event, translate
-from languages import Language
+from languages import HERE, Language
 
 Send = Callable[[Event], Awaitable[None]]
 
@@ -24,6 +29,8 @@ QUIET_POLLS = 20
 START_SECONDS = 300
 INTERRUPT_EVERY_SECONDS = 2
 INTERRUPTS_BEFORE_KILL = 5
+RENEW_SECONDS = 60
+RENEWAL = Path(HERE, "renewal.py").read_text()
 
 
 class KernelDied(Exception):
@@ -55,6 +62,9 @@ class Kernel:
         )
         self.client: Any = None
         self.variables = dict(os.environ)
+        self.language = language
+        self.sandbox = socket.gethostname()  # where its secrets were made
+        self.used = False  # it has run a user's code
 
     async def start(self, cwd: str) -> None:
         await self.manager.start_kernel(cwd=cwd, env={**os.environ, "PYDEVD_DISABLE_FILE_VALIDATION": "1"})
@@ -63,6 +73,24 @@ class Kernel:
         self.client = self.manager.client()
         self.client.start_channels(stdin=False, hb=False, control=False)
         await self.client.wait_for_ready(timeout=START_SECONDS)
+
+    async def renew(self) -> None:
+        """Gives a kernel that was copied from another sandbox its own secrets. A used one keeps its seeds and keys."""
+        sandbox = socket.gethostname()
+        if sandbox == self.sandbox:
+            return
+        if self.used:
+            await self.run(self.language.in_kernel(RENEWAL + "renew_secure_generators()"), None, asyncio.Event())
+        else:
+            key = secrets.token_hex(32).encode()
+            code = self.language.in_kernel(RENEWAL + f"renew_kernel({key!r}, '{uuid.uuid4()}')")
+            request = self.client.execute(code, silent=True, allow_stdin=False, stop_on_error=False)
+            for session in (self.client.session, self.manager.session):
+                session.key, session.session = key, str(uuid.uuid4())
+            await asyncio.wait_for(self.follow(request, None, asyncio.Event()), RENEW_SECONDS)
+            file = Path(self.manager.connection_file)
+            file.write_text(json.dumps(json.loads(file.read_text()) | {"key": key.decode()}))
+        self.sandbox = sandbox
 
     async def kill(self) -> None:
         """Ends the process. A run in progress notices that by itself."""
@@ -78,7 +106,9 @@ class Kernel:
 
     async def run(self, code: str, send: Send | None, abandoned: asyncio.Event) -> None:
         """Runs code to its end, silently if send is None. Abandoned code is interrupted, then killed."""
-        request = self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False)
+        await self.follow(self.client.execute(code, silent=send is None, allow_stdin=False, stop_on_error=False), send, abandoned)
+
+    async def follow(self, request: str, send: Send | None, abandoned: asyncio.Event) -> None:
         interrupts, next_interrupt, quiet = 0, 0.0, 0
         while True:
             if abandoned.is_set() and time.monotonic() >= next_interrupt:
@@ -86,6 +116,8 @@ class Kernel:
                 await (self.kill() if interrupts > INTERRUPTS_BEFORE_KILL else self.manager.interrupt_kernel())
             try:
                 message = await self.client.get_iopub_msg(timeout=POLL_SECONDS)
+            except ValueError:  # signed with the previous key
+                continue
             except queue.Empty:
                 if not await self.manager.is_alive():
                     raise KernelDied from None
@@ -106,7 +138,8 @@ class Kernel:
         """Empties the shell channel, and reports whether it had the reply to request."""
         found = False
         while await self.client.shell_channel.msg_ready():
-            found |= (await self.client.get_shell_msg())["parent_header"].get("msg_id") == request
+            with contextlib.suppress(ValueError):  # signed with the previous key
+                found |= (await self.client.get_shell_msg())["parent_header"].get("msg_id") == request
         return found
 
 
@@ -124,9 +157,11 @@ class Context:
                 kernel = await self._running()
                 if abandoned.is_set():
                     return
-                # A kernel that was restored from a snapshot has the variables of another sandbox.
+                kernel.used = True
+                # A restored kernel has the variables of another sandbox.
                 if changed := dict(lasting.items() - kernel.variables.items()):
-                    await kernel.run(self.language.set_variables(changed), None, asyncio.Event())
+                    for request in self.language.set_lasting(changed):
+                        await kernel.run(request, None, asyncio.Event())
                     kernel.variables |= changed
                 if variables:
                     await kernel.run(self.language.set_variables(variables), None, asyncio.Event())
@@ -138,6 +173,12 @@ class Context:
                 await send(error_event("KernelDied", "The kernel exited or was killed, possibly for lack of memory; its state is lost"))
             except (OSError, RuntimeError) as error:
                 await send(error_event("KernelUnavailable", str(error)))
+
+    async def renew(self) -> None:
+        """Renews a kernel that has run no code. Any other may be busy, and is renewed before its next code."""
+        if self._kernel is not None and not self._kernel.used and self._kernel.sandbox != socket.gethostname():
+            async with self._turn:
+                await self._running()
 
     async def restart(self) -> None:
         """Replaces the kernel, without waiting for the code that it runs."""
@@ -156,7 +197,9 @@ class Context:
         if self._closed:
             raise RuntimeError("The context was removed")
         if self._kernel is not None and await self._kernel.manager.is_alive():
-            return self._kernel
+            with contextlib.suppress(KernelDied, OSError):  # a new kernel has new secrets too
+                await self._kernel.renew()
+                return self._kernel
         await self._release()
         kernel = self._kernel = Kernel(self.language)
         try:

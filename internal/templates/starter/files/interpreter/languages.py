@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+IN_KERNEL = "#!kernel\n"
 
 
 @dataclass(frozen=True)
@@ -16,6 +17,15 @@ class Language:
     command: list[str]
     set_variables: Callable[[dict[str, str]], str]
     restore_variables: str
+
+    def in_kernel(self, python: str) -> str:
+        """Returns a silent request that runs Python in the kernel's own process."""
+        return isolated(python) if self.name == "python" else IN_KERNEL + python
+
+    def set_lasting(self, variables: dict[str, str]) -> list[str]:
+        """Returns the requests that set variables for good, also for the next child of a pipe kernel."""
+        own = self.in_kernel(f"import os; os.environ.update({variables!r})")
+        return [own] if self.name == "python" else [own, self.set_variables(variables)]
 
 
 def isolated(python: str) -> str:

@@ -18,7 +18,8 @@ from typing import Any
 from ipykernel.kernelapp import IPKernelApp
 from ipykernel.kernelbase import Kernel
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+from languages import HERE, IN_KERNEL
+
 COMMANDS = {
     "bash": ["bash", f"{HERE}/driver.sh"],
     "javascript": ["node", f"{HERE}/driver.js", "javascript"],
@@ -57,6 +58,9 @@ class PipeKernel(Kernel):
     child: Child | None = None
 
     def do_execute(self, code: str, silent: bool, *args: Any, **kwargs: Any) -> dict[str, Any]:
+        if silent and code.startswith(IN_KERNEL):
+            exec(code, {})
+            return self.success()
         signal.signal(signal.SIGINT, lambda *_: None)  # the child reports an interrupt
         path = os.path.join(os.path.dirname(IPKernelApp.instance().abs_connection_file), "cell")
         with open(path, "w", encoding="utf-8") as file:
@@ -67,6 +71,9 @@ class PipeKernel(Kernel):
         if "error" in reply:
             self.publish("error", reply["error"])
             return {"status": "error", "execution_count": self.execution_count, **reply["error"]}
+        return self.success()
+
+    def success(self) -> dict[str, Any]:
         return {"status": "ok", "execution_count": self.execution_count, "payload": [], "user_expressions": {}}
 
     def run(self, path: str) -> Any:

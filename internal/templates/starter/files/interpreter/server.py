@@ -7,6 +7,7 @@ import asyncio
 import json
 import os
 import re
+import socket
 import sys
 import tempfile
 import uuid
@@ -17,6 +18,7 @@ from tornado import httpclient, iostream, web
 from context import Context
 from events import Event
 from languages import LANGUAGES, Language
+from renewal import renew_process
 
 PORT = 49999
 GUEST_URL = "http://127.0.0.1:49983/envs"
@@ -88,7 +90,32 @@ def variables_field(body: dict[str, Any]) -> dict[str, str]:
     return given
 
 
+class Identity:
+    """Notices by the hostname that the server was copied to another sandbox."""
+
+    def __init__(self) -> None:
+        self.sandbox = socket.gethostname()
+        self.ids_known = False  # a client may have the ids of the contexts
+
+    def refresh(self) -> None:
+        if self.sandbox == socket.gethostname():
+            return
+        self.sandbox = socket.gethostname()
+        renew_process()
+        if not self.ids_known:
+            for old in list(contexts):
+                context = contexts.pop(old)
+                context.id = str(uuid.uuid4())
+                contexts[context.id] = context
+
+
+identity = Identity()
+
+
 class Handler(web.RequestHandler):
+    def prepare(self) -> None:
+        identity.refresh()
+
     def body(self) -> dict[str, Any]:
         try:
             body = json.loads(self.request.body or b"{}")
@@ -115,11 +142,17 @@ class Handler(web.RequestHandler):
 
 
 class Health(Handler):
-    def get(self) -> None:
+    async def get(self) -> None:
+        for context in list(contexts.values()):  # a create from a checkpoint waits for this
+            await context.renew()
         self.reply("OK")
 
 
 class Contexts(Handler):
+    def prepare(self) -> None:
+        super().prepare()
+        identity.ids_known = True
+
     def get(self) -> None:
         self.reply([describe(context) for context in contexts.values()])
 
@@ -184,7 +217,7 @@ class Execute(Handler):
         )
         if response.code != 200:
             raise Refusal(401, "X-Access-Token is missing or is not this sandbox's access token")
-        variables = json.loads(response.body) or {}
+        variables = {"HOSTNAME": identity.sandbox} | (json.loads(response.body) or {})
         # A start command may have extended PATH.
         return {name: value for name, value in variables.items() if VARIABLE_NAME.fullmatch(name) and name != "PATH"}
 

@@ -1,0 +1,51 @@
+package create
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+)
+
+// A template declares with these variables that its program can start from a checkpoint.
+const (
+	// envCheckpoint repeats the start command, so that it does not apply to a derived template or a
+	// create with another program.
+	envCheckpoint = "PADDOCK_CHECKPOINT"
+	// envCheckpointEnv has patterns for the variables that the program needs at its start.
+	envCheckpointEnv = "PADDOCK_CHECKPOINT_ENV"
+
+	maxEnvPatternBytes = 4 << 10 // longer patterns are ignored, which bounds the cost of matching
+)
+
+// checkpointTerms returns the terms on which the host may skip the start command, or nil.
+func (p *plan) checkpointTerms() *hostpb.CheckpointTerms {
+	if declared := p.envs[envCheckpoint]; declared == "" || declared != strings.Join(p.command, " ") || p.probe == nil {
+		return nil
+	}
+	terms := &hostpb.CheckpointTerms{}
+	list, given := p.envs[envCheckpointEnv]
+	if !given || len(list) > maxEnvPatternBytes {
+		return terms
+	}
+	patterns := strings.Fields(list)
+	for _, name := range p.addedEnvs {
+		if !slices.ContainsFunc(patterns, func(pattern string) bool {
+			matched, err := path.Match(pattern, strings.ReplaceAll(name, "/", "-")) // a star stops at a slash
+			return matched || err != nil
+		}) {
+			terms.LateEnvs = append(terms.LateEnvs, name)
+		}
+	}
+	slices.Sort(terms.LateEnvs)
+	return terms
+}
+
+// setRequestEnv sets a variable of the request, after those of the template.
+func (p *plan) setRequestEnv(name, value string) {
+	if _, known := p.envs[name]; !known {
+		p.addedEnvs = append(p.addedEnvs, name)
+	}
+	p.envs[name] = value
+}
