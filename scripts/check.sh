@@ -30,6 +30,11 @@ interpreter() (
 	PATH=$TOOLS/python/bin:$PATH
 	ruff check --no-cache && ruff format --no-cache --diff && mypy --cache-dir "$ROOT/.cache/mypy"
 )
+interpreter_kernel() (
+	PATH=$TOOLS/node22/bin:$TOOLS/web/node_modules/.bin:$PATH
+	dir=internal/templates/starter/files/interpreter
+	tsc -p $dir && eslint --config web/eslint.config.js $dir
+)
 python_tests() (
 	PATH=$TOOLS/python/bin:$PATH
 	ruff check --no-cache test && ruff format --no-cache --diff test
@@ -50,6 +55,7 @@ quiet "wire compatibility" buf breaking --against proto/ora/baseline.binpb
 quiet "released surface" go test -vet=off -toolexec "'$ROOT/scripts/link-cache.sh'" -count=1 ./test/compat
 quiet "modules" tidy
 "$ROOT/scripts/console.sh" check
+quiet "JavaScript kernel" interpreter_kernel
 quiet "examples" examples
 quiet "golangci-lint" golangci-lint run ./... # includes vet and staticcheck
 "$ROOT/scripts/vulncheck.sh" --warn-toolchain
