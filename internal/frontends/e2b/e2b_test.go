@@ -51,10 +51,13 @@ func TestQueuedBuildIsBuilding(t *testing.T) {
 	}
 }
 
-func TestEmptyNetworkUpdateFollowsTheOperatorsDefault(t *testing.T) {
-	for _, internet := range []bool{true, false} {
-		cfg := config.Default()
-		cfg.E2B.InternetAccess = internet
+func TestOnlyHarborsEmptyNetworkUpdateAllowsTheInternet(t *testing.T) {
+	for _, c := range []struct {
+		trial, update string
+		setting, want bool
+	}{{"a", "{}", true, true}, {"a", "{}", false, false}, {"", "{}", true, false}, {"a", `{"denyOut":[]}`, true, false}} {
+		cfg, internet := config.Default(), c.want
+		cfg.E2B.InternetAccess = c.setting
 		w := send(t, cfg, func(w http.ResponseWriter, r *http.Request) {
 			if r.Method != http.MethodGet {
 				var req client.SandboxUpdateRequest
@@ -62,8 +65,10 @@ func TestEmptyNetworkUpdateFollowsTheOperatorsDefault(t *testing.T) {
 					t.Errorf("the update does not set internet access to %v (%v)", internet, err)
 				}
 			}
-			serve.WriteJSON(w, http.StatusOK, client.SandboxResponse{Sandbox: &client.Sandbox{Network: &client.NetworkConfig{AllowInternetAccess: new(false)}}})
-		}, httptest.NewRequest(http.MethodPut, "/sandboxes/i000000000000000000000000/network", strings.NewReader("{}")))
+			serve.WriteJSON(w, http.StatusOK, client.SandboxResponse{Sandbox: &client.Sandbox{
+				Labels: map[string]string{"harbor.trial_name": c.trial}, Network: &client.NetworkConfig{AllowInternetAccess: new(false)},
+			}})
+		}, httptest.NewRequest(http.MethodPut, "/sandboxes/i000000000000000000000000/network", strings.NewReader(c.update)))
 		if w.Code != http.StatusNoContent {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}

@@ -72,6 +72,9 @@ func bareAddresses(list []string) (bare []string) {
 	return bare
 }
 
+// harborLabel is in the metadata of every sandbox that the Harbor harness creates.
+const harborLabel = "harbor.trial_name"
+
 // updateNetwork replaces a sandbox's egress policy.
 func (c *call) updateNetwork() error {
 	var in struct {
@@ -88,9 +91,9 @@ func (c *call) updateNetwork() error {
 	if err != nil {
 		return err
 	}
-	// E2B clears what an update omits, so an empty one is how clients lift all restrictions. An update
-	// with an allow-list keeps the value, because internet access would make the list pointless.
-	if in.Internet == nil && in.AllowOut == nil && c.cfg.InternetAccess {
+	// An omitted value is kept, so that a program can revoke an allow-list with an empty update.
+	// Harbor sends an empty update to ask for the internet.
+	if s.Labels[harborLabel] != "" && in.Internet == nil && in.AllowOut == nil && in.DenyOut == nil && c.cfg.InternetAccess {
 		in.Internet = new(true)
 	}
 	was := policyOf(s)

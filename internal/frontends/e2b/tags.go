@@ -96,7 +96,7 @@ func (c *call) resolve(n name) (string, error) {
 		return tags[i].build.TemplateID, nil
 	}
 	j, err := c.api.GetJobOfRequest(c.ctx, buildRequestPrefix+n.tag) // a build that has lost its tags
-	if errors.Is(err, fault.JobNotFound) {
+	if errors.Is(err, fault.JobNotFound) || err == nil && j.Alias != "" && j.Alias != n.alias() {
 		return n.template(), nil
 	} else if err != nil {
 		return "", err

@@ -45,7 +45,7 @@ describe('features', { concurrency: 3 }, () => {
     assert.deepEqual([info.network.allowOut, info.network.denyOut, info.network.httpsPorts], [['192.0.2.1'], ['0.0.0.0/0'], [8443]])
     await sbx.updateNetwork({})
     info = await sbx.getInfo()
-    assert.deepEqual([info.network.allowOut, info.network.denyOut, info.allowInternetAccess], [undefined, undefined, true])
+    assert.deepEqual([info.network.allowOut, info.network.denyOut, info.allowInternetAccess], [undefined, undefined, false])
     assert.equal(await text(`${url}cgi-bin/host`), 'inner:8000')
 
     await run(sbx, 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=inner -out pem -keyout pem')

@@ -93,7 +93,7 @@ class Sandboxes(Case):
         self.assertIn(b"31 101", screen)
 
     async def network(self, sandbox):
-        for update, internet in [({"allow_internet_access": False}, False), ({"allow_out": ["192.0.2.1"]}, False), ({}, True)]:
+        for update, internet in [({"allow_internet_access": False}, False), ({"allow_out": ["192.0.2.1"]}, False), ({}, False)]:
             await do(sandbox.update_network(update))
             info = await do(sandbox.get_info())
             self.assertEqual((info.allow_internet_access, info.network.get("allow_out")), (internet, update.get("allow_out")))
