@@ -118,7 +118,7 @@ test('contexts', async () => {
 
 test('bad requests', async () => {
   await assert.rejects(attempt('1', { language: 'cobol' }), /400.*not supported/)
-  await assert.rejects(attempt('1', { language: 'cobol' }), NotFoundError) // the only error with a reason before 2.9
+  await assert.rejects(attempt('1', { language: 'cobol' }), /SandboxError: 400 Language 'cobol'/) // before 2.9, the SDK shows only the status line
   await assert.rejects(attempt('1', { envs: { 'A; B': '' } }), /400.*env_vars/)
   await assert.rejects(sbx.createCodeContext({ ...patient, cwd: '/missing' }), /400.*not a directory/)
   const headers = { 'E2b-Sandbox-Id': sbx.sandboxId, 'E2b-Sandbox-Port': '49999' }

@@ -94,7 +94,7 @@ func New(d Deps) *Proxy {
 	p.h2c.Protocols = new(http.Protocols)
 	p.h2c.Protocols.SetUnencryptedHTTP2(true)
 	p.forward = &httputil.ReverseProxy{
-		Rewrite: p.rewrite, Transport: p, FlushInterval: -1, ErrorHandler: p.handleError, BufferPool: &bufferPool{},
+		Rewrite: p.rewrite, Transport: p, FlushInterval: -1, ModifyResponse: keepReason, ErrorHandler: p.handleError, BufferPool: &bufferPool{},
 		ErrorLog: slog.NewLogLogger(d.Log.Handler(), slog.LevelDebug),
 	}
 	return p
@@ -357,6 +357,9 @@ var errGenerationEnded = errors.New("the sandbox was paused, restored or termina
 
 // handleError responds to a request that got no response from its sandbox.
 func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
+	if v, ok := errors.AsType[*verbatim](err); ok && v.write(w) {
+		return
+	}
 	h := hopOf(r.Context())
 	interrupted := errors.Is(context.Cause(r.Context()), errGenerationEnded)
 	if (h.e2b || h.route.AutoResume) && (interrupted || r.Context().Err() == nil) {

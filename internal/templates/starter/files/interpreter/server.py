@@ -133,11 +133,10 @@ class Handler(web.RequestHandler):
     def write_error(self, status_code: int, **kwargs: Any) -> None:
         error = kwargs["exc_info"][1] if "exc_info" in kwargs else None
         self.set_header("Content-Type", "text/plain; charset=utf-8")
-        # Before 2.9, the JavaScript SDK shows the body only of a 404. Its requests do not tell the
-        # version, so every caller of fetch() gets the message that later versions make of a 400.
+        # Before 2.9, the JavaScript SDK shows only the status line of a 400.
         if isinstance(error, BadArgument) and "Sec-Fetch-Mode" in self.request.headers:
-            self.set_status(404)
-            self.write("400 Bad Request: ")
+            self.set_status(400, "".join(c if " " <= c <= "~" and c != "<" else "?" for c in error.message))
+            self.set_header("X-Paddock-Keep-Reason", "1")
         self.finish(error.message if isinstance(error, Refusal) else str(error or status_code))
 
 
