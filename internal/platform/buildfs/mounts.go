@@ -103,10 +103,9 @@ func (m *Mounts) place(source, target string, remove func(at string) error) erro
 	if resolved, err := filepath.EvalSymlinks(at); err == nil {
 		at = resolved
 	}
-	if err := m.vacate(at); err != nil {
+	if err := m.vacate(at, remove); err != nil {
 		return err
 	}
-	m.undo = append(m.undo, func() error { return remove(at) })
 	return os.Rename(source, at)
 }
 
@@ -116,28 +115,46 @@ func (m *Mounts) addSecret(file string, s buildlink.Secret) error {
 	}
 	m.undo = append(m.undo, func() error { return os.RemoveAll(filepath.Dir(file)) })
 	at := m.root.path(s.Path)
-	err := errors.Join(os.WriteFile(file, s.Data, 0o600), os.Chown(file, int(s.UID), int(s.GID)), os.Chmod(file, fs.FileMode(s.Mode&0o777)), m.vacate(at))
+	// The command may replace the link by an edited copy.
+	err := errors.Join(os.WriteFile(file, s.Data, 0o600), os.Chown(file, int(s.UID), int(s.GID)), os.Chmod(file, fs.FileMode(s.Mode&0o777)), m.vacate(at, os.RemoveAll))
 	if err != nil {
 		return err
 	}
-	// The command may have replaced the link by an edited copy.
-	m.undo = append(m.undo, func() error { return os.RemoveAll(at) })
 	return os.Symlink(file, at)
 }
 
-// vacate moves aside what is at a path and creates its missing parents, until Close.
-func (m *Mounts) vacate(at string) error {
+// vacate moves aside what is at a path and creates its missing parents. Close calls remove and
+// moves it back, following the parent if the command has renamed it.
+func (m *Mounts) vacate(at string, remove func(at string) error) error {
 	if err := m.makeParent(at); err != nil {
 		return err
 	}
+	parent, err := os.Open(filepath.Dir(at))
+	if err != nil {
+		return err
+	}
+	m.undo = append(m.undo, parent.Close)
+	now := func() string { return filepath.Join(currentPath(parent), filepath.Base(at)) }
 	aside := m.root.path(privateDir + "/aside-" + strconv.Itoa(len(m.undo)))
 	switch err := errors.Join(os.RemoveAll(aside), os.Rename(at, aside)); {
 	case err == nil:
-		m.undo = append(m.undo, func() error { return os.Rename(aside, at) })
+		m.undo = append(m.undo, func() error { return os.Rename(aside, now()) })
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
+	m.undo = append(m.undo, func() error { return remove(now()) })
 	return nil
+}
+
+// currentPath returns where an open directory is now, or where it was if it has been removed.
+func currentPath(dir *os.File) string {
+	name, linkErr := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(dir.Fd())))
+	opened, openedErr := dir.Stat()
+	found, foundErr := os.Stat(name)
+	if errors.Join(linkErr, openedErr, foundErr) != nil || !os.SameFile(opened, found) {
+		return dir.Name()
+	}
+	return name
 }
 
 func (m *Mounts) makeParent(at string) error {

@@ -18,6 +18,8 @@ type Guard struct {
 	// Allows reports whether address may lead to the private ip. If ip is the zero value, it reports
 	// whether address may lead to any.
 	Allows func(address string, ip netip.Addr) bool
+	// Denies, if set, reports whether a direct connection to address may not use the public ip.
+	Denies func(address string, ip netip.Addr) bool
 	// Reject returns the error for an address that may not.
 	Reject func(address string, ip netip.Addr) error
 	// ResolveProxied checks the names in requests that go through an HTTP proxy, and fails those that
@@ -79,6 +81,9 @@ func (g Guard) Transport(base *http.Transport, dialTimeout time.Duration) *Trans
 	checked.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		d := net.Dialer{Timeout: dialTimeout, Control: func(_, resolved string, _ syscall.RawConn) error {
 			to, _ := netip.ParseAddrPort(resolved) // an invalid address counts as private
+			if ip := to.Addr().Unmap(); g.Denies != nil && !Private(ip) && g.Denies(address, ip) {
+				return g.Reject(address, ip)
+			}
 			return g.Check(address, to.Addr())
 		}}
 		return d.DialContext(ctx, network, address)

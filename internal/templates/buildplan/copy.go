@@ -27,6 +27,7 @@ func copyOp(s *State, lex *shell.Lex, c *instructions.CopyCommand, from *Source,
 			if err != nil {
 				return Op{}, err
 			}
+			r.After = len(cp.Sources)
 			cp.Remotes = append(cp.Remotes, r)
 			continue
 		}

@@ -129,7 +129,7 @@ type Run struct {
 	// Caches are the absolute targets of cache and tmpfs mounts. What the command writes there is
 	// left out of the layer.
 	Caches       []string
-	CacheOptions map[string]buildlink.CacheOptions `json:"-"`          // by target
+	CacheOptions map[string]buildlink.CacheOptions `json:",omitempty"` // by target
 	Binds        []Bind                            `json:"-"`          // the key has their contents instead
 	Offline      bool                              `json:",omitempty"` // --network=none
 }

@@ -33,6 +33,7 @@ type Remote struct {
 	Checksum string   // of a file, as sha256:HEX
 	Unpack   bool     // extract the file if it is a tar archive
 	Pinned   bool     // a checksum or a commit identifies the contents
+	After    int      // the number of local sources before it
 
 	// Clone is set for a Git repository, and Dir is the directory of it to copy.
 	Clone *Run

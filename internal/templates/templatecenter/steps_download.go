@@ -35,7 +35,16 @@ func newAddClient(owner string, network *client.NetworkConfig) (*http.Client, er
 	guard := outbound.Guard{
 		ResolveProxied: owner != tenant.OperatorOwner,
 		Allows:         func(_ string, ip netip.Addr) bool { return owner == tenant.OperatorOwner && policy.Reaches(ip) },
-		Reject: func(address string, _ netip.Addr) error {
+		// The name is resolved again to connect, possibly to addresses that policyTransport did not see.
+		Denies: func(address string, ip netip.Addr) bool {
+			host, _, _ := net.SplitHostPort(address)
+			name, _ := netpolicy.ParseDomain(host)
+			return !policy.Reaches(ip) && !name.In(policy.AllowNames) && (!policy.AllowsByDefault() || len(policy.Deny) > 0)
+		},
+		Reject: func(address string, ip netip.Addr) error {
+			if !outbound.Private(ip) {
+				return fmt.Errorf("the build's network policy does not allow %s at %s", address, ip)
+			}
 			return fmt.Errorf("%s is not a public address: download the file in a RUN step, with --build-allow-out", address)
 		},
 	}

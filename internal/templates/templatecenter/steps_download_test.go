@@ -47,3 +47,21 @@ func TestOnlyTheOperatorAddsFromPrivateAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestAddChecksTheAddressThatItConnectsTo(t *testing.T) {
+	if !networktest.Isolated(t) {
+		return
+	}
+	downloads, err := newAddClient("team", &client.NetworkConfig{AllowInternetAccess: new(false), AllowOut: []string{"11.0.0.1/32"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	downloads.Transport = downloads.Transport.(policyTransport).next // as if an earlier lookup had returned an allowed address
+	resp, err := downloads.Get("http://11.0.0.2/")
+	if err == nil {
+		_ = resp.Body.Close()
+	}
+	if err == nil || !strings.Contains(err.Error(), "does not allow") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/templates/buildplan"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs"
 )
@@ -108,6 +109,7 @@ type builder struct {
 	warnings []string
 
 	stageNames  []string
+	remotes     int // URLs of ADD
 	done, total int // steps, including FROM
 }
 
@@ -183,6 +185,9 @@ func (b *builder) check(ctx context.Context, st *step) (err error) {
 	case st.Copy != nil && st.Copy.From != nil:
 		st.from, err = b.source(ctx, *st.Copy.From)
 	case st.Copy != nil:
+		if b.remotes += len(st.Copy.Remotes); b.remotes > maxRemotes {
+			return fault.New(fault.BuildStepFailed, "the build has more than %d URLs: download them in a RUN step", maxRemotes)
+		}
 		st.sources, err = b.contextSources(ctx, st.Copy)
 		if len(st.sources)+len(st.Copy.Remotes) == 0 {
 			st.Warnings = append(st.Warnings, nothingToCopy)

@@ -20,10 +20,18 @@ import (
 // gitImage clones the repositories of a stage that has no Git. It is a Docker Official Image.
 const gitImage = "buildpack-deps:bookworm-scm"
 
-// addRemotes adds the URLs of an ADD. One that is not pinned is fetched in every build, and its
+// maxRemotes limits a build's URLs, each of which holds a file open until the build ends.
+const maxRemotes = 1000
+
+// addRemotes runs an ADD that has URLs. One that is not pinned is fetched in every build, and its
 // contents decide whether the following steps are cached.
 func (b *builder) addRemotes(ctx context.Context, s *stage, st step) (err error) {
+	added := 0
 	for _, r := range st.Copy.Remotes {
+		if err := b.addLocal(ctx, s, st, st.Copy.Sources[added:r.After], nil); err != nil {
+			return err
+		}
+		added = r.After
 		st, op := st, *st.Copy
 		st.Copy, op.Unpack = &op, r.Unpack
 		fetch := func() ([]match, error) {
@@ -41,7 +49,17 @@ func (b *builder) addRemotes(ctx context.Context, s *stage, st step) (err error)
 			return err
 		}
 	}
-	return nil
+	return b.addLocal(ctx, s, st, st.Copy.Sources[added:], st.Copy.Inline)
+}
+
+// addLocal adds the sources between two URLs.
+func (b *builder) addLocal(ctx context.Context, s *stage, st step, sources []string, inline []buildplan.File) (err error) {
+	op := *st.Copy
+	op.Sources, op.Inline = sources, inline
+	if st.sources, err = b.contextSources(ctx, &op); err != nil || len(st.sources) == 0 {
+		return err
+	}
+	return b.copyFromContext(ctx, s, st)
 }
 
 func (b *builder) download(ctx context.Context, r buildplan.Remote) ([]match, error) {

@@ -44,18 +44,21 @@ func TestAddURL(t *testing.T) {
 	}))
 	defer server.Close()
 	from, sum := "FROM scratch\nARG U="+server.URL+"\n", fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("text")))
-	w := &fakeInputs{context: archive("local=l"), secrets: map[string][]byte{"HTTP_AUTH_TOKEN_127.0.0.1": []byte("t\n")}}
+	w := &fakeInputs{context: archive("local=l", "auth=a"), secrets: map[string][]byte{"HTTP_AUTH_TOKEN_127.0.0.1": []byte("t\n")}}
 	for step, want := range map[string]string{
-		"ADD $U/a%20b?v=1 local /":               `a b 0:0 600 "text"|local 0:0 640 "l"`,
-		"ADD --chmod=a+rx --chown=5 $U/a%20b /f": `f 5:5 755 "text"`,
-		"ADD $U/p.tgz /":                         fmt.Sprintf("p.tgz 0:0 600 %.20q", gzipped(archive("f=f"))),
-		"ADD --unpack $U/p.tgz /":                `f 7:8 640 "f"`,
-		"ADD $U/auth /":                          `auth 0:0 600 "Bearer t"`,
-		"ADD $U/none?token=secret /":             "error: line 3: download " + server.URL + "/none: status 404",
-		"ADD $U/short /":                         "error: unexpected EOF",
-		"ADD $U/large /":                         "error: image_limits.file_mib",
-		"ADD --checksum=" + sum + " $U/p.tgz /":  "error: , not " + sum,
-		"ADD $U/repository.git /":                "error: line 3: install git in an earlier step",
+		"ADD $U/a%20b?v=1 local /":                      `a b 0:0 600 "text"|local 0:0 640 "l"`,
+		"ADD --chmod=a+rx --chown=5 $U/a%20b /f":        `f 5:5 755 "text"`,
+		"ADD $U/p.tgz /":                                fmt.Sprintf("p.tgz 0:0 600 %.20q", gzipped(archive("f=f"))),
+		"ADD --unpack $U/p.tgz /":                       `f 7:8 640 "f"`,
+		"ADD auth $U/auth /":                            `auth 0:0 600 "Bearer t"`,
+		"ADD $U/auth auth /":                            `auth 0:0 640 "a"`,
+		"ADD " + strings.Repeat("$U/auth ", 1001) + "/": "error: more than 1000 URLs",
+		"ADD $U/auth /":                                 `auth 0:0 600 "Bearer t"`,
+		"ADD $U/none?token=secret /":                    "error: line 3: download " + server.URL + "/none: status 404",
+		"ADD $U/short /":                                "error: unexpected EOF",
+		"ADD $U/large /":                                "error: image_limits.file_mib",
+		"ADD --checksum=" + sum + " $U/p.tgz /":         "error: , not " + sum,
+		"ADD $U/repository.git /":                       "error: line 3: install git in an earlier step",
 	} {
 		w.expect(t, from+step, want)
 	}
@@ -111,6 +114,7 @@ func TestKeysCoverOnlyTheFilesThatAreRead(t *testing.T) {
 	seen := map[string]bool{}
 	for _, steps := range []string{
 		"RUN x", "RUN --network=none x", "RUN --mount=target=/a x", "RUN --mount=target=/b x", "COPY --chmod=+x f /\nRUN x", "COPY --chmod=+w f /\nRUN x",
+		"RUN --mount=type=cache,target=/a x", "RUN --mount=type=cache,target=/a,uid=7 x", "RUN --mount=type=tmpfs,target=/a x",
 	} {
 		key := runKey(t, steps, "f=")
 		if seen[key] {
@@ -126,7 +130,7 @@ func TestKeysOfStoredLayers(t *testing.T) {
 	run := json.RawMessage(`{"Command":["x"],"Env":["` + defaultPath + `"],"Dir":"/","User":"","Script":"","Secrets":null,"Caches":["/t"]}`)
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("directory\n")))
 	want := keyOf(keyOf(keyOf("1", runtime.GOARCH, ""), "copy", sum, "/", "", 0o755, false), "run", run)
-	if got := runKey(t, "COPY --chmod=755 . /\nRUN --mount=type=tmpfs,target=/t [\"x\"]"); got != want {
+	if got := runKey(t, "COPY --chmod=755 . /\nRUN --mount=type=cache,target=/t [\"x\"]"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

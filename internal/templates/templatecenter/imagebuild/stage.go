@@ -64,10 +64,10 @@ func (b *builder) runStage(ctx context.Context, s *stage) (err error) {
 			err = b.run(ctx, s, st)
 		case st.from != nil:
 			err = b.copyFromStage(ctx, s, st)
-		case st.Copy != nil:
-			if err = b.addRemotes(ctx, s, st); err == nil && len(st.sources) > 0 {
-				err = b.copyFromContext(ctx, s, st)
-			}
+		case st.Copy != nil && len(st.Copy.Remotes) > 0:
+			err = b.addRemotes(ctx, s, st)
+		case len(st.sources) > 0:
+			err = b.copyFromContext(ctx, s, st)
 		case st.Mkdir != nil:
 			s.key = keyOf(s.key, "mkdir", st.Mkdir)
 			s.deferChange(st, func(context.Context) error {
