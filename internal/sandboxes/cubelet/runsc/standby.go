@@ -19,7 +19,11 @@ func (d *Driver) StandbyVersion() string {
 // CreateStandby implements runtime.Preparer. The sandbox's kernel keeps the global flags and the
 // bundle of this command, and never sees those of the restore.
 func (d *Driver) CreateStandby(ctx context.Context, s runtime.Sandbox) (runtime.Process, error) {
-	return d.run(ctx, d.installed(), s, "--restore-spec-validation=ignore", "create", "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
+	p, err := d.run(ctx, d.installed(), s, "--restore-spec-validation=ignore", "create", "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
+	if err == nil {
+		_ = d.call(ctx, s.ID, "PrepareRestore", struct{}{}, &struct{}{}) // without it, the restore only takes longer
+	}
+	return p, err
 }
 
 // Assign implements runtime.Preparer.
