@@ -20,6 +20,7 @@ type fakeLife struct {
 	notes  map[string]string // what the program of a box remembers
 	snaps  map[string]*hostpb.Snapshot
 	noted  map[string]string // by snapshot
+	clones int32             // the most that a snapshot request has announced
 
 	noMemory bool // its driver keeps none
 	// before and after see each call with its box, and may refuse it: before, as
@@ -229,6 +230,7 @@ func (h *fakeHost) CreateSnapshot(_ context.Context, q *hostpb.CreateSnapshotReq
 func (h *fakeHost) snap(q *hostpb.CreateSnapshotRequest) (*hostpb.Snapshot, *hostpb.HostTruth, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.life.clones = max(h.life.clones, q.GetClones())
 	if k := h.life.snaps[q.GetSnapshotId()]; k != nil {
 		return proto.CloneOf(k), h.truth(), nil
 	}

@@ -187,6 +187,11 @@ func TestClonesBeginAsTheirSandboxIs(t *testing.T) {
 	if len(seen) != 5 || len(h.snapshots()) != 0 {
 		t.Errorf("%d clones, and left %v", len(seen), h.snapshots())
 	}
+	h.mu.Lock()
+	if h.life.clones != 5 {
+		t.Errorf("the host was told of %d clones", h.life.clones)
+	}
+	h.mu.Unlock()
 	// The same request again answers the same clones.
 	q := client.CloneRequest{RequestID: "twins", SandboxID: id, Count: 2}
 	first, err := r.api.CloneSandbox(t.Context(), q)

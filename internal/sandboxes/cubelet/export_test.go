@@ -87,6 +87,20 @@ func (o observed) Diff(ctx context.Context, id, path string, limit int64) error 
 	return o.Driver.Diff(ctx, id, path, limit)
 }
 
+// FailCheckpoints makes runsc fail at each checkpoint of a gVisor sandbox.
+func (c *Cubelet) FailCheckpoints(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.sandboxes[id]
+	s.driver = unwritable{s.driver.(*runsc.Driver)}
+}
+
+type unwritable struct{ *runsc.Driver }
+
+func (u unwritable) Checkpoint(ctx context.Context, id, _ string, stay bool) error {
+	return u.Driver.Checkpoint(ctx, id, "/dev/null/image", stay)
+}
+
 // Group returns the cgroup of a sandbox.
 func (c *Cubelet) Group(id string) *cgroup.Group {
 	c.mu.Lock()

@@ -38,16 +38,23 @@ func (s *Instance) writtenBytes() int64 {
 	return n + savedstate.UnlinkedBytes(s.status.Kernel.PID, s.box.Dir)
 }
 
-// thaw unfreezes s. A sandbox must not stay frozen, so thaw kills it and returns an error if that
-// fails.
-func (c *Cubelet) thaw(ctx context.Context, s *Instance) error {
+// unfreeze lets s run, but leaves its memory limit raised until thaw.
+func (s *Instance) unfreeze(ctx context.Context) error {
 	freezer, ok := s.driver.(runtime.Freezer)
 	if !ok {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	err := freezer.Thaw(ctx, s.box.ID)
+	return freezer.Thaw(ctx, s.box.ID)
+}
+
+// thaw unfreezes s. A sandbox must not stay frozen, so thaw kills it and returns an error if that
+// fails.
+func (c *Cubelet) thaw(ctx context.Context, s *Instance) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	err := s.unfreeze(ctx)
 	if err == nil || !s.status.Kernel.Alive() {
 		c.lowerMemory(s)
 		return nil

@@ -100,6 +100,9 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 		}
 		writer := s.stateWriter()
 		writer.SkipLayer = snap.NoLayer
+		if snap.ForClones { // the parent need not wait for the disk
+			writer.Written = func() error { return s.unfreeze(ctx) }
+		}
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
 			err = c.checkSpare(s, 0) // only now is its size known

@@ -134,6 +134,18 @@ func TestForkSavesFilesOnce(t *testing.T) {
 	f.awaitStandby() // for the shutdown to remove
 }
 
+func TestParentSurvivesFailedFork(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).open().withImage()
+	parent := f.create(request()).GetSandboxId()
+	f.cube.FailCheckpoints(parent)
+	_, err := f.host.CreateSnapshot(f.ctx(), &hostpb.CreateSnapshotRequest{SnapshotId: id.New("snap-"), SandboxId: parent, WithMemory: true, Clones: 1})
+	if !errors.Is(fromGRPC(err), fault.SnapshotFailed) {
+		t.Fatalf("the snapshot: %v", err)
+	}
+	check(t, f.write(parent, "/root/note", []byte("alive")))
+}
+
 func TestCloneStartsWithAnAutosave(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -20,9 +20,10 @@ type Writer struct {
 	Box    string
 	Token  string // the guest's access token
 	Driver runtime.Driver
-	// SkipLayer makes a save with memory leave out the layer, a second copy of the files. The
-	// sandbox is then stopped only for the checkpoint, and runs while the result is synced.
+	// SkipLayer makes a save with memory leave out the layer, a second copy of the files.
 	SkipLayer bool
+	// Written, if set, is called when the memory image is complete but not yet synced.
+	Written func() error
 
 	FileBytes, MemoryBytes func() int64 // current usage
 	RaiseMemory            func() error // makes room in the sandbox's cgroup for the save
@@ -54,12 +55,13 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			err = errors.Join(err, os.RemoveAll(draft))
 		}
 	}()
+	if err := freezer.Freeze(ctx, w.Box); err != nil {
+		return saved, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", w.Spec.ID)
+	}
 	if withMemory && w.SkipLayer {
 		if err := w.RaiseMemory(); err != nil {
 			return saved, err
 		}
-	} else if err := freezer.Freeze(ctx, w.Box); err != nil {
-		return saved, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", w.Spec.ID)
 	} else if err := w.WriteLayer(ctx, differ, filepath.Join(draft, savedstate.LayerFile), limit); err != nil {
 		return saved, fault.Wrap(fault.RuntimeFailed, err, "layer of sandbox %s", w.Spec.ID)
 	}
@@ -72,6 +74,11 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			return saved, fault.Wrap(fault.RuntimeFailed, err, "memory of sandbox %s", w.Spec.ID)
 		}
 		saved.Runtime = checkpointer.WrittenBy(dir)
+		if w.Written != nil {
+			if err := w.Written(); err != nil {
+				return saved, err
+			}
+		}
 	}
 	err = savedstate.Commit(&saved, draft, path, &saved) // sets saved.Bytes
 	return saved, err
