@@ -73,10 +73,10 @@ func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 	if e.Snapshot != "" {
 		c.snapshots.RefLocked(e.Snapshot)
 	}
-	if pooled && (source == nil || !source.ForClones) { // expectClonesLocked has counted those
-		c.warm.recordDemandLocked(pool, 1)
-	}
 	c.sandboxes[e.ID] = s
+	if pooled {
+		c.warm.recordDemandLocked(pool, c.restoringLocked(pool))
+	}
 	c.reserveVolumesLocked(e)
 	c.warm.evictForCapacityLocked(time.Now())
 	c.bumpRevisionLocked()

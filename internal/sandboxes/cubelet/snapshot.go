@@ -45,7 +45,7 @@ func (c *Cubelet) Snapshot(ctx context.Context, id, sandboxID string, withMemory
 		err = fault.New(fault.Unsupported, "sandbox %s was paused without its memory", s.id)
 	default:
 		snap = c.snapshots.BeginLocked(id, s.spec, withMemory, record)
-		if snap.ForClones = withMemory && clones > 0; snap.ForClones {
+		if withMemory && clones > 0 {
 			snap.NoLayer = s.state == running && !c.saved.Autosaves // a clone's first autosave is the layer
 			c.expectClonesLocked(s.spec, clones)
 		}
@@ -100,7 +100,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 		}
 		writer := s.stateWriter()
 		writer.SkipLayer = snap.NoLayer
-		if snap.ForClones { // the parent need not wait for the disk
+		if snap.NoLayer { // the parent of a fork need not wait for the disk
 			writer.Written = func() error { return s.unfreeze(ctx) }
 		}
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)

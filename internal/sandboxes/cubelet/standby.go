@@ -32,6 +32,22 @@ func (c *Cubelet) poolFor(e journal.Spec, source *statestore.Source) (pool shape
 	return shapeOf(e), source.Memory && version != "" && (source.Cached || source.Runtime == version)
 }
 
+// restoringLocked returns the number of creates in progress that could use a standby of pool.
+func (c *Cubelet) restoringLocked(pool shape) (n int) {
+	if !pool.standby {
+		return 0
+	}
+	for _, s := range c.sandboxes {
+		if s.state != starting {
+			continue
+		}
+		if other, ok := c.poolFor(s.spec, s.source); ok && other == pool {
+			n++
+		}
+	}
+	return n
+}
+
 // expectClonesLocked counts n clones of parent as demand before their creates arrive, so that their
 // standbys are created while the parent is saved.
 func (c *Cubelet) expectClonesLocked(parent journal.Spec, n int) {

@@ -23,6 +23,8 @@ const (
 	demandHalfLife = time.Minute
 	// demandRetention is how long a pool outlives its last create.
 	demandRetention = time.Hour
+	// burstRetention is how long a pool of standbys stays ready for another burst of the same size.
+	burstRetention = 5 * time.Minute
 	// maxShapes caps the number of shapes whose demand is tracked.
 	maxShapes = 256
 	// evictionCooldown delays refills after an eviction.
@@ -54,6 +56,17 @@ type demand struct {
 	level float64 // exponentially decaying count of creates
 	last  time.Time
 	floor int // the operator's minimum
+
+	// The clones of a fork all start at once, so a pool of standbys also covers its largest burst.
+	burst   int
+	burstAt time.Time
+}
+
+func (d demand) recentBurst(now time.Time) int {
+	if now.Sub(d.burstAt) > burstRetention {
+		return 0
+	}
+	return d.burst
 }
 
 // at returns the level decayed to now.
@@ -62,7 +75,10 @@ func (d demand) at(now time.Time) float64 {
 }
 
 // record counts a create.
-func (d demand) record(now time.Time) demand { return demand{d.at(now) + 1, now, d.floor} }
+func (d demand) record(now time.Time) demand {
+	d.level, d.last = d.at(now)+1, now
+	return d
+}
 
 // target returns the desired pool size: half the recent creates, and at least the operator's
 // minimum.
@@ -73,15 +89,6 @@ func (d demand) target(now time.Time, w config.Warm) int {
 	// The offset rounds a nearly decayed level down to 0.
 	n := int(math.Ceil(d.at(now)/2 - 0.01))
 	return max(d.floor, min(max(n, w.MinPerTemplate), w.MaxPerTemplate))
-}
-
-// standbyTarget returns the desired number of standbys: one for each recent restore, because the
-// clones of a fork all start at once.
-func (d demand) standbyTarget(now time.Time, w config.Warm) int {
-	if now.Sub(d.last) > demandRetention {
-		return 0
-	}
-	return max(int(math.Ceil(d.at(now)-0.01)), w.MinPerTemplate)
 }
 
 // poolTargets divides the host's warm budget among the shapes. It satisfies the operator's minimums
@@ -96,11 +103,7 @@ func poolTargets(all map[shape]demand, now time.Time, w config.Warm) map[shape]i
 	}
 	var rows []row
 	for s, d := range all {
-		n := d.target(now, w)
-		if s.standby {
-			n = d.standbyTarget(now, w)
-		}
-		if n > 0 {
+		if n := max(d.target(now, w), d.recentBurst(now)); n > 0 {
 			rows = append(rows, row{s, d.at(now), d.last, n})
 		}
 	}
@@ -150,14 +153,16 @@ type warmPool struct {
 	rejected map[string]string // the last logged reason why a configured template has no pool
 }
 
-// recordDemandLocked counts n creates.
-func (p *warmPool) recordDemandLocked(s shape, n int) {
+// recordDemandLocked counts a create. For standbys, burst is the number of restores that run with it, itself included.
+func (p *warmPool) recordDemandLocked(s shape, burst int) {
 	if p.cfg.MaxPerTemplate == 0 {
 		return
 	}
 	now := time.Now()
 	d := p.demand[s].record(now)
-	d.level += float64(n - 1)
+	if burst > 0 && burst >= d.recentBurst(now) {
+		d.burst, d.burstAt = burst, now
+	}
 	p.demand[s] = d
 	if len(p.demand) > maxShapes {
 		least := s

@@ -23,11 +23,14 @@ func TestWarmPolicyOutranksDemand(t *testing.T) {
 func TestStandbysGetWhatWarmSandboxesLeave(t *testing.T) {
 	now, plain, forked := time.Now(), shape{template: "a"}, shape{template: "a", standby: true}
 	cfg := config.Warm{MinPerTemplate: 1, MaxPerTemplate: 4, MaxTotal: 16, MemoryMiB: 8192}
-	all := map[shape]demand{plain: {floor: 4}, forked: {level: 40, last: now}}
-	for after, want := range map[time.Duration]int{0: 12, 2 * demandHalfLife: 10, demandRetention: 1, 2 * demandRetention: 0} {
+	all := map[shape]demand{plain: {floor: 4}, forked: {level: 40, last: now, burst: 20, burstAt: now}}
+	for after, want := range map[time.Duration]int{0: 12, burstRetention: 12, demandRetention: 1, 2 * demandRetention: 0} {
 		if got := poolTargets(all, now.Add(after), cfg); got[plain] != 4 || got[forked] != want {
 			t.Errorf("after %s: %v, want %d standbys", after, got, want)
 		}
+	}
+	if got := poolTargets(map[shape]demand{forked: {level: 40, last: now, burst: 1, burstAt: now}}, now, cfg); got[forked] != cfg.MaxPerTemplate {
+		t.Errorf("%d standbys for restores that come one at a time", got[forked])
 	}
 
 	standby := &Instance{immutable: immutable{spec: journal.Spec{TemplateID: "a", Standby: true, Resources: host.Resources{Slots: 1}}}, guarded: guarded{state: warmIdle}}
@@ -59,7 +62,7 @@ func TestWarmPoolFollowsDemandAndYieldsCapacity(t *testing.T) {
 		terminateLocked: func(w *Instance, _ string, _ error) *Instance { w.removing = true; return w },
 	}
 	create := shapeOf(journal.Spec{TemplateID: "busy"})
-	p.recordDemandLocked(create, 1)
+	p.recordDemandLocked(create, 0)
 	now := time.Now()
 	for e, ok := p.Next(now); ok; e, ok = p.Next(now) {
 		p.instances[e.ID] = &Instance{immutable: immutable{id: e.ID, spec: e.Spec, cancelAlive: func() {}}, guarded: guarded{state: warmIdle}}

@@ -33,8 +33,7 @@ type Snapshot struct {
 	HostMounts []hostpolicy.HostMount `json:"host_mounts,omitempty"`
 	Record     []byte                 `json:"record,omitempty"` // see journal.Spec
 
-	ForClones bool `json:"for_clones,omitempty"` // temporary, and with memory
-	NoLayer   bool `json:"no_layer,omitempty"`   // its files are only in the memory image
+	NoLayer bool `json:"no_layer,omitempty"` // its files are only in the memory image
 
 	path string
 

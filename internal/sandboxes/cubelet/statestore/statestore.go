@@ -22,8 +22,8 @@ type Source struct {
 	Paused bool   // the sandbox's own saved state
 
 	// These are set only for a snapshot: see Snapshot.
-	Runtime            string
-	ForClones, NoLayer bool
+	Runtime string
+	NoLayer bool
 }
 
 // WithMemory reports whether the start restores a memory image. A nil Source is the template.
