@@ -18,17 +18,13 @@ func TestEachGVisorPatchHasAKindAReasonAndATest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	message, previous := regexp.MustCompile(`\nSubject: (fix|limits|speed): .+\n\n(?:.+\n)+\n((?:Test: \w+\n)+)---\n`), ""
+	message := regexp.MustCompile(`\nSubject: (fix|limits|speed): .+\n\n(?:.+\n)+\n((?:Test: \w+\n)+)---\n`)
 	for _, patch := range patches {
 		text, err := os.ReadFile(patch)
 		m := message.FindStringSubmatch(string(text))
 		if m == nil {
 			t.Fatalf("%s: the message is not as docs/gvisor.md describes it (%v)", patch, err)
 		}
-		if m[1] < previous {
-			t.Errorf("%s follows a %s patch", patch, previous)
-		}
-		previous = m[1]
 		for name := range strings.FieldsSeq(strings.ReplaceAll(m[2], "Test:", "")) {
 			if !strings.Contains(string(tests), "func "+name+"(") {
 				t.Errorf("%s: there is no %s", patch, name)

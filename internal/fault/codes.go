@@ -132,7 +132,7 @@ var (
 	FileNotFound         = code("file_not_found", ClassNotFound, 0, "the file does not exist in the sandbox", "check the path; it must be absolute")
 	FileIsDirectory      = code("file_is_directory", ClassInvalid, 0, "the path is a directory", "specify a file")
 	ArchiveRefused       = code("archive_refused", ClassInvalid, 0, "the archive is corrupt, is too large, or has an entry outside the target directory", "remove the entry that the message names, or create the archive again")
-	SandboxDiskFull      = code("sandbox_disk_full", ClassConflict, 0, "the sandbox's writable layer is full", "delete files in the sandbox, or create the template with a larger --writable-layer-size")
+	SandboxDiskFull      = code("sandbox_disk_full", ClassConflict, 0, "the sandbox's writable layer is full, or its files have used up its memory", "delete files in the sandbox, or create the template with a larger --writable-layer-size or --memory")
 )
 
 var (

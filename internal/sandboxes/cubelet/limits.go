@@ -2,6 +2,7 @@ package cubelet
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	supervisorTimeout = 2 * time.Second
 	// oomPollInterval is the interval between OOM checks while the readiness probe runs.
 	oomPollInterval = 250 * time.Millisecond
+	// fileEntryBytes is roughly the least memory that gVisor needs for a file in the writable layer.
+	fileEntryBytes = 1200
 
 	oomReason  = "oom: the sandbox reached its memory limit"
 	forkReason = "pids: a fork failed because the sandbox has as many processes as its memory and its process limit allow"
@@ -66,21 +69,39 @@ func (s *Instance) limitEvents(ctx context.Context, wait time.Duration) runtime.
 // readiness probe of a killed start command would otherwise run until its timeout.
 func (c *Cubelet) awaitReadyOrOOM(ctx context.Context, s *Instance) error {
 	probing, stop := context.WithCancel(ctx)
-	var ranOut bool
+	var events runtime.LimitEvents
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		for !ranOut && backoff.Sleep(probing, oomPollInterval) == nil {
-			ranOut = s.limitEvents(probing, supervisorTimeout).OOMKills > 0
+		for events.OOMKills == 0 && backoff.Sleep(probing, oomPollInterval) == nil {
+			events = s.limitEvents(probing, supervisorTimeout)
 		}
 		stop()
 	})
 	err := c.awaitReady(probing, s)
 	stop()
 	watcher.Wait()
-	if err != nil && ctx.Err() == nil && (ranOut || s.limitEvents(ctx, enforcerTimeout).OOMKills > 0) {
-		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB", s.id, s.spec.Probe, oomReason, s.box.MemBytes>>20)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if events.OOMKills == 0 {
+		events = s.limitEvents(ctx, enforcerTimeout)
+	}
+	if events.OOMKills > 0 {
+		return fault.New(fault.ProbeFailed, "sandbox %s: probe %s: %s of %d MiB%s", s.id, s.spec.Probe, oomReason, s.box.MemBytes>>20, filesHint(events, s.box.MemBytes))
 	}
 	return err
+}
+
+// filesHint returns what to add to oomReason if files held at least a quarter of the memory.
+func filesHint(events runtime.LimitEvents, memBytes int64) string {
+	entries := events.Files * fileEntryBytes
+	switch {
+	case entries+events.FileBytes < memBytes/4:
+		return ""
+	case entries > events.FileBytes:
+		return fmt.Sprintf("; each of the %d files that it has written takes memory: delete some, put them in the template or on a volume, or raise --memory", events.Files)
+	}
+	return fmt.Sprintf("; files in /dev/shm or another tmpfs take %d MiB: delete some, or raise --memory", events.FileBytes>>20)
 }
 
 // WatchLimits returns a function that describes the limit that s is known to have hit since this
@@ -102,7 +123,9 @@ func (s *Instance) WatchLimits(ctx context.Context) func() string {
 		events := s.limitEvents(ctx, enforcerTimeout)
 		now, _ := count() // 0 if unknown
 		switch {
-		case known && now > before, events.LastOOM > start:
+		case events.LastOOM > start:
+			return oomReason + filesHint(events, s.box.MemBytes)
+		case known && now > before:
 			return oomReason
 		case events.LastForkRefusal > start:
 			return forkReason

@@ -41,8 +41,8 @@ func (f *fixture) mustSeeSize(what, id string, s size) {
 	if cpus > 1 {
 		online = fmt.Sprint("0-", cpus-1)
 	}
-	want := fmt.Sprintf("meminfo=%d shm=%d sysinfo=%[1]d affinity=%[3]d cpuinfo=%[3]d stat=%[3]d online=%s present=%d\n",
-		s.mem, s.shm, cpus, online, min(max(2, cpus), runtime.NumCPU()))
+	want := fmt.Sprintf("meminfo=%d shm=%d sysinfo=%[1]d affinity=%[3]d cpuinfo=%[3]d stat=%[3]d online=%s present=%d cgroup=[%d %d 100000 %[4]s]\n",
+		s.mem, s.shm, cpus, online, min(max(2, cpus), runtime.NumCPU()), s.mem<<20, s.milliCPU*100)
 	if got := f.exec(id, "probe", "size"); got.out != want {
 		f.t.Errorf("%s sandbox: %+v, want %s", what, got, want)
 	}

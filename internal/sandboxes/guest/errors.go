@@ -70,6 +70,9 @@ func fileError(path string, err error) error {
 	if r := (*apiError)(nil); err == nil || errors.As(err, &r) {
 		return err
 	}
+	if memoryFull(err) {
+		return apiErrorf(connect.CodeResourceExhausted, fault.SandboxDiskFull, "path '%s': no space is left in the sandbox's memory, of which each written file takes some", path)
+	}
 	for _, c := range errnoTable {
 		if errors.Is(err, c.errno) {
 			return apiErrorf(c.code, c.fault, "path '%s': %s", path, c.message)
@@ -79,6 +82,15 @@ func fileError(path string, err error) error {
 		err = p.Err
 	}
 	return apiErrorf(connect.CodeInternal, fault.RuntimeFailed, "path '%s': %s", path, err.Error())
+}
+
+// memoryFull reports whether err is gVisor's refusal of a file for lack of memory, which has the errno of a full disk.
+func memoryFull(err error) bool {
+	if !errors.Is(err, syscall.ENOSPC) {
+		return false
+	}
+	free, ok := readField("/proc/meminfo", "MemAvailable:")
+	return ok && free < 8<<10 // in KiB; gVisor may have collected garbage since
 }
 
 // rpcError converts err to a Connect error.

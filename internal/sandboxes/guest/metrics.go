@@ -160,7 +160,10 @@ func (m *meter) memory() (total, used, cache uint64) {
 		if !ok {
 			continue
 		}
-		cache, _ := readField(filepath.Join(m.cgroup, v.stat), v.cache)
+		cache, ok := readField(filepath.Join(m.cgroup, v.stat), v.cache)
+		if !ok { // as under gVisor
+			continue
+		}
 		return limit, current - min(cache, current), cache
 	}
 	info := filepath.Join(m.proc, "meminfo")

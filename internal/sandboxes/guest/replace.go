@@ -66,7 +66,9 @@ func writeFile(path string, c fileSpec) error {
 			_ = os.Remove(part.Name()) // the result of the write matters more
 		}
 	}()
-	if err := c.fill(part); err != nil {
+	if err := c.fill(part); memoryFull(err) {
+		return fileError(path, err) // before the removal frees memory
+	} else if err != nil {
 		return err
 	}
 	if old == nil || hasSingleLink(target, old) {

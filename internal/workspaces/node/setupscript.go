@@ -91,7 +91,7 @@ func scriptFailure(p setupPlan, what string, status int, output string, access n
 	code := fault.SetupFailed
 	switch {
 	case strings.Contains(strings.ToLower(output), "no space left on device"):
-		what += " because the sandbox's disk is full (--disk)"
+		what += " because the sandbox's disk is full (--disk), or files have used up its memory (--memory)"
 	case !access.Internet && (silent || networkError.MatchString(output)):
 		code = fault.SetupNeedsNetwork
 	}

@@ -9,6 +9,9 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
@@ -37,7 +40,21 @@ func encodeLimits(s runtime.Sandbox) json.RawMessage {
 	if s.Unnamed {
 		cpus = 1 // else the guest would start a scheduler thread for each core of the host
 	}
-	return fmt.Appendf(nil, `{"MemBytes":%d,"CPUs":%d,"Processes":%d,"ShmBytes":%d,"OneCore":%t}`, s.MemBytes, cpus, s.PIDs/hostTasks, s.Shm(), s.OneCore)
+	return fmt.Appendf(nil, `{"MemBytes":%d,"CPUs":%d,"MilliCPU":%d,"Processes":%d,"ShmBytes":%d,"OneCore":%t}`,
+		s.MemBytes, cpus, s.MilliCPU, s.PIDs/hostTasks, s.Shm(), s.OneCore)
+}
+
+// cgroupMounts returns the mount of gVisor's own cgroup files, which show the limits. A stock
+// build gets none, because they would show the host's size.
+func (d *Driver) cgroupMounts(s runtime.Sandbox) []specs.Mount {
+	if !d.patched {
+		return nil
+	}
+	access := "ro"
+	if slices.Contains(s.Privileges.Capabilities, capSysAdmin) { // it could mount them itself
+		access = "rw"
+	}
+	return []specs.Mount{{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "mode=755", access}}}
 }
 
 // FasterOnOneCore implements runtime.Pinnable. A stock build would poll on that core.

@@ -177,7 +177,7 @@ func (d *Driver) spec(s runtime.Sandbox) *specs.Spec {
 			Capabilities: caps, NoNewPrivileges: s.Privileges.NoNewPrivs,
 			Rlimits: []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Hard: files, Soft: files}},
 		},
-		Mounts: mounts(s),
+		Mounts: append(mounts(s), d.cgroupMounts(s)...),
 		Linux: &specs.Linux{Namespaces: []specs.LinuxNamespace{
 			{Type: specs.PIDNamespace},
 			{Type: specs.IPCNamespace},

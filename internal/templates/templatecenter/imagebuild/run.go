@@ -85,6 +85,8 @@ func (b *builder) failure(ctx context.Context, s *stage, st step, status int, la
 	message := fmt.Sprintf("%s exited with status %d", fault.Clip(Printable(st.Text), 200), status)
 	if status == statusKilled {
 		message += " (killed, possibly for lack of memory)"
+	} else if strings.Contains(strings.ToLower(strings.Join(last, "\n")), "no space left on device") {
+		message += " (the disk is full, or files have used up the memory)"
 	}
 	if b.Spec.DebugSeconds > 0 {
 		// Without the step's secrets.

@@ -160,7 +160,7 @@ func hostIsHidden(t *testing.T, h Harness) {
 	}
 	_, table := h.exec(t, s.ID, "cat", "/proc/self/mountinfo")
 	for line := range strings.Lines(table) { // fields 4 and 6 are the root and the options
-		if f := strings.Fields(line); strings.Contains(line, " - cgroup") && (f[3] != "/" || !strings.HasPrefix(f[5], "ro,")) {
+		if f := strings.Fields(line); strings.Contains(line, " - cgroup") && (f[3] != "/" && f[3] != "/"+s.ID || !strings.HasPrefix(f[5], "ro,")) {
 			t.Errorf("a cgroup is writable, or not the sandbox's own: %s", line)
 		}
 	}

@@ -25,10 +25,20 @@ func size() error {
 	var total int
 	_, err6 := fmt.Sscanf(string(meminfo), "MemTotal: %d kB", &total)
 	err := errors.Join(err1, err2, err3, err4, err5, err6, syscall.Sysinfo(&info), syscall.Statfs("/dev/shm", &shm))
-	fmt.Printf("meminfo=%d shm=%d sysinfo=%d affinity=%d cpuinfo=%d stat=%d online=%s present=%d\n",
+	fmt.Printf("meminfo=%d shm=%d sysinfo=%d affinity=%d cpuinfo=%d stat=%d online=%s present=%d cgroup=%s\n",
 		total>>10, shm.Blocks*uint64(shm.Bsize)>>20, info.Totalram*uint64(info.Unit)>>20, runtime.NumCPU(),
-		bytes.Count(cpuinfo, []byte("processor\t")), bytes.Count(stat, []byte("\ncpu")), strings.TrimSpace(string(online)), len(present))
+		bytes.Count(cpuinfo, []byte("processor\t")), bytes.Count(stat, []byte("\ncpu")), strings.TrimSpace(string(online)), len(present), cgroupLimits())
 	return err
+}
+
+// cgroupLimits returns the limits in the files of cgroup v1.
+func cgroupLimits() (values []string) {
+	for _, name := range []string{"memory/memory.limit_in_bytes", "cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us", "cpuset/cpuset.cpus"} {
+		if b, err := os.ReadFile("/sys/fs/cgroup/" + name); err == nil {
+			values = append(values, strings.TrimSpace(string(b)))
+		}
+	}
+	return values
 }
 
 // pool runs workers that all hold their memory at once. It succeeds even if they are killed.

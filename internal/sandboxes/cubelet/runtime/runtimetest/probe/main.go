@@ -77,6 +77,8 @@ func run(what, first, second string) error {
 		return allocate(number(first))
 	case "size":
 		return size()
+	case "everyday":
+		return everyday(first)
 	case "hog":
 		return hog(first, number(second))
 	case "commit":
