@@ -3348,6 +3348,8 @@ components:
           type: array
           items:
             type: string
+        distribution:
+          type: string
         container_overrides:
           $ref: "#/components/schemas/ContainerOverride"
         priority:
@@ -4303,6 +4305,8 @@ components:
           type: array
           items:
             type: string
+        distribution:
+          type: string
         container_overrides:
           $ref: "#/components/schemas/ContainerOverride"
         priority:
@@ -4729,6 +4733,8 @@ components:
           type: array
           items:
             type: string
+        template_cache:
+          type: boolean
         cluster_label:
           type: string
         zone:
@@ -6750,6 +6756,8 @@ components:
           type: boolean
         driver:
           type: string
+        distribution:
+          type: string
         instance_type:
           type: string
         version:
@@ -6803,6 +6811,8 @@ components:
         shared:
           type: boolean
         driver:
+          type: string
+        distribution:
           type: string
         instance_type:
           type: string
@@ -6896,6 +6906,8 @@ components:
           type: array
           items:
             type: string
+        distribution:
+          type: string
         containers:
           type: array
           items:

@@ -741,6 +741,8 @@ components:
           type: array
           items:
             type: string
+        distribution:
+          type: string
         container_overrides:
           $ref: "#/components/schemas/ContainerOverride"
         priority:

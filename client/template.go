@@ -16,6 +16,7 @@ type Template struct {
 	Tenant        string        `json:"tenant,omitempty"`       // name of its owner; empty for the operator's tenant, and hidden from other tenants
 	Shared        bool          `json:"shared,omitempty"`       // every tenant may use it
 	Driver        string        `json:"driver,omitempty"`
+	Distribution  string        `json:"distribution,omitempty"` // DistributionOnDemand, or empty for an eager template
 	InstanceType  string        `json:"instance_type,omitempty"`
 	Version       string        `json:"version,omitempty"` // always "v2"
 	Status        string        `json:"status,omitempty"`  // such as READY, PARTIALLY_READY, FAILED or DELETING

@@ -23,6 +23,7 @@ type BuildRequest struct {
 	WritableLayerSize string             `json:"writable_layer_size,omitempty"`
 	ExposedPorts      []int              `json:"exposed_ports,omitempty"` // default: those of EXPOSE
 	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"`
+	Distribution      string             `json:"distribution,omitempty"`
 	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
 	Priority          int                `json:"priority,omitempty"`
 	WithCubeCA        *bool              `json:"with_cube_ca,omitempty"`

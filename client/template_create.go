@@ -24,6 +24,7 @@ type FromImageRequest struct {
 	WritableLayerSize string             `json:"writable_layer_size"`     // such as "1G" or "512Mi"; a bare number means Gi
 	ExposedPorts      []int              `json:"exposed_ports,omitempty"`
 	DistributionScope []string           `json:"distribution_scope,omitempty" max:"10000"` // limits the hosts that receive the template
+	Distribution      string             `json:"distribution,omitempty"`                   // DistributionEager, the default, DistributionOnDemand or DistributionAuto
 	Overrides         *ContainerOverride `json:"container_overrides,omitempty"`
 	Priority          int                `json:"priority,omitempty"`     // -100 to 100; higher is built first
 	Envd              string             `json:"-"`                      // contents of a guest agent binary that replaces the default
@@ -38,6 +39,17 @@ type FromImageRequest struct {
 	Build             *BuildSpec         `json:"build,omitempty"`          // set by the server for a BuildRequest; rejected in a request
 	BuildSecrets      map[string][]byte  `json:"-"`                        // set by the server from BuildRequest.Secrets
 }
+
+// How a template reaches its hosts.
+const (
+	// DistributionEager copies a template to all of its hosts, which keep it.
+	DistributionEager = "eager"
+	// DistributionOnDemand tries a template on one host. Hosts fetch it at first use and may evict it.
+	DistributionOnDemand = "on_demand"
+	// DistributionAuto is eager on an installation that was upgraded from version 0.2.0 or earlier,
+	// and otherwise on demand.
+	DistributionAuto = "auto"
+)
 
 // SnapshotRefPrefix, followed by a snapshot's ID, is the source image reference
 // of a template that was committed from that snapshot.
@@ -80,6 +92,7 @@ type TemplateCreateRequest struct {
 	Driver       string              `json:"driver,omitempty"` // sandbox runtime; by default, that of each host
 	NetworkType  string              `json:"network_type,omitempty"`
 	Scope        []string            `json:"distribution_scope,omitempty" max:"10000"`
+	Distribution string              `json:"distribution,omitempty"`    // as in FromImageRequest
 	Containers   []TemplateContainer `json:"containers" api:"required"` // exactly one
 	Volumes      []Volume            `json:"volumes,omitempty"`         // only VolumeRootfs
 	// Annotations may include AnnotationPorts and AnnotationWritable. Those of other

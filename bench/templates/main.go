@@ -18,9 +18,10 @@ import (
 
 // options are the flags.
 type options struct {
-	rounds int
-	work   string
-	bin    string
+	rounds  int
+	catalog int
+	work    string
+	bin     string
 }
 
 // parts are the measurements that -only selects from.
@@ -28,6 +29,7 @@ var parts = []struct {
 	name    string
 	measure func(context.Context, options) []bench.Figure
 }{
+	{"catalog", catalog},
 	{"distribution", distribution},
 }
 
@@ -41,8 +43,9 @@ func main() {
 	}
 	only := flags.String("only", "", "measure only one of: "+strings.Join(names, ", "))
 	flags.IntVar(&o.rounds, "n", 5, "rounds of what is timed")
+	flags.IntVar(&o.catalog, "catalog", 1000, "templates of the larger catalog")
 	flags.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
-	flags.StringVar(&o.bin, "bin", "bin", "directory of paddock-guest")
+	flags.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
 	bench.Main("bench/templates", func(ctx context.Context) error {
 		if o.rounds < 1 {

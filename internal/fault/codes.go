@@ -95,6 +95,8 @@ var (
 	JobNotFound         = code("job_not_found", ClassNotFound, 0, "no job has that id", "`paddock tpl list` shows the newest job of each template")
 	ArtifactNotFound    = code("artifact_not_found", ClassNotFound, 0, "no artifact has that id, or its data is missing", "rebuild the template")
 	ArtifactCorrupt     = code("artifact_corrupt", ClassInternal, 0, "the artifact does not match its recorded sha256 or size", "rebuild the template, and check the artifact store's disk")
+	TemplateCacheFull   = code("template_cache_full", ClassExhausted, 0, "the host cannot make room for an on-demand template", "delete sandboxes or snapshots of other templates, raise cubelet.template_cache_mib, or free disk space on the host")
+	TemplateFetchFailed = code("template_fetch_failed", ClassUnavailable, 0, "the host could not fetch an on-demand template", "retry; check the template center and the artifact store, and run `paddock tpl redo` if the artifact is missing or corrupt")
 
 	// Sandboxes and hosts.
 	NoHost               = code("no_host", ClassUnavailable, 130598, "no host is eligible for the sandbox", "`paddock host list` shows each host's state; uncordon a host, or start a cubelet")

@@ -226,3 +226,9 @@ func (m *Master) SweepRoutes(ctx context.Context) error { return m.routing.Sync(
 
 // RecheckKeysEvery sets how often the key of a request in progress is checked again.
 func (m *Master) RecheckKeysEvery(d time.Duration) { m.tenants.RecheckInterval = d }
+
+// CreatesInFlight returns the number of creates that hold a place in the admission queue.
+func (m *Master) CreatesInFlight() int {
+	_, _, n := m.placer.Admission.Counts()
+	return n
+}

@@ -55,6 +55,7 @@ type fakeHost struct {
 	most      host.Resources // the most that it ever held at once
 	ensured   []*hostpb.EnsureArtifactRequest
 
+	templateCache bool
 	volumeDrivers []string
 	volumes       map[string]int64 // sizes by ID; nil on a host that predates volumes
 	fenced        []string         // sandboxes whose creates it rejects
@@ -241,7 +242,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", Revision: h.count64(),
-		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers,
+		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache,
 	})
 }
 

@@ -133,10 +133,11 @@ func New(d Deps) (m *Master, err error) {
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet})
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime}
+	fetcher := &templates.Fetcher{Tasks: m.tasks, Timeout: c.Master.FetchTimeout} // completed below: trials need creates, and creates need fetches
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Lifecycle: m.lifecycle,
-		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(),
+		CreateTimeout: c.Master.CreateTimeout, GuestsOpen: c.Auth.GuestsOpen(), Fetcher: fetcher, FetchTimeout: c.Master.FetchTimeout,
 	})
 	m.access = access.New(access.Config{
 		DB: m.db, Log: d.Log, Audit: m.audit, Hosts: m.hostConns, Lifecycle: m.lifecycle,
@@ -145,7 +146,7 @@ func New(d Deps) (m *Master, err error) {
 
 	m.hosts = &hosts.Service{
 		DB: m.db, Log: d.Log, Sweeper: m.sweeper, Outbox: m.outbox, Fleet: m.fleet, Routing: m.routing,
-		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates,
+		Lifecycle: m.lifecycle, ResolveWarmTemplates: m.create.ResolveWarmTemplates, Prefetch: fetcher.Prefetch,
 		TLS: d.TLS, TLSConfig: c.TLS, MasterURL: c.Master.Addr, Uptime: uptime,
 		HostStaleAfter: c.Master.HostStaleAfter,
 	}
@@ -161,6 +162,7 @@ func New(d Deps) (m *Master, err error) {
 		DistributeTimeout: c.Master.DistributeTimeout, DownloadBaseURL: c.Master.DownloadBaseURL,
 		CallbackToken: c.Auth.CallbackToken,
 	})
+	fetcher.Distributor, fetcher.Verifier = m.distributor, m.verifier
 	m.cleaner = templates.NewCleaner(templates.CleanerConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet,
 		Center: center, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,

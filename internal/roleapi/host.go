@@ -23,6 +23,7 @@ type HostRegisterRequest struct {
 	Drivers       []string          `json:"drivers,omitempty"`        // available runtimes; empty means runsc
 	DefaultDriver string            `json:"default_driver,omitempty"` // for sandboxes that specify none
 	VolumeDrivers []string          `json:"volume_drivers,omitempty"` // those of Drivers that can mount volumes
+	TemplateCache bool              `json:"template_cache,omitempty"` // can cache on-demand templates
 	ClusterLabel  string            `json:"cluster_label,omitempty"`
 	Zone          string            `json:"zone,omitempty"`
 	Labels        map[string]string `json:"labels,omitempty"`

@@ -159,6 +159,10 @@ func (s *Store) checkMigrations(ctx context.Context, all bool) (err error) {
 	return rows.Err()
 }
 
+// Format2 is the format of version 0.2.0. A database that was never in it belongs to a new installation,
+// which may have other defaults than an upgraded one.
+const Format2 = 2
+
 // UpgradedFrom reports whether the database was once in the given released format.
 func (s *Store) UpgradedFrom(ctx context.Context, format int) (bool, error) {
 	return Read(ctx, s, func(tx *Tx) (bool, error) {

@@ -12,9 +12,9 @@ func TestOnlyAnOlderDatabaseCountsAsUpgraded(t *testing.T) {
 	for name, dsn := range map[string]string{"sqlite": "sqlite:" + service.SQLiteFile(t), "mariadb": service.MariaDB(t)} {
 		expect := func(want bool) {
 			t.Helper()
-			for range 2 { // a second start changes nothing
-				if got, err := open(t, dsn).UpgradedFrom(t.Context(), 1); got != want || err != nil {
-					t.Errorf("%s: upgraded: %t, %v; want %t", name, got, err, want)
+			for _, format := range []int{1, store.Format2, 1} { // further starts change nothing
+				if got, err := open(t, dsn).UpgradedFrom(t.Context(), format); got != want || err != nil {
+					t.Errorf("%s: upgraded from format %d: %t, %v; want %t", name, format, got, err, want)
 				}
 			}
 		}

@@ -182,7 +182,7 @@ func (c *call) startBuild() error {
 	if err := cmp.Or(nameErr, idErr, o.check(n.alias()), err); err != nil {
 		return err
 	}
-	r.RequestID = requestID
+	r.RequestID, r.Distribution = requestID, c.cfg.Distribution
 	tags, isDefault := withoutDefault(o.Tags)
 	if isDefault || len(tags) == 0 {
 		r.Alias = n.alias()

@@ -38,6 +38,8 @@ type attempts struct {
 	chosen  int   // placements so far
 	full    int   // hosts that rejected it for lack of capacity
 	last    error // of the last attempt, if any
+
+	fetchTime time.Duration // the part of the deadline that only fetches may use
 }
 
 // oneHost reports whether the request or its volumes name the only host that may be used.
@@ -170,13 +172,14 @@ func recheckHost(ctx context.Context, tx *store.Tx, id host.ID) (f host.Record, 
 // causes no duplicate.
 func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t *attempts) (*hostpb.CreateSandboxResponse, scheduler.Verdict, error) {
 	for tries := 1; ; tries++ {
-		created, err := svc.callCreate(ctx, p, f)
+		created, err := svc.fetchAndCreate(ctx, p, f)
 		if err == nil || ctx.Err() == nil {
 			svc.Placer.ReportAttempt(t.rules, f.ID, p.row.ID, err)
 		}
 		if err == nil || ctx.Err() != nil {
 			return created, scheduler.Verdict{}, err
 		}
+		t.fetchTime = svc.fetchTime(p)
 		v := t.after(ctx, err)
 		if v.Retry && t.oneHost() {
 			v.SameHost, v.Retry = true, tries < directTries
@@ -206,7 +209,7 @@ func (t *attempts) after(ctx context.Context, err error) scheduler.Verdict {
 	}
 	left := time.Duration(1<<63 - 1)
 	if until, ok := ctx.Deadline(); ok {
-		left = time.Until(until)
+		left = time.Until(until) - t.fetchTime
 	}
 	code, transport := placement.RetryCode(err)
 	return t.rules.RetryVerdict(&t.used, code, transport, left)
@@ -219,6 +222,8 @@ func (t *attempts) explain(err error) error {
 	switch {
 	case t.last == nil || !errors.As(err, &u):
 		return err
+	case errors.Is(t.last, fault.TemplateCacheFull), errors.Is(t.last, fault.TemplateFetchFailed):
+		return &unplaced{fmt.Errorf("%w; no other host can take the sandbox", t.last), u.decision}
 	case t.full > 0 && errors.Is(err, fault.NoHost):
 		return &unplaced{fault.Wrap(fault.NoCapacity, t.last, "%d of the hosts tried reported insufficient capacity; %s", t.full, err), u.decision}
 	}

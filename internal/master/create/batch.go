@@ -199,7 +199,11 @@ func (svc *Service) admitBatch(parent context.Context, queue string, req *client
 		}
 		// The earlier attempt failed and left nothing, so this request starts over.
 	}
-	limit += b.probeTime()
+	var fetchTime time.Duration
+	for _, p := range b.members {
+		p.leaveQueue, fetchTime = leave, max(fetchTime, svc.fetchTime(p.plan))
+	}
+	limit += b.probeTime() + fetchTime
 	longer, done := context.WithTimeout(parent, limit)
 	defer done()
 	return svc.runBatch(longer, b, limit)
@@ -357,10 +361,7 @@ func (svc *Service) storeBatch(ctx context.Context, tx *store.Tx, b *batch) (uns
 			}
 		}
 		row := p.row
-		row.HostID, row.ExpiresAt = "", time.Time{}
-		if t := p.req.Timeout; t != nil && *t != spec.NoTimeout {
-			row.ExpiresAt = tx.Now.Add(time.Duration(*t) * time.Second)
-		}
+		row.HostID, row.ExpiresAt = "", p.firstExpiry(tx.Now)
 		if row, err = sandboxdb.AddSandbox(ctx, tx, row); err != nil {
 			return nil, err
 		}

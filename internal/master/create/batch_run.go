@@ -271,6 +271,10 @@ func (svc *Service) runBatch(ctx context.Context, b *batch, limit time.Duration)
 	}
 	usages := make([]*hostpb.HostTruth, len(b.members))
 	err := svc.createMembers(ctx, b, usages)
+	slowest := slices.MaxFunc(b.members, func(x, y *member) int { return cmp.Compare(x.fetched, y.fetched) })
+	for _, p := range b.members {
+		p.startTimer(slowest.fetched)
+	}
 	if err == nil {
 		if err := svc.Failpoint("master.batch.after_hosts"); err != nil {
 			return nil, err

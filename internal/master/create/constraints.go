@@ -54,6 +54,9 @@ func (p *plan) schedulerRequest() (scheduler.Request, error) {
 		Sandbox: p.row.ID, Template: p.template.ID, Artifact: p.artifactID(), ImageBytes: p.artifact.SizeBytes, InstanceType: p.instanceType(),
 		Labels: p.row.Metadata, Resources: p.row.Resources, Breakers: p.rules.Breakers, Driver: p.driver, Breakdown: true,
 	}
+	if t := p.onDemand; t != nil {
+		r.OnDemand, r.FetchScope = len(t.DistributionScope) > 0 || r.InstanceType == t.InstanceType, t.DistributionScope
+	}
 	for _, s := range p.req.Scope {
 		r.Scope = append(r.Scope, host.ID(s))
 	}

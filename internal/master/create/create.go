@@ -90,9 +90,9 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	p, err := svc.begin(ctx, req, writable)
 	if err == nil && p.repeated {
 		leave() // waiting for an earlier attempt needs no admission
-		// The earlier attempt may include a readiness probe. The sweep ends an abandoned attempt, so
+		// The earlier attempt may include a fetch and a probe. The sweep ends an abandoned attempt, so
 		// this is only an upper bound.
-		limit := svc.CreateTimeout + sandbox.MaxProbeTime
+		limit := svc.CreateTimeout + sandbox.MaxProbeTime + svc.FetchTimeout
 		longer, done := context.WithTimeout(parent, limit)
 		defer done()
 		for err == nil && p.repeated {
@@ -113,7 +113,7 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 			return p.row, host.Record{}, nil, wrapTimeout(longer, limit, err)
 		}
 	}
-	limit := svc.CreateTimeout + p.probe.Limit()
+	limit := svc.CreateTimeout + p.probe.Limit() + svc.fetchTime(p)
 	if err != nil {
 		return p.row, host.Record{}, nil, wrapTimeout(ctx, limit, err)
 	}
@@ -123,13 +123,14 @@ func (svc *Service) create(parent context.Context, queue string, req client.Sand
 	if err := svc.Failpoint("master.create.after_row"); err != nil {
 		return p.row, host.Record{}, nil, err
 	}
-	p.queue = queue
+	p.queue, p.leaveQueue = queue, leave
 	f, created, err := svc.place(ctx, p)
 	if err == nil {
 		if err := svc.Failpoint("master.create.after_host"); err != nil {
 			return p.row, f, nil, err
 		}
 		p.row.IP, p.row.Lifecycle.Driver = created.GetSandbox().GetIp(), created.GetSandbox().GetDriver()
+		p.startTimer(p.fetched)
 		err = svc.markRunning(ctx, p)
 	}
 	if err != nil {

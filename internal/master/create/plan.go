@@ -9,6 +9,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -49,6 +50,10 @@ type plan struct {
 	queue       string            // for fair admission; see queueOf
 
 	addedEnvs []string // names in envs that the template lacks
+
+	onDemand   *client.FromImageRequest // the template's request, if hosts fetch it at first use
+	fetched    time.Duration            // spent waiting for that
+	leaveQueue func()                   // frees the create's place in the admission queue; may be nil
 
 	ownWritable int64 // of a build's sandbox; 0 means the template's
 
@@ -216,6 +221,10 @@ func (p *plan) merge() error {
 	// Start from scratch, because the transaction may be retried.
 	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, image.WorkingDir, image.User
 	p.driver, p.addedEnvs = cmp.Or(p.req.Driver, t.Driver), nil
+
+	if p.onDemand = nil; spec.OnDemand(t.FromImageRequest) {
+		p.onDemand = new(t.FromImageRequest)
+	}
 	run := program{image.Entrypoint, image.Cmd}
 	for _, kv := range image.Env {
 		if k, v, ok := strings.Cut(kv, "="); ok && k != "" {

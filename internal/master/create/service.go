@@ -35,8 +35,10 @@ type Config struct {
 	Placer    *placement.Placer
 	Routing   *routing.Publisher
 	Lifecycle *lifecycle.Service
+	Fetcher   Fetcher
 
 	CreateTimeout time.Duration
+	FetchTimeout  time.Duration
 	GuestsOpen    bool
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
 	"github.com/paddock-dev/paddock/internal/master/quota"
-	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/ignore"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -110,7 +109,7 @@ func (p *plan) store(ctx context.Context, tx *store.Tx) (err error) {
 	if err := account.Take(quota.ForCreate(p.row.Resources)); err != nil {
 		return err
 	}
-	p.row.ExpiresAt = spec.ExpiresAt(tx.Now, p.row.Lifecycle.Timeout)
+	p.row.ExpiresAt = p.firstExpiry(tx.Now)
 	if p.row, err = sandboxdb.AddSandbox(ctx, tx, p.row); err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (svc *Service) expireReservations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	longest := svc.Lifecycle.MaxCreateDuration() + sandbox.MaxProbeTime + svc.CreateTimeout*(client.MaxBatch/placement.MaxBatchCalls)
+	longest := svc.Lifecycle.MaxCreateDuration() + sandbox.MaxProbeTime + svc.FetchTimeout + svc.CreateTimeout*(client.MaxBatch/placement.MaxBatchCalls)
 	for _, id := range svc.Fleet.Ledger.Expire(now.Add(-longest)) {
 		svc.Log.WarnContext(ctx, "a capacity reservation expired", slog.String("sandbox_id", string(id)))
 	}

@@ -22,7 +22,7 @@ func (svc *Service) runTrial(ctx context.Context, p *plan, f host.Record) error 
 	}
 	svc.Fleet.Ledger.Reserve(scheduler.Reservation{Sandbox: p.row.ID, Host: f.ID, Resources: p.row.Resources, At: now})
 	defer svc.Fleet.Ledger.Release(p.row.ID)
-	_, err = svc.callCreate(ctx, p, f)
+	_, err = svc.fetchAndCreate(ctx, p, f)
 	if hostconn.IsNoCapacity(err) {
 		return err // nothing was created
 	}

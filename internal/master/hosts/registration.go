@@ -13,6 +13,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // maxWarmChecked bounds the query for a host's warm templates. A cubelet has no more pools than this.
@@ -36,7 +37,7 @@ func (svc *Service) serveRegister(r *http.Request, req roleapi.HostRegisterReque
 			ID: host.ID(req.NodeID), IP: req.HostIP, GRPCPort: req.GRPCPort, InstanceType: req.InstanceType, ClusterLabel: req.ClusterLabel, Zone: req.Zone,
 			Labels: req.Labels, Capacity: req.Capacity, Allocatable: req.Allocatable, Version: req.Version, Revision: req.Revision,
 			Drivers: slices.Compact(slices.Sorted(slices.Values(req.Drivers))), DefaultDriver: req.DefaultDriver,
-			VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))),
+			VolumeDrivers: slices.Compact(slices.Sorted(slices.Values(req.VolumeDrivers))), TemplateCache: req.TemplateCache,
 		})
 	})
 	svc.Fleet.Invalidate()
@@ -83,6 +84,11 @@ func (svc *Service) serveHeartbeat(r *http.Request, req roleapi.HostStatusReques
 		return resp, err
 	}
 	svc.Fleet.ObserveHeartbeat(id, status)
+	for _, t := range warm {
+		if t.Refused == "" && !slices.Contains(req.Artifacts, t.ArtifactID) {
+			svc.Prefetch(ctx, template.ID(t.TemplateID), id)
+		}
+	}
 	return roleapi.HostStatusAnswer{Envelope: httpapi.OK(r, req.RequestID), Quota: &desired.Quota, Warm: warm, DeletedTemplates: deleted}, nil
 }
 

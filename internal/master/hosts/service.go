@@ -17,6 +17,8 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 // Service serves the host API.
@@ -29,6 +31,7 @@ type Service struct {
 	Routing              *routing.Publisher
 	Lifecycle            *lifecycle.Service
 	ResolveWarmTemplates func(ctx context.Context, names []string) ([]roleapi.WarmTemplate, error)
+	Prefetch             func(context.Context, template.ID, host.ID) // fetches an on-demand template in the background
 
 	TLS       *mtls.Keyring // nil: plain text, and hosts have no identities
 	TLSConfig config.TLS

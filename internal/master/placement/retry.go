@@ -35,6 +35,10 @@ func RetryCode(err error) (ret int, transport bool) {
 	switch c := fault.Of(err); c {
 	case fault.ArtifactNotFound:
 		return 130498, false
+	case fault.TemplateCacheFull:
+		return fault.InsufficientCapacity.RetCode(), false
+	case fault.TemplateFetchFailed: // class runtime: the cause may be the host or the artifact
+		return 130508, false
 	case fault.DataDirUnusable:
 		return 130545, false
 	default:
@@ -53,6 +57,7 @@ func (pl *Placer) ReportAttempt(r *Rules, h host.ID, s sandbox.ID, err error) {
 	switch {
 	case err == nil:
 		o = scheduler.Succeeded
+	case errors.Is(err, fault.TemplateFetchFailed): // an outage of the store must not exclude hosts
 	case transport, r.Retry.Breaks(ret):
 		o = scheduler.TransportFailed
 	case r.Retry.Class(ret, false) == scheduler.RetryRuntime, errors.Is(err, fault.DataDirUnusable):

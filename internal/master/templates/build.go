@@ -30,7 +30,7 @@ func (svc *Service) serveBuild(r *http.Request, b client.BuildRequest) (resp cli
 		RequestID: httpapi.ResponseID(r, b.RequestID), Build: &b.Build, BuildSecrets: b.Secrets, SourceImageRef: client.BuildRefPrefix + "dockerfile",
 		RegistryUsername: b.RegistryUsername, RegistryPassword: b.RegistryPassword, Alias: b.Alias, InstanceType: b.InstanceType, Driver: b.Driver,
 		WritableLayerSize: b.WritableLayerSize, ExposedPorts: b.ExposedPorts, DistributionScope: b.DistributionScope, Overrides: b.Overrides,
-		Priority: b.Priority, WithCubeCA: b.WithCubeCA, Network: b.Network,
+		Priority: b.Priority, Distribution: b.Distribution, WithCubeCA: b.WithCubeCA, Network: b.Network,
 	}
 	if b.Build.Dockerfile == "" {
 		req.SourceImageRef = client.BuildRefPrefix + "steps"

@@ -15,6 +15,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/fleet"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -70,7 +71,7 @@ func selects(req client.FromImageRequest, f host.Record) bool {
 // or instance type and offer its driver, and those that already have a replica.
 func (dist *Distributor) eligibleHosts(all []host.Record, req client.FromImageRequest, now time.Time, hasReplica func(host.ID) bool) (list []host.Record) {
 	for _, f := range all {
-		if (selects(req, f) && f.Offers(req.Driver) || hasReplica(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
+		if (selects(req, f) && f.Offers(req.Driver) && supports(req, f) || hasReplica(f.ID)) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}
@@ -84,6 +85,8 @@ type distribution struct {
 	artifact template.Artifact
 	hosts    []host.Record
 	expected int
+
+	fallbacks []host.Record // for an on-demand template, which needs only one host
 
 	mu     sync.Mutex
 	failed map[host.ID]error
@@ -137,7 +140,10 @@ func (dist *Distributor) targetHosts(all []host.Record, req client.FromImageRequ
 		if wanted && !f.Offers(req.Driver) && len(req.DistributionScope) > 0 {
 			return nil, fault.New(fault.DriverMissing, "host %s in distribution_scope does not offer driver %s", f.ID, req.Driver)
 		}
-		if wanted && f.Offers(req.Driver) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
+		if wanted && !supports(req, f) && len(req.DistributionScope) > 0 {
+			return nil, fault.New(fault.Unsupported, "host %s in distribution_scope cannot cache on-demand templates: upgrade its cubelet", f.ID)
+		}
+		if wanted && f.Offers(req.Driver) && supports(req, f) && host.HealthOf(f, now, dist.HostStaleAfter) == host.Healthy {
 			list = append(list, f)
 		}
 	}
@@ -150,6 +156,9 @@ func (dist *Distributor) targetHosts(all []host.Record, req client.FromImageRequ
 		kind := req.InstanceType
 		if req.Driver != "" {
 			kind += " with driver " + req.Driver
+		}
+		if spec.OnDemand(req) {
+			kind += " and can cache on-demand templates"
 		}
 		return nil, fault.New(fault.NoTemplateHosts, "no host is healthy and serves instance_type %s (%d checked)", kind, len(all))
 	}
@@ -197,10 +206,14 @@ func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts
 // false if the host has no capacity for the trial. The replica's row is written, as not ready,
 // before the host is called.
 func (dist *Distributor) replicate(ctx context.Context, j template.Job, a template.Artifact, f host.Record) (done bool, err error) {
+	req, err := spec.DecodeTemplate(j.Request)
+	if err != nil {
+		return true, err
+	}
 	if err := dist.updateReplica(ctx, j, f.ID, template.OnReplicaRetried, nil); err != nil {
 		return true, err
 	}
-	err = dist.ensureArtifact(ctx, a, f)
+	err = dist.ensureArtifact(ctx, a, f, fetchOptions{timeout: dist.DistributeTimeout, cached: spec.OnDemand(req.FromImageRequest)})
 	if err := dist.Failpoint("master.resume.after_host"); err != nil {
 		return true, err
 	}

@@ -79,6 +79,9 @@ func (svc *Service) createTemplate(ctx context.Context, req client.TemplateCreat
 	if err == nil {
 		err = normalizeSpec(&k.FromImageRequest)
 	}
+	if err == nil {
+		err = svc.resolveDistribution(ctx, &k.FromImageRequest)
+	}
 	if err != nil {
 		return template.Job{}, err
 	}
@@ -208,7 +211,7 @@ func toBuildRequest(r client.TemplateCreateRequest) (k spec.StoredTemplate, err 
 	k.Labels, k.ArtifactID, k.Claims = r.Labels, c.Image.Image, c.Image.Annotations
 	k.FromImageRequest = client.FromImageRequest{
 		RequestID: r.RequestID, Alias: r.Alias, DisplayName: r.DisplayName, InstanceType: r.InstanceType, NetworkType: r.NetworkType, DistributionScope: r.Scope,
-		Network: r.Network, LegacyNetwork: r.LegacyNetwork, WritableLayerSize: c.Image.WritableLayerSize, Driver: r.Driver,
+		Network: r.Network, LegacyNetwork: r.LegacyNetwork, WritableLayerSize: c.Image.WritableLayerSize, Driver: r.Driver, Distribution: r.Distribution,
 	}
 	// The writable layer's size can be set in four places, which must agree.
 	for place, size := range map[string]string{"annotations": r.Annotations[client.AnnotationWritable], "image.annotations": c.Image.Annotations[client.AnnotationWritable], "volumes": ""} {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -203,7 +202,7 @@ func (gc *Collector) dropOrphans(ctx context.Context, replicas []template.Replic
 
 // ReconcileArtifacts compares a host's reported artifacts with its placements, which differ if a
 // distribution stopped between the copy and the database write. It removes orphans from the host
-// and records the others, so that a delete finds them.
+// and records the others, so that a delete finds them. It drops the placements of evicted artifacts.
 func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Record) error {
 	var orphans []template.ArtifactID
 	err := gc.DB.UpdateWithRetry(ctx, func(tx *store.Tx) error {
@@ -212,9 +211,14 @@ func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Record) erro
 		if err != nil {
 			return err
 		}
+		unreported := make(map[template.ArtifactID]template.Placement, len(recorded))
+		for _, p := range recorded {
+			unreported[p.ArtifactID] = p
+		}
 		for _, name := range f.Artifacts {
 			id := template.ArtifactID(name)
-			if slices.ContainsFunc(recorded, func(p template.Placement) bool { return p.ArtifactID == id }) {
+			if _, ok := unreported[id]; ok {
+				delete(unreported, id)
 				continue
 			}
 			a, err := templatedb.GetArtifact(ctx, tx, id)
@@ -229,6 +233,13 @@ func (gc *Collector) ReconcileArtifacts(ctx context.Context, f host.Record) erro
 			}
 			if err := templatedb.PutPlacement(ctx, tx, id, f.ID); err != nil {
 				return err
+			}
+		}
+		for id, p := range unreported {
+			if evicted(f, p) {
+				if err := templatedb.DeletePlacement(ctx, tx, id, f.ID); err != nil {
+					return err
+				}
 			}
 		}
 		return nil

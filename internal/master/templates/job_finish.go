@@ -74,7 +74,7 @@ func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template
 	if err != nil {
 		return template.Definition{}, err
 	}
-	d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: j.TemplateID, Tenant: j.Tenant, InstanceType: req.InstanceType, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, Request: j.Request})
+	d, err := templatedb.AddDefinition(ctx, tx, template.Definition{ID: j.TemplateID, Tenant: j.Tenant, InstanceType: req.InstanceType, ArtifactID: j.ArtifactID, JobID: j.ID, ImageRef: j.ImageRef, Digest: j.Digest, Request: j.Request, OnDemand: spec.OnDemand(req.FromImageRequest)})
 	if err == nil {
 		err = templatedb.ActivateTags(ctx, tx, d.ID)
 	}

@@ -102,7 +102,7 @@ func (svc *Service) runDistribution(ctx context.Context, id template.JobID) erro
 		return err
 	}
 	jobCtx, stop := svc.heartbeat(ctx, id)
-	svc.Distributor.distribute(jobCtx, r)
+	svc.Distributor.distributeWithFallback(jobCtx, r)
 	aborted := jobCtx.Err() != nil
 	stop()
 	if err := svc.Failpoint("master.resume.after_distribute"); err != nil {
@@ -162,6 +162,10 @@ func (svc *Service) beginDistribution(ctx context.Context, j template.Job) (r *d
 		}
 		if err != nil {
 			return err
+		}
+		if spec.OnDemand(req.FromImageRequest) && current.Operation != template.OpRedo {
+			best := trialHosts(r.hosts, req.FromImageRequest, r.artifact.ID, maxTrialHosts)
+			r.hosts, r.fallbacks = best[:1], best[1:]
 		}
 		r.expected = len(r.hosts) + len(r.failed)
 		if current.Phase != template.PhaseSnapshotting { // a job resumed during its trials stays in that phase

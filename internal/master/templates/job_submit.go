@@ -77,7 +77,7 @@ func normalizeSpec(r *client.FromImageRequest) error {
 	case r.RegistryPassword != "" && r.RegistryUsername == "":
 		return fault.New(fault.InvalidInput, "registry_password requires registry_username")
 	}
-	if err := cmp.Or(spec.CheckBuildFields(r), host.CheckDriver(r.Driver)); err != nil {
+	if err := cmp.Or(spec.CheckBuildFields(r), spec.NormalizeDistribution(r), host.CheckDriver(r.Driver)); err != nil {
 		return err
 	}
 	if r.Alias != "" {
@@ -157,6 +157,9 @@ func checkPorts(r *client.FromImageRequest) error {
 // submit stores a job and its dispatch message in one transaction. The template will belong to
 // owner. A repeated request returns the original job; credentials are not compared.
 func (svc *Service) submit(ctx context.Context, owner string, req client.FromImageRequest) (template.Job, error) {
+	if err := svc.resolveDistribution(ctx, &req); err != nil {
+		return template.Job{}, err
+	}
 	creds := credentials{username: req.RegistryUsername, password: req.RegistryPassword, envd: req.Envd, secrets: req.BuildSecrets}
 	private := !creds.empty()
 	req.RegistryUsername, req.RegistryPassword, req.Envd, req.BuildSecrets = "", "", "", nil // never stored

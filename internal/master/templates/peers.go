@@ -139,8 +139,14 @@ func (r *transfer) peersOf(id host.ID) []string {
 	return list
 }
 
+// fetchOptions are the timeout and the flags of a hostpb.EnsureArtifactRequest.
+type fetchOptions struct {
+	timeout      time.Duration
+	cached, hold bool
+}
+
 // ensureArtifact makes a host fetch an artifact unless it has it.
-func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact, f host.Record) error {
+func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact, f host.Record, o fetchOptions) error {
 	client, err := dist.Hosts.Client(f)
 	if err != nil {
 		return err
@@ -149,14 +155,14 @@ func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact
 	if err != nil {
 		return err
 	}
-	callCtx, cancel := context.WithTimeout(ctx, dist.DistributeTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	manifest := dist.manifestOf(callCtx, a.ID)
-	err = dist.withTokens(callCtx, a, func(t fetchTokens) error {
+	err = dist.withTokens(callCtx, a, o.timeout, func(t fetchTokens) error {
 		_, err := client.EnsureArtifact(callCtx, &hostpb.EnsureArtifactRequest{
 			ArtifactId: string(a.ID), Token: t.download, Sha256: a.SHA256, SizeBytes: a.SizeBytes,
 			Url: dist.downloadURL(roleapi.PathArtifactDownload, a), ManifestUrl: dist.downloadURL(roleapi.PathArtifactManifest, a),
-			Peers: peers, PeerToken: t.peers, PeerKey: t.peerKey, ManifestSha256: manifest,
+			Peers: peers, PeerToken: t.peers, PeerKey: t.peerKey, ManifestSha256: manifest, Cached: o.cached, Hold: o.hold,
 		})
 		return hostconn.Error(ctx, err, f.ID)
 	})

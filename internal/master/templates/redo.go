@@ -199,6 +199,9 @@ func (svc *Service) readTargets(ctx context.Context, tx *store.Tx, req client.Re
 		}
 	} else {
 		r.targets = svc.Distributor.eligibleHosts(all, r.request.FromImageRequest, tx.Now, func(id host.ID) bool { _, ok := r.replicas[id]; return ok })
+		if spec.OnDemand(r.request.FromImageRequest) {
+			r.targets = trialHosts(r.targets, r.request.FromImageRequest, r.artifact.ID, 1)
+		}
 	}
 	if req.FailedOnly {
 		if !slices.ContainsFunc(all, failed) {

@@ -174,8 +174,16 @@ func finalizeReplicas(ctx context.Context, tx *store.Tx, d template.Definition, 
 	return nil
 }
 
-// updateTemplateState derives a template's state from its replicas and stores it.
+// updateTemplateState derives a template's state from its replicas and stores it. An on-demand template
+// is ready without any, and keeps none after its job.
 func updateTemplateState(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
+	if d.OnDemand {
+		if err := templatedb.RemoveReplicas(ctx, tx, d.ID); err != nil {
+			return d, err
+		}
+		d.Error = ""
+		return templatedb.MoveDefinition(ctx, tx, d, template.OnAllReady)
+	}
 	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
 	if err != nil {
 		return d, err

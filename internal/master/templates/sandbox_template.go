@@ -40,7 +40,7 @@ func (svc *Service) SandboxTemplate(ctx context.Context, build template.Job, art
 		return "", "", err
 	}
 	k := spec.StoredTemplate{ArtifactID: string(artifact), FromImageRequest: client.FromImageRequest{
-		SourceImageRef: template.BuildSandboxImage, InstanceType: of.InstanceType, DistributionScope: of.DistributionScope, Driver: host.DriverRunsc,
+		SourceImageRef: template.BuildSandboxImage, InstanceType: of.InstanceType, DistributionScope: of.DistributionScope, Driver: host.DriverRunsc, Distribution: of.Distribution,
 	}}
 	if err := normalizeSpec(&k.FromImageRequest); err != nil {
 		return "", "", err

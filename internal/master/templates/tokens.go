@@ -29,8 +29,8 @@ const (
 // never stored.
 type fetchTokens struct{ download, peers, peerKey string }
 
-func (dist *Distributor) issueTokens(a template.Artifact, now time.Time) (t fetchTokens, until time.Time, err error) {
-	until = now.Add(dist.DistributeTimeout + tokenMargin)
+func (dist *Distributor) issueTokens(a template.Artifact, deadline time.Time) (t fetchTokens, until time.Time, err error) {
+	until = deadline.Add(tokenMargin)
 	download, err := auth.NewTicketKey(dist.CallbackToken, a.Token, auth.ForDownload, string(a.ID), a.SHA256)
 	if err != nil {
 		return t, until, err
@@ -42,11 +42,11 @@ func (dist *Distributor) issueTokens(a template.Artifact, now time.Time) (t fetc
 }
 
 // withTokens calls call with new tokens, and again if they expire. The host resumes its download.
-func (dist *Distributor) withTokens(ctx context.Context, a template.Artifact, call func(fetchTokens) error) error {
+func (dist *Distributor) withTokens(ctx context.Context, a template.Artifact, timeout time.Duration, call func(fetchTokens) error) error {
 	for try := 1; ; try++ {
 		var t fetchTokens
 		err := dist.DB.View(ctx, func(tx *store.Tx) (err error) { // the database's clock is common to all roles
-			t, _, err = dist.issueTokens(a, tx.Now)
+			t, _, err = dist.issueTokens(a, tx.Now.Add(timeout))
 			return err
 		})
 		if err == nil {
@@ -68,7 +68,7 @@ func (dist *Distributor) downloadLink(a template.Artifact, now time.Time) (*clie
 	if err := checkServable(a); err != nil {
 		return nil, err
 	}
-	t, until, err := dist.issueTokens(a, now)
+	t, until, err := dist.issueTokens(a, now.Add(dist.DistributeTimeout))
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func templateView(d template.Definition) client.Template {
 	k, _ := spec.DecodeTemplate(d.Request) // an undecodable request must not hide its template
 	return client.Template{
 		TemplateID: string(d.ID), Tenant: d.Tenant, Shared: d.Shared, Alias: d.Alias, DisplayName: d.Alias, InstanceType: d.InstanceType, Version: "v2", Status: roleapi.TemplateStatus.WireName(d.State), LastError: d.Error,
-		ArtifactID: string(d.ArtifactID), CreatedAt: httpapi.Timestamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Resources: templateSizes(k.FromImageRequest),
+		ArtifactID: string(d.ArtifactID), CreatedAt: httpapi.Timestamp(d.CreatedAt), ImageInfo: info, JobID: string(d.JobID), Driver: k.Driver, Distribution: k.Distribution, Resources: templateSizes(k.FromImageRequest),
 	}
 }
 
@@ -132,7 +132,7 @@ func templateDetail(ctx context.Context, tx *store.Tx, d template.Definition, re
 			return t, err
 		}
 	}
-	list, err := templatedb.ListReplicas(ctx, tx, d.ID)
+	list, err := replicasOf(ctx, tx, d)
 	for _, p := range list {
 		view := client.Replica{NodeID: string(p.HostID), Status: roleapi.ReplicaStatus(p.State), Phase: roleapi.ReplicaPhaseOf(p), ArtifactID: string(p.ArtifactID), LastJobID: string(p.JobID), LastErrorPhase: roleapi.ReplicaErrorPhase(p), CleanupRequired: p.State != template.ReplicaReady, ErrorMessage: p.Error}
 		f, hostErr := sandboxdb.GetHost(ctx, tx, p.HostID)

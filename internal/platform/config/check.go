@@ -95,6 +95,7 @@ func (c *Config) checkMaster(k *checker) {
 	k.url("master.download_base_url", m.DownloadBaseURL)
 	k.positive("master.host_stale_after", m.HostStaleAfter)
 	k.positive("master.create_timeout", m.CreateTimeout)
+	k.positive("master.fetch_timeout", m.FetchTimeout)
 	k.positive("master.transition_timeout", m.TransitionTimeout)
 	k.positive("master.distribute_timeout", m.DistributeTimeout)
 	k.positive("master.sweep_interval", m.SweepInterval)
@@ -225,6 +226,7 @@ func (c *Config) checkCubelet(k *checker) {
 	k.require(l.CgroupParent == "" || len(l.CgroupParent) <= 1001 && cgroupPattern.MatchString(l.CgroupParent) && path.Clean(l.CgroupParent) == l.CgroupParent, "cubelet.cgroup_parent", l.CgroupParent, "must be a cgroup's path as in /proc/self/cgroup, such as /system.slice/paddock-sandboxes.service")
 	k.between("cubelet.capacity_cpu_milli", l.CapacityCPUMilli, 0, 1<<30)
 	k.between("cubelet.capacity_memory_mib", l.CapacityMemoryMiB, 0, 1<<30)
+	k.between("cubelet.template_cache_mib", l.TemplateCacheMiB, 0, 1<<30)
 	k.require(l.AutosaveInterval == 0 || l.AutosaveInterval >= time.Second, "cubelet.autosave_interval", formatDuration(l.AutosaveInterval), "must be 0 or at least 1s")
 	if k.positive("cubelet.heartbeat_interval", l.HeartbeatInterval) && c.Master.HostStaleAfter > 0 {
 		k.require(l.HeartbeatInterval*2 < c.Master.HostStaleAfter, "cubelet.heartbeat_interval", formatDuration(l.HeartbeatInterval), "must be less than half of master.host_stale_after, which is "+formatDuration(c.Master.HostStaleAfter))

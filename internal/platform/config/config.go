@@ -111,6 +111,7 @@ type Master struct {
 	PauseAttempts      int           `yaml:"pause_attempts" env:"PADDOCK_PAUSE_ATTEMPTS" doc:"consecutive failed pauses after which a timed-out sandbox is deleted; the last attempt saves files only; 0: retry forever"`
 	DistributeTimeout  time.Duration `yaml:"distribute_timeout" env:"PADDOCK_DISTRIBUTE_TIMEOUT" doc:"timeout for distributing one artifact to one host"`
 	DistributeWorkers  int           `yaml:"distribute_workers" env:"PADDOCK_DISTRIBUTE_WORKERS" doc:"number of hosts that receive an artifact concurrently"`
+	FetchTimeout       time.Duration `yaml:"fetch_timeout" env:"PADDOCK_FETCH_TIMEOUT" doc:"how long a create waits for its host to fetch an on-demand template, in addition to create_timeout"`
 	SweepInterval      time.Duration `yaml:"sweep_interval" env:"PADDOCK_SWEEP_INTERVAL" doc:"interval between sweeps for stuck jobs and sandboxes"`
 	HealRebuild        bool          `yaml:"heal_rebuild" env:"PADDOCK_HEAL_REBUILD" doc:"automatically rebuild an artifact that is missing from the artifact store, if its image needs no credentials"`
 	BuiltStaleAfter    time.Duration `yaml:"built_stale_after" env:"CUBE_MASTER_BUILT_STALE_AFTER" doc:"time after which a built job whose distribution has stalled is resumed"`
@@ -229,6 +230,7 @@ type Cubelet struct {
 	CgroupParent      string        `yaml:"cgroup_parent" env:"PADDOCK_CGROUP_PARENT" doc:"cgroup that holds the sandboxes' cgroups and whose limits bound the host's capacity, such as /system.slice/paddock-sandboxes.service; empty: the root, with the limits of the cubelet's own cgroup"`
 	CapacityCPUMilli  int           `yaml:"capacity_cpu_milli" env:"PADDOCK_CAPACITY_CPU_MILLI" doc:"upper bound on the CPU that this host offers, before overcommit, in thousandths of a core; 0: none"`
 	CapacityMemoryMiB int           `yaml:"capacity_memory_mib" env:"PADDOCK_CAPACITY_MEMORY_MIB" doc:"upper bound on the memory that this host offers, before overcommit; 0: none"`
+	TemplateCacheMiB  int           `yaml:"template_cache_mib" env:"PADDOCK_TEMPLATE_CACHE_MIB" doc:"size limit of the on-demand templates on this host, in MiB; 0: half of the file system; unused templates are also evicted when the disk runs low"`
 	AutosaveInterval  time.Duration `yaml:"autosave_interval" env:"PADDOCK_AUTOSAVE_INTERVAL" doc:"interval at which the files of running sandboxes are saved, so that they can be resumed after a power loss; each save briefly freezes the sandbox; 0: never"`
 	Subnet            string        `yaml:"subnet" env:"PADDOCK_SANDBOX_SUBNET" doc:"IPv4 subnet for sandboxes, /16 to /24; it must not overlap the host's networks"`
 	NetworkPool       int           `yaml:"network_pool" env:"PADDOCK_NETWORK_POOL" doc:"number of network namespaces to create in advance, each using one address of the subnet; 0: create them on demand"`

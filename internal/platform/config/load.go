@@ -35,6 +35,7 @@ func Default() Config {
 			PauseAttempts:     10,
 			DistributeTimeout: 10 * time.Minute,
 			DistributeWorkers: 4,
+			FetchTimeout:      30 * time.Minute,
 			SweepInterval:     5 * time.Second,
 			HealRebuild:       true,
 			BuiltStaleAfter:   time.Minute,

@@ -55,6 +55,15 @@ func Available(dir string) (int64, error) {
 	return int64(s.Bavail) * s.Bsize, nil
 }
 
+// Size returns the size of the file system of dir.
+func Size(dir string) (int64, error) {
+	var s unix.Statfs_t
+	if err := unix.Statfs(dir, &s); err != nil {
+		return 0, fmt.Errorf("%s: %w", dir, err)
+	}
+	return int64(s.Blocks) * s.Bsize, nil
+}
+
 // Free returns the bytes that templates and caches may still write in dir.
 func Free(dir string) (int64, error) {
 	n, err := Available(dir)

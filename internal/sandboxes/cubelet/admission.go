@@ -22,6 +22,7 @@ import (
 func (c *Cubelet) admit(e journal.Entry) (s *Instance, owner bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.images.Use(e.ArtifactID)
 	if c.tombstones.has(e.ID) {
 		return nil, false, fault.Wrap(fault.SandboxNotReady, errDeleted, "sandbox %s", e.ID)
 	}
@@ -137,8 +138,9 @@ func (c *Cubelet) checkAdmissionLocked(e journal.Entry, held host.Resources) err
 	if c.revision.exhausted() {
 		return fault.New(fault.DataDirUnusable, "host %s cannot write its revision counter to %s", c.cfg.Cubelet.NodeID, c.revision.path)
 	}
-	c.refreshDiskLocked()
-	free := c.allocatable.Sub(c.usedLocked()).Add(held)
+	used := c.usedLocked()
+	c.reclaimDiskLocked(used.DiskBytes-held.DiskBytes+e.Resources.DiskBytes, e.ArtifactID)
+	free := c.allocatable.Sub(used).Add(held)
 	free.DiskBytes = max(free.DiskBytes, held.DiskBytes) // a paused sandbox keeps its disk when the capacity falls
 	if !e.Resources.Fits(free) {
 		return c.withUsageLocked(fault.New(fault.InsufficientCapacity, "sandbox %s requests %s; host %s has %s free of %s", e.ID, formatResources(e.Resources), c.cfg.Cubelet.NodeID, formatResources(free), formatResources(c.allocatable)))

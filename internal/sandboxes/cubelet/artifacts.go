@@ -19,8 +19,7 @@ func (c *Cubelet) RemoveArtifact(ctx context.Context, id string) error {
 		return err
 	}
 	c.mu.Lock()
-	c.checkpoints.RemoveArtifactLocked(id)
-	maps.DeleteFunc(c.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
+	c.dropPreparedLocked(id)
 	c.mu.Unlock()
 	if !c.warm.evict(ctx.Done(), "the template is being removed", func(e journal.Spec) bool { return e.ArtifactID == id }) {
 		return ctx.Err()
@@ -31,6 +30,12 @@ func (c *Cubelet) RemoveArtifact(ctx context.Context, id string) error {
 		return err
 	}
 	return c.images.Remove(id)
+}
+
+// dropPreparedLocked removes the checkpoints of an artifact and stops the refills of its warm pools.
+func (c *Cubelet) dropPreparedLocked(id string) {
+	c.checkpoints.RemoveArtifactLocked(id)
+	maps.DeleteFunc(c.warm.demand, func(s shape, _ demand) bool { return s.artifact == id })
 }
 
 func (c *Cubelet) checkUnused(id string) error {

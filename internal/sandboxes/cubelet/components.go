@@ -45,6 +45,7 @@ func (c *Cubelet) runJobs(ctx context.Context) {
 	start := func(run func(context.Context)) { c.wg.Go(func() { run(ctx) }) }
 	start(jobs.Housekeeper{Log: c.log, Sandboxes: c.jobSandboxes, ReserveRevisions: func() error { return c.revision.extend(&c.mu) }}.Run)
 	start(jobs.DiskMonitor{Dir: c.dir, Measure: c.measureDisk, Reserved: func() int64 { return c.diskNow(nil).Reserved() }}.Run)
+	start(jobs.CacheTrimmer{Exceeded: c.cacheExceeded, EvictOne: func(ctx context.Context) bool { return c.reclaimCache(ctx, 0) }}.Run)
 	start(jobs.Autosaver{Interval: cfg.AutosaveInterval, Log: c.log, Sandboxes: c.jobSandboxes}.Run)
 	if cfg.Warm.MaxPerTemplate != 0 {
 		start(jobs.Refiller{Pool: &c.warm, Wake: c.warm.wake, HasMemory: hasSpareMemory, Boot: c.startWarm}.Run)

@@ -100,6 +100,7 @@ type Cubelet struct {
 	mu                 sync.Mutex
 	sandboxes          map[string]*Instance
 	warm               warmPool
+	warmArtifacts      map[string]bool // of the templates that cubelet.warm names
 	checkpoints        statestore.Checkpoints
 	transitions        map[string]*transition
 	snapshots          statestore.Snapshots
@@ -140,7 +141,12 @@ func Open(ctx context.Context, d Deps) (_ *Cubelet, err error) {
 		transitions: map[string]*transition{},
 	}
 	c.initComponents()
-	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, TLS: d.TLS, AllowedRedirects: d.Config.Redirects()})
+	cache, err := c.templateCache()
+	if err != nil {
+		return nil, err
+	}
+	c.images = images.New(images.Options{Dir: filepath.Join(dir, "images"), Log: d.Log, Token: d.Config.Auth.HostToken, TLS: d.TLS, AllowedRedirects: d.Config.Redirects(), Cache: cache})
+	c.registerCacheMetrics(d.Metrics)
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "paddock_warm_ready_sandboxes", Help: "Warm sandboxes that are ready to be claimed."}, c.warm.ready))
 	d.Metrics.MustRegister(prometheus.NewGaugeFunc(

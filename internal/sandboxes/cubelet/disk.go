@@ -58,9 +58,7 @@ func (c *Cubelet) diskNow(without *Instance) diskbudget.Account {
 }
 
 // refreshDiskLocked brings the allocatable disk space up to date.
-func (c *Cubelet) refreshDiskLocked() {
-	c.allocatable.DiskBytes = c.diskLocked(nil).Allocatable(c.quota.DiskBytes)
-}
+func (c *Cubelet) refreshDiskLocked() { c.reclaimDiskLocked(0, "") }
 
 func (c *Cubelet) measureDisk() {
 	for _, s := range c.instances() {

@@ -37,7 +37,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	return roleapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
-		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver,
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true,
 		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !driverKinds[name].volumes }),
 	}, nil
 }

@@ -8,6 +8,7 @@ type metrics struct {
 	rejected  *prometheus.CounterVec
 	exited    *prometheus.CounterVec
 	sandboxes prometheus.Gauge
+	evictions prometheus.Counter
 	warm      prometheus.Gauge
 	starts    *prometheus.CounterVec
 }
@@ -23,7 +24,8 @@ func newMetrics(r prometheus.Registerer) metrics {
 	}
 	m.warm = prometheus.NewGauge(prometheus.GaugeOpts{Name: "paddock_warm_sandboxes", Help: "Warm sandboxes that are starting, ready or being removed."})
 	m.starts = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "paddock_sandbox_starts_total", Help: "Sandbox starts by method: warm (claimed a warm sandbox), warm_failed (the claim failed), cold (booted) or restored (from a memory image)."}, []string{"how"})
-	r.MustRegister(m.step, m.create, m.rejected, m.exited, m.sandboxes, m.warm, m.starts)
+	m.evictions = prometheus.NewCounter(prometheus.CounterOpts{Name: "paddock_template_cache_evictions_total", Help: "Artifacts of on-demand templates that this host evicted."})
+	r.MustRegister(m.step, m.evictions, m.create, m.rejected, m.exited, m.sandboxes, m.warm, m.starts)
 	return m
 }
 
@@ -35,4 +37,14 @@ func (c *Cubelet) registerNetworkMetrics(r prometheus.Registerer) {
 		prometheus.NewCounterFunc(
 			prometheus.CounterOpts{Name: "paddock_network_rules_restored_total", Help: "Times that lost nftables rules were restored."},
 			func() float64 { _, restored := c.nets.RuleCounts(); return float64(restored) }))
+}
+
+func (c *Cubelet) registerCacheMetrics(r prometheus.Registerer) {
+	r.MustRegister(
+		prometheus.NewGaugeFunc(
+			prometheus.GaugeOpts{Name: "paddock_template_cache_bytes", Help: "Size of the on-demand templates on this host, including fetches in progress."},
+			func() float64 { return float64(c.images.CacheUsage().Bytes) }),
+		prometheus.NewGaugeFunc(
+			prometheus.GaugeOpts{Name: "paddock_template_cache_limit_bytes", Help: "Size limit of the on-demand templates on this host."},
+			func() float64 { return float64(c.images.CacheUsage().Limit) }))
 }

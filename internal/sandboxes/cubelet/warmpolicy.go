@@ -27,7 +27,9 @@ func (c *Cubelet) applyWarmPolicy(ctx context.Context, resolved []roleapi.WarmTe
 	}
 	rejected := map[string]string{}
 	checkpointed := map[string]bool{}
+	c.warmArtifacts = map[string]bool{}
 	for _, t := range resolved {
+		c.warmArtifacts[t.ArtifactID] = true
 		if t.Refused == "" && slices.Contains(c.cfg.Cubelet.Warm.CheckpointTemplates, t.Name) {
 			checkpointed[t.TemplateID] = true
 		}

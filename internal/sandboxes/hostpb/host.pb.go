@@ -261,8 +261,13 @@ type EnsureArtifactRequest struct {
 	// The SHA-256 of the chunk manifest, in hex. If set, the host verifies the manifest
 	// and each chunk instead of hashing the whole artifact.
 	ManifestSha256 string `protobuf:"bytes,12,opt,name=manifest_sha256,json=manifestSha256,proto3" json:"manifest_sha256,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The host may evict the artifact, unless it has also received it without this flag.
+	// Sent only to a host that registered with template_cache.
+	Cached bool `protobuf:"varint,13,opt,name=cached,proto3" json:"cached,omitempty"`
+	// A create is waiting, so the host protects the artifact from eviction for a moment.
+	Hold          bool `protobuf:"varint,14,opt,name=hold,proto3" json:"hold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EnsureArtifactRequest) Reset() {
@@ -363,6 +368,20 @@ func (x *EnsureArtifactRequest) GetManifestSha256() string {
 		return x.ManifestSha256
 	}
 	return ""
+}
+
+func (x *EnsureArtifactRequest) GetCached() bool {
+	if x != nil {
+		return x.Cached
+	}
+	return false
+}
+
+func (x *EnsureArtifactRequest) GetHold() bool {
+	if x != nil {
+		return x.Hold
+	}
+	return false
 }
 
 type EnsureArtifactResponse struct {
@@ -5510,7 +5529,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\tmem_bytes\x18\x02 \x01(\x03R\bmemBytes\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x03 \x01(\x03R\tdiskBytes\x12\x14\n" +
-	"\x05slots\x18\x04 \x01(\x03R\x05slots\"\xb3\x02\n" +
+	"\x05slots\x18\x04 \x01(\x03R\x05slots\"\xdf\x02\n" +
 	"\x15EnsureArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\x12\x10\n" +
@@ -5525,7 +5544,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"peer_token\x18\n" +
 	" \x01(\tR\tpeerToken\x12\x19\n" +
 	"\bpeer_key\x18\v \x01(\tR\apeerKey\x12'\n" +
-	"\x0fmanifest_sha256\x18\f \x01(\tR\x0emanifestSha256\"}\n" +
+	"\x0fmanifest_sha256\x18\f \x01(\tR\x0emanifestSha256\x12\x16\n" +
+	"\x06cached\x18\r \x01(\bR\x06cached\x12\x12\n" +
+	"\x04hold\x18\x0e \x01(\bR\x04hold\"}\n" +
 	"\x16EnsureArtifactResponse\x12#\n" +
 	"\rfetched_bytes\x18\x01 \x01(\x03R\ffetchedBytes\x12\x1d\n" +
 	"\n" +

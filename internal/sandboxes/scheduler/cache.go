@@ -14,6 +14,7 @@ type shape struct {
 	driver       string
 	requested    [dims]int64
 	relaxed      int
+	onDemand     bool
 }
 
 // maxFilters limits the filters of a profile.
@@ -64,11 +65,11 @@ var cacheableScores = []string{"least_allocated", "most_allocated", "template_lo
 // cache returns the cache for the request's shape, or nil if the request is not cacheable.
 func (c *cycle) cache(relaxed int) *shapeCache {
 	r := c.req
-	if !c.prof.cacheable || c.degraded || r.Explain || r.listAll || r.Affinity != nil || r.External != nil || r.Direct != "" || r.Volumes || r.Pin != "" || len(r.Scope) > 0 || len(r.Exclude) > 0 {
+	if !c.prof.cacheable || c.degraded || r.Explain || r.listAll || r.Affinity != nil || r.External != nil || r.Direct != "" || r.Volumes || r.Pin != "" || len(r.Scope) > 0 || len(r.FetchScope) > 0 || len(r.Exclude) > 0 {
 		return nil
 	}
 	l := c.ledger
-	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, c.requested, relaxed}
+	key := shape{c.prof, r.Artifact, r.InstanceType, r.Driver, c.requested, relaxed, r.OnDemand}
 	m := l.cache[key]
 	if m == nil {
 		// Cache a shape only on its second use.

@@ -121,9 +121,14 @@ var filters = map[string]filter{
 			if c.req.Artifact == "" {
 				return m
 			}
-			return m & c.holders.word(c.k)
+			return m&c.holders.word(c.k) | fetchers(c, m)
 		},
-		why: func(c *cycle, _ int) string { return "does not have artifact " + string(c.req.Artifact) },
+		why: func(c *cycle, _ int) string {
+			if c.req.OnDemand {
+				return "neither has nor may fetch artifact " + string(c.req.Artifact)
+			}
+			return "does not have artifact " + string(c.req.Artifact)
+		},
 	},
 	// A no-op, accepted because existing configurations list it.
 	"thirtparty": {pass: func(_ *cycle, m uint64) uint64 { return m }, why: constant("")},
@@ -154,6 +159,18 @@ func filterLanes(m uint64, ok func(i int) bool) uint64 {
 		}
 	}
 	return m
+}
+
+// fetchers returns the hosts in m that may fetch the request's artifact.
+func fetchers(c *cycle, m uint64) uint64 {
+	if !c.req.OnDemand {
+		return 0
+	}
+	scope := c.req.FetchScope
+	return filterLanes(m, func(i int) bool {
+		h := c.p.hosts[i]
+		return h.TemplateCache && (len(scope) == 0 || slices.Contains(scope, string(h.ID)) || slices.Contains(scope, h.IP))
+	})
 }
 
 func healthy(c *cycle, m uint64) uint64 {

@@ -29,6 +29,8 @@ type Request struct {
 	Template     template.ID
 	Artifact     template.ArtifactID // empty: locality does not apply
 	ImageBytes   int64               // of the artifact; 0: unknown
+	OnDemand     bool                // a host with a template cache may fetch the artifact
+	FetchScope   []string            // IDs or addresses of the hosts that may; empty: all
 	InstanceType string              // empty: any
 	Driver       string              // the runtime that the host must offer; empty: any
 	Labels       map[string]string   // select the profile

@@ -48,6 +48,8 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{17, `DROP INDEX audit_tenant`},
 		{17, `ALTER TABLE audit DROP COLUMN tenant`},
 		{21, `ALTER TABLE sandbox DROP COLUMN create_took_us`},
+		{23, `DROP INDEX definition_eager`},
+		{23, `ALTER TABLE definition DROP COLUMN on_demand`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

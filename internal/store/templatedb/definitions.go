@@ -15,22 +15,22 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-const definitionColumns = `id, alias, instance_type, state, version, artifact_id, job_id, image_ref, digest, request, error, created_us, changed_us, tenant, shared`
+const definitionColumns = `id, alias, instance_type, state, version, artifact_id, job_id, image_ref, digest, request, error, created_us, changed_us, tenant, shared, on_demand`
 
 // AddDefinition stores a new template in its initial state, without an alias:
 // ClaimAlias gives it one.
 func AddDefinition(ctx context.Context, tx *store.Tx, d template.Definition) (template.Definition, error) {
 	d.State, d.Version, d.Alias, d.CreatedAt, d.ChangedAt = template.Definitions.Initial(), 1, "", tx.Now, tx.Now
 	return d, tx.Insert(ctx, fault.New(fault.AlreadyExists, "template %s", d.ID),
-		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), store.NotNull(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro(), []byte(d.Tenant), d.Shared)
+		`INSERT INTO definition (`+definitionColumns+`) VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		string(d.ID), []byte(d.InstanceType), string(d.State), d.Version, string(d.ArtifactID), string(d.JobID), []byte(d.ImageRef), []byte(d.Digest), store.NotNull(d.Request), []byte(d.Error), d.CreatedAt.UnixMicro(), d.ChangedAt.UnixMicro(), []byte(d.Tenant), d.Shared, d.OnDemand)
 }
 
 func scanDefinition(r store.Scanner) (d template.Definition, err error) {
 	var alias sql.NullString
 	var failure []byte
 	var created, changed int64
-	err = r.Scan(&d.ID, &alias, &d.InstanceType, &d.State, &d.Version, &d.ArtifactID, &d.JobID, &d.ImageRef, &d.Digest, &d.Request, &failure, &created, &changed, &d.Tenant, &d.Shared)
+	err = r.Scan(&d.ID, &alias, &d.InstanceType, &d.State, &d.Version, &d.ArtifactID, &d.JobID, &d.ImageRef, &d.Digest, &d.Request, &failure, &created, &changed, &d.Tenant, &d.Shared, &d.OnDemand)
 	d.Alias, d.Error, d.CreatedAt, d.ChangedAt = alias.String, string(failure), time.UnixMicro(created), time.UnixMicro(changed)
 	return d, err
 }
@@ -268,7 +268,7 @@ func DefinitionsIn(ctx context.Context, tx *store.Tx, state template.State, limi
 	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE state = ? ORDER BY changed_us, id LIMIT ?`, string(state), limitOf(limit))
 }
 
-// RemoveReplicas deletes the replica rows of a template that was never created.
+// RemoveReplicas deletes the replica rows of a template.
 func RemoveReplicas(ctx context.Context, tx *store.Tx, id template.ID) error {
 	_, err := tx.Exec(ctx, `DELETE FROM replica WHERE template_id = ?`, string(id))
 	return err

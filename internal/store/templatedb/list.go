@@ -1,7 +1,9 @@
 package templatedb
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/store"
@@ -33,10 +35,25 @@ func (f Filter) where(tx *store.Tx, created, id, templateID, alias, image, diges
 
 // PageOfDefinitions returns templates, newest first.
 func PageOfDefinitions(ctx context.Context, tx *store.Tx, f Filter) ([]template.Definition, error) {
-	w := f.where(tx, "created_us", "id", "id", "alias", "image_ref", "digest")
-	if f.Tenant != nil {
-		w.And("(tenant = ? OR shared = 1)", []byte(*f.Tenant))
+	if f.Tenant == nil {
+		return pageWhere(ctx, tx, f, "")
 	}
+	// Each of these reads a page from an index. One query with OR would sort the tenant's whole catalog.
+	own, err := pageWhere(ctx, tx, f, "tenant = ?", []byte(*f.Tenant))
+	if err != nil {
+		return nil, err
+	}
+	shared, err := pageWhere(ctx, tx, f, "shared = 1 AND tenant <> ?", []byte(*f.Tenant))
+	all := slices.Concat(own, shared)
+	slices.SortFunc(all, func(a, b template.Definition) int {
+		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(b.ID, a.ID))
+	})
+	return all[:min(len(all), limitOf(f.Limit))], err
+}
+
+func pageWhere(ctx context.Context, tx *store.Tx, f Filter, owner string, args ...any) ([]template.Definition, error) {
+	w := f.where(tx, "created_us", "id", "id", "alias", "image_ref", "digest")
+	w.AndIf(owner != "", owner, args...)
 	w.AndIn("state", store.Strings(f.States))
 	w.AndIf(f.InstanceType != "", "instance_type = ?", []byte(f.InstanceType))
 	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition`+w.SQL()+` ORDER BY created_us DESC, id DESC LIMIT ?`, append(w.Args, limitOf(f.Limit))...)

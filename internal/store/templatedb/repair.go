@@ -9,11 +9,11 @@ import (
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
-// DefinitionsAfter returns up to limit templates in the given states with IDs greater than after, ordered
+// DefinitionsAfter returns up to limit eager templates in the given states with IDs greater than after, ordered
 // by ID.
 func DefinitionsAfter(ctx context.Context, tx *store.Tx, after template.ID, limit int, states ...template.State) ([]template.Definition, error) {
 	args := append([]any{string(after)}, store.Strings(states)...)
-	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE id > ? AND `+in("state", len(states))+` ORDER BY id LIMIT ?`, append(args, limitOf(limit))...)
+	return store.Collect(ctx, tx, scanDefinition, `SELECT `+definitionColumns+` FROM definition WHERE on_demand = 0 AND id > ? AND `+in("state", len(states))+` ORDER BY id LIMIT ?`, append(args, limitOf(limit))...)
 }
 
 // ArtifactsAfter returns up to limit artifacts in a state with IDs greater than after, ordered by ID.

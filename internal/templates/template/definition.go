@@ -60,6 +60,7 @@ type Definition struct {
 	ID           ID
 	Tenant       string // its owner; empty for the operator's tenant
 	Shared       bool   // every tenant may use it
+	OnDemand     bool   // hosts fetch it at first use; as in Request
 	Alias        string // unique within its tenant
 	InstanceType string
 	State        State

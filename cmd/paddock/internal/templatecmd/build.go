@@ -128,7 +128,7 @@ func (b *buildFlags) request(a *cli.App, c *cobra.Command) (client.BuildRequest,
 	r := client.BuildRequest{
 		RequestID: id.New("cli-"), Build: b.spec, RegistryUsername: t.RegistryUsername, RegistryPassword: t.RegistryPassword,
 		Alias: t.Alias, InstanceType: t.InstanceType, Driver: t.Driver, WritableLayerSize: t.WritableLayerSize, ExposedPorts: t.ExposedPorts,
-		DistributionScope: t.DistributionScope, Overrides: t.Overrides, Priority: t.Priority, WithCubeCA: t.WithCubeCA, Network: t.Network,
+		DistributionScope: t.DistributionScope, Distribution: t.Distribution, Overrides: t.Overrides, Priority: t.Priority, WithCubeCA: t.WithCubeCA, Network: t.Network,
 	}
 	r.Build.DebugSeconds = a.Seconds(b.debug)
 	if !b.internet || len(b.allow)+len(b.deny) > 0 {

@@ -39,6 +39,7 @@ func printTemplate(w io.Writer, t client.Template) {
 		fmt.Fprintln(w, "shared:\tyes")
 	}
 	cli.Field(w, "driver", t.Driver)
+	cli.Field(w, "distribution", t.Distribution)
 	printSizes(w, t.Resources)
 	cli.Field(w, "error", t.LastError)
 	for _, h := range t.PendingHosts {

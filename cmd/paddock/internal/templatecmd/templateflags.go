@@ -32,6 +32,7 @@ func (t *templateFlags) addTo(c *cobra.Command) {
 	t.network.AddTo(c)
 	f.IntSliceVar(&r.ExposedPorts, "expose-port", nil, "port that sandboxes expose")
 	f.StringSliceVar(&r.DistributionScope, "node", nil, "host to distribute the template to (default: all healthy hosts)")
+	f.StringVar(&r.Distribution, "distribution", "", "eager: copy the template to its hosts now; on_demand: hosts fetch it at first use and may evict it (default eager)")
 	f.StringArrayVarP(&t.envs, "env", "e", nil, "environment variable NAME=VALUE, with the value exactly as written")
 	f.StringArrayVar(&t.command, "cmd", nil, "start command that each sandbox runs")
 	f.StringArrayVar(&t.commandArgs, "arg", nil, "argument of the start command")

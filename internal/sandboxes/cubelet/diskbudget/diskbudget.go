@@ -19,6 +19,8 @@ const (
 	minFreeInodes = 64
 	// maxGrowthRoom caps the space that is held for saving files which no sandbox has written yet.
 	maxGrowthRoom = 4 << 30
+	// maxCacheMargin caps the space that the template cache leaves for builds, snapshots and other programs.
+	maxCacheMargin = 20 << 30
 )
 
 // Account divides the host's disk at one moment. A byte of a sandbox, snapshot or volume is either
@@ -48,6 +50,12 @@ func (a Account) Spare() int64 { return a.Free - max(MinFree, a.Unwritten+a.head
 // Reserved is the free space that templates and caches must leave.
 func (a Account) Reserved() int64 {
 	return a.Unwritten + MinFree + max(a.Pauses, min(a.WorstPause, a.pool()/3, maxGrowthRoom))
+}
+
+// UnderPressure reports whether a template cache of this size should shrink, because less than a tenth of
+// the space that it shares with sandboxes is free beyond their reservation.
+func (a Account) UnderPressure(cached int64) bool {
+	return a.Free-a.Reserved() < min((a.pool()+cached)/10, maxCacheMargin)
 }
 
 // Allocatable is the limit of admission. Without a quota, a tenth stays free for templates.

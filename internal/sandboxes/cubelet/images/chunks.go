@@ -106,7 +106,7 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	}
 	defer func() {
 		err = errors.Join(err, f.Close())
-		if err != nil && !resumable(err) {
+		if err != nil && (want.Cached || !resumable(err)) {
 			_ = os.Remove(part) // on failure, a later Sweep removes it
 		}
 	}()
@@ -114,7 +114,7 @@ func (s *Store) assemble(ctx context.Context, r *hostpb.EnsureArtifactRequest, w
 	if err := a.resume(); err != nil {
 		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
-	if err := s.checkSpace(id, a.missing()); err != nil {
+	if err := s.reserve(ctx, id, want, a.missing()); err != nil {
 		return got, err
 	}
 	stop := a.flushBehind()

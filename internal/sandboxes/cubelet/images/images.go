@@ -5,7 +5,8 @@
 // finally from the origin store. No source is trusted: each chunk is verified against the manifest, and the
 // manifest against the SHA-256 in the request. If the request has none, the whole file is verified instead.
 //
-// The package knows nothing about how images are used.
+// Artifacts of on-demand templates form a bounded cache. The package knows nothing about how images are
+// used, so the caller decides which of them to evict.
 package images
 
 import (
@@ -39,6 +40,7 @@ const (
 	manifestSuffix = ".chunks"   // chunk manifest
 	wholeSuffix    = ".download" // unverified sequential download
 	partSuffix     = ".part"     // sparse file of verified chunks
+	cachedSuffix   = ".fetch"    // either kind for a cached artifact; never resumed, because it would occupy the cache
 
 	maxDownloads  = 2
 	maxReaders    = 16             // streams to other hosts
@@ -56,6 +58,7 @@ type Options struct {
 	// AllowedRedirects lists the object stores, as host:port, that a download may be redirected to even though
 	// their addresses are private.
 	AllowedRedirects []string
+	Cache            Cache
 }
 
 // Store holds the artifacts of one host. It is safe for concurrent use.
@@ -68,10 +71,12 @@ type Store struct {
 	slots   chan struct{} // semaphore for downloads
 	readers chan struct{} // semaphore for streams to peers
 	stall   stallTimeouts
+	cache   Cache
 	work    sync.WaitGroup
 
 	mu      sync.Mutex
 	flights map[string]*flight
+	cached  map[string]*cacheEntry
 }
 
 // stallTimeouts limit how long a transfer may go without receiving data.
@@ -96,6 +101,9 @@ type flight struct {
 	done    chan struct{}
 	got     Traffic
 	err     error
+
+	reserved int64 // bytes of the cache
+	hold     bool  // a create is waiting
 }
 
 // metadata describes a verified image.
@@ -104,6 +112,8 @@ type metadata struct {
 	Size   int64  `json:"size_bytes"`
 	// PeerKey verifies the tokens that peers present.
 	PeerKey string `json:"peer_key,omitempty"`
+	// Cached allows eviction.
+	Cached bool `json:"cached,omitempty"`
 }
 
 func (p metadata) same(o metadata) bool { return p.SHA256 == o.SHA256 && p.Size == o.Size }
@@ -113,6 +123,7 @@ func New(o Options) *Store {
 	return &Store{
 		dir: o.Dir, log: o.Log, token: o.Token, tls: o.TLS, clients: newHTTPClients(o.TLS.ClientTLS(), o.AllowedRedirects), stall: stallTimeouts{origin: 30 * time.Second, peer: 10 * time.Second},
 		slots: make(chan struct{}, maxDownloads), readers: make(chan struct{}, maxReaders), flights: map[string]*flight{},
+		cache: o.Cache, cached: map[string]*cacheEntry{},
 	}
 }
 
@@ -140,8 +151,10 @@ func (s *Store) List() ([]string, error) {
 
 // Sweep removes incomplete downloads of an earlier process, and images without matching metadata, which are
 // truncated or foreign. It keeps verified chunks younger than partRetention so that their download can
-// resume.
+// resume. It also loads the index of the cache.
 func (s *Store) Sweep() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return err
@@ -163,6 +176,8 @@ func (s *Store) Sweep() error {
 		}
 		if !keep {
 			errs = append(errs, os.Remove(filepath.Join(s.dir, e.Name())))
+		} else if e.Name() == id+imageSuffix {
+			s.indexLocked(id)
 		}
 	}
 	return errors.Join(errs...)
@@ -195,7 +210,7 @@ func (s *Store) lookup(id string) (metadata, bool) {
 // Ensure downloads an artifact unless it is already stored, and returns the traffic by source. Concurrent
 // calls for an artifact share one download, which is canceled only if all of them are.
 func (s *Store) Ensure(ctx context.Context, r *hostpb.EnsureArtifactRequest) (Traffic, error) {
-	id, want := r.GetArtifactId(), metadata{SHA256: r.GetSha256(), Size: r.GetSizeBytes(), PeerKey: r.GetPeerKey()}
+	id, want := r.GetArtifactId(), metadata{SHA256: r.GetSha256(), Size: r.GetSizeBytes(), PeerKey: r.GetPeerKey(), Cached: r.GetCached()}
 	if err := template.CheckID(id); err != nil {
 		return Traffic{}, err
 	}
@@ -213,8 +228,8 @@ func (s *Store) Ensure(ctx context.Context, r *hostpb.EnsureArtifactRequest) (Tr
 			s.leave(f)
 			return Traffic{}, ctx.Err()
 		}
-		if errors.Is(f.err, errAbandoned) || !f.want.same(want) {
-			continue // earlier callers canceled it, or fetched another version
+		if errors.Is(f.err, errAbandoned) || !f.want.same(want) || f.want.Cached && !want.Cached {
+			continue // earlier callers canceled it, or fetched another version or only for the cache
 		}
 		return f.got, f.err
 	}
@@ -229,16 +244,23 @@ func (s *Store) join(ctx context.Context, r *hostpb.EnsureArtifactRequest, want 
 	defer s.mu.Unlock()
 	if f, ok := s.flights[id]; ok {
 		f.waiting++
+		f.hold = f.hold || r.GetHold()
 		return f, false, nil
 	}
-	if p, ok := s.lookup(id); ok && p.same(want) {
-		if p == want {
-			return nil, true, nil
+	p, ok := s.lookup(id)
+	if ok && !p.Cached {
+		want.Cached = false // an eager template shares the artifact
+	}
+	if ok && p.same(want) {
+		if p != want { // registered again with another key, or for an eager template
+			err = s.writeMetadata(id, want)
+			s.indexLocked(id)
 		}
-		return nil, true, s.writeMetadata(id, want) // registered again with another key
+		s.touchLocked(id, r.GetHold())
+		return nil, true, err
 	}
 	own, abort := context.WithCancel(context.WithoutCancel(ctx))
-	f = &flight{want: want, waiting: 1, abort: abort, done: make(chan struct{})}
+	f = &flight{want: want, waiting: 1, hold: r.GetHold(), abort: abort, done: make(chan struct{})}
 	s.flights[id] = f
 	s.work.Go(func() {
 		defer abort()
@@ -248,6 +270,8 @@ func (s *Store) join(ctx context.Context, r *hostpb.EnsureArtifactRequest, want 
 		}
 		s.mu.Lock()
 		delete(s.flights, id)
+		s.indexLocked(id)
+		s.touchLocked(id, f.hold)
 		s.mu.Unlock()
 		close(f.done)
 	})
@@ -350,6 +374,13 @@ func (s *Store) Remove(id string) error {
 	if err != nil {
 		return err
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.removeLocked(id, parts...)
+}
+
+func (s *Store) removeLocked(id string, parts ...string) error {
+	defer s.indexLocked(id)
 	for _, path := range append(parts, s.Path(id), s.manifestPath(id), s.metadataPath(id)) {
 		if err := os.Remove(path); ignore.NotExist(err) != nil {
 			return fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)

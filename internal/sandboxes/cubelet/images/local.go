@@ -29,7 +29,7 @@ const maxLocalCopies = 8
 // With direct, the chunks bypass the page cache. Each version of a template would otherwise fill it
 // with another copy of the base, of which sandboxes read little.
 func (a *assembly) copyLocal(ctx context.Context, direct bool) error {
-	ids, err := a.store.List()
+	ids, err := a.store.chunkSources()
 	if err != nil {
 		return fault.Wrap(fault.DataDirUnusable, err, "artifacts")
 	}

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/diskspace"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 )
@@ -30,6 +29,9 @@ type download struct {
 
 // partPath returns the path of the partial download of one version of an artifact.
 func (s *Store) partPath(id string, want metadata, suffix string) string {
+	if want.Cached {
+		suffix = cachedSuffix
+	}
 	return s.Path(id) + "." + want.SHA256[:16] + suffix
 }
 
@@ -48,7 +50,7 @@ func (s *Store) fetchWhole(ctx context.Context, r *hostpb.EnsureArtifactRequest,
 	}
 	defer func() {
 		err = errors.Join(err, f.Close())
-		if err != nil && !resumable(err) {
+		if err != nil && (want.Cached || !resumable(err)) {
 			_ = os.Remove(part) // on failure, the next Sweep removes it
 		}
 	}()
@@ -56,7 +58,7 @@ func (s *Store) fetchWhole(ctx context.Context, r *hostpb.EnsureArtifactRequest,
 	if err := d.resume(); err != nil {
 		return got, fault.Wrap(fault.DataDirUnusable, err, "artifact %s", id)
 	}
-	if err := s.checkSpace(id, want.Size-d.have); err != nil {
+	if err := s.reserve(ctx, id, want, want.Size-d.have); err != nil {
 		return got, err
 	}
 	err = retry(ctx, func() (int64, error) {
@@ -103,18 +105,6 @@ func (d *download) restart() error {
 	d.have = 0
 	_, err := d.file.Seek(0, io.SeekStart)
 	return errors.Join(err, d.file.Truncate(0))
-}
-
-// checkSpace returns an error if fewer than need bytes are free.
-func (s *Store) checkSpace(id string, need int64) error {
-	free, err := diskspace.Free(s.dir)
-	if err != nil {
-		return fault.Wrap(fault.DataDirUnusable, err, "artifacts")
-	}
-	if free < need {
-		return fault.New(fault.DiskFull, "artifact %s needs %d bytes in %s, but only %d are free%s", id, need, s.dir, free, diskspace.Note(s.dir))
-	}
-	return nil
 }
 
 // transfer makes one request and appends the response to the file.

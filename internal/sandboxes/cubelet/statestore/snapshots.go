@@ -130,6 +130,13 @@ func (s *Snapshots) CheckUnusedLocked(id string) error {
 	return nil
 }
 
+// MarkArtifactsLocked adds the artifacts of all snapshots to a set.
+func (s *Snapshots) MarkArtifactsLocked(set map[string]bool) {
+	for _, snap := range s.all {
+		set[snap.ArtifactID] = true
+	}
+}
+
 // SourceLocked returns the snapshot that e names, if e can start from it.
 func (s *Snapshots) SourceLocked(e journal.Entry) (*Source, error) {
 	snap, ok := s.all[e.Snapshot]

@@ -80,6 +80,7 @@ function Detail({ template }: { template: Template }) {
               ['Memory', resources && formatBytes(resources.mem_bytes)],
               ['Writable disk', resources && formatBytes(resources.disk_bytes)],
               ['Driver', template.driver || "The host's default"],
+              ['Distribution', template.distribution === 'on_demand' ? 'On demand: hosts fetch it at first use' : 'Eager: hosts keep a copy'],
               ['Instance type', template.instance_type],
             ]}
           />

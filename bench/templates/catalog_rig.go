@@ -1,0 +1,138 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	stdlog "log"
+	"net"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/paddock-dev/paddock/bench"
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/platform/clientfile"
+	"github.com/paddock-dev/paddock/test/service"
+)
+
+func taskName(n int) string { return fmt.Sprint("task-", n) }
+
+// pushTasks starts a registry with n images, each of which adds a file to BusyBox, and returns their references.
+func pushTasks(ctx context.Context, n int) (refs []string) {
+	s := httptest.NewServer(registry.New(registry.Logger(stdlog.New(io.Discard, "", 0))))
+	bench.Cleanup(func() error { s.Close(); return nil })
+	base := fileLayer("busybox", bench.Must(os.ReadFile(bench.Must(service.Program("busybox")))))
+	scratch := bench.Must(mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"}}))
+	for i := range n {
+		ref := strings.TrimPrefix(s.URL, "http://") + "/tasks:" + taskName(i)
+		image := bench.Must(mutate.AppendLayers(scratch, base, fileLayer("task", []byte(taskName(i)))))
+		bench.Check(remote.Write(bench.Must(name.ParseReference(ref)), image, remote.WithContext(ctx)))
+		refs = append(refs, ref)
+	}
+	return refs
+}
+
+func fileLayer(path string, data []byte) v1.Layer {
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	bench.Check(w.WriteHeader(&tar.Header{Name: path, Mode: 0o755, Size: int64(len(data))}))
+	bench.Must(w.Write(data))
+	bench.Check(w.Close())
+	return static.NewLayer(b.Bytes(), types.OCIUncompressedLayer)
+}
+
+// installation is a master, a template center and a cubelet, each in its own process.
+type installation struct {
+	dir       string
+	roles     []*exec.Cmd
+	api       *client.Client
+	templates int
+
+	mu        sync.Mutex
+	peakCache int64
+}
+
+func newInstallation(ctx context.Context, o options, subnet string) *installation {
+	in := &installation{dir: bench.TempDir(o.work)}
+	env := append(os.Environ(), "PADDOCK_DATA_DIR="+in.dir, "PADDOCK_SANDBOX_SUBNET="+subnet, fmt.Sprint("PADDOCK_TEMPLATE_CACHE_MIB=", catalogCacheMiB),
+		"PADDOCK_ON_STOP=kill", "PADDOCK_WARM_MAX_PER_TEMPLATE=0", "PADDOCK_LOG_LEVEL=warn", "PADDOCK_HOST_STALE_AFTER=1m")
+	env = append(env, freeAddresses("PADDOCK_MASTER_LISTEN", "CUBE_TEMPLATE_CENTER_LISTEN", "PADDOCK_CUBELET_LISTEN", "PADDOCK_CUBELET_METRICS_LISTEN")...)
+	for _, role := range []string{"master", "templatecenter", "cubelet"} {
+		c := exec.Command(filepath.Join(o.bin, "paddock"), role)
+		c.Env, c.Stderr, c.SysProcAttr = env, os.Stderr, &syscall.SysProcAttr{Setpgid: true} // after Ctrl-C, the cleanup stops them in order
+		bench.Check(c.Start())
+		bench.Cleanup(func() error { return errors.Join(c.Process.Signal(syscall.SIGTERM), c.Wait()) })
+		in.roles = append(in.roles, c)
+		until(ctx, "the master", func() bool { // which creates the secrets of the others
+			login, err := clientfile.Master.Read(in.dir)
+			in.api = client.New(login.Address, login.APIKey)
+			return err == nil
+		})
+	}
+	until(ctx, "a healthy host", func() bool {
+		hosts, err := in.api.ListHosts(ctx)
+		return err == nil && len(hosts) == 1 && hosts[0].Health == "healthy"
+	})
+	return in
+}
+
+func freeAddresses(variables ...string) (env []string) {
+	for _, v := range variables {
+		l := bench.Must(net.Listen("tcp", "127.0.0.1:0"))
+		defer l.Close()
+		env = append(env, v+"="+l.Addr().String())
+	}
+	return env
+}
+
+// build makes an on-demand template of each image.
+func (in *installation) build(ctx context.Context, images []string) {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(4)
+	for i, ref := range images {
+		group.Go(func() error {
+			j, err := in.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: ref, Alias: taskName(i), WritableLayerSize: "64Mi", Distribution: client.DistributionOnDemand})
+			if err == nil {
+				_, err = in.api.WaitForJob(ctx, j.JobID)
+			}
+			in.sampleCache()
+			return err
+		})
+	}
+	bench.Check(group.Wait())
+	in.templates = len(images)
+}
+
+// sampleCache measures the files of the host's images, including downloads in progress.
+func (in *installation) sampleCache() {
+	files, _ := filepath.Glob(filepath.Join(in.dir, "cubelet", "images", "*.ext4*")) // the pattern is valid
+	var size int64
+	for _, path := range files {
+		var s syscall.Stat_t
+		if syscall.Stat(path, &s) == nil { // it may have been evicted since
+			size += s.Blocks * 512
+		}
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.peakCache = max(in.peakCache, size)
+}

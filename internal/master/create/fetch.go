@@ -1,0 +1,66 @@
+package create
+
+import (
+	"context"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/spec"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+// maxFetches limits the fetches for one call to a host, which may evict an artifact before the create arrives.
+const maxFetches = 3
+
+// Fetcher makes a host fetch the artifact of an on-demand template.
+type Fetcher interface {
+	Fetch(context.Context, client.FromImageRequest, template.Artifact, host.Record) error
+}
+
+// fetchAndCreate is callCreate for a host that may lack the template. Only the host knows what its cache
+// holds, so the create comes first.
+func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) (*hostpb.CreateSandboxResponse, error) {
+	for fetches := 0; ; fetches++ {
+		created, err := svc.callCreate(ctx, p, f)
+		switch {
+		case p.onDemand == nil || fault.Of(err) != fault.ArtifactNotFound:
+			return created, err
+		case fetches == maxFetches:
+			return nil, fault.New(fault.TemplateCacheFull, "host %s evicted artifact %s %d times before sandbox %s could start", f.ID, p.artifact.ID, fetches, p.row.ID)
+		}
+		if p.leaveQueue != nil {
+			p.leaveQueue() // a slow fetch must not block the creates of other templates
+		}
+		start := time.Now()
+		err = svc.Fetcher.Fetch(ctx, *p.onDemand, p.artifact, f)
+		if p.fetched += time.Since(start); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// fetchTime returns how long a create may still wait for fetches.
+func (svc *Service) fetchTime(p *plan) time.Duration {
+	if p.onDemand == nil {
+		return 0
+	}
+	return max(0, svc.FetchTimeout-p.fetched)
+}
+
+// firstExpiry returns the expiry of a new row. A sandbox that may wait for a fetch has none until startTimer.
+func (p *plan) firstExpiry(now time.Time) time.Time {
+	if p.onDemand != nil {
+		return time.Time{}
+	}
+	return spec.ExpiresAt(now, p.row.Lifecycle.Timeout)
+}
+
+// startTimer sets the expiry that firstExpiry left open, so that the wait for a fetch is not idle time.
+func (p *plan) startTimer(waited time.Duration) {
+	if p.onDemand != nil {
+		p.row.ExpiresAt = spec.ExpiresAt(p.row.CreatedAt.Add(waited.Truncate(time.Microsecond)), p.row.Lifecycle.Timeout)
+	}
+}

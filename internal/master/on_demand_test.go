@@ -1,0 +1,205 @@
+package master_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/roleapi"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/template"
+)
+
+func distributed(how string) func(*client.FromImageRequest) {
+	return func(q *client.FromImageRequest) { q.Distribution = how }
+}
+
+var onDemand = distributed(client.DistributionOnDemand)
+
+func newCacheRig(t *testing.T, dsn string, change ...func(*running)) *rig {
+	r := newRig(t, dsn, func(c *config.Config) {
+		c.Master.CreateTimeout, c.Master.DistributeTimeout, c.Master.HostStaleAfter = 2*time.Minute, 2*time.Minute, 5*time.Minute
+	})
+	r.start(append(change, func(p *running) { p.StepWithin(time.Minute) })...)
+	return r
+}
+
+func (r *rig) cacheHost(i int) *fakeHost {
+	return r.hostWith(i, func(h *fakeHost) { h.templateCache = true })
+}
+
+func evictAll(h *fakeHost) { clear(h.artifacts) }
+
+func failFetches(code *fault.Code) func(*fakeHost) {
+	return func(h *fakeHost) {
+		h.ensure = func(context.Context) error { return fault.New(code, "injected") }
+	}
+}
+
+func (r *rig) createOn(name string, h *fakeHost) error {
+	_, err := r.api.CreateSandbox(r.t.Context(), client.SandboxCreateRequest{TemplateID: name, Scope: []string{string(h.id)}})
+	return err
+}
+
+func TestOnDemandTemplateIsFetchedAtFirstUse(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(t *testing.T, dsn string) {
+		r := newCacheRig(t, dsn, func(p *running) { p.Repair(loopInterval) })
+		holder, other, old := r.cacheHost(0), r.cacheHost(1), r.host(2, plenty)
+		job := r.template(alias("task"), onDemand)
+		if other.holds(job.ArtifactID) {
+			holder, other = other, holder
+		}
+		if d := r.shown("task"); d.Status != "READY" || d.Distribution != "on_demand" || len(d.Replicas) != 1 || job.ReadyNodeCount != 1 {
+			t.Fatalf("template: %+v", d)
+		}
+		first, err := r.create("task")
+		must(t, err)
+		if first.HostID != string(holder.id) || other.called("ensure") != 0 {
+			t.Fatalf("created on %s, but %s has the template", first.HostID, holder.id)
+		}
+		must(t, r.createOn("task", other))
+		other.locked(func(h *fakeHost) {
+			if len(h.ensured) != 1 || !h.ensured[0].GetCached() || !slices.Equal(h.ensured[0].GetPeers(), []string{holder.address()}) {
+				t.Errorf("fetches: %v", h.ensured)
+			}
+		})
+		refused(t, r.createOn("task", old), fault.NoHost)
+		if n := old.called("ensure") + old.called("create"); n != 0 {
+			t.Errorf("%d calls to a host without a cache", n)
+		}
+
+		holder.set(evictAll)
+		other.set(evictAll)
+		eventually(t, "the placements of the evicted artifact are dropped", func() (dropped bool) {
+			r.update(func(ctx context.Context, tx *store.Tx) error {
+				list, err := templatedb.ListPlacements(ctx, tx, template.ArtifactID(job.ArtifactID))
+				if dropped = len(list) == 0; err == nil {
+					_, err = tx.Exec(ctx, `UPDATE placement SET created_us = 1`)
+				}
+				return err
+			})
+			return dropped
+		})
+		if d := r.shown("task"); d.Status != "READY" || holder.called("ensure") != 1 {
+			t.Errorf("after the eviction and %d fetches: %+v", holder.called("ensure"), d)
+		}
+		r.redo(client.RedoRequest{TemplateID: "task", DistributionScope: []string{string(holder.id), string(other.id)}})
+		if !holder.holds(job.ArtifactID) || !other.holds(job.ArtifactID) {
+			t.Error("a redo did not fill the caches of the hosts that it named")
+		}
+	})
+}
+
+func TestOnDemandFetchIsSharedAndOutlivesItsCreate(t *testing.T) {
+	t.Parallel()
+	r := newCacheRig(t, sqlite(t))
+	h := r.cacheHost(0)
+	r.template(alias("task"), onDemand)
+	release := make(chan struct{})
+	finish := sync.OnceFunc(func() { close(release) })
+	defer finish()
+	h.set(func(h *fakeHost) {
+		evictAll(h)
+		h.ensure = func(ctx context.Context) error {
+			if deadline, _ := ctx.Deadline(); time.Until(deadline) <= r.cfg.Master.CreateTimeout {
+				t.Error("the create's timeout limits the fetch")
+			}
+			<-release
+			return ctx.Err()
+		}
+	})
+	ctx, disconnect := context.WithCancel(t.Context())
+	defer disconnect()
+	var clients sync.WaitGroup
+	clients.Go(func() { _, _ = r.api.CreateSandbox(ctx, client.SandboxCreateRequest{TemplateID: "task"}) })
+	eventually(t, "the fetch starts", func() bool { return h.called("ensure") == 2 })
+	disconnect()
+	eventually(t, "the create is abandoned", func() bool { return r.sandboxes()[0].State == sandbox.Terminated })
+
+	request := client.SandboxCreateRequest{TemplateID: "task", Timeout: new(int64(3600))}
+	var single, batch error
+	clients.Go(func() { _, single = r.api.CreateSandbox(t.Context(), request) })
+	clients.Go(func() {
+		_, batch = r.api.CreateSandboxes(t.Context(), client.SandboxBatchRequest{SandboxCreateRequest: request, Count: 3})
+	})
+	eventually(t, "all creates wait outside the admission queue", func() (tried bool) {
+		h.locked(func(h *fakeHost) { tried = len(h.created) == 5 })
+		return tried && r.m.CreatesInFlight() == 0
+	})
+	if n := h.called("ensure") - 1; n != 1 {
+		t.Errorf("%d fetches", n)
+	}
+	if slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool { return !s.ExpiresAt.IsZero() }) {
+		t.Error("a sandbox can expire during the fetch")
+	}
+	finish()
+	clients.Wait()
+	must(t, single)
+	must(t, batch)
+	for _, s := range r.sandboxes() {
+		if s.State == sandbox.Running && s.ExpiresAt.Sub(s.CreatedAt) <= time.Hour {
+			t.Errorf("the fetch counted as idle time of sandbox %s", s.ID)
+		}
+	}
+}
+
+func TestOnDemandFailures(t *testing.T) {
+	t.Parallel()
+	r := newCacheRig(t, sqlite(t))
+	h := r.cacheHost(0)
+	r.template(alias("task"), onDemand)
+	r.template(alias("scoped"), onDemand, func(q *client.FromImageRequest) { q.DistributionScope = []string{string(h.id)} })
+	h.set(evictAll)
+	for cause, want := range map[*fault.Code]*fault.Code{fault.TemplateCacheFull: fault.TemplateCacheFull, fault.PeerUnavailable: fault.TemplateFetchFailed} {
+		h.set(failFetches(cause))
+		_, err := r.create("task")
+		refused(t, err, want)
+	}
+	eventually(t, "the failed creates leave nothing", func() bool {
+		return r.m.Open() == 0 && !slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool { return s.State != sandbox.Terminated })
+	})
+
+	other := r.cacheHost(1)
+	refused(t, r.createOn("scoped", other), fault.NoHost)
+	created, err := r.create("task")
+	if err != nil || created.HostID != string(other.id) {
+		t.Errorf("the create did not move to the working host: %q, %v", created.HostID, err)
+	}
+
+	// Reporting no capacity makes the working host the second choice of a job.
+	other.set(func(h *fakeHost) { h.report = func(q *roleapi.HostStatusRequest) { q.Allocated = plenty } })
+	must(t, other.say(t.Context()))
+	before := h.called("ensure")
+	if job := r.template(spec(1), onDemand); job.TemplateStatus != "READY" || job.FailedNodeCount != 0 || h.called("ensure") == before {
+		t.Errorf("the job did not move to the working host: %+v", job)
+	}
+	_, err = r.api.CreateTemplateFromImage(t.Context(), image(distributed("lazy")))
+	refused(t, err, fault.InvalidInput)
+}
+
+func TestOnDemandIsAutomaticOnlyOnANewInstallation(t *testing.T) {
+	t.Parallel()
+	r := newCacheRig(t, sqlite(t))
+	r.cacheHost(0)
+	job := r.template(alias("new"), distributed(client.DistributionAuto))
+	pooled := r.hostWith(1, func(h *fakeHost) {
+		h.templateCache, h.report = true, func(q *roleapi.HostStatusRequest) { q.KeepWarm = []string{"new"} }
+	})
+	eventually(t, "a host fetches the template of its warm pool", func() bool { return pooled.holds(job.ArtifactID) })
+	r.update(func(ctx context.Context, tx *store.Tx) error {
+		_, err := tx.Exec(ctx, `INSERT INTO upgraded_from (format) VALUES (?)`, store.Format2)
+		return err
+	})
+	r.template(alias("upgraded"), distributed(client.DistributionAuto))
+	if fresh, upgraded := r.shown("new"), r.shown("upgraded"); fresh.Distribution != "on_demand" || upgraded.Distribution != "" || len(upgraded.Replicas) != 2 {
+		t.Errorf("new: %+v\nupgraded: %+v", fresh, upgraded)
+	}
+}
