@@ -133,7 +133,7 @@ func New(d Deps) (m *Master, err error) {
 	m.volumes = volumes.New(volumes.Config{DB: m.db, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns, Fleet: m.fleet})
 	uptime := lifecycle.Uptime{Started: time.Now(), HostStaleAfter: c.Master.HostStaleAfter}
 	m.expirer = &lifecycle.Expirer{DB: m.db, Outbox: m.outbox, Lifecycle: m.lifecycle, Hosts: m.hostConns, Uptime: uptime}
-	fetcher := &templates.Fetcher{Tasks: m.tasks, Timeout: c.Master.FetchTimeout} // completed below: trials need creates, and creates need fetches
+	fetcher := &templates.Fetcher{Tasks: m.tasks} // completed below: trials need creates, and creates need fetches
 	m.create = create.New(create.Config{
 		DB: m.db, Log: d.Log, Metrics: d.Metrics, Failpoint: failpoint, Outbox: m.outbox, Hosts: m.hostConns,
 		Fleet: m.fleet, Placer: m.placer, Routing: m.routing, Lifecycle: m.lifecycle,
@@ -159,7 +159,7 @@ func New(d Deps) (m *Master, err error) {
 	m.distributor = templates.NewDistributor(templates.DistributorConfig{
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Hosts: m.hostConns, Fleet: m.fleet, Sandboxes: m.lifecycle,
 		Trials: m.create, HostStaleAfter: c.Master.HostStaleAfter, DistributeWorkers: c.Master.DistributeWorkers,
-		DistributeTimeout: c.Master.DistributeTimeout, DownloadBaseURL: c.Master.DownloadBaseURL,
+		DistributeTimeout: c.Master.DistributeTimeout, DownloadBaseURL: c.Master.DownloadBaseURL, FetchTimeout: c.Master.FetchTimeout,
 		CallbackToken: c.Auth.CallbackToken,
 	})
 	fetcher.Distributor, fetcher.Verifier = m.distributor, m.verifier

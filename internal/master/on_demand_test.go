@@ -158,7 +158,7 @@ func TestOnDemandFailures(t *testing.T) {
 	r.template(alias("task"), onDemand)
 	r.template(alias("scoped"), onDemand, func(q *client.FromImageRequest) { q.DistributionScope = []string{string(h.id)} })
 	h.set(evictAll)
-	for cause, want := range map[*fault.Code]*fault.Code{fault.TemplateCacheFull: fault.TemplateCacheFull, fault.PeerUnavailable: fault.TemplateFetchFailed} {
+	for cause, want := range map[*fault.Code]*fault.Code{fault.InsufficientCapacity: fault.TemplateCacheFull, fault.PeerUnavailable: fault.TemplateFetchFailed} {
 		h.set(failFetches(cause))
 		_, err := r.create("task")
 		refused(t, err, want)
@@ -166,6 +166,18 @@ func TestOnDemandFailures(t *testing.T) {
 	eventually(t, "the failed creates leave nothing", func() bool {
 		return r.m.Open() == 0 && !slices.ContainsFunc(r.sandboxes(), func(s sandbox.Sandbox) bool { return s.State != sandbox.Terminated })
 	})
+
+	h.set(failFetches(fault.InsufficientCapacity))
+	before := h.called("ensure")
+	waiting, err := r.api.CreateTemplateFromImage(t.Context(), image(spec(2), onDemand))
+	must(t, err)
+	eventually(t, "a job waits for room in the cache", func() bool { return h.called("ensure") > before+1 })
+	h.set(func(h *fakeHost) { h.ensure = nil })
+	if job := r.ended(waiting.JobID); job.Status != client.StatusReady || !h.holds(job.ArtifactID) {
+		t.Errorf("after the wait: %+v", job)
+	}
+	h.set(failFetches(fault.PeerUnavailable))
+	h.set(evictAll)
 
 	other := r.cacheHost(1)
 	refused(t, r.createOn("scoped", other), fault.NoHost)
@@ -177,10 +189,21 @@ func TestOnDemandFailures(t *testing.T) {
 	// Reporting no capacity makes the working host the second choice of a job.
 	other.set(func(h *fakeHost) { h.report = func(q *roleapi.HostStatusRequest) { q.Allocated = plenty } })
 	must(t, other.say(t.Context()))
-	before := h.called("ensure")
+	before = h.called("ensure")
 	if job := r.template(spec(1), onDemand); job.TemplateStatus != "READY" || job.FailedNodeCount != 0 || h.called("ensure") == before {
 		t.Errorf("the job did not move to the working host: %+v", job)
 	}
+
+	// Two idle hosts outscore the busy one, which alone needs no fetch.
+	r.cacheHost(2).set(failFetches(fault.PeerUnavailable))
+	other.set(func(h *fakeHost) {
+		h.report = func(q *roleapi.HostStatusRequest) { q.Allocated.MilliCPU, q.Allocated.MemBytes = 60_000, 60<<30 }
+	})
+	must(t, other.say(t.Context()))
+	must(t, r.m.Look(t.Context()))
+	_, err = r.create("task")
+	must(t, err)
+
 	_, err = r.api.CreateTemplateFromImage(t.Context(), image(distributed("lazy")))
 	refused(t, err, fault.InvalidInput)
 }

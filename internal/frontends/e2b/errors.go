@@ -47,7 +47,7 @@ func describe(err error) errorBody {
 
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	serve.RecordError(w, r, err)
-	if errors.Is(err, fault.NoCapacity) {
+	if errors.Is(err, fault.NoCapacity) || errors.Is(err, fault.TemplateCacheFull) {
 		// The SDKs retry three times within a minute. Spread out, the retries can outlast another sandbox.
 		w.Header().Set("Retry-After", "15")
 	}
@@ -59,7 +59,7 @@ func writeError(w http.ResponseWriter, r *http.Request, err error) {
 // Clients repeat 502 to 504 unless told otherwise, which is safe only if nothing was created.
 func (c *call) unrepeatable(err error) error {
 	if code := fault.Of(err); code.HTTPStatus() >= http.StatusInternalServerError {
-		c.w.Header().Set("Should-Retry", strconv.FormatBool(code == fault.NoCapacity || code == fault.NoHost))
+		c.w.Header().Set("Should-Retry", strconv.FormatBool(code == fault.NoCapacity || code == fault.NoHost || code == fault.TemplateFetchFailed))
 	}
 	return err
 }

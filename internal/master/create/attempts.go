@@ -179,6 +179,9 @@ func (svc *Service) createOnHost(ctx context.Context, p *plan, f host.Record, t 
 		if err == nil || ctx.Err() != nil {
 			return created, scheduler.Verdict{}, err
 		}
+		if errors.Is(err, fault.TemplateFetchFailed) && svc.heldElsewhere(p.artifact.ID, f.ID) {
+			t.request.OnDemand = false // the store may be down, so try a host that needs no fetch
+		}
 		t.fetchTime = svc.fetchTime(p)
 		v := t.after(ctx, err)
 		if v.Retry && t.oneHost() {

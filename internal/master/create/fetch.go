@@ -2,6 +2,7 @@ package create
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/paddock-dev/paddock/client"
@@ -9,6 +10,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/spec"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/scheduler"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -40,6 +42,14 @@ func (svc *Service) fetchAndCreate(ctx context.Context, p *plan, f host.Record) 
 			return nil, err
 		}
 	}
+}
+
+// heldElsewhere reports whether a host other than h has an artifact.
+func (svc *Service) heldElsewhere(id template.ArtifactID, h host.ID) (held bool) {
+	svc.Fleet.WithView(func(v *scheduler.View, _ time.Time) {
+		held = slices.ContainsFunc(v.Hosts(), func(f host.Record) bool { return f.ID != h && f.Ready && slices.Contains(f.Artifacts, string(id)) })
+	})
+	return held
 }
 
 // fetchTime returns how long a create may still wait for fetches.

@@ -35,6 +35,7 @@ type DistributorConfig struct {
 	HostStaleAfter    time.Duration
 	DistributeWorkers int
 	DistributeTimeout time.Duration
+	FetchTimeout      time.Duration
 	DownloadBaseURL   string
 	CallbackToken     config.Secret
 }
@@ -176,7 +177,7 @@ func (dist *Distributor) distribute(ctx context.Context, r *distribution) {
 	for start := time.Now(); len(full) > 0; {
 		_ = backoff.Sleep(ctx, dist.TrialCapacityWait) // cancellation leads to finalTrial
 		step := dist.retryTrial
-		if ctx.Err() != nil || time.Since(start) > dist.DistributeTimeout {
+		if ctx.Err() != nil || time.Since(start) > dist.DistributeTimeout || len(r.fallbacks) > 0 {
 			step = dist.finalTrial
 		}
 		full = dist.forEachHost(ctx, r, full, step)
@@ -203,17 +204,16 @@ func (dist *Distributor) forEachHost(ctx context.Context, r *distribution, hosts
 }
 
 // replicate copies the artifact to a host, runs the trial there and records the result. done is
-// false if the host has no capacity for the trial. The replica's row is written, as not ready,
-// before the host is called.
+// false if the host has no capacity for the trial or in its cache. The replica's row is written, as
+// not ready, before the host is called.
 func (dist *Distributor) replicate(ctx context.Context, j template.Job, a template.Artifact, f host.Record) (done bool, err error) {
-	req, err := spec.DecodeTemplate(j.Request)
-	if err != nil {
-		return true, err
-	}
 	if err := dist.updateReplica(ctx, j, f.ID, template.OnReplicaRetried, nil); err != nil {
 		return true, err
 	}
-	err = dist.ensureArtifact(ctx, a, f, fetchOptions{timeout: dist.DistributeTimeout, cached: spec.OnDemand(req.FromImageRequest)})
+	err = dist.ensureArtifact(ctx, a, f, dist.fetchOptionsOf(j))
+	if isCacheBusy(err) {
+		return false, err
+	}
 	if err := dist.Failpoint("master.resume.after_host"); err != nil {
 		return true, err
 	}
@@ -226,8 +226,15 @@ func (dist *Distributor) replicate(ctx context.Context, j template.Job, a templa
 	return true, dist.recordResult(ctx, j, a, f, held, err)
 }
 
-// retryTrial repeats the trial on a host that has the artifact but lacked capacity.
+// retryTrial repeats the trial on a host that lacked capacity.
 func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Record) (done bool, err error) {
+	if o := dist.fetchOptionsOf(j); o.cached { // the capacity may have been that of its cache
+		if err = dist.ensureArtifact(ctx, a, f, o); isCacheBusy(err) {
+			return false, err
+		} else if err != nil {
+			return true, dist.recordResult(ctx, j, a, f, false, err)
+		}
+	}
 	if err = dist.runTrial(ctx, j, a, f, false); errors.Is(err, fault.InsufficientCapacity) {
 		return false, err
 	}
@@ -237,7 +244,7 @@ func (dist *Distributor) retryTrial(ctx context.Context, j template.Job, a templ
 // finalTrial is like retryTrial, but records a lack of capacity as a failure.
 func (dist *Distributor) finalTrial(ctx context.Context, j template.Job, a template.Artifact, f host.Record) (done bool, err error) {
 	if done, err = dist.retryTrial(ctx, j, a, f); !done {
-		err = dist.recordResult(ctx, j, a, f, true, err)
+		err = dist.recordResult(ctx, j, a, f, !isCacheBusy(err), err)
 	}
 	return true, err
 }

@@ -28,7 +28,6 @@ type Fetcher struct {
 	Distributor *Distributor
 	Verifier    *Verifier
 	Tasks       *background.Group
-	Timeout     time.Duration
 
 	fetches    sync.Map // fetchKey to *fetch
 	prefetches sync.Map // set of repairKey
@@ -82,7 +81,7 @@ func (ft *Fetcher) fetch(ctx context.Context, a template.Artifact, f host.Record
 	defer dist.peers.retain(a.ID)()
 	err := checkServable(a)
 	if err == nil {
-		err = dist.ensureArtifact(ctx, a, f, fetchOptions{timeout: ft.Timeout, cached: true, hold: true})
+		err = dist.ensureArtifact(ctx, a, f, fetchOptions{timeout: dist.FetchTimeout, cached: true, hold: true})
 	}
 	switch fault.Of(err) {
 	case fault.TemplateCacheFull:

@@ -43,6 +43,20 @@ func supports(req client.FromImageRequest, f host.Record) bool {
 	return f.TemplateCache || !spec.OnDemand(req)
 }
 
+// fetchOptionsOf returns how hosts fetch the artifact of a job.
+func (dist *Distributor) fetchOptionsOf(j template.Job) fetchOptions {
+	k, _ := spec.DecodeTemplate(j.Request) // the selection of its hosts has decoded it
+	if spec.OnDemand(k.FromImageRequest) {
+		return fetchOptions{timeout: max(dist.DistributeTimeout, dist.FetchTimeout), cached: true}
+	}
+	return fetchOptions{timeout: dist.DistributeTimeout}
+}
+
+// isCacheBusy reports whether a fetch may succeed once sandboxes of other templates have ended.
+func isCacheBusy(err error) bool {
+	return errors.Is(err, fault.TemplateCacheFull) && errors.Is(err, fault.InsufficientCapacity)
+}
+
 // trialHosts returns the best hosts for trying an on-demand template: first those with capacity for a
 // sandbox, and among them those that have the artifact. Ties are random, which spreads a catalog.
 func trialHosts(hosts []host.Record, req client.FromImageRequest, id template.ArtifactID, limit int) []host.Record {
@@ -63,16 +77,17 @@ func trialHosts(hosts []host.Record, req client.FromImageRequest, id template.Ar
 }
 
 // distributeWithFallback distributes r, and moves on to its next fallback host while the host, and not
-// the template, is at fault. After a success, the earlier failures do not count.
+// the template, is at fault. After a success, the earlier failures do not count. Only the last host
+// is given much time to find capacity.
 func (dist *Distributor) distributeWithFallback(ctx context.Context, r *distribution) {
 	dist.distribute(ctx, r)
-	for _, next := range r.fallbacks {
+	for len(r.fallbacks) > 0 {
 		if err := r.failed[r.hosts[0].ID]; err == nil || errors.Is(err, fault.ProbeFailed) || ctx.Err() != nil {
 			return
 		}
-		r.hosts = []host.Record{next}
+		r.hosts, r.fallbacks = r.fallbacks[:1], r.fallbacks[1:]
 		r.expected++
-		if dist.distribute(ctx, r); r.succeeded(next.ID) {
+		if dist.distribute(ctx, r); r.succeeded(r.hosts[0].ID) {
 			r.expected = 1
 			clear(r.failed)
 		}

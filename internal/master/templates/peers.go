@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/hostconn"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/host"
@@ -167,6 +168,9 @@ func (dist *Distributor) ensureArtifact(ctx context.Context, a template.Artifact
 		return hostconn.Error(ctx, err, f.ID)
 	})
 	dist.endFetch(a.ID, f, err)
+	if o.cached && fault.Of(err) == fault.InsufficientCapacity {
+		return fault.Wrap(fault.TemplateCacheFull, err, "template cache") // a job still waits for the capacity
+	}
 	return err
 }
 

@@ -53,7 +53,7 @@ func TestTemplateCacheKeepsWhatIsNeeded(t *testing.T) {
 	}
 	keptFor := func(user string) {
 		t.Helper()
-		if err := fetchAnother(); !errors.Is(err, fault.TemplateCacheFull) || !f.hasArtifact(artifactID) {
+		if err := fetchAnother(); !errors.Is(err, fault.InsufficientCapacity) || !f.hasArtifact(artifactID) {
 			t.Fatalf("with %s: %v; files: %s", user, err, imageFiles(t, f))
 		}
 	}

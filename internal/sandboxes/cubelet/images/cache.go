@@ -77,7 +77,8 @@ type CacheUsage struct {
 	Bytes     int64 // including downloads in progress
 	Limit     int64
 
-	unsettled int64 // the part of Bytes that is held or still being downloaded
+	fetching int64 // the part of Bytes that downloads have reserved
+	held     int64 // the part that waits for a create
 }
 
 // CacheUsage returns the current size of the cache.
@@ -92,10 +93,10 @@ func (s *Store) usageLocked() CacheUsage {
 	for _, f := range s.flights {
 		u.Bytes += f.reserved
 	}
-	u.unsettled = u.Bytes
+	u.fetching = u.Bytes
 	for _, e := range s.cached {
 		if u.Bytes += e.bytes; now.Before(e.heldUntil) {
-			u.unsettled += e.bytes
+			u.held += e.bytes
 		}
 	}
 	return u
@@ -134,7 +135,9 @@ func (s *Store) Evict(id string) (evicted bool, err error) {
 	return err == nil, err
 }
 
-// reserve makes room for a download that will write need more bytes.
+// reserve makes room for a download that will write need more bytes. For a cached artifact, it returns
+// fault.InsufficientCapacity if the cache is full of artifacts in use, and fault.TemplateCacheFull if
+// waiting for them would not help.
 func (s *Store) reserve(ctx context.Context, id string, want metadata, need int64) error {
 	if want.Cached && need > s.cache.Limit {
 		return fault.New(fault.TemplateCacheFull, "artifact %s needs %d MiB, but the whole cache has %d MiB", id, mib(need), s.cache.Limit>>20)
@@ -151,10 +154,10 @@ func (s *Store) reserve(ctx context.Context, id string, want metadata, need int6
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case s.cache.Reclaim != nil && s.cache.Reclaim(ctx, short):
-		case want.Cached && (u.unsettled > 0 || s.CacheUsage() != u):
+		case want.Cached && (u.fetching+u.held > 0 || s.CacheUsage() != u):
 			_ = backoff.Sleep(ctx, spacePollInterval) // the next round checks ctx
 		case free >= need:
-			return fault.New(fault.TemplateCacheFull, "artifact %s needs %d MiB, but sandboxes, snapshots and warm pools use too much of the cache, which holds %d of %d MiB", id, mib(need), mib(u.Bytes), u.Limit>>20)
+			return fault.New(fault.InsufficientCapacity, "artifact %s needs %d MiB, but sandboxes, snapshots and warm pools use too much of the cache, which holds %d of %d MiB", id, mib(need), mib(u.Bytes), u.Limit>>20)
 		default:
 			code := fault.DiskFull
 			if want.Cached {
@@ -176,7 +179,7 @@ func (s *Store) tryReserve(id string, need, free int64) (short int64, u CacheUsa
 	}
 	f.reserved = 0 // a whole-file download may follow a chunked one
 	u = s.usageLocked()
-	if short = need - min(free, u.Limit-u.Bytes); short <= 0 {
+	if short = need - min(free-u.fetching, u.Limit-u.Bytes); short <= 0 {
 		f.reserved = need
 	}
 	return short, u

@@ -83,7 +83,7 @@ func TestFailedFetchLeavesTheCacheUnchanged(t *testing.T) {
 	})
 	for o, want := range map[*origin]*fault.Code{
 		down: fault.PeerUnavailable, corrupt: fault.ArtifactCorrupt,
-		newOrigin(t, testImage(4, 18)): fault.TemplateCacheFull, newOrigin(t, testImage(5, 30)): fault.TemplateCacheFull,
+		newOrigin(t, testImage(4, 18)): fault.InsufficientCapacity, newOrigin(t, testImage(5, 30)): fault.TemplateCacheFull,
 	} {
 		if err := h.cache(o, 2); fault.Of(err) != want || h.files() != files || h.CacheUsage() != usage {
 			t.Errorf("got %v, want %s; files: %s; usage: %+v", err, want.Name, h.files(), h.CacheUsage())
