@@ -2942,6 +2942,41 @@ paths:
           $ref: "#/components/responses/Refusal"
       security:
         - hostToken: []
+  /internal/sandbox/preload:
+    put:
+      operationId: putInternalSandboxPreload
+      tags:
+        - lifecycle
+      summary: Have a sandbox's host keep a checkpoint with the body unpacked, for similar runs. For controllers.
+      parameters:
+        - name: sandbox_id
+          in: query
+          required: true
+          schema:
+            type: string
+        - name: only_if_shared
+          in: query
+          description: "true: only if the host has a second sandbox of this kind"
+          required: false
+          schema:
+            type: boolean
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {}
+      responses:
+        "200":
+          description: OK
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Envelope"
+        default:
+          $ref: "#/components/responses/Refusal"
+      security:
+        - apiKey: []
+        - apiKey2: []
   /internal/scheduler/config:
     get:
       operationId: getInternalSchedulerConfig

@@ -53,6 +53,9 @@ func run(ctx context.Context, args []string, log *slog.Logger) error {
 	if len(args) == 1 && args[0] == nodeMode {
 		return runNode(ctx, log)
 	}
+	if len(args) == 2 && args[0] == preloadMode {
+		return runPreload(args[1])
+	}
 	flags := flag.NewFlagSet("paddock-guest", flag.ContinueOnError)
 	port := flags.Int("port", guest.Port, "port to serve the API on")
 	user := flags.String("user", "", "default user of processes: a name or uid, optionally with :group (default root)")

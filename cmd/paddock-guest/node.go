@@ -31,3 +31,19 @@ func runNode(ctx context.Context, log *slog.Logger) error {
 		UID: nodelink.AgentUID, GID: nodelink.AgentGID, Environ: os.Environ(),
 	}, listener)
 }
+
+// preloadMode is the argument with which a host has the guest unpack a file, before it takes a checkpoint.
+const preloadMode = "preload"
+
+func runPreload(path string) error {
+	input, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer input.Close()
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	unix.Umask(0o022)
+	return node.Preload(nodelink.StateDir, input)
+}

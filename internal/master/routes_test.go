@@ -72,6 +72,7 @@ var contract = []string{
 	"POST /cube/template/migrate apiKey",
 	"POST /cube/template/redo apiKey",
 	"POST /internal/fake_create apiKey",
+	"PUT /internal/sandbox/preload apiKey",
 	"POST /internal/meta/nodes/register hostToken",
 	"POST /internal/meta/nodes/{node_id}/status hostToken",
 	"POST /internal/template/jobs/{job_id}/status jobToken",

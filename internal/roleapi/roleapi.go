@@ -48,6 +48,7 @@ const (
 	PathSandboxSignal    = "/cube/sandbox/exec/signal"
 	PathSandboxResize    = "/cube/sandbox/exec/resize"
 	PathSandboxDirectory = "/cube/sandbox/directory"
+	PathSandboxPreload   = "/internal/sandbox/preload"
 	PathSandboxFiles     = "/cube/sandbox/files"
 	PathSandboxForward   = "/cube/sandbox/forward"
 	PathSandboxDecisions = "/cube/sandbox/decisions"

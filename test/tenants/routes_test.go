@@ -71,6 +71,7 @@ var masterRoutes = map[string]probe{
 	"PUT /internal/meta/nodes/{node_id}/labels":             {operator, "{}"},
 	"PUT /internal/meta/nodes/{node_id}/quota":              {operator, "{}"},
 	"GET /internal/scheduler/config":                        {operator, ""},
+	"PUT /internal/sandbox/preload":                         {operator, sandboxQuery},
 	"POST /internal/fake_create":                            {operator, templateBody},
 	"POST /cube/schedule":                                   {operator, templateBody},
 	"GET /cube/schedule/fleet":                              {operator, ""},

@@ -114,21 +114,28 @@ func (svc *Service) write(ctx context.Context, target *hostpb.WriteFileTarget, d
 	if err != nil {
 		return nil, hostconn.Error(ctx, err, s.HostID)
 	}
-	err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}})
-	buffer := make([]byte, chunkSize)
-	for err == nil {
-		n, end := data.Read(buffer)
-		if n > 0 {
-			err = stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Data{Data: buffer[:n]}})
-		}
-		if end == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
-			break
-		}
-		if end != nil {
-			return nil, fault.Wrap(fault.Cancelled, end, "upload of %s", target.GetPath())
+	if stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Target{Target: target}}) == nil {
+		err := sendChunks(data, func(b []byte) bool {
+			return stream.Send(&hostpb.WriteFileRequest{Message: &hostpb.WriteFileRequest_Data{Data: b}}) == nil
+		})
+		if err != nil {
+			return nil, fault.Wrap(fault.Cancelled, err, "upload of %s", target.GetPath())
 		}
 	}
 	// The response carries the cause of a failed send.
 	resp, err := stream.CloseAndRecv()
 	return resp, hostconn.Error(ctx, err, s.HostID)
+}
+
+// sendChunks passes data to send until that returns false. It returns only errors of reading.
+func sendChunks(data io.Reader, send func([]byte) bool) error {
+	for buffer := make([]byte, chunkSize); ; {
+		n, err := data.Read(buffer)
+		if n > 0 && !send(buffer[:n]) || err == io.EOF { //nolint:errorlint // a body cut short ends otherwise, and must not look whole
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }

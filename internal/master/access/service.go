@@ -71,6 +71,8 @@ func (svc *Service) Routes() []httpapi.Route {
 				httpapi.Boolean("follow", "true: stream until the sandbox stops")),
 			httpapi.Read.Route("GET", roleapi.PathSandboxMetrics, "Get the resource usage of sandboxes; without sandbox_id, of all running ones.",
 				httpapi.NoBody(svc.serveUsage), httpapi.Query("sandbox_id", "filter by sandbox; may be repeated")),
+			httpapi.Operator.Route("PUT", roleapi.PathSandboxPreload, "Have a sandbox's host keep a checkpoint with the body unpacked, for similar runs. For controllers.",
+				httpapi.Upload(svc.servePreload), httpapi.Required("sandbox_id"), httpapi.Boolean("only_if_shared", "true: only if the host has a second sandbox of this kind")),
 			httpapi.HostToken.Route("GET", roleapi.PathRoute, "Get a sandbox's route. For proxies.", httpapi.NoBody(svc.serveRoute),
 				httpapi.Required("sandbox_id")),
 			httpapi.HostToken.Route("GET", roleapi.PathRouteEvents, "Wait for route changes after a position in the feed. For proxies.",

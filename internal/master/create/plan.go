@@ -93,7 +93,7 @@ func (p *plan) hostRequest() *hostpb.CreateSandboxRequest {
 		WorkingDir: p.workingDir, User: p.user, PreferredUser: p.preferredUser, ExposedPorts: p.ports, Egress: p.egress, Resolver: p.resolver, OpenFiles: p.openFiles, Probe: spec.ProbeProto(p.probe),
 		Privileges: p.privileges, Mounts: p.mounts, Volumes: p.volumeMounts, ShmBytes: p.shmBytes, Record: spec.SandboxRecord(p.row).Encode(),
 		Driver: p.driver, SnapshotId: string(p.from.ID), AccessToken: p.row.Lifecycle.AccessToken, Generation: int64(p.row.Lifecycle.Generation), NetworkRevision: p.row.Lifecycle.Revision,
-		Tenant: cmp.Or(p.owner, "operator"), CheckpointTerms: p.checkpointTerms(),
+		Tenant: cmp.Or(p.owner, "operator"), CheckpointTerms: p.checkpointTerms(), PreloadKey: p.req.Annotations[client.AnnotationPreloadKey],
 		Resources: &hostpb.Resources{MilliCpu: r.MilliCPU, MemBytes: r.MemBytes, DiskBytes: r.DiskBytes, Slots: r.Slots},
 	}
 }

@@ -25,13 +25,13 @@ func (r *Root) Extract(layers io.Reader) error {
 		if _, err := in.Peek(1); errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err := r.extractLayer(tar.NewReader(in), buffer); err != nil {
+		if err := r.extractLayer(tar.NewReader(in), buffer, r.extract); err != nil {
 			return err
 		}
 	}
 }
 
-func (r *Root) extractLayer(in *tar.Reader, buffer []byte) error {
+func (r *Root) extractLayer(in *tar.Reader, buffer []byte, extract func(*tar.Header, io.Reader, []byte) error) error {
 	var dirs []*tar.Header
 	for {
 		h, err := in.Next()
@@ -44,7 +44,7 @@ func (r *Root) extractLayer(in *tar.Reader, buffer []byte) error {
 		if h.Name = path.Clean("/" + h.Name)[1:]; isSandboxPath(h.Name) || h.Typeflag == tar.TypeLink && isSandboxPath(h.Linkname) {
 			continue
 		}
-		if err := r.extract(h, in, buffer); err != nil {
+		if err := extract(h, in, buffer); err != nil {
 			return fmt.Errorf("/%s: %w", h.Name, err)
 		}
 		if h.Typeflag == tar.TypeDir {

@@ -195,7 +195,7 @@ type Warm struct {
 	MemoryMiB      int `yaml:"memory_mib" env:"PADDOCK_WARM_MEMORY_MIB" doc:"memory limit for all warm sandboxes together, in MiB; they are evicted when a create needs the memory"`
 
 	Templates           []string `yaml:"templates" env:"PADDOCK_WARM_TEMPLATES" doc:"minimum pool sizes by template alias or id, such as python=8; these apply regardless of demand and may exceed max_per_template"`
-	AutoCheckpoints     bool     `yaml:"auto_checkpoints" env:"PADDOCK_AUTO_CHECKPOINTS" doc:"use startup checkpoints for templates that declare support for them, such as the code interpreter"`
+	AutoCheckpoints     bool     `yaml:"auto_checkpoints" env:"PADDOCK_AUTO_CHECKPOINTS" doc:"use startup checkpoints for runs, and for templates that declare support for them, such as the code interpreter"`
 	CheckpointTemplates []string `yaml:"checkpoint_templates" env:"PADDOCK_CHECKPOINT_TEMPLATES" doc:"aliases or ids of slow-starting templates whose sandboxes may be restored from a checkpoint; those sandboxes share the program's random state (see guides/speed.md)"`
 }
 

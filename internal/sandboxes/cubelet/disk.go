@@ -65,6 +65,7 @@ func (c *Cubelet) measureDisk() {
 		c.measureSandbox(s)
 	}
 	c.measureVolumes()
+	c.trimCheckpoints()
 }
 
 func (c *Cubelet) measureSandbox(s *Instance) (files int64) {

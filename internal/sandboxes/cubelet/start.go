@@ -273,7 +273,7 @@ func (c *Cubelet) startCommand(ctx context.Context, s *Instance) error {
 			return fault.Wrap(fault.RuntimeFailed, err, "cgroup of sandbox %s", s.id)
 		}
 	}
-	if len(s.spec.Command) == 0 || s.spec.Probe != nil || s.source.WithMemory() { // with a probe, awaitReady starts the command
+	if len(s.spec.Command) == 0 || s.spec.Probe != nil || s.source.Started() { // with a probe, awaitReady starts the command
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -290,7 +290,7 @@ func (c *Cubelet) startCommand(ctx context.Context, s *Instance) error {
 // command's output for the error message.
 func (c *Cubelet) awaitReady(ctx context.Context, s *Instance) error {
 	monitor, probe := &guestclient.Monitor{}, *s.spec.Probe
-	if s.source.WithMemory() { // the command is running
+	if s.source.Started() { // the command is running
 		probe.InitialDelay, probe.Successes = 0, 1
 	} else if len(s.spec.Command) > 0 {
 		listening, stop := context.WithCancel(ctx)

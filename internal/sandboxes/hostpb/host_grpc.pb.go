@@ -43,6 +43,7 @@ const (
 	HostService_Exec_FullMethodName            = "/paddock.host.v1.HostService/Exec"
 	HostService_Signal_FullMethodName          = "/paddock.host.v1.HostService/Signal"
 	HostService_ResizeTerminal_FullMethodName  = "/paddock.host.v1.HostService/ResizeTerminal"
+	HostService_Preload_FullMethodName         = "/paddock.host.v1.HostService/Preload"
 	HostService_ReadFile_FullMethodName        = "/paddock.host.v1.HostService/ReadFile"
 	HostService_WriteFile_FullMethodName       = "/paddock.host.v1.HostService/WriteFile"
 	HostService_ListDirectory_FullMethodName   = "/paddock.host.v1.HostService/ListDirectory"
@@ -129,6 +130,9 @@ type HostServiceClient interface {
 	// ResizeTerminal changes the size of a process's terminal. Unread input does not
 	// delay the change.
 	ResizeTerminal(ctx context.Context, in *ResizeTerminalRequest, opts ...grpc.CallOption) (*ResizeTerminalResponse, error)
+	// Preload has the guest of a temporary sandbox unpack the data, and keeps a checkpoint
+	// of it for creates like that of the named sandbox. The host may decline without an error.
+	Preload(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PreloadRequest, PreloadResponse], error)
 	// ReadFile streams one file out of a sandbox.
 	ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error)
 	// WriteFile streams one file into a sandbox. The first message is target.
@@ -401,9 +405,22 @@ func (c *hostServiceClient) ResizeTerminal(ctx context.Context, in *ResizeTermin
 	return out, nil
 }
 
+func (c *hostServiceClient) Preload(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PreloadRequest, PreloadResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[4], HostService_Preload_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PreloadRequest, PreloadResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_PreloadClient = grpc.ClientStreamingClient[PreloadRequest, PreloadResponse]
+
 func (c *hostServiceClient) ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[4], HostService_ReadFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_ReadFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -422,7 +439,7 @@ type HostService_ReadFileClient = grpc.ServerStreamingClient[ReadFileResponse]
 
 func (c *hostServiceClient) WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_WriteFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_WriteFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -445,7 +462,7 @@ func (c *hostServiceClient) ListDirectory(ctx context.Context, in *ListDirectory
 
 func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_Forward_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_Forward_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -536,6 +553,9 @@ type HostServiceServer interface {
 	// ResizeTerminal changes the size of a process's terminal. Unread input does not
 	// delay the change.
 	ResizeTerminal(context.Context, *ResizeTerminalRequest) (*ResizeTerminalResponse, error)
+	// Preload has the guest of a temporary sandbox unpack the data, and keeps a checkpoint
+	// of it for creates like that of the named sandbox. The host may decline without an error.
+	Preload(grpc.ClientStreamingServer[PreloadRequest, PreloadResponse]) error
 	// ReadFile streams one file out of a sandbox.
 	ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[ReadFileResponse]) error
 	// WriteFile streams one file into a sandbox. The first message is target.
@@ -623,6 +643,9 @@ func (UnimplementedHostServiceServer) Signal(context.Context, *SignalRequest) (*
 }
 func (UnimplementedHostServiceServer) ResizeTerminal(context.Context, *ResizeTerminalRequest) (*ResizeTerminalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeTerminal not implemented")
+}
+func (UnimplementedHostServiceServer) Preload(grpc.ClientStreamingServer[PreloadRequest, PreloadResponse]) error {
+	return status.Error(codes.Unimplemented, "method Preload not implemented")
 }
 func (UnimplementedHostServiceServer) ReadFile(*ReadFileRequest, grpc.ServerStreamingServer[ReadFileResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadFile not implemented")
@@ -1021,6 +1044,13 @@ func _HostService_ResizeTerminal_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostService_Preload_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(HostServiceServer).Preload(&grpc.GenericServerStream[PreloadRequest, PreloadResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_PreloadServer = grpc.ClientStreamingServer[PreloadRequest, PreloadResponse]
+
 func _HostService_ReadFile_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReadFileRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1168,6 +1198,11 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Exec",
 			Handler:       _HostService_Exec_Handler,
 			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Preload",
+			Handler:       _HostService_Preload_Handler,
 			ClientStreams: true,
 		},
 		{

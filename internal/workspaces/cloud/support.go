@@ -27,6 +27,8 @@ type WorkspaceSpec struct {
 	Tenant workspace.TenantID
 	Run    workspace.RunID
 	workspace.RunOptions
+
+	AgentSHA256 string // of the package of its run's added agent
 }
 
 func (GetWorkspaceSpec) class() class { return classRead }
@@ -39,6 +41,9 @@ func (c GetWorkspaceSpec) run(ctx context.Context, t *txn) (WorkspaceSpec, error
 	spec := WorkspaceSpec{Tenant: a.W.Tenant, Run: a.W.Run}
 	if a.Run != nil {
 		spec.RunOptions = a.Run.Options
+	}
+	if agent := a.W.Agent; agent != nil && agent.Universal != nil {
+		spec.AgentSHA256 = agent.Universal.SHA256
 	}
 	return spec, nil
 }

@@ -19,7 +19,7 @@ func (s *server) GetWorkspaceSpec(ctx context.Context, r *supportpb.GetWorkspace
 	w, err := do(ctx, s, r, cloud.GetWorkspaceSpec{Workspace: ws.ID(r.WorkspaceId)})
 	return &supportpb.GetWorkspaceSpecResponse{
 		TenantId: string(w.Tenant), RunId: string(w.Run), Template: w.Template, CpuMillis: w.CPUMillis, MemoryBytes: w.MemoryBytes, Network: w.Network,
-		DiskBytes: w.DiskBytes,
+		DiskBytes: w.DiskBytes, AgentSha256: w.AgentSHA256, PreloadKey: s.Store.PreloadKey(ctx, w),
 	}, err
 }
 

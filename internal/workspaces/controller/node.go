@@ -47,6 +47,8 @@ type node struct {
 	settingUp sync.Mutex // held during each step of a setup
 	pastSetup string     // a session whose setup is known to be over
 
+	preloadOnce sync.Once
+
 	mu         sync.Mutex
 	changed    chan struct{} // closed and replaced at each update
 	link       *link         // nil while there is none
@@ -204,7 +206,7 @@ func (n *node) connectAndServe(ctx context.Context) (linked time.Time, err error
 	g.Go(func() error {
 		nodelink.Serve(ctx, gatewayConn, n.gateway.Handler(gateway.Scope{
 			Epoch: n.epoch, WorkspaceID: n.box.GetWorkspaceId(), Execution: n.gatewayExecution,
-			Internet: n.hasInternet, AdvanceSetup: n.advanceSetup, AdmitModel: n.admitModel,
+			Internet: n.hasInternet, AdvanceSetup: n.advanceSetup, AdmitModel: n.admitModel, Preload: n.queuePreload,
 		}))
 		return linkError(errors.New("the gateway link closed"))
 	})

@@ -44,6 +44,7 @@ type term struct {
 	draining                               atomic.Bool // Cloud is shutting down and asked for no more claims
 	creates                                *semaphore.Weighted
 	attempts                               attempts
+	preloads                               chan preload
 
 	mu    sync.Mutex
 	nodes map[string]*node // by sandbox instance id
@@ -53,7 +54,7 @@ func newTerm(ctx context.Context, c *Controller, epoch int64, lose context.Cance
 	t := &term{
 		Controller: c, ctx: ctx, epoch: epoch, lose: lose, cloud: newCloud(c.conn, lose),
 		bindings: wake.New(), sandboxes: wake.New(), nodes: map[string]*node{},
-		creates: semaphore.NewWeighted(int64(c.config.MaxCreates)),
+		creates: semaphore.NewWeighted(int64(c.config.MaxCreates)), preloads: make(chan preload, maxPreloads),
 	}
 	t.operations = newPool(t, "operation", c.config.MaxOperations)
 	t.work = newPool(t, "run", maxSkip)
@@ -70,6 +71,9 @@ func (t *term) start() {
 	t.poll("list bindings", t.bindings, claimInterval, t.offerBindings)
 	t.poll("list force stops", t.forceStops.wake, claimInterval, t.listForceStops)
 	t.workers.Go(func() { t.watch(t.ctx) })
+	for range maxPreloads {
+		t.workers.Go(t.servePreloads)
+	}
 }
 
 // poll calls f now, whenever due fires, and at each interval.

@@ -67,6 +67,9 @@ func (e sourceError) Unwrap() error { return e.error }
 
 func (n *Node) clone(ctx context.Context, execution string, in nodelink.Clone) nodelink.Result {
 	commit, err := n.createCheckout(ctx, execution, in)
+	if err != nil && explain(err, fault.CloneFailed, "clone").Code == fault.SandboxDiskFull.Name && !isDirectory(n.dirs.checkout()) && n.discardPreloaded() {
+		commit, err = n.createCheckout(ctx, execution, in)
+	}
 	if err == nil {
 		return nodelink.Result{Commit: commit}
 	}

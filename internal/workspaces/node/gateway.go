@@ -204,7 +204,7 @@ func (g *gateway) download(ctx context.Context, path, digest string, limit int64
 		hash := sha256.New()
 		body := io.TeeReader(http.MaxBytesReader(nil, response.Body, limit), hash)
 		consumeErr := consume(body)
-		if isDiskFull(consumeErr) {
+		if isDiskFull(consumeErr) || errors.Is(consumeErr, errPreloaded) {
 			return consumeErr
 		}
 		if _, err := io.Copy(io.Discard, body); err != nil {

@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/workspaces/node/journal"
@@ -47,6 +48,7 @@ type Node struct {
 	plugins     *plugins
 	checkout    chan struct{} // a lock: one execution at a time uses the checkout
 	changed     notifier      // of new events and acknowledgements
+	avoidable   atomic.Int64  // bytes of downloads that a checkpoint could replace
 
 	ctx  context.Context // executions outlive the calls that start them
 	work sync.WaitGroup

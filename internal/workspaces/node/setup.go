@@ -28,16 +28,22 @@ type setup struct {
 	steps  int    // shown in the thread
 
 	blockedBy string // see entryHeader
+	cached    string // the inputs of the cache entry that it has restored or stored
 }
 
 // prepareCheckout sets the sandbox up and calls restore, which brings the prior Revision. It calls
 // restore even if setup fails, because that work is a part of this run's Revision too.
 func (a *agentSession) prepareCheckout(restore func() error) (setupErr, restoreErr error) {
 	if setupErr = a.node.createHome(); setupErr != nil || a.input.Setup == nil {
+		a.finishPreload("")
 		return setupErr, restore()
 	}
 	s := &setup{Setup: *a.input.Setup, agentSession: a, route: nodelink.GatewaySetup + a.execution.id}
-	setupErr = s.atBase(a.setup)
+	if setupErr = s.atBase(a.setup); setupErr == nil {
+		a.finishPreload(s.cached)
+	} else {
+		a.node.discardPreloaded()
+	}
 	if restoreErr = restore(); setupErr == nil && restoreErr == nil && a.input.Prior != nil {
 		setupErr = s.atPrior(a.setup)
 	}
@@ -77,6 +83,7 @@ func (s *setup) atBase(ctx context.Context) (err error) {
 		changed, err := s.restoreCached(ctx, p, access.Policy)
 		switch {
 		case err == nil:
+			s.cached = p.inputs
 			return s.newStep(p.title+" (cached)")("completed", "", 0)
 		case !changed: // there is no usable entry, or the store is down
 			replace = errors.Is(err, errCacheMismatch)
@@ -119,6 +126,7 @@ func (s *setup) atPrior(ctx context.Context) error {
 // empty. A setup that cannot be cached still succeeds.
 func (s *setup) run(ctx context.Context, p setupPlan, inputs string, replace bool) error {
 	s.status = nodelink.SetupSucceeded
+	s.node.discardPreloaded()
 	access, err := s.advance(ctx, nodelink.SetupProgress{Status: nodelink.SetupRunning, Inputs: inputs, Network: true})
 	if err != nil {
 		return err
@@ -134,7 +142,9 @@ func (s *setup) run(ctx context.Context, p setupPlan, inputs string, replace boo
 		return err
 	}
 	if cacheErr == nil {
-		cacheErr = s.store(ctx, p, root, replace)
+		if cacheErr = s.store(ctx, p, root, replace); cacheErr == nil {
+			s.cached = inputs
+		}
 	}
 	if cacheErr != nil && ctx.Err() == nil {
 		return s.session.Note("The setup was not cached: " + explain(cacheErr, fault.SetupFailed, "store its files").Message)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -25,6 +26,7 @@ import (
 // entryHeader says where a cache entry applies. An entry is a Zstandard stream of its header as a line
 // of JSON, and then a layer with all that the script changed in the sandbox.
 type entryHeader struct {
+	ID    string // random, to tell an entry from the one that it replaced
 	Paths overwrites
 	// BlockedBy is the network policy under which the script ignored a failed connection, as
 	// `curl | sh` does. Under another policy, it may install more.
@@ -59,18 +61,29 @@ func (o overwrites) fit(tree map[string]string) bool {
 
 var errCacheMismatch = errors.New("the cached setup does not fit this commit or network policy")
 
+// errPreloaded ends the download of an entry whose files were already in the sandbox.
+var errPreloaded = errors.New("the cached setup was preloaded")
+
+// readEntry decodes a cache entry for use.
+func readEntry(body io.Reader, use func(header entryHeader, layer io.Reader) error) error {
+	z, err := zstd.NewReader(bufio.NewReaderSize(body, 256<<10), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(16<<20), zstd.WithDecoderLowmem(false))
+	if err != nil {
+		return err
+	}
+	defer z.Close()
+	var header entryHeader
+	entry := bufio.NewReaderSize(z, 256<<10)
+	line, err := entry.ReadBytes('\n')
+	if err != nil || json.Unmarshal(line, &header) != nil {
+		return errCacheMismatch
+	}
+	return use(header, entry)
+}
+
 // restoreCached applies the plan's cache entry. It reports whether it has changed any files.
 func (s *setup) restoreCached(ctx context.Context, p setupPlan, policy string) (changed bool, _ error) {
-	err := s.node.gateway.download(ctx, s.route+"/cache", "", s.CacheBytes, func(body io.Reader) error {
-		z, err := zstd.NewReader(bufio.NewReaderSize(body, 256<<10), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(16<<20), zstd.WithDecoderLowmem(false))
-		if err != nil {
-			return err
-		}
-		defer z.Close()
-		var header entryHeader
-		entry := bufio.NewReaderSize(z, 256<<10)
-		line, err := entry.ReadBytes('\n')
-		if err != nil || json.Unmarshal(line, &header) != nil || !header.Paths.fit(p.tree) || header.BlockedBy != "" && header.BlockedBy != policy {
+	apply := func(header entryHeader, layer io.Reader) error {
+		if !header.Paths.fit(p.tree) || header.BlockedBy != "" && header.BlockedBy != policy {
 			return errCacheMismatch
 		}
 		root, err := buildfs.Open("/")
@@ -78,9 +91,18 @@ func (s *setup) restoreCached(ctx context.Context, p setupPlan, policy string) (
 			return err
 		}
 		defer root.Close()
-		changed = true
-		return root.Extract(entry)
+		if changed = true; s.node.adoptSetup(root, p.inputs, header.ID) {
+			return errPreloaded
+		}
+		s.node.discardPreloaded()
+		return root.Extract(layer)
+	}
+	err := s.node.gateway.download(ctx, s.route+"/cache", "", s.CacheBytes, func(body io.Reader) error {
+		return readEntry(avoidableReader{body, s.node}, apply)
 	})
+	if errors.Is(err, errPreloaded) {
+		return true, nil
+	}
 	return changed, err
 }
 
@@ -105,7 +127,7 @@ func (s *setup) store(ctx context.Context, p setupPlan, root *buildfs.Root, repl
 	if err != nil {
 		return err
 	}
-	header := entryHeader{Paths: overwrites{}, BlockedBy: s.blockedBy}
+	header := entryHeader{ID: rand.Text(), Paths: overwrites{}, BlockedBy: s.blockedBy}
 	var uncacheable error
 	root.OnChange = func(name string, isDir bool) {
 		if name, ok := strings.CutPrefix("/"+name, s.node.dirs.checkout()+"/"); ok {
@@ -134,6 +156,7 @@ func (s *setup) store(ctx context.Context, p setupPlan, root *buildfs.Root, repl
 	if size > s.CacheBytes {
 		return fmt.Errorf("its %d MiB exceed objects.setup_cache_mib", size>>20)
 	}
+	s.node.avoidable.Add(size)
 	if replace {
 		if err := s.removeCached(ctx); err != nil {
 			return err

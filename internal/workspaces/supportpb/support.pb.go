@@ -166,8 +166,12 @@ type GetWorkspaceSpecResponse struct {
 	CpuMillis   int64  `protobuf:"varint,4,opt,name=cpu_millis,json=cpuMillis,proto3" json:"cpu_millis,omitempty"`
 	MemoryBytes int64  `protobuf:"varint,5,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// A cube_network_config object of the sandbox API, as JSON.
-	Network       string `protobuf:"bytes,6,opt,name=network,proto3" json:"network,omitempty"`
-	DiskBytes     int64  `protobuf:"varint,7,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	Network   string `protobuf:"bytes,6,opt,name=network,proto3" json:"network,omitempty"`
+	DiskBytes int64  `protobuf:"varint,7,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	// The digest of the package of the run's added agent, if it has one.
+	AgentSha256 string `protobuf:"bytes,8,opt,name=agent_sha256,json=agentSha256,proto3" json:"agent_sha256,omitempty"`
+	// Equal for runs that probably need the same agent package and cached setup.
+	PreloadKey    string `protobuf:"bytes,9,opt,name=preload_key,json=preloadKey,proto3" json:"preload_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +253,20 @@ func (x *GetWorkspaceSpecResponse) GetDiskBytes() int64 {
 		return x.DiskBytes
 	}
 	return 0
+}
+
+func (x *GetWorkspaceSpecResponse) GetAgentSha256() string {
+	if x != nil {
+		return x.AgentSha256
+	}
+	return ""
+}
+
+func (x *GetWorkspaceSpecResponse) GetPreloadKey() string {
+	if x != nil {
+		return x.PreloadKey
+	}
+	return ""
 }
 
 type GetRepositoryRequest struct {
@@ -963,7 +981,7 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"agentAdded\"R\n" +
 	"\x17GetWorkspaceSpecRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
-	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\"\xe5\x01\n" +
+	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\"\xa9\x02\n" +
 	"\x18GetWorkspaceSpecResponse\x12\x1b\n" +
 	"\ttenant_id\x18\x01 \x01(\tR\btenantId\x12\x15\n" +
 	"\x06run_id\x18\x02 \x01(\tR\x05runId\x12\x1a\n" +
@@ -973,7 +991,10 @@ const file_paddock_cloud_v1_support_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\x05 \x01(\x03R\vmemoryBytes\x12\x18\n" +
 	"\anetwork\x18\x06 \x01(\tR\anetwork\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\a \x01(\x03R\tdiskBytes\"O\n" +
+	"disk_bytes\x18\a \x01(\x03R\tdiskBytes\x12!\n" +
+	"\fagent_sha256\x18\b \x01(\tR\vagentSha256\x12\x1f\n" +
+	"\vpreload_key\x18\t \x01(\tR\n" +
+	"preloadKey\"O\n" +
 	"\x14GetRepositoryRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fworkspace_id\x18\x02 \x01(\tR\vworkspaceId\"a\n" +

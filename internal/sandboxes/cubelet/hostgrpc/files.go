@@ -86,7 +86,7 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 	if err != nil {
 		return err
 	}
-	data := &uploadReader{stream: stream}
+	data := &uploadReader[*hostpb.WriteFileRequest]{receive: stream.Recv}
 	ctx, cancel := i.WithLifetime(stream.Context())
 	defer cancel()
 	response, err := i.Guest().WriteFile(ctx, target, s.c.UploadUser(i, target), data)
@@ -97,16 +97,16 @@ func (s *Server) writeFile(stream hostpb.HostService_WriteFileServer) error {
 	return stream.SendAndClose(response)
 }
 
-// uploadReader reads the data messages of a WriteFile stream.
-type uploadReader struct {
-	stream hostpb.HostService_WriteFileServer
-	rest   []byte
-	total  int64
+// uploadReader reads the data messages of a stream.
+type uploadReader[M interface{ GetData() []byte }] struct {
+	receive func() (M, error)
+	rest    []byte
+	total   int64
 }
 
-func (r *uploadReader) Read(b []byte) (int, error) {
+func (r *uploadReader[M]) Read(b []byte) (int, error) {
 	for len(r.rest) == 0 {
-		m, err := r.stream.Recv()
+		m, err := r.receive()
 		if errors.Is(err, io.EOF) {
 			return 0, io.EOF
 		}

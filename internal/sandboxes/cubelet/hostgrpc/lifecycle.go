@@ -61,6 +61,10 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	if t := r.GetCheckpointTerms(); t != nil && probe != nil && cfg.Warm.AutoCheckpoints {
 		terms = &journal.CheckpointTerms{LateEnvs: t.GetLateEnvs()}
 	}
+	var preloadKey string
+	if terms == nil && cfg.Warm.AutoCheckpoints {
+		preloadKey = r.GetPreloadKey()
+	}
 	i, err := s.c.Create(ctx, journal.Entry{
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
@@ -68,7 +72,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,
-			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms,
+			Hostname: hostname, Metadata: r.GetMetadata(), CreatedAt: time.Now().UTC(), Tenant: r.GetTenant(), Terms: terms, PreloadKey: preloadKey,
 		},
 		Status: journal.Status{Generation: r.GetGeneration(), Egress: egress, Ports: r.GetExposedPorts(), NetworkRevision: r.GetNetworkRevision(), AccessToken: r.GetAccessToken()},
 	})

@@ -53,6 +53,8 @@ type Spec struct {
 
 	Tenant string           `json:"tenant,omitempty"`
 	Terms  *CheckpointTerms `json:"-"` // nil unless the template declares them; only the create needs them
+	// PreloadKey selects a checkpoint that has preloaded files and no running program.
+	PreloadKey string `json:"preload_key,omitempty"`
 
 	// Record is opaque data from which a master can recover the sandbox's row.
 	Record []byte `json:"record,omitempty"`

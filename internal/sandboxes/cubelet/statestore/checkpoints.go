@@ -28,6 +28,11 @@ const (
 	checkpointCooldown = 10 * time.Minute
 	// evictedCooldown replaces it if a create needed the capacity of the temporary sandbox.
 	evictedCooldown = 10 * time.Second
+	// replaceCooldown is the minimum age at which a preloaded checkpoint is replaced. Runs of two
+	// branches would otherwise replace each other's all the time.
+	replaceCooldown = 5 * time.Minute
+	// preloadRetention is how long a preloaded checkpoint is kept after its last use.
+	preloadRetention = 24 * time.Hour
 )
 
 // Checkpoints holds checkpoints taken just after a readiness probe passed, which identical creates
@@ -75,12 +80,24 @@ type cachedStart struct {
 	lastUsed     time.Time
 	notBefore    time.Time // earliest time for the next checkpoint
 	checkpoint   *Source   // nil if there is none
+	bytes        int64     // of checkpoint
 	slowRestores int
+	restored     bool // a create has used a checkpoint of this entry
 }
 
-// Anonymous returns e without the fields that distinguish identical sandboxes. All other fields
+// preloadsLocked reports whether the checkpoint for e has preloaded files instead of a running program.
+func (c *Checkpoints) preloadsLocked(e journal.Entry) bool {
+	return e.PreloadKey != "" && !c.allowed[e.TemplateID]
+}
+
+// AnonymousLocked returns e without the fields that distinguish identical sandboxes. All other fields
 // may have affected the start command's memory.
-func Anonymous(e journal.Entry) journal.Entry {
+func (c *Checkpoints) AnonymousLocked(e journal.Entry) journal.Entry {
+	if c.preloadsLocked(e) {
+		e.Envs, e.Command, e.WorkingDir, e.User, e.Probe, e.Resolver, e.Egress = nil, nil, "", "", nil, nil, nil
+	} else {
+		e.PreloadKey = ""
+	}
 	if e.Terms != nil {
 		e.Envs, e.Egress = maps.Clone(e.Envs), nil
 		for _, name := range e.Terms.LateEnvs {
@@ -91,7 +108,7 @@ func Anonymous(e journal.Entry) journal.Entry {
 		Spec: journal.Spec{
 			TemplateID: e.TemplateID, ArtifactID: e.ArtifactID, Driver: e.Driver, Resources: e.Resources, Writable: e.Writable,
 			OpenFiles: e.OpenFiles, Envs: e.Envs, Command: e.Command, WorkingDir: e.WorkingDir, User: e.User, Probe: e.Probe,
-			Resolver: e.Resolver, Shm: e.Shm, Tenant: e.Tenant,
+			Resolver: e.Resolver, Shm: e.Shm, Tenant: e.Tenant, PreloadKey: e.PreloadKey,
 		},
 		Status: journal.Status{Egress: e.Egress},
 	}
@@ -99,10 +116,10 @@ func Anonymous(e journal.Entry) journal.Entry {
 
 // startKeyLocked returns the cache key of e; ok is false if e must not start from a checkpoint.
 func (c *Checkpoints) startKeyLocked(e journal.Entry) (key startKey, ok bool) {
-	if e.Terms == nil && !c.allowed[e.TemplateID] || !c.Eligible(e.Spec) || e.Snapshot != "" {
+	if e.Terms == nil && e.PreloadKey == "" && !c.allowed[e.TemplateID] || !c.Eligible(e.Spec) || e.Snapshot != "" {
 		return key, false
 	}
-	b, err := json.Marshal(Anonymous(e))
+	b, err := json.Marshal(c.AnonymousLocked(e))
 	return sha256.Sum256(b), err == nil
 }
 
@@ -134,6 +151,7 @@ func (c *Checkpoints) RecordLocked(e journal.Entry, start Start) (wanted bool) {
 		if cached == nil || cached.checkpoint != start.Source {
 			return false // already dropped
 		}
+		cached.restored = true
 		// A declared checkpoint is kept, because a burst of creates makes any restore slow.
 		if cached.lastUsed, cached.slowRestores = now, cached.slowRestores+1; took < cached.coldStart || !cached.listed {
 			cached.slowRestores = 0
@@ -141,9 +159,9 @@ func (c *Checkpoints) RecordLocked(e journal.Entry, start Start) (wanted bool) {
 		if start.Failed || cached.slowRestores == maxSlowRestores {
 			c.dropStartLocked(cached)
 		}
-	case start.Failed || start.Probe < slowProbe && e.Terms == nil:
+	case start.Failed || c.preloadsLocked(e) || start.Probe < slowProbe && e.Terms == nil:
 	case cached == nil:
-		first := !slices.ContainsFunc(slices.Collect(maps.Values(c.known)), func(other *cachedStart) bool {
+		first := len(c.known) < maxStarts && !slices.ContainsFunc(slices.Collect(maps.Values(c.known)), func(other *cachedStart) bool {
 			return other.tenant == e.Tenant && other.template == e.TemplateID
 		})
 		c.evictStartLocked()
@@ -157,15 +175,49 @@ func (c *Checkpoints) RecordLocked(e journal.Entry, start Start) (wanted bool) {
 	return false
 }
 
-// BeginLocked starts the checkpoint that RecordLocked requested for e in the same critical section.
+// WantPreloadLocked reports whether a checkpoint with preloaded files should be taken now for creates
+// like e, which started from source. Only a sandbox that has tried a checkpoint can replace it.
+func (c *Checkpoints) WantPreloadLocked(e journal.Entry, source *Source) bool {
+	key, ok := c.startKeyLocked(e)
+	if !ok || !c.preloadsLocked(e) || c.busy {
+		return false
+	}
+	if c.known[key] == nil {
+		c.evictStartLocked()
+		c.known[key] = &cachedStart{tenant: e.Tenant, template: e.TemplateID, artifact: e.ArtifactID}
+	}
+	cached, now := c.known[key], time.Now()
+	cached.lastUsed = now
+	return now.After(cached.notBefore) && (cached.checkpoint == nil || cached.checkpoint == source)
+}
+
+// TrimLocked drops expired checkpoints, and the least recently used while they take more space than
+// the disk has to spare. It keeps those that the operator lists.
+func (c *Checkpoints) TrimLocked(spare int64, now time.Time) {
+	var total int64
+	all := slices.DeleteFunc(slices.Collect(maps.Values(c.known)), func(cached *cachedStart) bool { return cached.listed || cached.checkpoint == nil })
+	for _, cached := range all {
+		total += cached.bytes
+	}
+	slices.SortFunc(all, func(a, b *cachedStart) int { return a.lastUsed.Compare(b.lastUsed) })
+	for _, cached := range all {
+		if total > spare || cached.checkpoint.Idle && now.Sub(cached.lastUsed) > preloadRetention {
+			total, spare = total-cached.bytes, spare+cached.bytes
+			c.dropStartLocked(cached)
+		}
+	}
+}
+
+// BeginLocked starts the checkpoint that the cache wanted for e in the same critical section.
 // The caller saves a temporary sandbox, with this name and token, at path and passes the result to
 // finishLocked.
-func (c *Checkpoints) BeginLocked(e journal.Entry, name, token string) (path string, finishLocked func(error)) {
+func (c *Checkpoints) BeginLocked(e journal.Entry, name, token string) (path string, finishLocked func(bytes int64, err error)) {
 	key, _ := c.startKeyLocked(e)
-	cached, checkpoint := c.known[key], &Source{Path: filepath.Join(c.Dir, name), Memory: true, Token: token, Cached: true}
+	cached, checkpoint := c.known[key], &Source{Path: filepath.Join(c.Dir, name), Memory: true, Token: token, Cached: true, Idle: c.preloadsLocked(e)}
 	c.busy = true
-	return checkpoint.Path, func(err error) {
-		cached.checkpoint, c.busy = checkpoint, false
+	return checkpoint.Path, func(bytes int64, err error) {
+		c.dropStartLocked(cached)
+		cached.checkpoint, cached.bytes, cached.notBefore, c.busy = checkpoint, bytes, time.Now().Add(replaceCooldown), false
 		if err != nil || c.known[key] != cached {
 			c.dropStartLocked(cached)
 		}
@@ -175,17 +227,29 @@ func (c *Checkpoints) BeginLocked(e journal.Entry, name, token string) (path str
 	}
 }
 
-// evictStartLocked evicts the least recently used entry of a full cache, preferring entries without
-// a checkpoint.
+// evictStartLocked evicts the least recently used entry of a full cache, among those that are worth
+// the least.
 func (c *Checkpoints) evictStartLocked() {
 	if len(c.known) < maxStarts {
 		return
 	}
-	rank := map[bool]int{true: 1}
 	least := slices.MinFunc(slices.Collect(maps.Values(c.known)), func(a, b *cachedStart) int {
-		return cmp.Or(rank[a.checkpoint != nil]-rank[b.checkpoint != nil], a.lastUsed.Compare(b.lastUsed))
+		return cmp.Or(a.worth()-b.worth(), a.lastUsed.Compare(b.lastUsed))
 	})
 	c.removeStartsLocked(func(cached *cachedStart) bool { return cached == least })
+}
+
+// worth ranks entries for eviction.
+func (s *cachedStart) worth() int {
+	switch {
+	case s.checkpoint == nil:
+		return 0
+	case s.listed:
+		return 3
+	case s.restored:
+		return 2
+	}
+	return 1
 }
 
 func (c *Checkpoints) removeStartsLocked(match func(*cachedStart) bool) {

@@ -11,7 +11,7 @@ import (
 var slowStart = Start{Total: 2 * time.Second, Probe: time.Second}
 
 // beginCheckpoint returns a cache in which the checkpoint for e is written but not finished.
-func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, finish func(error)) {
+func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, finish func(int64, error)) {
 	c = &Checkpoints{Dir: t.TempDir(), Log: discard, Go: func(f func()) { f() }, Eligible: func(journal.Spec) bool { return true }}
 	check(t, c.Open())
 	e.TemplateID, e.ArtifactID = "listed", "artifact"
@@ -34,7 +34,7 @@ func beginCheckpoint(t *testing.T) (c *Checkpoints, e journal.Entry, finish func
 
 func TestCheckpointIsRetainedWhileFasterThanColdStart(t *testing.T) {
 	c, e, finish := beginCheckpoint(t)
-	finish(nil)
+	finish(0, nil)
 	for i := range 2 * maxStarts { // one-off creates do not evict the checkpoint
 		once := e
 		once.User = strconv.Itoa(i)
@@ -58,6 +58,6 @@ func TestCheckpointIsRetainedWhileFasterThanColdStart(t *testing.T) {
 func TestCheckpointOfARemovedArtifactIsDiscarded(t *testing.T) {
 	c, e, finish := beginCheckpoint(t)
 	c.RemoveArtifactLocked(e.ArtifactID)
-	finish(nil)
+	finish(0, nil)
 	mustList(t, c.Dir)
 }

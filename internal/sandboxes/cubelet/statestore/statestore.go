@@ -17,6 +17,7 @@ import (
 type Source struct {
 	Path   string
 	Memory bool
+	Idle   bool   // saved before the start command ran
 	Token  string // see savedstate.State.Token
 	Cached bool   // a start checkpoint, which the caller did not ask for
 	Paused bool   // the sandbox's own saved state
@@ -28,6 +29,9 @@ type Source struct {
 
 // WithMemory reports whether the start restores a memory image. A nil Source is the template.
 func (s *Source) WithMemory() bool { return s != nil && s.Memory }
+
+// Started reports whether the start restores the start command too.
+func (s *Source) Started() bool { return s.WithMemory() && !s.Idle }
 
 // LayerPath returns the archive of the file changes.
 func (s *Source) LayerPath() string { return filepath.Join(s.Path, savedstate.LayerFile) }

@@ -93,7 +93,7 @@ func (g *Gateway) openUpload(r *request, digest string) (*http.Response, error) 
 	if err != nil {
 		return nil, err
 	}
-	return g.openGranted(r, granted, "uploaded file "+digest)
+	return g.openGranted(r.Context(), granted, "uploaded file "+digest)
 }
 
 func (g *Gateway) serveObject(r *request) error {
@@ -124,7 +124,7 @@ func (g *Gateway) serveObject(r *request) error {
 }
 
 func (g *Gateway) download(r *request, granted grant, what string) error {
-	resp, err := g.openGranted(r, granted, what)
+	resp, err := g.openGranted(r.Context(), granted, what)
 	if err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (g *Gateway) download(r *request, granted grant, what string) error {
 	return relay(r.w, resp, binaryType)
 }
 
-func (g *Gateway) openGranted(r *request, granted grant, what string) (*http.Response, error) {
-	req, err := grantedRequest(r.Context(), http.MethodGet, granted)
+func (g *Gateway) openGranted(ctx context.Context, granted grant, what string) (*http.Response, error) {
+	req, err := grantedRequest(ctx, http.MethodGet, granted)
 	if err != nil {
 		return nil, err
 	}

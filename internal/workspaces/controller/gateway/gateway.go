@@ -100,6 +100,8 @@ type Scope struct {
 	// Both are nil if the Node runs no setup.
 	AdvanceSetup func(ctx context.Context, session string, step nodelink.SetupProgress) (nodelink.SetupAccess, error)
 	AdmitModel   func(ctx context.Context, session string) error
+	// Preload, if not nil, has a checkpoint built in the background.
+	Preload func(Preload)
 }
 
 // request is one request from a sandbox.

@@ -29,6 +29,8 @@ func (g *Gateway) serveSetup(r *request) error {
 			writeJSON(r.w, http.StatusOK, access)
 		}
 		return err
+	case "POST /" + nodelink.SetupPreload:
+		return g.servePreload(r)
 	case "GET /cache":
 		granted, err := call(r.Context(), g.setups.GrantSetupCache, ask)
 		if err != nil {

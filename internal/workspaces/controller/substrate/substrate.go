@@ -138,6 +138,9 @@ func (s *Substrate) createRequest(r Request) (client.SandboxCreateRequest, error
 	}
 	if run := r.Spec.GetRunId(); run != "" {
 		request.Labels[LabelRun] = run // without a volume, it can come from the warm pool
+		if key := r.Spec.GetPreloadKey(); key != "" {
+			request.Annotations = map[string]string{client.AnnotationPreloadKey: key}
+		}
 		if disk := r.Spec.GetDiskBytes(); disk != 0 {
 			request.WritableLayerSize = strconv.FormatInt(kibibytes(disk), 10) + "Ki"
 		}

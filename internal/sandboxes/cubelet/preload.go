@@ -1,0 +1,50 @@
+package cubelet
+
+import (
+	"context"
+	"io"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+)
+
+// preloadInput is where the guest finds the input of a preload. It removes the file.
+const preloadInput = "/.paddock/preload"
+
+// Preload has the guest of a temporary sandbox unpack input, and keeps a checkpoint of it for creates
+// like that of sandbox id. It does not touch that sandbox. It does nothing if the checkpoint is
+// impossible or not worth its cost now.
+func (c *Cubelet) Preload(ctx context.Context, id string, input io.Reader, onlyIfShared bool) error {
+	var done <-chan error
+	c.mu.Lock()
+	if s, ok := c.sandboxes[id]; ok && (!onlyIfShared || c.sharesPreloadLocked(s)) && c.checkpoints.WantPreloadLocked(s.entry(), s.source) {
+		done = c.beginCheckpointLocked(s.entry(), func(ctx context.Context, w *Instance) error {
+			if _, err := w.guest.WriteFile(ctx, &hostpb.WriteFileTarget{Path: preloadInput}, "", input); err != nil {
+				return err
+			}
+			return w.guest.Check(ctx, []string{guestPath, "preload", preloadInput})
+		})
+	}
+	c.mu.Unlock()
+	if done == nil {
+		return nil
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case err := <-done:
+		if err != nil {
+			return fault.Wrap(fault.SnapshotFailed, err, "checkpoint for sandboxes like %s", id)
+		}
+		return nil
+	}
+}
+
+func (c *Cubelet) sharesPreloadLocked(s *Instance) bool {
+	for _, other := range c.sandboxes {
+		if other != s && other.reserved && !other.removing && other.spec.PreloadKey == s.spec.PreloadKey {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,24 @@
+package cloud
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/paddock-dev/paddock/internal/workspaces/workspace"
+)
+
+// PreloadKey returns a key for the runs that probably need the same agent package and cached setup,
+// or "". It is only a guess, because the inputs of a setup are unknown before the clone.
+func (s *Store) PreloadKey(ctx context.Context, w WorkspaceSpec) string {
+	if w.AgentSHA256 == "" {
+		return ""
+	}
+	repository := w.Repository
+	if digest, ok := workspace.UploadDigest(repository); ok { // it changes with each commit
+		if m, err := s.Files.readManifest(ctx, uploadsOf(w.Tenant)+"/"+digest); err == nil && len(m.Keys) > 0 {
+			repository = m.Keys[0]
+		}
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t", w.Tenant, repository, w.AgentSHA256, w.Setup.Command, w.Setup.Disabled)))
+}
