@@ -16,15 +16,28 @@ import (
 
 const interpreter = "code-interpreter-v1"
 
-// measureInterpreter builds the starter template, and times a create and a first cell with and without its checkpoint.
-func measureInterpreter(ctx context.Context, r *rig) {
-	mirror := httptest.NewServer(http.FileServer(http.Dir(bench.Script(ctx, "scripts/debian-mirror.sh"))))
+// buildInterpreter builds the template, and describes it.
+func (r *rig) buildInterpreter(ctx context.Context) (kind string) {
+	packages := bench.Script(ctx, "scripts/debian-mirror.sh")
+	mirror := httptest.NewServer(http.FileServer(http.Dir(packages)))
 	defer mirror.Close()
-	build := exec.CommandContext(ctx, filepath.Join(r.bin, "paddock"), "tpl", "starter", interpreter, "--mirror", mirror.URL, "--security-mirror", "none")
+	kind, args := "the starter template", []string{"tpl", "starter", interpreter, "--mirror", mirror.URL, "--security-mirror", "none"}
+	if r.unpacked {
+		dir := bench.TempDir(r.dir)
+		bench.Check(command(ctx, "/usr/bin/python3", "test/starters/unpack.py", packages, dir))
+		kind, args = "unpacked packages, whose cold start is slower than the starter's", []string{"tpl", "build", dir, "--alias", interpreter, "--memory", "1Gi"}
+	}
+	build := exec.CommandContext(ctx, filepath.Join(r.bin, "paddock"), args...)
 	build.Env = r.env
 	if out, err := build.CombinedOutput(); err != nil {
-		bench.Check(fmt.Errorf("paddock tpl starter: %w: %s", err, out))
+		bench.Check(fmt.Errorf("building the template: %w: %s", err, out))
 	}
+	return kind
+}
+
+// measureInterpreter times a create and a first cell, with and without the template's checkpoint.
+func measureInterpreter(ctx context.Context, r *rig) {
+	kind := r.buildInterpreter(ctx)
 	usual := client.SandboxCreateRequest{TemplateID: interpreter, Secure: new(false)}
 	cold := usual
 	cold.Envs = map[string]string{"PADDOCK_CHECKPOINT": ""}
@@ -38,7 +51,7 @@ func measureInterpreter(ctx context.Context, r *rig) {
 			}
 		}
 	}
-	r.ratio("sandbox.interpreter_vs_cold", took[0], took[1], "create to the result of the first Python cell, over the same from a cold start; bound 0.25")
+	r.ratio("sandbox.interpreter_vs_cold", took[0], took[1], "create to the result of the first Python cell, over the same from a cold start; "+kind+"; bound 0.25")
 }
 
 // firstCell times a create and the request that an SDK's runCode sends. It reports whether the sandbox was restored.

@@ -28,6 +28,7 @@ type options struct {
 	work        string
 	levels      []int // of concurrency
 	warmCreates int
+	unpacked    bool
 	egress      bool
 	clones      int
 	forkSize    int
@@ -87,6 +88,7 @@ func run(ctx context.Context) error {
 	flag.IntVar(&o.warmCreates, "warm-creates", 100, "warm: creates at each concurrency")
 	flag.BoolVar(&o.egress, "egress", false, "warm: give each sandbox an egress policy, which takes firewall rules")
 	flag.IntVar(&o.clones, "clones", 100, "clone: clones in one call")
+	flag.BoolVar(&o.unpacked, "unpacked", false, "interpreter: only unpack the template's packages, which is quicker but leaves Python's modules uncompiled")
 	flag.IntVar(&o.forkSize, "fork-size", 20, "fork: clones in one call")
 	flag.IntVar(&o.filesMiB, "files-mib", 1024, "files: size of the files in the snapshot")
 	flag.IntVar(&o.densityMiB, "density-mib", 8192, "density: memory to fill")
