@@ -41,7 +41,7 @@ func measureShare(ctx context.Context, r *rig) {
 		bench.Check(fmt.Errorf("the clones map only %d MiB, less than one copy of what they have read", read>>20))
 	}
 	r.report("sandbox.clone_memory_share", float64(read)/(sharedClones*sharedBytes), "x", sharedClones, fmt.Sprintf(
-		"PSS of ten clones that have read 256 MiB, over ten copies: %d MiB, %d before reading; their cgroups are charged %d; bound 0.25",
+		"PSS of ten clones that have read 256 MiB, over ten copies: %d MiB, %d before reading; their statistics report %d; bound 0.25",
 		read>>20, idle>>20, bench.Must(r.memory(ctx, clones...))>>20))
 }
 
