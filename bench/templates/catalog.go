@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	catalogCacheMiB = 96 // holds about six of the templates
+	catalogCacheMiB = 100 // holds about six of the templates
 	catalogPage     = 50
 )
 
@@ -21,14 +21,14 @@ const (
 // them in turns, so that changes in the machine's speed affect both.
 func catalog(ctx context.Context, o options) (figures []bench.Figure) {
 	bench.Check(bench.Try("catalog", func() {
-		if o.catalog < 100 {
-			bench.Check(fmt.Errorf("-catalog %d: must be at least 100, so that a tenth exceeds the cache", o.catalog))
+		if o.perImage < 1 || o.catalog < 100*o.perImage {
+			bench.Check(fmt.Errorf("-catalog %d: must be at least 100 times a positive -per-image, so that a tenth exceeds the cache", o.catalog))
 		}
-		images := pushTasks(ctx, o.catalog)
+		images := pushTasks(ctx, o.catalog/o.perImage)
 		small, large := newInstallation(ctx, o, "10.231.0.0/22"), newInstallation(ctx, o, "10.232.0.0/22")
-		small.build(ctx, images[:o.catalog/10])
-		large.build(ctx, images)
-		figures = append(large.growthOver(ctx, small, 6*o.rounds), large.footprint()...)
+		small.build(ctx, images[:len(images)/10], o.perImage)
+		large.build(ctx, images, o.perImage)
+		figures = append(large.growthOver(ctx, small, 10*o.rounds), large.footprint()...)
 	}))
 	return figures
 }
@@ -41,7 +41,7 @@ func (in *installation) growthOver(ctx context.Context, small *installation, rou
 		for turn := range 2 {
 			which := (round + turn) % 2
 			one, took := []*installation{small, in}[which], &times[which]
-			task := round % one.templates // the least recently used, so it was evicted
+			task := round % one.images // the least recently used, so it was evicted
 			took[0] = append(took[0], one.create(ctx, task))
 			took[1] = append(took[1], one.create(ctx, task))
 			for range 10 {
@@ -59,7 +59,7 @@ func (in *installation) growthOver(ctx context.Context, small *installation, rou
 	}
 	return []bench.Figure{{
 		Name: "templates.catalog_growth", Value: slices.Max(ratios), Unit: "x", N: rounds,
-		Note: fmt.Sprintf("the largest ratio of p50 with %d templates over p50 with %d, each of its own BusyBox image: %s; bound 1.2", in.templates, small.templates, strings.Join(kinds, ", ")),
+		Note: fmt.Sprintf("the largest ratio of p50 with %d templates of %d BusyBox images over p50 with %d of %d: %s; bound 1.2", in.templates, in.images, small.templates, small.images, strings.Join(kinds, ", ")),
 	}}
 }
 

@@ -66,6 +66,7 @@ type installation struct {
 	roles     []*exec.Cmd
 	api       *client.Client
 	templates int
+	images    int
 
 	mu        sync.Mutex
 	peakCache int64
@@ -104,22 +105,28 @@ func freeAddresses(variables ...string) (env []string) {
 	return env
 }
 
-// build makes an on-demand template of each image.
-func (in *installation) build(ctx context.Context, images []string) {
+// build makes perImage on-demand templates of each image.
+func (in *installation) build(ctx context.Context, images []string, perImage int) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(4)
 	for i, ref := range images {
 		group.Go(func() error {
 			j, err := in.api.CreateTemplateFromImage(ctx, client.FromImageRequest{SourceImageRef: ref, Alias: taskName(i), WritableLayerSize: "64Mi", Distribution: client.DistributionOnDemand})
 			if err == nil {
-				_, err = in.api.WaitForJob(ctx, j.JobID)
+				j, err = in.api.WaitForJob(ctx, j.JobID)
+			}
+			for n := 1; n < perImage && err == nil; n++ {
+				_, err = in.api.CreateTemplate(ctx, client.TemplateCreateRequest{
+					Alias: fmt.Sprintf("%s-%d", taskName(i), n), Distribution: client.DistributionOnDemand,
+					Containers: []client.TemplateContainer{{Image: client.ContainerImage{Image: j.ArtifactID, WritableLayerSize: "64Mi"}}},
+				})
 			}
 			in.sampleCache()
 			return err
 		})
 	}
 	bench.Check(group.Wait())
-	in.templates = len(images)
+	in.images, in.templates = len(images), len(images)*perImage
 }
 
 // sampleCache measures the files of the host's images, including downloads in progress.
