@@ -32,6 +32,7 @@ var parts = []struct {
 }{
 	{"catalog", catalog},
 	{"distribution", distribution},
+	{"storage", storage},
 }
 
 func main() {
@@ -76,6 +77,8 @@ const fleet = 8
 func distribution(ctx context.Context, o options) []bench.Figure {
 	r := newRig(ctx, o)
 	r.ready(ctx, 1, r.host("first"))
+	r.image = filepath.Join(r.dir, "image")
+	bench.Check(copyFile(ctx, r.hosts["first"].store.Path(r.artifact), r.image))
 	next := r.next(ctx)
 	// From here on only the store has it.
 	r.drop(ctx, r.hosts["first"])

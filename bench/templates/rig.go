@@ -54,10 +54,11 @@ type rig struct {
 	ref string // of the image, without its tag
 	run sync.WaitGroup
 
-	centre *prometheus.Registry
-	hosts  map[string]*benchHost
-	image  string // version 1 in the store
-	size   int64
+	centre   *prometheus.Registry
+	hosts    map[string]*benchHost
+	artifact string // of version 1
+	image    string // version 1 in the store
+	size     int64
 }
 
 func newRig(ctx context.Context, o options) *rig {
@@ -244,7 +245,7 @@ func (r *rig) ready(ctx context.Context, version int, on ...*benchHost) {
 		bench.Check(fmt.Errorf("%d of %d hosts are ready", j.ReadyNodeCount, len(on)))
 	}
 	if version == 1 {
-		r.image, r.size = filepath.Join(r.cfg.ArtifactStore.Dir, j.ArtifactID+".ext4"), j.Artifact.Ext4SizeBytes
+		r.artifact, r.size = j.ArtifactID, j.Artifact.Ext4SizeBytes
 	}
 }
 

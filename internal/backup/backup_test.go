@@ -68,10 +68,12 @@ func list(t *testing.T, dir string) (names []string) {
 
 func TestHostState(t *testing.T) {
 	kept := []string{
-		"artifacts/.store-id", "artifacts/a.ext4", "cubelet/images/a.ext4", "cubelet/quota.json", "cubelet/sandboxes/paused/kept-2/kept.json",
+		"artifacts/.store-id", "artifacts/a.ext4", "artifacts/b.ext4.manifest", "artifacts/chunks/0/0a",
+		"cubelet/images/a.ext4", "cubelet/quota.json", "cubelet/sandboxes/paused/kept-2/kept.json",
 		"cubelet/sandboxes/paused/kept-2/layer.tar", "cubelet/snapshots/s/kept.json", "cubelet/volumes/free.ext4", "objects/revisions/r/bundle", "secrets/tls/ca.key",
 	}
 	from := newDir(t, append(kept,
+		"artifacts/chunks/pending/1.sweep", "artifacts/chunks/pending/c.ext4.1.draft",
 		"artifacts/.put-1", "layers/blob", "work/scratch", "master.lock", "cli.json", "cubelet/tag", "cubelet/revision", "cubelet/images/b.part",
 		"cubelet/sandboxes/paused/runtime/state", "cubelet/sandboxes/torn/journal.json", "cubelet/sandboxes/saved/autosave.tar",
 		"cubelet/snapshots/t.tmp/kept.json", "cubelet/snapshots/deleted/layer.tar", "cubelet/volumes/busy.ext4",

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/clientfile"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/store"
@@ -65,7 +66,7 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 	for _, step := range []func() error{
 		c.sandboxes, c.snapshots, c.volumes, c.database, c.hostFiles, c.settings,
 		func() error { return c.tree("secrets", secrets, complete) },
-		func() error { return c.tree("artifacts", cfg.ArtifactStore.Dir, complete) },
+		func() error { return c.tree("artifacts", cfg.ArtifactStore.Dir, stored) },
 		func() error { return c.tree("objects", cfg.Objects.Dir, complete) },
 		func() error { return c.json(manifestName, c.manifest) },
 		c.finish,
@@ -81,6 +82,9 @@ func Create(ctx context.Context, out io.Writer, o Options) (Manifest, error) {
 func complete(base string) bool {
 	return !slices.ContainsFunc([]string{".put-", ".new-", ".store-id-"}, func(prefix string) bool { return strings.HasPrefix(base, prefix) })
 }
+
+// stored also excludes the markers of the chunk store's operations in progress.
+func stored(base string) bool { return complete(base) && !chunks.IsPending(base) }
 
 func (c *creator) omit(format string, args ...any) {
 	c.manifest.Omitted = append(c.manifest.Omitted, fmt.Sprintf(format, args...))

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,7 +58,7 @@ func TestCrashInADelete(t *testing.T) {
 func (c *cluster) images(dir string) (n int) {
 	c.t.Helper()
 	err := filepath.WalkDir(filepath.Join(c.dir, dir), func(path string, d os.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() && filepath.Ext(path) == ".ext4" {
+		if err == nil && d.Type().IsRegular() && filepath.Ext(strings.TrimSuffix(path, ".manifest")) == ".ext4" {
 			n++
 		}
 		return nil

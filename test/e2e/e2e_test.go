@@ -374,14 +374,13 @@ func TestBadInputIsCoded(t *testing.T) {
 	c.must("sandbox", "delete", id)
 	c.must("tpl", "delete", "box")
 	// The bytes go after the answer, by the outbox.
-	for _, sub := range []string{"artifacts", "work", "cubelet/images"} {
-		c.eventually("an empty "+sub, time.Minute, func() bool {
-			left, err := os.ReadDir(filepath.Join(c.dir, "data", sub))
-			return err == nil && !slices.ContainsFunc(left, isNoName)
-		})
-	}
+	c.empty("artifacts", "work", "cubelet/images")
 }
 
-// isNoName tells everything else in a directory from the file that names it as a
-// store.
-func isNoName(e os.DirEntry) bool { return e.Name() != ".store-id" }
+// isEmpty reports whether a directory has only what an empty store keeps: its identity, and the
+// directories of chunks.
+func isEmpty(dir string) bool {
+	left, err := os.ReadDir(dir)
+	chunks, _ := filepath.Glob(filepath.Join(dir, "chunks", "*", "*"))
+	return err == nil && len(chunks) == 0 && !slices.ContainsFunc(left, func(e os.DirEntry) bool { return e.Name() != ".store-id" && e.Name() != "chunks" })
+}

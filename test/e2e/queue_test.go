@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,10 +62,7 @@ func TestAnotherCentreBuildsWhatADeadOneHad(t *testing.T) {
 			c.must("sandbox", "delete", id)
 			c.must("tpl", "delete", "box")
 			for _, dir := range []string{"work-b", "data/artifacts"} {
-				c.eventually("an empty "+dir, time.Minute, func() bool {
-					left, err := os.ReadDir(filepath.Join(c.dir, dir))
-					return err == nil && !slices.ContainsFunc(left, isNoName)
-				})
+				c.eventually("an empty "+dir, time.Minute, func() bool { return isEmpty(filepath.Join(c.dir, dir)) })
 			}
 		})
 	}

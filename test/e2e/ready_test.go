@@ -3,7 +3,6 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -104,7 +103,7 @@ func TestAnEnvdOfItsOwn(t *testing.T) {
 		t.Errorf("the guest ends with %q", out)
 	}
 	c.must("sandbox", "delete", id)
-	images, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4"))
+	images, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4.manifest"))
 	if err != nil || len(images) != 1 || os.Remove(images[0]) != nil {
 		t.Fatalf("images %v: %v", images, err)
 	}
@@ -122,9 +121,6 @@ func TestAnEnvdOfItsOwn(t *testing.T) {
 func (c *cluster) empty(subs ...string) {
 	c.t.Helper()
 	for _, sub := range subs {
-		c.eventually("an empty "+sub, time.Minute, func() bool {
-			left, err := os.ReadDir(filepath.Join(c.data[0], sub))
-			return err == nil && !slices.ContainsFunc(left, isNoName)
-		})
+		c.eventually("an empty "+sub, time.Minute, func() bool { return isEmpty(filepath.Join(c.data[0], sub)) })
 	}
 }

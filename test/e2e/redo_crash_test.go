@@ -65,7 +65,7 @@ func TestCrashInARedo(t *testing.T) {
 			c.env = append(c.env, "PADDOCK_HEAL_REBUILD=false") // else it needs no redo
 			clean := c.env
 			c.template(image)
-			lost, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4"))
+			lost, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4.manifest"))
 			if err != nil || len(lost) != 1 {
 				t.Fatalf("images %v, %v", lost, err)
 			}

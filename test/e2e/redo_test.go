@@ -29,7 +29,7 @@ func TestBytesAreBuiltAgainAndMoved(t *testing.T) {
 	}
 	images := func() []string {
 		t.Helper()
-		list, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4"))
+		list, err := filepath.Glob(filepath.Join(c.data[0], "artifacts", "*.ext4.manifest"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -238,12 +238,12 @@ func (w world) removeFromStore(t *testing.T, pattern string) {
 }
 
 func (w world) redo(t *testing.T) {
-	w.removeFromStore(t, "*.ext4")
+	w.removeFromStore(t, "*.ext4.manifest")
 	w.Must("tpl", "redo", "app")
 	sameTree(t, unpacked(t, w.exportLayout(t, "app")), w.tree)
 
 	w.removeFromStore(t, "upload-*")
-	w.removeFromStore(t, "*.ext4")
+	w.removeFromStore(t, "*.ext4.manifest")
 	const remedy = "repeat the `paddock tpl build` or `paddock tpl create-from-image` command"
 	wantFailure(t, w.Try("tpl", "redo", "app"), "upload_not_found", remedy) // in the job
 	wantFailure(t, w.Try("tpl", "redo", "app", "--dry-run"), "must be rebuilt", remedy)

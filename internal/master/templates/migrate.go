@@ -19,6 +19,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -197,7 +198,7 @@ func (svc *Service) moveToStore(ctx context.Context, a template.Artifact) (rolea
 		return roleapi.TCArtifactAnswer{}, fault.Wrap(fault.ArtifactLost, err, "artifact %s", a.ID)
 	}
 	s, err := svc.Center.MoveArtifact(ctx, string(a.ID))
-	if errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere) && svc.Verifier.hasLocalCopy(a) {
+	if errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere) && svc.Verifier.hasLocalCopy(ctx, a) {
 		s, err = svc.upload(ctx, a)
 	}
 	switch {
@@ -214,7 +215,7 @@ func (svc *Service) moveToStore(ctx context.Context, a template.Artifact) (rolea
 
 // upload sends this master's local copy to the template center, which verifies its size and hash.
 func (svc *Service) upload(ctx context.Context, a template.Artifact) (s roleapi.TCArtifactAnswer, err error) {
-	if !svc.Verifier.hasLocalCopy(a) {
+	if !svc.Verifier.hasLocalCopy(ctx, a) {
 		return s, fault.New(fault.ArtifactLost, "artifact %s is not in the store, the template center's legacy directory, or %s on this master", a.ID, svc.LocalArtifactDir)
 	}
 	dir := svc.Verifier.localDir()
@@ -280,11 +281,14 @@ func (svc *Service) removeOldCopies(ctx context.Context, a template.Artifact, mo
 // removeLocalCopy removes this master's copy, unless the template center serves that very file. To
 // find out, it renames the file and checks that the center still has the artifact.
 func (svc *Service) removeLocalCopy(ctx context.Context, a template.Artifact, moved roleapi.TCArtifactAnswer) error {
-	if !svc.Verifier.hasLocalCopy(a) {
+	if !svc.Verifier.hasLocalCopy(ctx, a) {
 		return nil
 	}
 	dir := svc.Verifier.localDir()
 	file := dir.Location(artifactKey(a.ID))
+	if _, err := os.Lstat(file); errors.Is(err, os.ErrNotExist) {
+		return svc.removeLocalChunks(ctx, dir, a)
+	}
 	if moved.Path != "" {
 		own, err := os.Stat(file)
 		if err != nil {
@@ -310,6 +314,24 @@ func (svc *Service) removeLocalCopy(ctx context.Context, a template.Artifact, mo
 	}
 	svc.Log.InfoContext(ctx, "removed the local copy of a migrated artifact", slog.String("artifact_id", string(a.ID)), slog.String("path", file))
 	return errors.Join(os.Remove(backup), dir.Remove(ctx, receiptKey(a.ID)))
+}
+
+// removeLocalChunks removes a copy that is stored as chunks, unless dir is the template center's store. It
+// compares identities, because hiding the manifest would let the center collect the chunks.
+func (svc *Service) removeLocalChunks(ctx context.Context, dir *artifact.Store, a template.Artifact) error {
+	own, err := dir.Identity(ctx)
+	if err != nil {
+		return err
+	}
+	theirs, err := store.Read(ctx, svc.DB, func(tx *store.Tx) (string, error) { return templatedb.StoreOf(ctx, tx, a.ID) })
+	if err != nil || theirs == "" || theirs == own {
+		return err
+	}
+	if err := errors.Join(dir.Remove(ctx, artifactKey(a.ID)), dir.Remove(ctx, receiptKey(a.ID))); err != nil {
+		return err
+	}
+	_, err = dir.Collect(ctx)
+	return err
 }
 
 // backupPath is the temporary name that removeLocalCopy gives the local copy.
@@ -363,7 +385,7 @@ func (svc *Service) planMigrate(ctx context.Context, req client.MigrateRequest) 
 	defer cancel()
 	s, err := svc.Center.StatArtifact(ctx, string(a.ID), false)
 	switch {
-	case (errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere)) && svc.Verifier.hasLocalCopy(a):
+	case (errors.Is(err, fault.ArtifactNotFound) || errors.Is(err, fault.BytesElsewhere)) && svc.Verifier.hasLocalCopy(ctx, a):
 		return p, nil
 	case errors.Is(err, fault.ArtifactNotFound):
 		return nil, fault.New(fault.ArtifactLost, "artifact %s", a.ID)

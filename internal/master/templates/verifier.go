@@ -11,7 +11,6 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/master/httpapi"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
-	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
@@ -39,20 +38,23 @@ const (
 )
 
 // localDir returns this master's artifact directory, or nil if there is none.
-func (vf *Verifier) localDir() *blob.Dir { return artifact.FindDir(vf.LocalArtifactDir) }
+func (vf *Verifier) localDir() *artifact.Store { return artifact.FindDir(vf.LocalArtifactDir) }
 
-func artifactKey(id template.ArtifactID) string { return string(id) + ".ext4" }
+func artifactKey(id template.ArtifactID) string { return string(id) + artifact.ImageSuffix }
 
 func receiptKey(id template.ArtifactID) string { return string(id) + ".receipt.json" }
 
-// hasLocalCopy reports whether this master has an artifact's complete file.
-func (vf *Verifier) hasLocalCopy(a template.Artifact) bool {
+// hasLocalCopy reports whether this master has an artifact's complete data.
+func (vf *Verifier) hasLocalCopy(ctx context.Context, a template.Artifact) bool {
 	dir := vf.localDir()
 	if dir == nil {
 		return false
 	}
-	s, err := os.Lstat(dir.Location(artifactKey(a.ID)))
-	return err == nil && s.Mode().IsRegular() && s.Size() == a.SizeBytes
+	if s, err := os.Lstat(dir.Location(artifactKey(a.ID))); err == nil {
+		return s.Mode().IsRegular() && s.Size() == a.SizeBytes
+	}
+	info, err := dir.Stat(ctx, artifactKey(a.ID))
+	return err == nil && info.Size == a.SizeBytes
 }
 
 // locate asks the template center whether an artifact's data is complete and, with verify, whether
@@ -68,7 +70,7 @@ func (vf *Verifier) locate(ctx context.Context, a template.Artifact, verify bool
 	switch {
 	case errors.Is(err, fault.ArtifactNotFound), errors.Is(err, fault.BytesElsewhere):
 		switch {
-		case vf.hasLocalCopy(a):
+		case vf.hasLocalCopy(ctx, a):
 			return dataLocalOnly, "", nil
 		case errors.Is(err, fault.BytesElsewhere):
 			return 0, "", err

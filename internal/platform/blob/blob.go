@@ -21,6 +21,7 @@ type Store interface {
 	Reader
 	Writer
 	Describer
+	Bulk
 }
 
 // Writer changes the data of a store.

@@ -134,10 +134,14 @@ func (d *Dir) List(ctx context.Context, dir string, each func(key string, i Info
 	if err := d.ns.check(dir); dir != "" && err != nil {
 		return err
 	}
-	return fs.WalkDir(os.DirFS(d.path), cmp.Or(dir, "."), func(key string, entry fs.DirEntry, err error) error {
+	var unreadable error
+	err := fs.WalkDir(os.DirFS(d.path), cmp.Or(dir, "."), func(key string, entry fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil {
 			if info, err = entry.Info(); err != nil && !entry.IsDir() {
+				if !errors.Is(err, fs.ErrNotExist) {
+					unreadable = d.wrapError(err, key)
+				}
 				return nil // one unreadable file must not hide the others
 			}
 		}
@@ -153,6 +157,7 @@ func (d *Dir) List(ctx context.Context, dir string, each func(key string, i Info
 		}
 		return each(key, Info{Size: info.Size(), Modified: info.ModTime()})
 	})
+	return cmp.Or(err, unreadable)
 }
 
 // digestAttribute holds a file's SHA-256 in hex, so that Verify need not read the file again.

@@ -16,6 +16,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
 	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/platform/diskspace"
+	"github.com/paddock-dev/paddock/internal/platform/ignore"
 )
 
 // tempPrefix starts the names of temporary files. No valid key has it.
@@ -41,7 +42,9 @@ func (d *Dir) move(ctx context.Context, key, file string) error {
 	if err := diskspace.Check(d.path, 0); err != nil { // the file may have outgrown its estimate
 		return err
 	}
-	if err := d.publish(file, key, os.Rename); !errors.Is(err, unix.EXDEV) {
+	if err := d.publish(file, key, os.Rename); err == nil {
+		return d.syncParents(key)
+	} else if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
 	err = d.write(key, os.Rename, func(out *os.File) error {
@@ -105,7 +108,15 @@ func (d *Dir) receive(key string, body *checkedBody, place placeFunc) error {
 
 // write fills a temporary file and publishes it as key.
 func (d *Dir) write(key string, place placeFunc, fill func(*os.File) error) error {
-	f, err := os.CreateTemp(d.path, tempPrefix+"*")
+	if err := d.stage(key, place, fill); err != nil {
+		return err
+	}
+	return d.syncParents(key)
+}
+
+// stage is like write, but leaves the directories unsynced.
+func (d *Dir) stage(key string, place placeFunc, fill func(*os.File) error) error {
+	f, err := d.createTemp()
 	if err != nil {
 		return err
 	}
@@ -113,9 +124,6 @@ func (d *Dir) write(key string, place placeFunc, fill func(*os.File) error) erro
 		_ = os.Remove(f.Name()) // it may have been renamed
 		_ = f.Close()           // the data was synced
 	}()
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return err
-	}
 	if err := fill(f); err != nil {
 		return err
 	}
@@ -125,16 +133,32 @@ func (d *Dir) write(key string, place placeFunc, fill func(*os.File) error) erro
 	return d.publish(f.Name(), key, place)
 }
 
+// createTemp returns a locked temporary file. Until it is locked, another process's OpenDir can remove it.
+func (d *Dir) createTemp() (*os.File, error) {
+	for {
+		f, err := os.CreateTemp(d.path, tempPrefix+"*")
+		if err != nil {
+			return nil, err
+		}
+		if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+			if _, err = os.Lstat(f.Name()); err == nil {
+				return f, nil
+			}
+		}
+		_, _ = os.Remove(f.Name()), f.Close() // it is empty
+		if !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+}
+
 func (d *Dir) publish(file, key string, place placeFunc) error {
 	if dir := path.Dir(key); dir != "." && d.exists() { // never recreate a store that is not mounted
 		if err := os.MkdirAll(d.Location(dir), 0o700); err != nil {
 			return err
 		}
 	}
-	if err := place(file, d.Location(key)); err != nil {
-		return err
-	}
-	return d.syncParents(key)
+	return place(file, d.Location(key))
 }
 
 func (d *Dir) syncParents(key string) (err error) {
@@ -158,7 +182,7 @@ func removeAbandoned(path string) error {
 			continue // it was renamed or removed meanwhile
 		}
 		if unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
-			errs = append(errs, os.Remove(name))
+			errs = append(errs, ignore.NotExist(os.Remove(name))) // its writer may have just published it
 		}
 		errs = append(errs, f.Close())
 	}

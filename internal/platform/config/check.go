@@ -75,6 +75,7 @@ func (c *Config) checkAuth(k *checker) {
 
 func (c *Config) checkStore(k *checker) {
 	k.oneOf("artifact_store.backend", c.ArtifactStore.Backend, "dir", "s3")
+	k.oneOf("artifact_store.layout", c.ArtifactStore.Layout, "auto", "chunks", "whole")
 	if c.ArtifactStore.Backend != "s3" {
 		k.path("artifact_store.dir", c.ArtifactStore.Dir)
 		return

@@ -79,6 +79,7 @@ type Auth struct {
 type ArtifactStore struct {
 	Backend string `yaml:"backend" env:"CUBE_ARTIFACT_STORE_BACKEND" doc:"dir (also accepted as fs) or s3"`
 	Dir     string `yaml:"dir" env:"CUBE_TEMPLATE_CENTER_ARTIFACT_STORE_DIR" doc:"directory for built artifacts; empty: artifacts/ in the data directory"`
+	Layout  string `yaml:"layout" env:"PADDOCK_ARTIFACT_LAYOUT" doc:"how new images are stored; chunks: data that images share is stored once; whole: one object for each image, to which S3 downloads can be redirected; auto: whole on S3 with presign, otherwise chunks"`
 	S3      S3     `yaml:"s3"`
 }
 

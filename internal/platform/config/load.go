@@ -25,6 +25,7 @@ func Default() Config {
 		TLS:       TLS{Lifetime: 30 * 24 * time.Hour},
 		ArtifactStore: ArtifactStore{
 			Backend: "dir",
+			Layout:  "auto",
 			S3:      S3{PathStyle: true, Presign: true, PresignFor: 15 * time.Minute},
 		},
 		Master: Master{

@@ -4,6 +4,7 @@ package artifact
 import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
 )
@@ -17,15 +18,15 @@ var namespace = blob.Namespace{
 
 var keyPattern = lazyregexp.New(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
-// checkKey rejects keys that could be a path or the name of a temporary file.
+// checkKey rejects keys that could be the name of a temporary file, and paths other than those of chunks.
 func checkKey(key string) error {
-	if !keyPattern.MatchString(key) {
+	if !keyPattern.MatchString(key) && !chunks.IsKey(key) {
 		return fault.New(fault.InvalidInput, "artifact key %q", key)
 	}
 	return nil
 }
 
-// OpenDir opens the artifact store at path, creating it if necessary.
+// OpenDir opens the blobs of the store at path, creating it if necessary.
 func OpenDir(path string) (*blob.Dir, error) {
 	d, err := blob.OpenDir(path, namespace)
 	if err != nil {
@@ -34,8 +35,5 @@ func OpenDir(path string) (*blob.Dir, error) {
 	return d, d.EnsureIdentity()
 }
 
-// FindDir returns the artifact store at path, or nil if the directory does not exist. It modifies nothing.
-func FindDir(path string) *blob.Dir { return blob.FindDir(path, namespace) }
-
-// NewS3 returns the artifact store in c's bucket, without contacting it.
+// NewS3 returns the blobs of the store in c's bucket, without contacting it.
 func NewS3(c config.S3) (*blob.S3, error) { return blob.NewS3(c, namespace) }

@@ -42,6 +42,7 @@ type build struct {
 	known       *KnownChunks
 	tenant      string
 	uncached    bool
+	temporary   bool
 	limits      Limits
 	policy      Policy
 	injection   injection
@@ -81,6 +82,7 @@ func (b *build) run(ctx context.Context) (file string, r *Receipt, err error) {
 		return "", nil, err
 	}
 	defer b.writer.stop()
+	b.writer.flush.disabled = b.temporary
 	r = &Receipt{Version: receipt.Version, Format: Format, Reference: b.reference, Digest: b.digest, ContentKey: b.key, Policy: b.policy.String(), ChunkBytes: ChunkSize}
 	apply := b.applyLayers
 	if b.local != nil {
@@ -216,7 +218,9 @@ func (b *build) finish(r *Receipt) (err error) {
 // syncAndSum syncs and hashes the image concurrently.
 func (b *build) syncAndSum(ctx context.Context, f *os.File, r *Receipt) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return diskFault(f.Sync(), b.dir) })
+	if !b.temporary {
+		group.Go(func() error { return diskFault(f.Sync(), b.dir) })
+	}
 	group.Go(func() error {
 		s, err := SumImage(ctx, f, r.SizeBytes)
 		r.SHA256, r.Chunks = s.SHA256, s.Chunks

@@ -134,7 +134,7 @@ func (b *build) assemble(ctx context.Context, r *Receipt) (file string, err erro
 		to = direct
 	}
 	s, err := copyAndSum(ctx, to, b.writer, r.SizeBytes, func(chunk []byte, off int64) string { return b.known.sum(b.tenant, b.writer, chunk, off) })
-	if err == nil {
+	if err == nil && !b.temporary {
 		err = f.Sync()
 	}
 	r.SHA256, r.Chunks = s.SHA256, s.Chunks

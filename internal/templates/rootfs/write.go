@@ -99,7 +99,7 @@ func (im *Image) newBuild() *build {
 		reference: im.Reference, digest: im.Digest, key: im.ContentKey(),
 		limits: im.req.Limits.withDefaults(), policy: im.req.Policy.withDefaults(),
 		injection:  injection{guestPath: im.req.GuestPath, guestSum: im.guestSum, guestSize: im.guestSize, ca: im.ca, dirs: im.directories(), user: im.Config.User},
-		enterPhase: im.progress.enter, ensureSpace: im.ensureSpace, uncached: im.req.Uncached, known: im.req.KnownChunks, tenant: im.req.Tenant,
+		enterPhase: im.progress.enter, ensureSpace: im.ensureSpace, uncached: im.req.Uncached, temporary: im.req.Temporary, known: im.req.KnownChunks, tenant: im.req.Tenant,
 	}
 	for i, l := range im.src.Layers {
 		open := func(ctx context.Context) (archiveReader, error) { return im.open(ctx, i) }
@@ -171,7 +171,10 @@ func (b *build) write(ctx context.Context, workDir, path string) (res Result, er
 	if err := os.Rename(file, path); err != nil {
 		return res, fault.Wrap(fault.BuildFailed, err, "image")
 	}
-	return Result{SHA256: r.SHA256, SizeBytes: r.SizeBytes, Entries: r.Counts.Names, Receipt: r}, syncDir(filepath.Dir(path))
+	if !b.temporary {
+		err = syncDir(filepath.Dir(path))
+	}
+	return Result{SHA256: r.SHA256, SizeBytes: r.SizeBytes, Entries: r.Counts.Names, Receipt: r}, err
 }
 
 func syncDir(path string) error { return diskFault(atomicfile.SyncDir(path), path) }

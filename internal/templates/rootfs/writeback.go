@@ -12,9 +12,10 @@ const writebackBytes = 8 << 20
 
 // flusher starts writeback during the build to shorten the final fsync. It is only an optimization.
 type flusher struct {
-	dirty int64
-	hint  chan *os.File
-	done  chan struct{}
+	disabled bool
+	dirty    int64
+	hint     chan *os.File
+	done     chan struct{}
 }
 
 func newFlusher() *flusher {
@@ -30,7 +31,7 @@ func newFlusher() *flusher {
 
 // wrote records a write of n bytes.
 func (f *flusher) wrote(file *os.File, n int64) {
-	if f.dirty += n; f.dirty < writebackBytes {
+	if f.dirty += n; f.dirty < writebackBytes || f.disabled {
 		return
 	}
 	select {

@@ -35,9 +35,11 @@ func (c *Center) withLayer(ctx context.Context, a template.Artifact, use func(wr
 			return err
 		}
 		defer file.Close()
-		whole = io.TeeReader(io.LimitReader(data, a.SizeBytes), file)
+		whole = io.TeeReader(io.LimitReader(buffered(data), a.SizeBytes), file)
 	}
 	switch sum, _, err := sumOf(ctx, whole); {
+	case errors.Is(err, fault.ArtifactCorrupt):
+		return fault.New(fault.ArtifactLost, "%v", err)
 	case err != nil:
 		return err
 	case sum != a.SHA256:

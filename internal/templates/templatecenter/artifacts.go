@@ -6,10 +6,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/auth"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
 	"github.com/paddock-dev/paddock/internal/roleapi"
@@ -34,15 +36,6 @@ func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
 		serve.WriteError(w, r, err)
 		return
 	}
-	if s, ok := artifacts.(presigner); ok && c.cfg.ArtifactStore.S3.Presign && r.Method == http.MethodGet && r.URL.Query().Get(roleapi.QueryRedirect) != "false" {
-		// Data that has not been migrated yet is served from the legacy directory.
-		if err := c.redirectToStore(w, r, s, a); err == nil || c.legacy == nil || !errors.Is(err, fault.ArtifactNotFound) {
-			if err != nil {
-				serve.WriteError(w, r, c.confirmMissing(r.Context(), a, err))
-			}
-			return
-		}
-	}
 	data, info, err := c.openData(r.Context(), objectKey(a.ID))
 	if err != nil {
 		serve.WriteError(w, r, c.confirmMissing(r.Context(), a, err))
@@ -51,6 +44,17 @@ func (c *Center) serveDownload(w http.ResponseWriter, r *http.Request) {
 	defer data.Close()
 	if err := checkSize(a, info); err != nil {
 		serve.WriteError(w, r, err)
+		return
+	}
+	if f, ok := data.(*chunks.File); ok {
+		c.serveChunks(w, r, a, f, info.Modified)
+		return
+	}
+	_, local := data.(*os.File) // with S3, it is in the legacy directory
+	if s, ok := artifacts.Store.(presigner); ok && !local && c.cfg.ArtifactStore.S3.Presign && r.Method == http.MethodGet && r.URL.Query().Get(roleapi.QueryRedirect) != "false" {
+		if err := c.redirectToStore(w, r, s, a); err != nil {
+			serve.WriteError(w, r, err)
+		}
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -156,6 +160,7 @@ func (c *Center) delete(ctx context.Context, id template.ArtifactID) error {
 // remove deletes a released artifact's data, receipt and row, in that order. If the store fails, it records
 // the error in the row, which must then be released again. The caller holds the artifact's lock.
 func (c *Center) remove(ctx context.Context, a template.Artifact) error {
+	defer c.gc.removed.Fire()
 	if failed := c.discard(ctx, a.ID); failed != nil {
 		a.Error = failed.Error()
 		err := c.db.Update(context.WithoutCancel(ctx), func(tx *store.Tx) error {

@@ -212,9 +212,9 @@ func TestSweepRemovesOrphans(t *testing.T) {
 	r.stop()
 	dir := r.deps.Config.ArtifactStore.Dir
 	old := time.Now().Add(-2 * time.Hour)
-	orphans := []string{"rfs-0123456789abcdef01234567.ext4", "rfs-0123456789abcdef01234567.receipt.json", "rfs-bbbbbbbbbbbbbbbbbbbbbbbb.receipt.json"}
+	orphans := []string{"rfs-cccccccccccccccccccccccc.ext4.manifest", "rfs-0123456789abcdef01234567.ext4", "rfs-0123456789abcdef01234567.receipt.json", "rfs-bbbbbbbbbbbbbbbbbbbbbbbb.receipt.json"}
 	const fresh = "rfs-aaaaaaaaaaaaaaaaaaaaaaaa.ext4"
-	stay := []string{fresh, "notes.txt", "rfs-1.receipt.json", out.ObjectKey, out.ArtifactID + ".receipt.json"}
+	stay := []string{fresh, "notes.txt", "rfs-1.receipt.json", out.ObjectKey + ".manifest", out.ArtifactID + ".receipt.json"}
 	names := append(slices.Clone(orphans), stay...)
 	for _, n := range names {
 		f, err := os.OpenFile(filepath.Join(dir, n), os.O_CREATE|os.O_RDWR, 0o600)

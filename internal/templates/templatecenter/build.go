@@ -23,6 +23,7 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/backoff"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
 	"github.com/paddock-dev/paddock/internal/platform/logs"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
@@ -30,6 +31,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/rootfs"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
@@ -245,7 +247,7 @@ func (c *Center) run(ctx context.Context, j claim, req client.FromImageRequest, 
 	im, err := rootfs.Resolve(ctx, rootfs.Request{
 		Reference: cmp.Or(local, req.SourceImageRef), Local: local != "", Verified: req.Build != nil, Blobs: c.uploadedBlobs(j.job.Tenant, req.SourceImageRef),
 		// Hosts usually have a build's base, and fetch only a few chunks.
-		Uncached: req.Build != nil && c.artifacts.Backend() == "dir", KnownChunks: &c.chunks,
+		Uncached: req.Build != nil && c.artifacts.Backend() == "dir" && !c.artifacts.Chunked, Temporary: c.artifacts.Chunked, KnownChunks: &c.chunks,
 		Auth:               rootfs.Auth{Username: req.RegistryUsername, Password: req.RegistryPassword},
 		InsecureRegistries: c.cfg.TemplateCenter.InsecureRegistries, GuestPath: guest, WorkDir: c.cfg.TemplateCenter.WorkDir,
 		EgressCA: ca, Cache: c.cache, Limits: rootfs.LimitsOf(c.cfg.TemplateCenter.ImageLimits), Policy: rootfs.PolicyOf(c.cfg.TemplateCenter.ImagePolicy),
@@ -337,6 +339,7 @@ func (c *Center) discardUnregistered(ctx context.Context, id template.ArtifactID
 	if _, found, err := c.findArtifact(ctx, id); err != nil || found {
 		return // left to the sweep
 	}
+	defer c.gc.removed.Fire()
 	dbErr := c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.DeleteStore(ctx, tx, id) })
 	if err := errors.Join(dbErr, c.abortUploadsOf(ctx, objectKey(id)), c.discard(ctx, id)); err != nil {
 		c.log.WarnContext(ctx, "failed to remove unused artifact data; the sweep will retry", slog.String("artifact_id", string(id)), slog.String("error", err.Error()))
@@ -367,6 +370,9 @@ func (c *Center) ensureArtifact(ctx context.Context, j claim, im *rootfs.Image, 
 		Status: client.StatusBuilt, ArtifactID: string(id), ContentKey: key, SourceImageDigest: im.Digest,
 		StorageBackend: c.artifacts.Backend(), ObjectKey: objectKey(id), Ext4Path: c.artifacts.Location(objectKey(id)),
 		ImageConfig: &roleapi.ImageConfig{Entrypoint: im.Config.Entrypoint, Cmd: im.Config.Cmd, Env: im.Config.Env, WorkingDir: im.Config.WorkingDir, User: im.Config.User},
+	}
+	if c.artifacts.Chunked {
+		done.Ext4Path += chunks.ManifestSuffix
 	}
 	existing, err := c.findReusable(ctx, id)
 	if err != nil {
@@ -447,7 +453,7 @@ func (c *Center) checkStoreSpace(ctx context.Context, im *rootfs.Image) error {
 
 // Suffixes of an artifact's keys in the store.
 const (
-	objectSuffix  = ".ext4"
+	objectSuffix  = artifact.ImageSuffix
 	receiptSuffix = ".receipt.json"
 )
 

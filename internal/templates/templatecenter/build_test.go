@@ -48,11 +48,11 @@ func TestBuild(t *testing.T) {
 		if out.ArtifactID != string(template.ArtifactIDOf(out.ContentKey)) || len(out.Ext4SHA256) != 64 || out.StorageBackend != "dir" || out.ObjectKey != out.ArtifactID+".ext4" || len(out.SpecFingerprint) != 64 || out.ImageConfig == nil {
 			t.Errorf("outcome %+v", out)
 		}
-		if info, err := os.Stat(out.Ext4Path); err != nil || info.Size() != out.Ext4SizeBytes || info.Size()%(2<<20) != 0 {
-			t.Errorf("file %v, %v, outcome says %d", info, err, out.Ext4SizeBytes)
+		if size := int64(len(r.fetch(out.ArtifactID))); size != out.Ext4SizeBytes || size%(2<<20) != 0 {
+			t.Errorf("the image has %d bytes, outcome says %d", size, out.Ext4SizeBytes)
 		}
 		checkReports(t, r.master.reportsOf(b.JobID))
-		if work, stored := r.listFiles(); len(work) > 0 || !slices.Equal(stored, []string{out.ObjectKey, out.ArtifactID + ".receipt.json"}) {
+		if work, stored := r.listFiles(); len(work) > 0 || !slices.Equal(stored, []string{out.ObjectKey + ".manifest", out.ArtifactID + ".receipt.json"}) {
 			t.Errorf("left in work %v, in the store %v", work, stored)
 		}
 		eventually(t, "an empty progress cache", func() bool {
@@ -516,7 +516,7 @@ func TestS3Backend(t *testing.T) {
 		}
 	})
 	out := r.mustBuild(r.image("app", "1"))
-	if out.StorageBackend != "s3" || out.Ext4Path != "art/"+out.ObjectKey {
+	if out.StorageBackend != "s3" || out.Ext4Path != "art/"+out.ObjectKey+".manifest" {
 		t.Errorf("outcome %+v", out)
 	}
 	status, body, _ := r.download(http.MethodGet, out.ArtifactID, r.ticket(out.ArtifactID), nil)
@@ -540,7 +540,7 @@ func TestS3Backend(t *testing.T) {
 	if err := r.client.DeleteArtifact(t.Context(), out.ArtifactID); err != nil {
 		t.Fatal(err)
 	}
-	for _, key := range []string{out.ObjectKey, out.ArtifactID + ".receipt.json"} {
+	for _, key := range []string{out.ObjectKey + ".manifest", out.ArtifactID + ".receipt.json"} {
 		if _, err := s.Stat(t.Context(), key); !errors.Is(err, fault.ArtifactNotFound) {
 			t.Errorf("object %s: %v", key, err)
 		}

@@ -21,10 +21,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/paddock-dev/paddock/internal/fault"
-	"github.com/paddock-dev/paddock/internal/platform/blob"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/mtls"
 	"github.com/paddock-dev/paddock/internal/platform/serve"
+	"github.com/paddock-dev/paddock/internal/platform/wake"
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/store"
 	"github.com/paddock-dev/paddock/internal/store/sandboxdb"
@@ -68,6 +68,7 @@ type Center struct {
 	queue   *queue
 	ready   atomic.Bool
 	health  healthCache
+	gc      chunkCollector
 
 	registries *source.Registries
 	chunks     rootfs.KnownChunks
@@ -75,8 +76,8 @@ type Center struct {
 	measuring  chan struct{} // limits the exports that hash their image
 
 	openMu    sync.Mutex
-	artifacts blob.Store
-	legacy    *blob.Dir // the directory used before a switch to S3; may be nil
+	artifacts *artifact.Store
+	legacy    *artifact.Store // the directory used before a switch to S3; may be nil
 	cache     *blobcache.Cache
 	work      *os.File // holds the lock on the work directory
 	closers   []io.Closer
@@ -88,7 +89,7 @@ func New(d Deps) (*Center, error) {
 		cfg: d.Config, db: d.Store, log: d.Log, pulls: d.Progress, free: d.Free,
 		master:  roleapi.NewReportClient(d.Config.Master.Addr, d.Config.Auth.CallbackToken.Reveal()).WithTLS(d.TLS.ClientTLS()),
 		metrics: newMetrics(d.Metrics), registries: source.NewRegistries(d.Config.TemplateCenter),
-		measuring: make(chan struct{}, maxMeasuring),
+		measuring: make(chan struct{}, maxMeasuring), gc: chunkCollector{d.Log, wake.New()},
 	}
 	if c.pulls == nil && d.Config.Redis.Enabled() {
 		r := progress.NewRedis(d.Config.Redis)
@@ -133,12 +134,12 @@ func (c *Center) open() (err error) {
 	if c.cache, err = openCache(c.cfg.TemplateCenter, c.log); err != nil {
 		return errors.Join(err, c.work.Close())
 	}
-	artifacts, err := openStore(c.cfg.ArtifactStore)
+	artifacts, err := artifact.Open(c.cfg.ArtifactStore)
 	if err != nil {
 		return errors.Join(err, c.cache.Close(), c.work.Close())
 	}
 	c.legacy = findLegacy(c.cfg.ArtifactStore)
-	c.artifacts = artifacts // only on success: a typed nil would look like an open store
+	c.artifacts = artifacts
 	return nil
 }
 
@@ -159,18 +160,11 @@ func openCache(t config.TemplateCenter, log *slog.Logger) (*blobcache.Cache, err
 	return blobcache.Open(blobcache.Options{Dir: t.CacheDir, Quota: int64(t.CacheQuotaMiB) << 20, Log: log})
 }
 
-func openStore(a config.ArtifactStore) (blob.Store, error) {
-	if a.Backend == "s3" {
-		return artifact.NewS3(a.S3)
-	}
-	return artifact.OpenDir(a.Dir)
-}
-
 // Handler returns the HTTP API. It rejects requests until Open or Run has opened the store.
 func (c *Center) Handler() http.Handler { return c.handler }
 
 // readyStore returns the artifact store, or fault.PeerUnavailable if it is not open yet.
-func (c *Center) readyStore() (blob.Store, error) {
+func (c *Center) readyStore() (*artifact.Store, error) {
 	c.openMu.Lock()
 	defer c.openMu.Unlock()
 	if c.artifacts == nil {
@@ -188,6 +182,7 @@ func (c *Center) Run(ctx context.Context) error {
 	}
 	var loops sync.WaitGroup
 	loops.Go(func() { c.queue.run(ctx) })
+	loops.Go(func() { c.gc.run(ctx, c.artifacts, c.legacy) })
 	c.sweepLoop(ctx)
 	loops.Wait()
 	c.queue.stop()
@@ -254,7 +249,7 @@ type healthCache struct {
 	err       error
 }
 
-func (p *healthCache) check(ctx context.Context, store func() (blob.Store, error)) error {
+func (p *healthCache) check(ctx context.Context, store func() (*artifact.Store, error)) error {
 	artifacts, err := store()
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"os"
 	"path/filepath"
 	"runtime"
 	"testing"
@@ -54,9 +53,8 @@ func TestCustomGuestAgent(t *testing.T) {
 		if out.Status != client.StatusBuilt || out.ContentKey == usual.ContentKey || out.SpecFingerprint == usual.SpecFingerprint || out.ArtifactID == usual.ArtifactID {
 			t.Fatalf("outcome %+v, with the default agent %+v", out, usual)
 		}
-		image, err := os.ReadFile(out.Ext4Path)
-		if err != nil || !bytes.Contains(image, []byte("a custom agent")) {
-			t.Errorf("the image lacks the agent: %v", err)
+		if !bytes.Contains(r.fetch(out.ArtifactID), []byte("a custom agent")) {
+			t.Error("the image lacks the agent")
 		}
 		if left, err := filepath.Glob(filepath.Join(r.deps.Config.TemplateCenter.WorkDir, "envd-*")); err != nil || len(left) > 0 || r.center.CredentialCount() != 0 {
 			t.Errorf("left: %v %v", left, err)

@@ -17,20 +17,12 @@ import (
 
 // presigner is a store that supports presigned download URLs.
 type presigner interface {
-	Stat(ctx context.Context, key string) (blob.Info, error)
 	Presign(ctx context.Context, key string, ttl time.Duration) (string, error)
 }
 
 // redirectToStore redirects to a newly presigned URL, which must not be cached. The signature is valid only
 // for GET, so a HEAD cannot be redirected.
 func (c *Center) redirectToStore(w http.ResponseWriter, r *http.Request, s presigner, a template.Artifact) error {
-	info, err := s.Stat(r.Context(), objectKey(a.ID))
-	if err != nil {
-		return err
-	}
-	if err := checkSize(a, info); err != nil {
-		return err
-	}
 	link, err := s.Presign(r.Context(), objectKey(a.ID), c.cfg.ArtifactStore.S3.PresignFor)
 	if err != nil {
 		return err

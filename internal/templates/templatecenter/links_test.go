@@ -9,7 +9,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -212,7 +211,7 @@ func TestDownloadDistinguishesLossFromOutage(t *testing.T) {
 		if err := os.Rename(dir+".away", dir); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Remove(filepath.Join(dir, out.ObjectKey)); err != nil {
+		if err := os.Remove(out.Ext4Path); err != nil {
 			t.Fatal(err)
 		}
 		check(t, r, out.ArtifactID, "gone", http.StatusNotFound, fault.ArtifactNotFound)

@@ -1,6 +1,7 @@
 package templatecenter_test
 
 import (
+	"bytes"
 	"os"
 	"testing"
 
@@ -33,19 +34,14 @@ func TestAnArtifactHasAReceipt(t *testing.T) {
 		t.Errorf("receipt %+v", got)
 	}
 	// The receipt matches the stored data.
-	f, err := os.Open(out.Ext4Path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	sums, err := rootfs.SumImage(t.Context(), f, out.Ext4SizeBytes)
+	sums, err := rootfs.SumImage(t.Context(), bytes.NewReader(r.fetch(out.ArtifactID)), out.Ext4SizeBytes)
 	if err != nil || sums.SHA256 != got.SHA256 || len(sums.Chunks) != len(got.Chunks) {
 		t.Errorf("sums of the data: %+v, %v", sums, err)
 	}
 }
 
 func TestReceiptErrors(t *testing.T) {
-	r := newRig(t, open(t, sqlite(t)), nil)
+	r := newRig(t, open(t, sqlite(t)), wholeImages)
 	out := r.mustBuild(r.image("app", "1"))
 	path := out.Ext4Path[:len(out.Ext4Path)-len(".ext4")] + ".receipt.json"
 	if err := os.Remove(path); err != nil {

@@ -68,7 +68,11 @@ func (c *Center) snapshotImage(ctx context.Context, id sandbox.SnapshotID, dir s
 		return err
 	}
 	defer root.Close()
-	layer, err := l.add(&checkedReader{in: root, check: func() error { return c.checkScratchSpace(ctx, client.SnapshotRefPrefix+string(id), checkEvery) }}, types.OCIUncompressedLayer)
+	var layer v1.Descriptor
+	err = c.inOrderOf(ctx, a, root, func(r io.Reader) (err error) {
+		layer, err = l.add(&checkedReader{in: r, check: func() error { return c.checkScratchSpace(ctx, client.SnapshotRefPrefix+string(id), checkEvery) }}, types.OCIUncompressedLayer)
+		return err
+	})
 	if err != nil {
 		return err
 	}

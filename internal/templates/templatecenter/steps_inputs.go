@@ -96,8 +96,10 @@ func (in *stepInputs) template(ctx context.Context, ref string) (*imagebuild.Bas
 	in.rep.logf("%s is template %s", ref, d.ID)
 	layer := func(ctx context.Context, read func(io.Reader) (string, error)) error {
 		return pipe(func(w io.Writer) error { return in.c.artifactLayer(ctx, a, w) }, func(r io.Reader) error {
-			_, err := read(r)
-			return err
+			return in.c.inOrderOf(ctx, a, r, func(r io.Reader) error {
+				_, err := read(r)
+				return err
+			})
 		})
 	}
 	return &imagebuild.Base{Key: a.SHA256, Artifact: string(a.ID), Config: config, Layers: []imagebuild.BaseLayer{{Key: a.SHA256, Pull: layer}}}, nil

@@ -29,7 +29,7 @@ func (r *rig) recordedStore(id string) (name string) {
 // After a failed move, the record must still name the directory. Otherwise S3 would appear to have lost the
 // data once the directory is unmounted.
 func TestFailedMoveKeepsStoreRecord(t *testing.T) {
-	r := newRig(t, open(t, sqlite(t)), nil)
+	r := newRig(t, open(t, sqlite(t)), wholeImages)
 	built := r.mustBuild(r.image("app", "1"))
 	before := r.recordedStore(built.ArtifactID)
 	data, err := os.ReadFile(built.Ext4Path)

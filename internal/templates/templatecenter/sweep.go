@@ -151,7 +151,7 @@ func (c *Center) finishDeletes(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-var objectKeyPattern = lazyregexp.New(`^(rfs-[0-9a-f]{24})\.(ext4|receipt\.json)$`)
+var objectKeyPattern = lazyregexp.New(`^(rfs-[0-9a-f]{24})\.(ext4|ext4\.manifest|receipt\.json)$`)
 
 // removeOrphans removes data and receipts that have no row, because their builder crashed between storing
 // and reporting.
@@ -183,11 +183,12 @@ func (c *Center) removeOrphan(ctx context.Context, key string) error {
 		if _, found, err := c.findArtifact(ctx, id); err != nil || found {
 			return err
 		}
-		if i, err := c.artifacts.Stat(ctx, key); err != nil || time.Since(i.Modified) <= orphanAfter {
+		if i, err := c.artifacts.Store.Stat(ctx, key); err != nil || time.Since(i.Modified) <= orphanAfter {
 			return ignore.Error(err, fault.ArtifactNotFound)
 		}
 		c.log.WarnContext(ctx, "removing orphaned artifact data", slog.String("key", key))
-		if err := c.artifacts.Remove(ctx, key); err != nil {
+		defer c.gc.removed.Fire()
+		if err := c.artifacts.Store.Remove(ctx, key); err != nil {
 			return err
 		}
 		return c.db.Update(ctx, func(tx *store.Tx) error { return templatedb.DeleteStore(ctx, tx, id) })
@@ -203,7 +204,7 @@ type multipartStore interface {
 
 // abortUploads aborts the incomplete uploads of crashed builders.
 func (c *Center) abortUploads(ctx context.Context) error {
-	s, ok := c.artifacts.(multipartStore)
+	s, ok := c.artifacts.Store.(multipartStore)
 	if !ok {
 		return nil
 	}
@@ -218,7 +219,7 @@ func (c *Center) abortUploads(ctx context.Context) error {
 // abortUploadsOf aborts the incomplete uploads of key. For an artifact's key, the caller holds the
 // artifact's lock.
 func (c *Center) abortUploadsOf(ctx context.Context, key string) error {
-	s, ok := c.artifacts.(multipartStore)
+	s, ok := c.artifacts.Store.(multipartStore)
 	if !ok {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package templatecenter
 
 import (
+	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/platform/ctxio"
 	"github.com/paddock-dev/paddock/internal/platform/fail"
@@ -41,7 +43,7 @@ type copier interface {
 
 // findLegacy returns the directory that was the store before the backend changed, or nil. Artifacts are
 // served from it until they are migrated.
-func findLegacy(a config.ArtifactStore) *blob.Dir {
+func findLegacy(a config.ArtifactStore) *artifact.Store {
 	if a.Backend == "dir" {
 		return nil
 	}
@@ -108,23 +110,32 @@ func (c *Center) stat(ctx context.Context, id string, verify bool) (s roleapi.TC
 		return s, err
 	}
 	s = c.artifactResponse(a.ID, roleapi.DataPresent)
-	info, legacy, err := c.statData(ctx, objectKey(a.ID))
-	if err != nil {
-		return s, c.confirmMissing(ctx, a, err)
+	data, info, err := c.artifacts.Open(ctx, objectKey(a.ID))
+	if s.Legacy = errors.Is(err, fault.ArtifactNotFound) && c.legacy != nil; s.Legacy {
+		data, info, err = c.legacy.Open(ctx, objectKey(a.ID))
 	}
-	s.SizeBytes, s.Legacy = info.Size, legacy
-	if verify {
-		data, _, err := c.openData(ctx, objectKey(a.ID))
-		if err != nil {
-			return s, err
-		}
+	if err == nil {
 		defer data.Close()
-		if s.SHA256, _, err = sumOf(ctx, data); err != nil {
-			return s, err
+		s.SizeBytes = info.Size
+		if verify {
+			s.SHA256, _, err = sumOf(ctx, buffered(data))
+		} else if f, ok := data.(*chunks.File); ok && (s.Legacy || s.Backend == "dir") {
+			err = f.Check() // masters ask regularly, and on S3 each chunk would be a request
 		}
 	}
-	return s, nil
+	return s, c.confirmMissing(ctx, a, corruptAsMissing(err))
 }
+
+// corruptAsMissing reports an image that lacks a chunk as missing, so that the master replaces it.
+func corruptAsMissing(err error) error {
+	if errors.Is(err, fault.ArtifactCorrupt) {
+		return fault.New(fault.ArtifactNotFound, "%v", err)
+	}
+	return err
+}
+
+// buffered reads an image in parts that span several chunks.
+func buffered(image io.Reader) io.Reader { return bufio.NewReaderSize(image, chunks.ReadSize) }
 
 // sumOf returns the hex SHA-256 and the size of data.
 func sumOf(ctx context.Context, data io.Reader) (sum string, size int64, err error) {
@@ -171,7 +182,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s roleapi
 	s = c.artifactResponse(a.ID, roleapi.DataReused)
 	info, legacy, err := c.statData(ctx, objectKey(a.ID))
 	if err != nil {
-		return s, c.confirmMissing(ctx, a, err)
+		return s, c.confirmMissing(ctx, a, corruptAsMissing(err))
 	}
 	s.SizeBytes = info.Size
 	switch {
@@ -186,6 +197,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s roleapi
 	}
 	if a.Backend == c.artifacts.Backend() {
 		// The row refers to the new store, so the legacy copy is no longer needed.
+		defer c.gc.removed.Fire()
 		return s, errors.Join(c.removeLegacy(ctx, objectKey(a.ID)), c.removeLegacy(ctx, receiptKey(a.ID)))
 	}
 	return s, nil
@@ -193,7 +205,7 @@ func (c *Center) moveLocked(ctx context.Context, a template.Artifact) (s roleapi
 
 // copyLegacy verifies an artifact in the legacy directory, and copies it and its receipt to the store.
 func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
-	store, ok := c.artifacts.(copier)
+	store, ok := c.artifacts.Store.(copier)
 	if !ok {
 		return fault.New(fault.Internal, "store %s does not accept copies", c.artifacts.Backend())
 	}
@@ -201,8 +213,9 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 	if err != nil {
 		return err
 	}
-	sum, _, err := sumOf(ctx, data)
-	if err = errors.Join(err, data.Close()); err != nil {
+	defer data.Close()
+	sum, _, err := sumOf(ctx, buffered(data))
+	if err != nil && !errors.Is(err, fault.ArtifactCorrupt) {
 		return fault.Wrap(fault.StoreUnavailable, err, "artifact %s", a.ID)
 	}
 	if sum != a.SHA256 {
@@ -218,7 +231,7 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 	if err := fail.Point("templatecenter.before_move"); err != nil {
 		return err
 	}
-	if err := store.Copy(ctx, objectKey(a.ID), c.legacy.Location(objectKey(a.ID))); err != nil {
+	if err := c.copyImage(ctx, a, data, store); err != nil {
 		return err
 	}
 	// Record the new store only after it has the data.
@@ -228,6 +241,25 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 	c.metrics.bytes.WithLabelValues("stored").Add(float64(a.SizeBytes))
 	c.log.InfoContext(ctx, "migrated artifact data", slog.String("artifact_id", string(a.ID)), slog.String("store", c.artifacts.Backend()))
 	return fail.Point("templatecenter.after_move")
+}
+
+// copyImage stores an image of the legacy directory. If either side has chunks, it needs a scratch file.
+func (c *Center) copyImage(ctx context.Context, a template.Artifact, data io.ReadSeeker, store copier) error {
+	if f, ok := data.(*os.File); ok && !c.artifacts.Chunked {
+		return store.Copy(ctx, objectKey(a.ID), f.Name())
+	}
+	if err := c.checkScratchSpace(ctx, string(a.ID), a.SizeBytes); err != nil {
+		return err
+	}
+	file := rootfs.Target(c.cfg.TemplateCenter.WorkDir, "move-"+string(a.ID))
+	defer func() { _ = os.Remove(file) }() // already gone if Put succeeded
+	if _, err := data.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	if _, _, err := save(ctx, file, buffered(data), a.SizeBytes); err != nil {
+		return err
+	}
+	return c.artifacts.PutFile(ctx, objectKey(a.ID), file)
 }
 
 // serveUpload receives an artifact's data from a master that has it on its local disk.
@@ -328,7 +360,7 @@ func (c *Center) hasIntactData(ctx context.Context, a template.Artifact) bool {
 	if info.Size != a.SizeBytes {
 		return false
 	}
-	sum, _, err := sumOf(ctx, data)
+	sum, _, err := sumOf(ctx, buffered(data))
 	return err == nil && sum == a.SHA256
 }
 

@@ -98,7 +98,7 @@ func TestMoveFromDirToS3(t *testing.T) {
 				t.Errorf("move %d: %+v %v", n, s, err)
 			}
 		}
-		if left := names(t, dir); !slices.Contains(left, built.ArtifactID+".ext4") {
+		if left := names(t, dir); !slices.Contains(left, filepath.Base(built.Ext4Path)) {
 			t.Errorf("the copy was removed before the row was changed: %v", left)
 		}
 		r.update(func(ctx context.Context, tx *store.Tx) error {
@@ -137,7 +137,7 @@ func names(t *testing.T, dir string) (list []string) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if e.Name() == ".store-id" { // always present
+		if e.Name() == ".store-id" || e.Name() == "chunks" || strings.HasPrefix(e.Name(), ".put-") { // as in listFiles
 			continue
 		}
 		list = append(list, e.Name())
@@ -147,7 +147,7 @@ func names(t *testing.T, dir string) (list []string) {
 
 // A move rejects corrupt data, and distinguishes missing data from inaccessible data.
 func TestMoveVerifiesData(t *testing.T) {
-	r := newRig(t, open(t, sqlite(t)), nil)
+	r := newRig(t, open(t, sqlite(t)), wholeImages)
 	built := r.mustBuild(r.image("looks:1", "app"))
 	file := filepath.Join(r.deps.Config.ArtifactStore.Dir, built.ArtifactID+".ext4")
 	data, err := os.ReadFile(file)
@@ -301,7 +301,7 @@ func TestUploadValidatesForm(t *testing.T) {
 		}
 		return w.FormDataContentType(), &b
 	}
-	if err := os.Remove(filepath.Join(r.deps.Config.ArtifactStore.Dir, built.ArtifactID+".ext4")); err != nil {
+	if err := os.Remove(built.Ext4Path); err != nil {
 		t.Fatal(err)
 	}
 	for what, c := range map[string]struct {
@@ -334,7 +334,7 @@ func TestUploadValidatesForm(t *testing.T) {
 }
 
 func TestInterruptedUploadLeavesNothing(t *testing.T) {
-	r := newRig(t, open(t, sqlite(t)), nil)
+	r := newRig(t, open(t, sqlite(t)), wholeImages)
 	built := r.mustBuild(r.image("broken:1", "app"))
 	file := filepath.Join(r.deps.Config.ArtifactStore.Dir, built.ArtifactID+".ext4")
 	data, err := os.ReadFile(file)

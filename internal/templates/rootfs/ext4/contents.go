@@ -66,6 +66,12 @@ func (c *Contents) ReadAt(p []byte, off int64) (int, error) {
 	return done, nil
 }
 
+// FirstBlock returns the block at which a file's contents start, or 0 if they start with a hole.
+func (im *Image) FirstBlock(s Stat) (int64, error) {
+	m, err := im.find(s, 0)
+	return m.phys, err
+}
+
 // mapping is n contiguous blocks of a file, or a hole if phys is 0.
 type mapping struct{ lblk, n, phys int64 }
 

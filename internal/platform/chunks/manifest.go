@@ -1,0 +1,111 @@
+package chunks
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"hash/crc32"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+)
+
+// A manifest is the magic, an entry for each chunk, and the CRC-32C of both. An entry is the chunk's
+// SHA-256, size and CRC-32C. Numbers are big-endian.
+const (
+	magic       = "paddock chunks 1"
+	entryBytes  = sha256.Size + 4 + 4
+	maxManifest = 256 << 20
+)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) } // the table is cached
+
+// sum is the SHA-256 of a chunk's plain data.
+type sum [sha256.Size]byte
+
+func (s sum) key() string {
+	text := hex.EncodeToString(s[:])
+	return chunksDir + "/" + text[:1] + "/" + text
+}
+
+// chunk is a range of a file.
+type chunk struct {
+	sum    sum // zero for a hole
+	offset int64
+	size   int64
+	crc    uint32
+
+	verified bool // the running Put has read the stored chunk
+}
+
+func (c chunk) hole() bool { return c.sum == sum{} }
+func (c chunk) end() int64 { return c.offset + c.size }
+
+// manifest lists the chunks of a file, without gaps.
+type manifest []chunk
+
+func (m manifest) size() int64 {
+	if len(m) == 0 {
+		return 0
+	}
+	return m[len(m)-1].end()
+}
+
+// distinct returns each chunk once, without holes.
+func (m manifest) distinct() (list []chunk) {
+	seen := map[sum]bool{}
+	for _, c := range m {
+		if !c.hole() && !seen[c.sum] {
+			list, seen[c.sum] = append(list, c), true
+		}
+	}
+	return list
+}
+
+func (m manifest) encode() []byte {
+	b := []byte(magic)
+	for _, c := range m {
+		b = append(b, c.sum[:]...)
+		b = binary.BigEndian.AppendUint32(b, uint32(c.size))
+		b = binary.BigEndian.AppendUint32(b, c.crc)
+	}
+	return binary.BigEndian.AppendUint32(b, checksum(b))
+}
+
+func decodeManifest(b []byte) (m manifest, ok bool) {
+	end := len(b) - crc32.Size
+	if end < len(magic) || (end-len(magic))%entryBytes != 0 || !bytes.HasPrefix(b, []byte(magic)) || checksum(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
+		return nil, false
+	}
+	m = make(manifest, 0, end/entryBytes)
+	for entry := range slices.Chunk(b[len(magic):end], entryBytes) {
+		numbers := entry[sha256.Size:]
+		c := chunk{sum: sum(entry), offset: m.size(), size: int64(binary.BigEndian.Uint32(numbers)), crc: binary.BigEndian.Uint32(numbers[4:])}
+		if c.size == 0 || c.size > maxChunk {
+			return nil, false
+		}
+		m = append(m, c)
+	}
+	return m, true
+}
+
+// readManifest reads a manifest or a draft.
+func (s *Store) readManifest(ctx context.Context, key string) (manifest, error) {
+	data, size, err := s.blobs.Get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer data.Close()
+	if size <= maxManifest {
+		b := make([]byte, size)
+		if err := s.readFull(ctx, key, data, b); err != nil {
+			return nil, err
+		}
+		if m, ok := decodeManifest(b); ok {
+			return m, nil
+		}
+	}
+	return nil, fault.New(s.faults.Corrupt, "manifest %s is damaged", s.blobs.Location(key))
+}
