@@ -89,6 +89,7 @@ type Master struct {
 	builds      *builds.Service
 	overview    overview.Service
 	gc          *templates.Collector
+	superseded  *templates.SupersededPruner
 	repairer    *templates.Repairer
 	reconciler  *reconcile.Reconciler
 	pruner      *retention.Pruner
@@ -183,6 +184,7 @@ func New(d Deps) (m *Master, err error) {
 		DB: m.db, Log: d.Log, Failpoint: failpoint, Sweeper: m.sweeper, Cleaner: m.cleaner,
 		ArtifactGCAfter: c.Master.ArtifactGCAfter,
 	})
+	m.superseded = &templates.SupersededPruner{DB: m.db, Log: d.Log, Retention: c.Master.SupersededRetention}
 	m.repairer = templates.NewRepairer(templates.RepairerConfig{
 		DB: m.db, Log: d.Log, Fleet: m.fleet, Verifier: m.verifier, Distributor: m.distributor, Redo: m.templates.Redo,
 		HealRebuild: c.Master.HealRebuild,
@@ -232,6 +234,7 @@ func (m *Master) sweepSteps() []sweep.Step {
 		m.lifecycle.SweepSteps(),
 		m.volumes.SweepSteps(),
 		m.drainer.SweepSteps(),
+		m.superseded.SweepSteps(),
 		m.gc.SweepSteps(),
 		m.cleaner.SweepSteps(),
 		m.reconciler.SweepSteps(),

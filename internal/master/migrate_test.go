@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,9 @@ import (
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/templatedb"
+	"github.com/paddock-dev/paddock/internal/templates/artifact"
 	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
@@ -173,6 +177,44 @@ func moveUploads(t *testing.T, elsewhere bool) {
 	if j := r.redo(client.RedoRequest{TemplateID: "app"}); j.Status != "READY" {
 		t.Errorf("job: %+v", j)
 	}
+}
+
+// A master's copy in chunks is uploaded too. It is then removed, unless its directory is the center's store.
+func TestAMoveUploadsLocalChunks(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	r := newRig(t, sqlite(t), withDir(dir))
+	r.start()
+	r.host(0, plenty)
+	id := r.template(alias("app")).ArtifactID
+	var data []byte
+	r.center.set(func(c *fakeCenter) {
+		data = c.bytes[id]
+		delete(c.bytes, id)
+	})
+	local, err := artifact.Open(config.ArtifactStore{Dir: dir})
+	must(t, err)
+	file := filepath.Join(t.TempDir(), "image")
+	must(t, os.WriteFile(file, data, 0o600))
+	must(t, local.PutFile(t.Context(), id+artifact.ImageSuffix, file))
+	own, err := local.Identity(t.Context())
+	must(t, err)
+	for _, centers := range []string{own, "s3:elsewhere"} {
+		r.update(func(ctx context.Context, tx *store.Tx) error {
+			return templatedb.PutStore(ctx, tx, template.ArtifactID(id), centers)
+		})
+		if j := r.migrate(client.MigrateRequest{TemplateID: "app"}); j.Status != "READY" || j.ErrorMessage != "" {
+			t.Errorf("job: %+v", j)
+		}
+		if left, _ := filepath.Glob(filepath.Join(dir, "chunks", "?", "*")); (len(left) > 0) != (centers == own) {
+			t.Errorf("with the center's store %s, these chunks are left: %v", centers, left)
+		}
+	}
+	r.center.set(func(c *fakeCenter) {
+		if !bytes.Equal(c.bytes[id], data) {
+			t.Error("the center has other data")
+		}
+	})
 }
 
 // Bytes that are nowhere are told as such, with what to do; nothing else

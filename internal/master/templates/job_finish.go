@@ -85,7 +85,7 @@ func addDefinition(ctx context.Context, tx *store.Tx, j *template.Job) (template
 	switch {
 	case errors.Is(err, fault.AliasTaken):
 		j.Error = httpapi.Clip(err.Error()) // only a warning: the template works without the alias
-		return d, nil
+		return d, templatedb.MarkSuperseded(ctx, tx, d.Tenant, d.ID)
 	case err != nil || from == "":
 		return named, err
 	}

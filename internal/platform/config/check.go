@@ -102,6 +102,7 @@ func (c *Config) checkMaster(k *checker) {
 	k.positive("master.sweep_interval", m.SweepInterval)
 	k.positive("master.built_stale_after", m.BuiltStaleAfter)
 	k.positive("master.artifact_gc_after", m.ArtifactGCAfter)
+	k.require(m.SupersededRetention >= 0, "master.superseded_retention", formatDuration(m.SupersededRetention), "must not be negative")
 	k.positive("master.audit_retention", m.AuditRetention)
 	k.optionalPath("master.scheduler_config", m.SchedulerConfig)
 	k.between("master.pause_attempts", m.PauseAttempts, 0, 10_000)

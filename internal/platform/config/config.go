@@ -119,6 +119,8 @@ type Master struct {
 	ArtifactGCAfter    time.Duration `yaml:"artifact_gc_after" env:"PADDOCK_ARTIFACT_GC_AFTER" doc:"time after which an unreferenced artifact is garbage collected from the hosts and the store"`
 	SchedulerConfig    string        `yaml:"scheduler_config" env:"PADDOCK_SCHEDULER_CONFIG" doc:"path of the scheduler's rules file (see guides/scheduling.md), which is reloaded when it changes; empty: the default rules"`
 	AuditRetention     time.Duration `yaml:"audit_kept" env:"PADDOCK_AUDIT_KEPT" preferred:"audit_retention,PADDOCK_AUDIT_RETENTION" doc:"retention period of audit log entries"`
+
+	SupersededRetention time.Duration `yaml:"superseded_retention" env:"PADDOCK_SUPERSEDED_RETENTION" doc:"time after which a template that lost its last alias or tag to another template is deleted, unless it is shared or in use; 0: never"`
 }
 
 // TemplateCenter configures the build service.

@@ -50,6 +50,7 @@ func DropColumnsAfter(ctx context.Context, s *store.Store, tx *store.Tx, step in
 		{21, `ALTER TABLE sandbox DROP COLUMN create_took_us`},
 		{23, `DROP INDEX definition_eager`},
 		{23, `ALTER TABLE definition DROP COLUMN on_demand`},
+		{24, `ALTER TABLE definition DROP COLUMN superseded_us`},
 	} {
 		if s.Dialect() == "sqlite" && undo.step > step {
 			if _, err := tx.Exec(ctx, undo.statement); err != nil {

@@ -148,6 +148,9 @@ func ClaimAlias(ctx context.Context, tx *store.Tx, d template.Definition, alias 
 		if _, err := ClearAlias(ctx, tx, other); err != nil {
 			return d, "", err
 		}
+		if err := MarkSuperseded(ctx, tx, other.Tenant, other.ID); err != nil {
+			return d, "", err
+		}
 		from = other.ID
 	}
 	if d.Alias != "" && d.Alias != alias {
@@ -179,7 +182,7 @@ func deleteClaim(ctx context.Context, tx *store.Tx, tenant, alias string) error 
 
 func writeAlias(ctx context.Context, tx *store.Tx, d template.Definition, alias string, value any) (template.Definition, error) {
 	n, err := tx.ExecUnique(ctx, fault.VersionConflict, // claimed concurrently; the caller retries
-		`UPDATE definition SET alias = ?, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`, value, tx.Now.UnixMicro(), string(d.ID), d.Version)
+		`UPDATE definition SET alias = ?, superseded_us = 0, version = version + 1, changed_us = ? WHERE id = ? AND version = ?`, value, tx.Now.UnixMicro(), string(d.ID), d.Version)
 	if err == nil && n == 0 {
 		err = fmt.Errorf("template %s: alias: %w", d.ID, fault.VersionConflict)
 	}

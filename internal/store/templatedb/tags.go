@@ -40,6 +40,9 @@ func AddTag(ctx context.Context, tx *store.Tx, t Tag) error {
 	if _, err := tx.Exec(ctx, `DELETE FROM template_tag WHERE `+sameTag+` AND template_id = ?`, t.key(string(t.TemplateID))...); err != nil {
 		return err
 	}
+	if _, err := tx.Exec(ctx, `UPDATE definition SET superseded_us = 0 WHERE id = ?`, string(t.TemplateID)); err != nil {
+		return err
+	}
 	return tx.Insert(ctx, fault.VersionConflict, `INSERT INTO template_tag (tenant, name, tag, template_id, created_us) VALUES (?, ?, ?, ?, ?)`,
 		t.key(string(t.TemplateID), tx.Now.UnixMicro())...)
 }
@@ -49,7 +52,22 @@ func ActivateTags(ctx context.Context, tx *store.Tx, id template.ID) error {
 	tags, err := TagsOf(ctx, tx, id)
 	for _, t := range tags {
 		if err == nil {
-			_, err = tx.Exec(ctx, `DELETE FROM template_tag WHERE `+sameTag+` AND template_id <> ? AND created_us <= ?`, t.key(string(id), t.CreatedAt.UnixMicro())...)
+			err = activateTag(ctx, tx, t)
+		}
+	}
+	return err
+}
+
+func activateTag(ctx context.Context, tx *store.Tx, t Tag) error {
+	const earlier = ` FROM template_tag WHERE ` + sameTag + ` AND template_id <> ? AND created_us <= ?`
+	args := t.key(string(t.TemplateID), t.CreatedAt.UnixMicro())
+	losers, err := store.Collect(ctx, tx, store.ScanValue[template.ID], `SELECT template_id`+earlier, args...)
+	if err == nil {
+		_, err = tx.Exec(ctx, `DELETE`+earlier, args...)
+	}
+	for _, id := range losers {
+		if err == nil {
+			err = MarkSuperseded(ctx, tx, t.Tenant, id)
 		}
 	}
 	return err
