@@ -112,6 +112,7 @@ var (
 	SandboxGone          = code("sandbox_gone", ClassNotFound, 130410, "the sandbox has terminated", "create a new sandbox; `paddock sandbox info` shows why this one terminated")
 	DiskFailed           = code("disk_failed", ClassUnavailable, 0, "a disk on the host is read-only or reports I/O errors", "repair the file system that the message names")
 	PauseFailed          = code("pause_failed", ClassUnavailable, 0, "the host could not save the sandbox's state; the sandbox is still running", "fix the cause and pause it again, or delete it")
+	MemoryImageDamaged   = code("memory_image_damaged", ClassInternal, 0, "a saved memory image is unreadable or does not match its checksums", "check the host's disk, then take the snapshot or clone again; committing a damaged snapshot to a template recovers its files")
 	ResumeFailed         = code("resume_failed", ClassUnavailable, 0, "the host could not restore the sandbox; it is still paused", "fix the cause and resume it again; if its memory cannot be restored, `paddock sandbox resume --files-only` keeps its files and restarts its start command")
 	RollbackFailed       = code("rollback_failed", ClassUnavailable, 0, "the host could not roll the sandbox back to the snapshot", "check its state with `paddock sandbox info`: it may be unchanged, paused at the snapshot, or terminated")
 	SnapshotNotFound     = code("snapshot_not_found", ClassNotFound, 0, "no snapshot has that id", "check the id with `paddock snapshot list`")

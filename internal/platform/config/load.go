@@ -102,6 +102,7 @@ func Default() Config {
 			Runc:              "runc",
 			RunscPlatform:     "systrap",
 			PinSmallSandboxes: true,
+			ShareMemory:       true,
 			Subnet:            "10.231.0.0/16",
 			NetworkPool:       8,
 			ResolvConf:        "/etc/resolv.conf",

@@ -67,7 +67,7 @@ func (c *Cubelet) startCreate(ctx context.Context, s *Instance) {
 	c.goOperation(ctx, s, c.cfg.Cubelet.StartTimeout+s.spec.Probe.Limit(), func(opCtx context.Context) {
 		start := time.Now()
 		s.opMu.Lock()
-		err := c.timed(s, "total", func() error { return c.runCreate(opCtx, s) })
+		err := c.timed(s, "total", func() error { return s.orDamage(c.runCreate(opCtx, s)) })
 		s.opMu.Unlock()
 		c.releaseSource(s)
 		c.recordStart(s, err)

@@ -131,11 +131,11 @@ func (c *Cubelet) stat(ctx context.Context, s *Instance) *hostpb.SandboxStats {
 	if !reserved {
 		return m
 	}
-	u := s.group.Usage()
-	m.CpuUs, m.MemBytes, m.Processes, m.OomKills = u.CPUMicros, u.MemBytes, u.Processes, u.OOMKills
+	u, size := s.group.Usage(), s.footprint(supervisorTimeout)
+	m.CpuUs, m.MemBytes, m.Processes, m.OomKills = u.CPUMicros, size.memory, u.Processes, u.OOMKills
 	m.MemBytes = min(m.MemBytes, m.MemLimitBytes) // cached files can fill the headroom of the cgroup
 	m.OomKills += max(0, s.limitEvents(ctx, supervisorTimeout).OOMKills)
-	m.DiskBytes = s.writtenBytes()
+	m.DiskBytes = size.files
 	m.RxBytes, m.TxBytes = c.nets.Traffic(e.Network)
 	return m
 }

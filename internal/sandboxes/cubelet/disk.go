@@ -69,13 +69,13 @@ func (c *Cubelet) measureDisk() {
 }
 
 func (c *Cubelet) measureSandbox(s *Instance) (files int64) {
-	files, memory := c.savedSize(s)
+	size := c.footprintOf(s)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.state == running {
-		s.disk = diskUse{files: files, saved: files + memory}
+		s.disk = diskUse{files: size.written, saved: size.files + size.image()}
 	}
-	return files
+	return size.files
 }
 
 func (c *Cubelet) measureVolumes() {

@@ -72,6 +72,8 @@ func exitCause(s *Instance, memBytes int64) (cause, reason string) {
 		return "oom", fmt.Sprintf("oom: the sandbox exceeded its memory limit of %d MiB", memBytes>>20)
 	case s.group.PIDLimitHits() > 0:
 		return "pids", fmt.Sprintf("pids: the sandbox exceeded its limit of %d host processes", maxPIDs)
+	case s.endedOnDamage():
+		return "memory_image_damaged", damagedReason
 	}
 	return "exited", "exited: the sandbox's init process ended"
 }

@@ -101,6 +101,13 @@ func (u unwritable) Checkpoint(ctx context.Context, id, _ string, stay bool) err
 	return u.Driver.Checkpoint(ctx, id, "/dev/null/image", stay)
 }
 
+// WrittenBytes returns the disk space that a sandbox has of its own.
+func (c *Cubelet) WrittenBytes(id string) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sandboxes[id].writtenBytes()
+}
+
 // Group returns the cgroup of a sandbox.
 func (c *Cubelet) Group(id string) *cgroup.Group {
 	c.mu.Lock()

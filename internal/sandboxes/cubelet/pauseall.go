@@ -42,7 +42,8 @@ func (c *Cubelet) pauseAll() {
 	budget := &diskbudget.Pauses{Dir: c.dir, Needs: map[string]int64{}}
 	memory := map[string]int64{}
 	for _, s := range all {
-		budget.Needs[s.id], memory[s.id] = c.savedSize(s)
+		size := c.footprintOf(s)
+		budget.Needs[s.id], memory[s.id] = size.files, size.image()
 	}
 	for _, s := range all {
 		group.Go(func() error {
@@ -60,19 +61,18 @@ func (c *Cubelet) pauseAll() {
 	_ = group.Wait() // failures are logged above
 }
 
-// savedSize estimates the disk space of a running sandbox's files and memory image, as a save does.
-func (c *Cubelet) savedSize(s *Instance) (files, memory int64) {
+// footprintOf returns zero unless s runs. It does not wait for the sandbox.
+func (c *Cubelet) footprintOf(s *Instance) footprint {
 	// It does not take s.opMu, because a slow transition would delay every other pause.
 	c.mu.Lock()
 	if s.state != running {
 		c.mu.Unlock()
-		return 0, 0
+		return footprint{}
 	}
 	view := &Instance{immutable: s.immutable, guarded: s.guarded}
 	view.box, view.group = s.box, s.group
 	c.mu.Unlock()
-	files = view.writtenBytes()
-	return files, files + view.group.Usage().MemBytes
+	return view.footprint(0)
 }
 
 // pauseForStop waits for a transition in progress, then pauses the sandbox if it runs. It keeps the

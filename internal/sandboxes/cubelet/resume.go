@@ -47,7 +47,7 @@ func (c *Cubelet) Resume(ctx context.Context, id string, generation int64, files
 // resume starts n from the saved state of s. If that fails, the sandbox stays paused.
 func (c *Cubelet) resume(ctx context.Context, s, n *Instance, code *fault.Code) error {
 	n.opMu.Lock()
-	err := c.restore(ctx, n)
+	err := n.orDamage(c.restore(ctx, n))
 	n.opMu.Unlock()
 	c.mu.Lock()
 	if err == nil && !n.removing {

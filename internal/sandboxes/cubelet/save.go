@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -23,9 +24,10 @@ func (s *Instance) transferTime() time.Duration {
 
 // stateWriter returns the writer of the saved state of s. The caller holds s.opMu.
 func (s *Instance) stateWriter() statestore.Writer {
+	size := sync.OnceValue(func() footprint { return s.footprint(supervisorTimeout) })
 	return statestore.Writer{
 		Spec: s.spec, Box: s.box.ID, Token: s.status.AccessToken, Driver: s.driver,
-		FileBytes: s.writtenBytes, MemoryBytes: func() int64 { return s.group.Usage().MemBytes }, RaiseMemory: s.raiseMemory,
+		FileBytes: func() int64 { return size().files }, MemoryBytes: func() int64 { return size().memory }, RaiseMemory: s.raiseMemory,
 	}
 }
 

@@ -173,8 +173,9 @@ func (c *Cubelet) launch(ctx context.Context, s *Instance) (runtime.Process, err
 		if !ok {
 			return runtime.Process{}, fault.New(fault.Unsupported, "sandbox %s: its driver cannot restore a memory image", s.id)
 		}
-		dir := s.source.MemoryPath()
-		p, err := d.Restore(ctx, s.box, dir)
+		dir, box := s.source.MemoryPath(), s.box
+		box.Share = c.mayShare(s)
+		p, err := d.Restore(ctx, box, dir)
 		if err != nil {
 			err = fmt.Errorf("restoring the memory image (runtime version %q): %w", d.WrittenBy(dir), err)
 		}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -99,6 +98,11 @@ func (d *Driver) Checkpoint(ctx context.Context, id, dir string, stay bool) erro
 		return errors.Join(err, d.resumeOrKill(ctx, id))
 	}
 	recordPagesSize(dir)
+	if err := writeChecksums(ctx, dir); err != nil {
+		thawing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
+		defer cancel()
+		return errors.Join(err, d.Thaw(thawing, id))
+	}
 	if stay {
 		return nil
 	}
@@ -132,8 +136,15 @@ func (d *Driver) Restore(ctx context.Context, s runtime.Sandbox, dir string) (ru
 	if err != nil {
 		return runtime.Process{}, err
 	}
-	background := "-background=" + strconv.FormatBool(loadsInBackground(dir))
-	return d.run(ctx, runsc, s, "--restore-spec-validation=ignore", "restore", "-detach", background, "-image-path", dir, "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
+	loading, err := d.restoreFlag(ctx, runsc, s, dir)
+	if err != nil {
+		return runtime.Process{}, err
+	}
+	p, err := d.run(ctx, runsc, s, "--restore-spec-validation=ignore", "restore", "-detach", loading, "-image-path", dir, "-bundle", bundle(s), "-pid-file", pidFile(s), s.ID)
+	if err != nil {
+		return p, err
+	}
+	return p, d.recordShared(ctx, s)
 }
 
 // Diff writes what a sandbox changed: see runtime.Differ.

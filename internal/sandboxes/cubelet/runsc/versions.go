@@ -38,6 +38,7 @@ var ownVersion = lazyregexp.New(`^paddock-[\w.+-]{1,90}$`)
 type Build struct {
 	Version     string // empty if the program does not run
 	bundled     string // the older version that it contains
+	shares      bool   // see share.go
 	exactLayers bool   // it loads the sockets and holes of a layer
 	assigns     bool   // see standby.go
 }
@@ -53,7 +54,11 @@ func Describe(binary string) Build {
 	first, rest, _ := strings.Cut(string(out), "\n")
 	_, bundled, _ := strings.Cut(rest, "bundled: ")
 	bundled, _, _ = strings.Cut(bundled, "\n")
-	return Build{strings.TrimPrefix(first, "runsc version "), bundled, strings.Contains(rest, "layers: exact\n"), strings.Contains(rest, "standby: assign\n")}
+	has := func(line string) bool { return strings.Contains(rest, line+"\n") }
+	return Build{
+		Version: strings.TrimPrefix(first, "runsc version "), bundled: bundled,
+		shares: has("restores: shared"), exactLayers: has("layers: exact"), assigns: has("standby: assign"),
+	}
 }
 
 // Needs returns the version that restores a memory image with the recorded one.

@@ -119,6 +119,9 @@ type Sandbox struct {
 	ShmBytes                 int64 // size of /dev/shm; 0: DefaultShmBytes
 	// OneCore tells a Pinnable driver that the caller keeps the sandbox on one core.
 	OneCore bool
+	// Share lets a Sharer restore the sandbox copy-on-write. It then reads its checkpoint for as long
+	// as it runs.
+	Share bool
 
 	// Join returns a command that starts inside the sandbox's cgroup.
 	Join func(ctx context.Context, name string, args ...string) *exec.Cmd

@@ -41,8 +41,9 @@ func DiskUsage(dir string) (n int64, err error) {
 	return n, err
 }
 
-// UnlinkedBytes returns the disk space of the deleted files on dir's disk that a process holds open.
-// The runtime keeps its layers in such files so that none outlives it.
+// UnlinkedBytes returns the disk space of the deleted files on dir's disk that a process can write.
+// The runtime keeps its layers in such files so that none outlives it. A deleted memory image, which
+// is read-only, belongs to none of the sandboxes that share it: it only reduces the free space.
 func UnlinkedBytes(pid int, dir string) (n int64) {
 	fds := fmt.Sprintf("/proc/%d/fd", pid)
 	names, err := os.ReadDir(fds)
@@ -59,6 +60,9 @@ func UnlinkedBytes(pid int, dir string) (n int64) {
 		path := filepath.Join(fds, f.Name())
 		to, err := os.Readlink(path)
 		if err != nil || !strings.HasSuffix(to, " (deleted)") {
+			continue
+		}
+		if link, err := f.Info(); err != nil || link.Mode()&0o200 == 0 { // a link has its descriptor's access mode
 			continue
 		}
 		var st unix.Stat_t

@@ -37,7 +37,7 @@ func TestUnlinkedBytesOnANoexecDataDirectory(t *testing.T) {
 	unlinked, named, otherDisk := filepath.Join(bound, "layer"), filepath.Join(bound, "named"), filepath.Join(t.TempDir(), "layer")
 	for _, path := range []string{unlinked, unlinked, named, otherDisk} { // a file that is open twice counts once
 		check(t, os.WriteFile(path, make([]byte, size), 0o600))
-		f, err := os.Open(path)
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		check(t, err)
 		t.Cleanup(func() { check(t, f.Close()) })
 	}

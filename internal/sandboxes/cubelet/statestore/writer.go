@@ -73,6 +73,9 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 		if err := checkpointer.Checkpoint(ctx, w.Box, dir, true); err != nil {
 			return saved, fault.Wrap(fault.RuntimeFailed, err, "memory of sandbox %s", w.Spec.ID)
 		}
+		if err := writeTenant(dir, w.Spec.Tenant); err != nil {
+			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
+		}
 		saved.Runtime = checkpointer.WrittenBy(dir)
 		if w.Written != nil {
 			if err := w.Written(); err != nil {

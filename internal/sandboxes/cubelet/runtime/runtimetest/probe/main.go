@@ -75,6 +75,10 @@ func run(what, first, second string) error {
 		return syscall.Kill(1, syscall.SIGKILL)
 	case "allocate":
 		return allocate(number(first))
+	case "heap":
+		return heap(first, number(second))
+	case "change-heap":
+		return changeHeap(number(first))
 	case "size":
 		return size()
 	case "everyday":

@@ -1,0 +1,102 @@
+package runsc
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+)
+
+// This file is the client of the patch that shares memory images: see docs/gvisor.md.
+
+var _ runtime.Sharer = (*Driver)(nil)
+
+// sharedImage is the checkpoint that a sandbox shares. It may have been deleted since the restore.
+type sharedImage struct {
+	Dir string `json:"dir"`
+	// What the sandbox shared at its start. It only shrinks.
+	Memory int64 `json:"memory_bytes"`
+	Files  int64 `json:"file_bytes"`
+}
+
+func sharedImageFile(s runtime.Sandbox) string { return filepath.Join(s.Dir, "shared.json") }
+
+func (image sharedImage) write(s runtime.Sandbox) error {
+	b, err := json.Marshal(image)
+	if err == nil {
+		err = os.MkdirAll(s.Dir, 0o700)
+	}
+	if err == nil {
+		err = os.WriteFile(sharedImageFile(s), b, 0o600)
+	}
+	return err
+}
+
+func sharedImageOf(s runtime.Sandbox) (image sharedImage, ok bool) {
+	b, err := os.ReadFile(sharedImageFile(s))
+	ok = err == nil && json.Unmarshal(b, &image) == nil
+	return image, ok
+}
+
+// restoreFlag verifies the checkpoint in dir, and returns the flag that says how s loads its pages.
+func (d *Driver) restoreFlag(ctx context.Context, runsc program, s runtime.Sandbox, dir string) (string, error) {
+	copied := "-background=" + strconv.FormatBool(loadsInBackground(dir))
+	if !hasChecksums(dir) {
+		return copied, nil
+	}
+	share := s.Share && d.build.shares && runsc == d.installed()
+	if err := verify(ctx, dir, share); err != nil || !share {
+		return copied, err
+	}
+	info, err := os.Stat(filepath.Join(dir, pagesFile))
+	if err != nil {
+		return "", err
+	}
+	return "-share=" + filepath.Join(dir, pageSumsFile), sharedImage{dir, min(info.Size(), s.MemBytes), min(info.Size(), s.WritableBytes)}.write(s)
+}
+
+// recordShared replaces the bounds that restoreFlag has recorded by the actual sizes.
+func (d *Driver) recordShared(ctx context.Context, s runtime.Sandbox) error {
+	image, ok := sharedImageOf(s)
+	if !ok {
+		return nil
+	}
+	image.Memory, image.Files = d.Shared(ctx, s)
+	return image.write(s)
+}
+
+// Shared asks the sandbox's kernel: see runtime.Sharer.
+func (d *Driver) Shared(ctx context.Context, s runtime.Sandbox) (memory, files int64) {
+	image, ok := sharedImageOf(s)
+	var now struct{ Memory, Files int64 }
+	if !ok || ctx.Err() != nil || d.call(ctx, s.ID, "Shared", struct{}{}, &now) != nil {
+		return image.Memory, image.Files
+	}
+	return min(max(0, now.Memory), image.Memory), min(max(0, now.Files), image.Files)
+}
+
+// EndedOnDamage looks for the kernel's last words in the log: see runtime.Sharer.
+func (d *Driver) EndedOnDamage(s runtime.Sandbox) bool {
+	image, ok := sharedImageOf(s)
+	if !ok {
+		return false
+	}
+	log, err := os.Open(s.Log)
+	if err != nil {
+		return false
+	}
+	defer log.Close()
+	tail := make([]byte, 4<<10)
+	_, _ = log.Seek(-int64(len(tail)), io.SeekEnd) // a shorter log is read from its start
+	n, _ := log.Read(tail)                         // 0 on an error
+	if !bytes.Contains(tail[:n], []byte("memory_image_damaged: at byte ")) {
+		return false
+	}
+	distrust(image.Dir)
+	return true
+}
