@@ -57,6 +57,7 @@ test-slice: build ## Run a seeded slice of the long tests, as CI does [TEST_SEED
 
 test-long: build ## Run the long model tests, fuzzing, soaks and emulated machines [TEST_SEED=n]
 	@scripts/setup.sh test
+	@scripts/setup.sh everyday
 	@scripts/test-long.sh long
 
 test-package: build package ## Check the files in dist/, and run a sandbox from the tarball
