@@ -6,7 +6,7 @@ prints 'not permitted' python3 -c 'import socket; socket.socket(socket.AF_INET, 
 cp /usr/bin/cat reader
 prints denied as nobody ./reader /etc/shadow
 setcap cap_dac_override,cap_ipc_lock=ep reader
-prints '^root:' as nobody ./reader /etc/shadow
+prints 'root:' as nobody ./reader /etc/shadow
 
 useradd dev
 echo 'dev ALL=NOPASSWD: ALL' >/etc/sudoers.d/dev

@@ -1,7 +1,7 @@
 redis-server --daemonize yes
 eventually prints PONG redis-cli ping
-prints ':6379' ss -ltn
-prints ':6379.*redis' netstat -ltnp
+prints ':6379.*redis' ss -ltnp
+prints ':6379' netstat -ltn
 prints redis lsof -nP -i :6379
 
 pg_ctlcluster 15 main start
