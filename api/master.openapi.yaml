@@ -3588,6 +3588,8 @@ components:
           type: array
           items:
             type: string
+        runsc_only:
+          type: boolean
     CloneRequest:
       type: object
       properties:
@@ -4508,6 +4510,10 @@ components:
           type: string
         heartbeat_at:
           type: string
+        runsc_capabilities:
+          type: array
+          items:
+            type: string
       required:
         - node_id
         - host_ip
@@ -4787,6 +4793,10 @@ components:
         revision:
           type: integer
           format: int64
+        runsc_capabilities:
+          type: array
+          items:
+            type: string
       required:
         - node_id
         - host_ip

@@ -494,6 +494,8 @@ components:
           type: array
           items:
             type: string
+        runsc_only:
+          type: boolean
     CompatActionAnswer:
       type: object
       properties:

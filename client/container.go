@@ -111,6 +111,9 @@ type Capabilities struct {
 	Add        []string `json:"add,omitempty"`
 	Drop       []string `json:"drop,omitempty"`        // ALL drops every capability before Add applies
 	AddAmbient []string `json:"add_ambient,omitempty"` // not supported; the server rejects it
+	// RunscOnly selects the runsc driver and rejects any other, so that the capabilities apply only
+	// inside gVisor. A build that starts from such a template inherits them.
+	RunscOnly bool `json:"runsc_only,omitempty"`
 }
 
 // IntValue is an optional integer.

@@ -36,6 +36,9 @@ type Host struct {
 	Quota          *HostQuotaState   `json:"quota,omitempty"`
 	RegisteredAt   string            `json:"registered_at,omitempty"`
 	HeartbeatAt    string            `json:"heartbeat_at,omitempty"`
+
+	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
+	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
 }
 
 // Resources is an amount of a host's capacity.

@@ -57,6 +57,7 @@ type fakeHost struct {
 
 	templateCache bool
 	volumeDrivers []string
+	capabilities  []string
 	volumes       map[string]int64 // sizes by ID; nil on a host that predates volumes
 	fenced        []string         // sandboxes whose creates it rejects
 
@@ -242,7 +243,7 @@ func (h *fakeHost) once(ctx context.Context, registered *bool) {
 func (h *fakeHost) register(ctx context.Context) error {
 	return h.tell.Register(ctx, roleapi.HostRegisterRequest{
 		Zone: h.zone, NodeID: string(h.id), HostIP: "127.0.0.1", GRPCPort: h.port, InstanceType: "cubebox", Capacity: h.room, Allocatable: h.room, Version: "test", Revision: h.count64(),
-		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache,
+		Drivers: h.drivers, VolumeDrivers: h.volumeDrivers, TemplateCache: h.templateCache, RunscCapabilities: h.capabilities,
 	})
 }
 

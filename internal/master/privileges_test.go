@@ -51,3 +51,41 @@ func TestPrivilegesReachTheHost(t *testing.T) {
 		t.Errorf("the host's word is not in %v", err)
 	}
 }
+
+// A template with runsc_only capabilities goes only to hosts that allow them, and runs under no other driver.
+func TestRunscOnlyCapabilities(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sqlite(t))
+	r.start()
+	other := r.host(0, plenty, "oci", "runsc")
+	security := &client.SecurityContext{Capabilities: &client.Capabilities{Add: []string{"sys_admin"}, RunscOnly: true}}
+	confined := func(q *client.FromImageRequest) { q.Overrides = &client.ContainerOverride{Security: security} }
+	denied := func(err error, want string) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), fault.CapabilityDenied.Name) || !strings.Contains(err.Error(), want) {
+			t.Errorf("want capability_denied with %q: %v", want, err)
+		}
+	}
+	_, err := r.api.CreateTemplateFromImage(t.Context(), image(confined))
+	denied(err, "cubelet.runsc_capabilities_allowed: [CAP_SYS_ADMIN]")
+
+	h := r.hostWith(1, func(h *fakeHost) { h.drivers, h.capabilities = []string{"oci", "runsc"}, []string{"CAP_SYS_ADMIN"} })
+	r.template(alias("confined"), confined)
+	other.set(func(h *fakeHost) {
+		if len(h.artifacts) > 0 {
+			t.Error("a host that does not allow the capability got the template")
+		}
+	})
+	_, err = r.create("confined")
+	must(t, err)
+	h.set(func(h *fakeHost) {
+		if n := len(h.created); n == 0 || h.created[n-1].GetDriver() != "runsc" {
+			t.Errorf("the host was asked for %v", h.created)
+		}
+	})
+
+	_, err = r.api.CreateSandbox(t.Context(), client.SandboxCreateRequest{TemplateID: "confined", Driver: "oci"})
+	denied(err, "only inside gVisor")
+	_, err = r.api.BuildTemplate(t.Context(), client.BuildRequest{Driver: "oci", Build: client.BuildSpec{Dockerfile: "FROM confined\n"}})
+	denied(err, "only inside gVisor")
+}

@@ -31,6 +31,9 @@ type HostRegisterRequest struct {
 	Allocatable   host.Resources    `json:"allocatable"`
 	Version       string            `json:"version"`
 	Revision      int64             `json:"revision,omitempty"` // the host's counter; lower revisions predate this registration
+
+	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
+	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
 }
 
 // UnmarshalJSON also accepts the fields of other cubelet implementations: memory in MiB, and allocatable

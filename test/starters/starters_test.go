@@ -16,7 +16,7 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 	t.Parallel()
 	c := cluster.Start(t, cluster.Options{})
 	vars := rig.Env(t, c)
-	for _, name := range []string{"base", "code-interpreter-v1", "other"} {
+	for _, name := range []string{"base", "code-interpreter-v1", "docker", "other"} {
 		command := "`paddock tpl starter " + name + "`"
 		if r := c.Try("sandbox", "create", name); r.Code == 0 || strings.Contains(r.Stderr, command) == (name == "other") {
 			t.Errorf("sandbox create %s: status %d: %s", name, r.Code, r.Stderr)
@@ -40,6 +40,7 @@ func TestMissingStarterAndBadInput(t *testing.T) {
 		"choose base or code-interpreter-v1":  {"ubuntu"},
 		"DEBIAN_MIRROR: a mirror is":          {"base", "--mirror", "/srv/debian"},
 		"DEBIAN_SECURITY_MIRROR: a mirror is": {"base", "--security-mirror", "off"},
+		dockerGrant:                           {"docker"},
 		"HTTP status 404":                     {"base"},
 	} {
 		r := c.Try(append([]string{"tpl", "starter", "--mirror", empty.URL, "--security-mirror", "none"}, args...)...)

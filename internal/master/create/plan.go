@@ -220,7 +220,7 @@ func (p *plan) merge() error {
 	}
 	// Start from scratch, because the transaction may be retried.
 	p.envs, p.ports, p.workingDir, p.user = make(map[string]string, len(p.req.Envs)), nil, image.WorkingDir, image.User
-	p.driver, p.addedEnvs = cmp.Or(p.req.Driver, t.Driver), nil
+	p.addedEnvs = nil
 
 	if p.onDemand = nil; spec.OnDemand(t.FromImageRequest) {
 		p.onDemand = new(t.FromImageRequest)
@@ -241,6 +241,9 @@ func (p *plan) merge() error {
 	}
 	var requested *client.ResourceSpec
 	security := spec.Security(t.Overrides, p.req.Containers)
+	if p.driver, err = spec.Driver(cmp.Or(p.req.Driver, t.Driver), security); err != nil {
+		return err
+	}
 	user, err := spec.User(security)
 	if err != nil {
 		return err

@@ -131,16 +131,17 @@ func checkRuntime(ctx context.Context, tx *store.Tx, p auth.Principal, r client.
 	if len(spec.Mounts(t.Overrides, r.Containers)) > 0 && !p.Grants.HostMounts {
 		return p.MissingGrant("mounting a host directory", "host_mounts")
 	}
-	privileges, err := spec.Privileges(spec.Security(t.Overrides, r.Containers))
+	security := spec.Security(t.Overrides, r.Containers)
+	privileges, err := spec.Privileges(security)
 	if err != nil {
 		return err
 	}
 	if added := sandbox.ExtraCapabilities(privileges.GetCapabilities()); len(added) > 0 && !p.Grants.Capabilities {
 		return p.MissingGrant("adding "+strings.Join(added, ", "), "capabilities")
 	}
-	driver := cmp.Or(r.Driver, t.Driver)
-	if driver == "" || p.Grants.Drivers {
-		return nil
+	driver, err := spec.Driver(cmp.Or(r.Driver, t.Driver), security)
+	if err != nil || driver == "" || p.Grants.Drivers {
+		return err
 	}
 	if ok, err := isDefault(ctx, tx, driver, at); err != nil || ok {
 		return err

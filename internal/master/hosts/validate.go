@@ -14,10 +14,11 @@ import (
 
 const (
 	// maxAmount exceeds any machine, and keeps sums far from overflow.
-	maxAmount     = 1 << 56
-	maxNameLength = 128
-	maxDrivers    = 16
-	maxArtifacts  = 10_000
+	maxAmount       = 1 << 56
+	maxNameLength   = 128
+	maxCapabilities = 64
+	maxDrivers      = 16
+	maxArtifacts    = 10_000
 )
 
 // checkRegistration rejects a registration that the scheduler could not use.
@@ -40,6 +41,8 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "default_driver %.64q is not one of drivers", r.DefaultDriver)
 	case slices.ContainsFunc(r.VolumeDrivers, func(d string) bool { return !slices.Contains(r.Drivers, d) }):
 		return fault.New(fault.InvalidInput, "volume_drivers must be among drivers")
+	case len(r.RunscCapabilities) > maxCapabilities || slices.ContainsFunc(r.RunscCapabilities, func(c string) bool { return len(c) > spec.MaxTypeLength }):
+		return fault.New(fault.InvalidInput, "runsc_capabilities must be at most %d names of at most %d characters", maxCapabilities, spec.MaxTypeLength)
 	case r.Revision < 0:
 		return fault.New(fault.InvalidInput, "revision %d: must not be negative", r.Revision)
 	}

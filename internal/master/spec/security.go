@@ -9,6 +9,7 @@ import (
 
 	"github.com/paddock-dev/paddock/client"
 	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
@@ -50,6 +51,26 @@ func Privileges(c *client.SecurityContext) (*hostpb.Privileges, error) {
 		return nil, nil
 	}
 	return p, nil
+}
+
+// RunscOnly reports whether a security context confines its capabilities to gVisor.
+func RunscOnly(c *client.SecurityContext) bool {
+	return c != nil && c.Capabilities != nil && c.Capabilities.RunscOnly
+}
+
+// Driver returns the driver for a security context: the requested one, unless it requires runsc.
+func Driver(requested string, c *client.SecurityContext) (string, error) {
+	switch {
+	case !RunscOnly(c):
+		return requested, nil
+	case requested == "" || requested == host.DriverRunsc:
+		return host.DriverRunsc, nil
+	}
+	return "", &fault.Error{
+		Code:    fault.CapabilityDenied,
+		Message: fmt.Sprintf("driver %.64s: the capabilities are runsc_only, so they apply only inside gVisor", requested),
+		Remedy:  "omit the driver, or use runsc",
+	}
 }
 
 // Security returns the template's security context, else the request's.

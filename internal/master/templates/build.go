@@ -42,18 +42,16 @@ func (svc *Service) serveBuild(r *http.Request, b client.BuildRequest) (resp cli
 	if err != nil {
 		return resp, err
 	}
-	if b.WritableLayerSize == "" {
-		if err := svc.inheritDisk(r.Context(), &req, plan.Base()); err != nil {
-			return resp, err
-		}
+	if err := svc.inherit(r.Context(), &req, plan.Base(), b.WritableLayerSize); err != nil {
+		return resp, err
 	}
 	j, err := svc.submit(r.Context(), callerTenant(r.Context()), req)
 	return svc.jobResponse(r, req.RequestID, j, err)
 }
 
-// inheritDisk gives a build the disk size of its base, if that is a template. A repeated request
-// keeps its first size, because the base may have been replaced since.
-func (svc *Service) inheritDisk(ctx context.Context, req *client.FromImageRequest, base buildplan.Source) error {
+// inherit gives a build the disk size and runsc_only capabilities of its base, if that is a template.
+// A repeated request keeps its first ones, because the base may have been replaced since.
+func (svc *Service) inherit(ctx context.Context, req *client.FromImageRequest, base buildplan.Source, ownDisk string) error {
 	if base.Kind != buildplan.FromName && base.Kind != buildplan.FromTemplate {
 		return nil
 	}
@@ -72,7 +70,12 @@ func (svc *Service) inheritDisk(ctx context.Context, req *client.FromImageReques
 		return err
 	}
 	k, err := spec.DecodeTemplate(stored)
-	req.WritableLayerSize = cmp.Or(k.WritableLayerSize, req.WritableLayerSize)
+	if err != nil {
+		return err
+	}
+	req.WritableLayerSize = cmp.Or(ownDisk, k.WritableLayerSize, req.WritableLayerSize)
+	inheritCapabilities(req, k.Overrides)
+	req.Driver, err = spec.Driver(req.Driver, spec.Security(req.Overrides, nil))
 	return err
 }
 

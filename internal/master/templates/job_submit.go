@@ -80,6 +80,10 @@ func normalizeSpec(r *client.FromImageRequest) error {
 	if err := cmp.Or(spec.CheckBuildFields(r), spec.NormalizeDistribution(r), host.CheckDriver(r.Driver)); err != nil {
 		return err
 	}
+	var err error
+	if r.Driver, err = spec.Driver(r.Driver, spec.Security(r.Overrides, nil)); err != nil {
+		return err
+	}
 	if r.Alias != "" {
 		if err := template.CheckAlias(r.Alias); err != nil {
 			return err
@@ -303,7 +307,7 @@ func checkSameRequest(old template.Job, stored []byte) error {
 // checkHosts rejects a request early if no host serves its instance type, or its scope names an
 // unknown or unhealthy host. Distribution checks again after the build.
 func (svc *Service) checkHosts(ctx context.Context, tx *store.Tx, req client.FromImageRequest) error {
-	if err := svc.checkInstanceType(ctx, tx, req.InstanceType, req.Driver); err != nil || len(req.DistributionScope) == 0 {
+	if err := cmp.Or(svc.checkInstanceType(ctx, tx, req.InstanceType, req.Driver), checkCapabilities(ctx, tx, req)); err != nil || len(req.DistributionScope) == 0 {
 		return err
 	}
 	all, err := sandboxdb.ListHosts(ctx, tx)

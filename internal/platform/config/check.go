@@ -210,6 +210,10 @@ func (c *Config) checkCubelet(k *checker) {
 		full, err := sandbox.Capability(name)
 		k.require(err == nil && full == name, "cubelet.capabilities_allowed", name, "must be a capability, such as CAP_NET_ADMIN")
 	}
+	for _, name := range l.RunscCapabilities {
+		full, err := sandbox.Capability(name)
+		k.require(err == nil && full == name, "cubelet.runsc_capabilities_allowed", name, "must be a capability, such as CAP_NET_ADMIN")
+	}
 	k.within("cubelet.cpu_overcommit", l.CPUOvercommit, 1, 20)
 	k.within("cubelet.mem_overcommit", l.MemOvercommit, 1, 3)
 	k.between("cubelet.create_concurrency", l.CreateConcurrency, 0, 10_000)

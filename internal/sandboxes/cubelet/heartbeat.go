@@ -6,7 +6,9 @@ import (
 
 	"github.com/paddock-dev/paddock/internal/roleapi"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/diskbudget"
+	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/hostpolicy"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/sysstat"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 )
 
 // Reported is closed when the master has accepted this process's first heartbeat. Until then the
@@ -37,7 +39,7 @@ func (c *Cubelet) registration() (roleapi.HostRegisterRequest, error) {
 	return roleapi.HostRegisterRequest{
 		NodeID: l.NodeID, HostIP: l.HostIP, GRPCPort: c.port, InstanceType: l.InstanceType, Zone: l.Zone, ClusterLabel: l.ClusterLabel, Labels: l.HostLabels(),
 		Capacity: physical, Allocatable: c.allocatable, Version: c.version, Revision: c.revision.next,
-		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true,
+		Drivers: l.Drivers, DefaultDriver: l.DefaultDriver, TemplateCache: true, RunscCapabilities: hostpolicy.AllowedCapabilities(l, host.DriverRunsc),
 		VolumeDrivers: slices.DeleteFunc(slices.Clone(l.Drivers), func(name string) bool { return !driverKinds[name].volumes }),
 	}, nil
 }

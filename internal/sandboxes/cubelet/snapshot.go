@@ -72,7 +72,7 @@ func (c *Cubelet) takeSnapshot(ctx context.Context, s *Instance, snap *statestor
 	defer stopAfter()
 	saved, err := c.writeSnapshot(ctx, s, snap)
 	if err = savedstate.OrDiskFault(err); err != nil {
-		if !errors.Is(err, fault.DiskFull) && !errors.Is(err, fault.Unsupported) && !errors.Is(err, fault.SandboxGone) {
+		if !errors.Is(err, fault.DiskFull) && !errors.Is(err, fault.Unsupported) && !errors.Is(err, fault.NestedNetworks) && !errors.Is(err, fault.SandboxGone) {
 			err = fault.Wrap(fault.SnapshotFailed, err, "snapshot %s of sandbox %s", snap.ID, s.id)
 		}
 		c.log.WarnContext(ctx, "failed to create snapshot", slog.String("snapshot_id", snap.ID), slog.String("sandbox_id", s.id), slog.String("error", err.Error()))

@@ -125,7 +125,7 @@ func transitionError(ctx context.Context, code *fault.Code, s *Instance, err err
 	if errors.Is(err, network.ErrRulesLost) {
 		return fault.Wrap(fault.NetworkRulesLost, err, "sandbox %s", s.id)
 	}
-	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
+	for _, specific := range []*fault.Code{fault.DiskFull, fault.DiskFailed, fault.Unsupported, fault.NestedNetworks, fault.InsufficientCapacity, fault.HostBusy, fault.SandboxGone, fault.NetworkRulesLost} {
 		if errors.Is(err, specific) {
 			return err
 		}

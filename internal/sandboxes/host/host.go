@@ -53,6 +53,9 @@ type Registration struct {
 	// Revision is the host's usage revision at registration. Lower revisions come from an earlier run of
 	// the cubelet.
 	Revision int64
+
+	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
+	RunscCapabilities []string `json:",omitempty"`
 }
 
 // Status is the content of a cubelet's heartbeat.

@@ -83,3 +83,17 @@ func ExtraCapabilities(list []string) (extra []string) {
 	}
 	return extra
 }
+
+// HasCapabilities reports whether allowed contains all of needed.
+func HasCapabilities(allowed, needed []string) bool {
+	return !slices.ContainsFunc(needed, func(name string) bool { return !slices.Contains(allowed, name) })
+}
+
+// RunscCapabilitiesDenied returns fault.CapabilityDenied, with the setting that allows needed under gVisor.
+// The message begins with who, such as "no host allows".
+func RunscCapabilitiesDenied(who string, needed []string) error {
+	list := strings.Join(needed, ", ")
+	// The advice is in the message, because E2B's SDKs and a build's log show only that.
+	return fault.New(fault.CapabilityDenied, "%s %s; the operator can set `cubelet.runsc_capabilities_allowed: [%s]` "+
+		"(or PADDOCK_RUNSC_CAPABILITIES_ALLOWED=%s) and restart the cubelet or `paddock up`", who, list, list, strings.Join(needed, ","))
+}

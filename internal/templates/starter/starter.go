@@ -6,7 +6,6 @@ import (
 	"context"
 	"embed"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -25,37 +24,51 @@ const (
 //go:embed files/Dockerfile
 var Dockerfile string
 
-//go:embed files/*.sh files/interpreter/*.py files/interpreter/*.js files/interpreter/*.sh files/interpreter/*/*.py
+//go:embed files/*.sh files/docker files/interpreter/*.py files/interpreter/*.js files/interpreter/*.sh files/interpreter/*/*.py
 var files embed.FS
 
-// Starter is a stage of [Dockerfile]. Each builds on the one before it.
+// Starter is a stage of [Dockerfile]. The others build on the first.
 type Starter struct {
-	Name     string
-	Memory   string // of its sandboxes; empty leaves the choice to each create
-	packages []string
+	Name   string
+	Memory string // of its sandboxes; empty leaves the choice to each create
+	Disk   string
+	// Capabilities are added to its sandboxes, which then run under gVisor.
+	Capabilities []string
+	packages     []string
 }
 
 var starters = []Starter{
-	{template.StarterBase, "", []string{
+	{Name: template.StarterBase, Disk: "2Gi", packages: []string{
 		"ca-certificates", "curl", "git", "git-lfs", "iproute2", "make", "netbase", "nodejs", "npm", "passwd", "procps",
 		"python3", "python3-pip", "python3-venv", "sudo",
 	}},
-	{template.StarterInterpreter, "1Gi", []string{
+	{Name: template.StarterInterpreter, Memory: "1Gi", Disk: "2Gi", packages: []string{
 		"esbuild", "node-acorn", "python3-ipykernel", "python3-jupyter-client", "python3-matplotlib", "python3-pandas",
 		"python3-seaborn", "python3-tornado",
 	}},
+	{
+		Name: template.StarterDocker, Memory: "2Gi", Disk: "8Gi",
+		Capabilities: []string{"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN"},
+		packages:     []string{"docker-buildx", "docker-cli", "docker-compose", "docker.io", "mount", "xz-utils"},
+	},
+}
+
+// Names returns the names of all starters.
+func Names() (names []string) {
+	for _, s := range starters {
+		names = append(names, s.Name)
+	}
+	return names
 }
 
 // Find returns the starter with a name.
 func Find(name string) (Starter, error) {
-	var names []string
 	for _, s := range starters {
 		if s.Name == name {
 			return s, nil
 		}
-		names = append(names, s.Name)
 	}
-	return Starter{}, fault.New(fault.InvalidInput, "there is no starter %.100q; choose %s", name, strings.Join(names, " or "))
+	return Starter{}, fault.New(fault.InvalidInput, "there is no starter %.100q; choose %s", name, strings.Join(Names(), " or "))
 }
 
 // Set is the packages that one step installs.
@@ -83,7 +96,7 @@ func (s Starter) Resolve(ctx context.Context, arch string, mirror, security *url
 	}
 	core := Starter{Name: coreSet, packages: append(index.Essential(), "apt", "mawk")}
 	var sets []Set
-	for _, step := range slices.Concat([]Starter{core}, starters) {
+	for _, step := range []Starter{core, starters[0], s} {
 		packages, err := index.Select(step.packages...)
 		if err != nil {
 			return nil, err

@@ -1,14 +1,15 @@
 package template
 
-// The starter templates, which E2B's SDKs use by default.
+// The starter templates. E2B's SDKs use the first two by default.
 const (
 	StarterBase        = "base"
 	StarterInterpreter = "code-interpreter-v1"
+	StarterDocker      = "docker"
 )
 
 // StarterRemedy returns advice on building a missing starter template, or "" for any other name.
 func StarterRemedy(name string) string {
-	if name != StarterBase && name != StarterInterpreter {
+	if name != StarterBase && name != StarterInterpreter && name != StarterDocker {
 		return ""
 	}
 	return "build it with `paddock tpl starter " + name + "`"

@@ -12,7 +12,6 @@ import (
 	"runtime"
 
 	"github.com/paddock-dev/paddock/internal/templates/starter"
-	"github.com/paddock-dev/paddock/internal/templates/template"
 )
 
 func main() {
@@ -25,15 +24,24 @@ func main() {
 func list(dir string) error {
 	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer server.Close()
-	largest, err := starter.Find(template.StarterInterpreter)
-	if err != nil {
-		return err
-	}
-	sets, err := largest.Resolve(context.Background(), runtime.GOARCH, &url.URL{Scheme: "http", Host: server.Listener.Addr().String()}, nil)
-	for _, set := range sets {
-		for _, p := range set.Packages {
-			fmt.Println(p.Name, p.Version, p.Filename)
+	listed := map[string]bool{}
+	for _, name := range starter.Names() {
+		s, err := starter.Find(name)
+		if err != nil {
+			return err
+		}
+		sets, err := s.Resolve(context.Background(), runtime.GOARCH, &url.URL{Scheme: "http", Host: server.Listener.Addr().String()}, nil)
+		if err != nil {
+			return err
+		}
+		for _, set := range sets {
+			for _, p := range set.Packages {
+				if !listed[p.Name] {
+					fmt.Println(p.Name, p.Version, p.Filename)
+				}
+				listed[p.Name] = true
+			}
 		}
 	}
-	return err
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -18,9 +19,11 @@ import (
 	"github.com/paddock-dev/paddock/cmd/paddock/internal/cli"
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 	"github.com/paddock-dev/paddock/internal/templates/starter"
 	"github.com/paddock-dev/paddock/internal/templates/starter/debian"
-	"github.com/paddock-dev/paddock/internal/templates/template"
+	"github.com/paddock-dev/paddock/internal/tenant"
 )
 
 // starterFlags are the flags of `tpl starter`.
@@ -38,11 +41,12 @@ func starterCommand(a *cli.App) *cobra.Command {
 
   base                 bash, git, Git LFS, curl, make, Python with pip, Node with npm, and the user "user" with sudo
   code-interpreter-v1  also Jupyter kernels, pandas and matplotlib, for E2B's code interpreter SDKs
+  docker               base with Docker, Buildx and Compose; a host must allow its capabilities in cubelet.runsc_capabilities_allowed
 
 This command checks Debian's signature, and downloads and unpacks the packages. A sandbox without network access runs their scripts.`,
 		Example: `  paddock tpl starter base
   paddock tpl starter code-interpreter-v1 --memory 2Gi`,
-		ValidArgs: []string{template.StarterBase, template.StarterInterpreter},
+		ValidArgs: starter.Names(),
 		RunE:      func(c *cobra.Command, args []string) error { return s.run(c.Context(), a, args[0]) },
 	}
 	f := c.Flags()
@@ -51,8 +55,8 @@ This command checks Debian's signature, and downloads and unpacks the packages. 
 		"URL of a mirror of Debian's security updates, or none (default $DEBIAN_SECURITY_MIRROR, or "+starter.DefaultSecurityMirror+")")
 	f.StringVar(&s.alias, "alias", "", "name of the template (default NAME)")
 	f.StringVar(&s.resources.CPU, "cpu", "", "CPU of each sandbox, such as 2000m or 2 (default 1)")
-	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi, and 1Gi for the code interpreter)")
-	f.StringVar(&s.disk, "writable-layer-size", "2Gi", "writable disk space of each sandbox")
+	f.StringVar(&s.resources.Mem, "memory", "", "memory of each sandbox (default 512Mi; 1Gi for the code interpreter, 2Gi for docker)")
+	f.StringVar(&s.disk, "writable-layer-size", "", "writable disk space of each sandbox (default 2Gi; 8Gi for docker)")
 	f.BoolVarP(&s.verbose, "verbose", "v", false, "print the build's log")
 	return c
 }
@@ -82,10 +86,18 @@ func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 	}
 	s.resources.Mem = cmp.Or(s.resources.Mem, chosen.Memory)
 	r := client.BuildRequest{
-		RequestID: id.New("cli-"), Alias: cmp.Or(s.alias, name), WritableLayerSize: s.disk, Overrides: &client.ContainerOverride{Resources: &s.resources},
-		Build: client.BuildSpec{Dockerfile: starter.Dockerfile, Target: name, Network: &client.NetworkConfig{AllowInternetAccess: new(false)}},
+		RequestID: id.New("cli-"), Alias: cmp.Or(s.alias, name), WritableLayerSize: cmp.Or(s.disk, chosen.Disk),
+		Overrides: &client.ContainerOverride{Resources: &s.resources},
+		Build:     client.BuildSpec{Dockerfile: starter.Dockerfile, Target: name, Network: &client.NetworkConfig{AllowInternetAccess: new(false)}},
+	}
+	if len(chosen.Capabilities) > 0 {
+		r.Driver = host.DriverRunsc // an older master ignores RunscOnly
+		r.Overrides.Security = &client.SecurityContext{Capabilities: &client.Capabilities{Add: chosen.Capabilities, RunscOnly: true}}
 	}
 	return a.WithClient(func(api *client.Client) error {
+		if err := checkAllowed(ctx, api, chosen.Capabilities); err != nil {
+			return err
+		}
 		limits, err := api.UploadLimits(ctx)
 		if err != nil {
 			return err
@@ -112,6 +124,32 @@ func (s *starterFlags) run(ctx context.Context, a *cli.App, name string) error {
 			cli.Printf(w, "job_id:\t%s\ntemplate_id:\t%s\nalias:\t%s\nstatus:\t%s\n", j.JobID, j.TemplateID, j.Alias, j.Status)
 		})
 	})
+}
+
+// checkAllowed reports before the downloads that a starter's capabilities are not granted. Only
+// operators can list hosts; others learn about those when they submit the build.
+func checkAllowed(ctx context.Context, api *client.Client, needed []string) error {
+	if len(needed) == 0 {
+		return nil
+	}
+	caller, err := api.WhoAmI(ctx)
+	if err != nil {
+		return err
+	}
+	if caller.Role != string(tenant.RoleOperator) {
+		if caller.Grants.Capabilities {
+			return nil
+		}
+		return &fault.Error{
+			Code: fault.PermissionDenied, Message: "the starter adds " + strings.Join(needed, ", ") + ", which needs the grant capabilities",
+			Remedy: "ask the operator to run `paddock tenant set " + caller.Tenant + " --grant capabilities`",
+		}
+	}
+	hosts, err := api.ListHosts(ctx)
+	if err != nil || slices.ContainsFunc(hosts, func(h client.Host) bool { return sandbox.HasCapabilities(h.RunscCapabilities, needed) }) {
+		return err
+	}
+	return sandbox.RunscCapabilitiesDenied("no host allows", needed)
 }
 
 // drawStarter shows the whole build as one line.

@@ -42,7 +42,8 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 		return nil, serve.GRPCError(err)
 	}
 	cfg := s.c.Config()
-	privileges, err := hostpolicy.ParsePrivileges(cfg, r.GetPrivileges())
+	driver := cmp.Or(r.GetDriver(), cfg.DefaultDriver)
+	privileges, err := hostpolicy.ParsePrivileges(cfg, driver, r.GetPrivileges())
 	if err != nil {
 		return nil, serve.GRPCError(err)
 	}
@@ -68,7 +69,7 @@ func (s *Server) CreateSandbox(ctx context.Context, r *hostpb.CreateSandboxReque
 	i, err := s.c.Create(ctx, journal.Entry{
 		Spec: journal.Spec{
 			ID: r.GetSandboxId(), TemplateID: r.GetTemplateId(), ArtifactID: r.GetArtifactId(), Snapshot: r.GetSnapshotId(), Record: r.GetRecord(),
-			Driver: cmp.Or(r.GetDriver(), cfg.DefaultDriver), Privileges: privileges, HostMounts: mounts, Volumes: volumes, Resolver: resolver,
+			Driver: driver, Privileges: privileges, HostMounts: mounts, Volumes: volumes, Resolver: resolver,
 			Resources: host.Resources{MilliCPU: res.GetMilliCpu(), MemBytes: res.GetMemBytes(), DiskBytes: res.GetDiskBytes(), Slots: 1},
 			Writable:  r.GetWritableBytes(), Shm: r.GetShmBytes(), OpenFiles: r.GetOpenFiles(),
 			Command: r.GetCommand(), Envs: r.GetEnvs(), WorkingDir: r.GetWorkingDir(), User: r.GetUser(), PreferredUser: r.GetPreferredUser(), Probe: probe,

@@ -11,6 +11,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/fault"
 	"github.com/paddock-dev/paddock/internal/platform/config"
 	"github.com/paddock-dev/paddock/internal/sandboxes/cubelet/runtime"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
 	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
 	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
 )
@@ -37,9 +38,18 @@ type HostMount struct {
 	ReadOnly bool   `json:"read_only,omitempty"`
 }
 
-// ParsePrivileges validates p against cubelet.capabilities_allowed. It returns nil for the
-// defaults.
-func ParsePrivileges(cfg config.Cubelet, p *hostpb.Privileges) (*Privileges, error) {
+// AllowedCapabilities returns the capabilities that a driver's sandboxes may add, sorted.
+func AllowedCapabilities(cfg config.Cubelet, driver string) []string {
+	allowed := slices.Clone(cfg.CapabilitiesAllowed)
+	if driver == host.DriverRunsc {
+		allowed = append(allowed, cfg.RunscCapabilities...)
+	}
+	slices.Sort(allowed)
+	return slices.Compact(allowed)
+}
+
+// ParsePrivileges validates p against AllowedCapabilities. It returns nil for the defaults.
+func ParsePrivileges(cfg config.Cubelet, driver string, p *hostpb.Privileges) (*Privileges, error) {
 	if p == nil {
 		return nil, nil
 	}
@@ -49,10 +59,12 @@ func ParsePrivileges(cfg config.Cubelet, p *hostpb.Privileges) (*Privileges, err
 		if parsed.Capabilities, err = sandbox.Capabilities(p.GetCapabilities(), []string{"ALL"}); err != nil {
 			return nil, err
 		}
-		for _, name := range sandbox.ExtraCapabilities(parsed.Capabilities) {
-			if !slices.Contains(cfg.CapabilitiesAllowed, name) {
-				return nil, fault.New(fault.CapabilityDenied, "%s on host %s", name, cfg.NodeID)
-			}
+		switch added := sandbox.ExtraCapabilities(parsed.Capabilities); {
+		case sandbox.HasCapabilities(AllowedCapabilities(cfg, driver), added):
+		case driver == host.DriverRunsc:
+			return nil, sandbox.RunscCapabilitiesDenied("host "+cfg.NodeID+" does not allow", added)
+		default:
+			return nil, fault.New(fault.CapabilityDenied, "host %s does not allow %s under driver %.64s", cfg.NodeID, strings.Join(added, ", "), driver)
 		}
 	}
 	return &parsed, nil

@@ -78,6 +78,12 @@ type Preparer interface {
 	Assign(ctx context.Context, s Sandbox) error
 }
 
+// NetworkInspector is a Checkpointer that cannot save the networks of containers inside a sandbox.
+type NetworkInspector interface {
+	// HasNestedNetworks reports whether a sandbox has any. A checkpoint would damage them.
+	HasNestedNetworks(ctx context.Context, id string) bool
+}
+
 // Differ is a driver that can export a sandbox's file changes.
 type Differ interface {
 	// Diff writes a sandbox's changes to its RootFS to path, as an OCI layer with whiteouts that is

@@ -58,6 +58,10 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 	if err := freezer.Freeze(ctx, w.Box); err != nil {
 		return saved, fault.Wrap(fault.RuntimeFailed, err, "freezing sandbox %s", w.Spec.ID)
 	}
+	if inspector, ok := w.Driver.(runtime.NetworkInspector); ok && withMemory && inspector.HasNestedNetworks(ctx, w.Box) {
+		// Not fault.Unsupported: the master would then save only the files, which ends the containers.
+		return saved, fault.New(fault.NestedNetworks, "sandbox %s runs containers with networks of their own, which gVisor cannot save", w.Spec.ID)
+	}
 	if withMemory && w.SkipLayer {
 		if err := w.RaiseMemory(); err != nil {
 			return saved, err

@@ -40,3 +40,18 @@ ENV PADDOCK_CHECKPOINT="bash /opt/interpreter/supervise.sh" \
     PADDOCK_CHECKPOINT_ENV="HOME TZ* TMP* TEMP LANGUAGE LC_* LD_* GLIBC_* MALLOC_* OPENSSL_* XDG_* BASH_ENV VIRTUAL_ENV *PYTHON* JUPYTER_* MPL* *_NUM_THREADS [0-9]* *[^A-Za-z0-9_]*"
 HEALTHCHECK --start-period=5m CMD ["bash", "/opt/interpreter/health.sh"]
 CMD ["bash", "/opt/interpreter/supervise.sh"]
+
+FROM base AS before-docker
+COPY docker/dpkg/ files/install.sh /packages/
+RUN bash /packages/install.sh prepare
+
+FROM before-docker AS docker
+ADD docker/files/*.tar.zst /
+RUN bash /packages/install.sh configure
+# gVisor has only the legacy interface of iptables.
+RUN usermod --append --groups docker user && \
+    update-alternatives --set iptables /usr/sbin/iptables-legacy && \
+    update-alternatives --set ip6tables /usr/sbin/ip6tables-legacy
+COPY --chmod=755 files/docker/start.sh /usr/local/bin/start-docker
+HEALTHCHECK --start-period=5m CMD ["curl", "--fail", "--silent", "--noproxy", "*", "--unix-socket", "/run/docker.sock", "http://localhost/_ping"]
+CMD ["start-docker"]
