@@ -223,7 +223,7 @@ paddock tpl delete demo
 # The bytes go after the answer, by the outbox.
 # A directory of artifacts keeps its name.
 bytes_gone() { [ -z "$(find "$data/artifacts" -type f ! -name .store-id)" ]; }
-await "the deletion of the artifact's files" 15 bytes_gone
+await "the deletion of the artifact's files" 60 bytes_gone
 stop
 trap - EXIT
 

@@ -26,6 +26,7 @@ func TestAPauseOnTimeoutIsNotRetriedForEver(t *testing.T) {
 		{"then it is deleted", fault.PauseFailed, 2, "TERMINATED"},
 		{"but not for its host's full disk", fault.DiskFull, 3, "PAUSED"},
 		{"nor for a failed one", fault.DiskFailed, 3, "PAUSED"},
+		{"nor for its containers", fault.NestedNetworks, 3, "PAUSED"},
 		{"nor for a lost answer, which may have said so", fault.HostUnreachable, 3, "PAUSED"},
 	} {
 		id := r.live(func(q *client.SandboxCreateRequest) { q.OnTimeout = "pause" })

@@ -72,6 +72,10 @@ func TestCrashInARedo(t *testing.T) {
 			if err := os.Remove(lost[0]); err != nil {
 				t.Fatal(err)
 			}
+			// A crash during the collection of the chunks would delay the rebuild until that sweep expires.
+			if err := os.RemoveAll(filepath.Join(c.data[0], "artifacts", "chunks")); err != nil {
+				t.Fatal(err)
+			}
 			c.env = append(clean, "PADDOCK_FAILPOINTS="+place+"=crash")
 			c.start("up")
 			_, errs, _ := c.run("", "tpl", "redo", "box", "--detach")

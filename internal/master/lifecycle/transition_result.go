@@ -155,6 +155,8 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 	l.Driver = cmp.Or(reported.GetDriver(), l.Driver)
 	if what, failed := failureReasons[on]; failed && cause != nil {
 		s.Reason = what + ": " + cause.Error()
+	} else if on == sandbox.OnPaused && errors.Is(cause, fault.MemoryImageDamaged) {
+		s.Reason = cause.Error()
 	}
 	if on == sandbox.OnPaused || on == sandbox.OnResumeFailed || on == sandbox.OnRollbackPaused {
 		// A paused sandbox does not expire.
@@ -172,8 +174,8 @@ func (svc *Service) applyResult(ctx context.Context, tx *store.Tx, s sandbox.San
 		s.ExpiresAt = tx.Now.Add(backoff.Delay(svc.Timings.PauseMinBackoff, svc.Timings.PauseMaxBackoff, pending.Failures))
 		l.Pending.CountedFailures, l.Pending.RetryUS = pending.CountedFailures, s.ExpiresAt.UnixMicro()
 		// An operator can fix a full or failed disk without data loss, and a lost response may have
-		// reported one.
-		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) && !errors.Is(cause, fault.DiskFailed) {
+		// reported one. Nested networks do not prevent the last attempt, which saves only the files.
+		if isDefinitive(cause) && !errors.Is(cause, fault.DiskFull) && !errors.Is(cause, fault.DiskFailed) && !errors.Is(cause, fault.NestedNetworks) {
 			l.Pending.CountedFailures++
 		}
 	}

@@ -19,7 +19,7 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 		return nil
 	}
 	growth := c.measureSandbox(s) - c.saved.AutosaveBytes(s.box.ID)
-	if err := c.checkSpare(s, growth); growth > 0 && err != nil {
+	if err := c.makeSpare(ctx, s, growth); growth > 0 && err != nil {
 		return err
 	}
 	ctx, stop := s.WithLifetime(ctx)

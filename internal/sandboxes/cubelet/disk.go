@@ -1,6 +1,7 @@
 package cubelet
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/paddock-dev/paddock/internal/fault"
@@ -92,6 +93,15 @@ func (c *Cubelet) checkSpare(s *Instance, need int64) error {
 			s.id, (need-a.Spare())>>20+1, c.dir, (a.Free-a.Spare())>>20)
 	}
 	return nil
+}
+
+// makeSpare is checkSpare after the eviction of unused templates. s must not be a warm sandbox.
+func (c *Cubelet) makeSpare(ctx context.Context, s *Instance, need int64) error {
+	for {
+		if short := need - c.diskNow(nil).Spare(); short <= 0 || ctx.Err() != nil || !c.reclaimCache(ctx, short) {
+			return c.checkSpare(s, need)
+		}
+	}
 }
 
 // checkSavedMemory returns fault.DiskFull if the state k that s has just saved exceeds its reservation

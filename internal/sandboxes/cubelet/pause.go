@@ -14,7 +14,7 @@ import (
 // Pause saves a sandbox to disk, with or without its memory, and releases its other resources. A
 // retry with the same generation joins the first call or returns its result. A failed pause leaves
 // the sandbox running and returns fault.DiskFull or fault.DiskFailed if the host's disk is the
-// cause, otherwise fault.PauseFailed.
+// cause, otherwise fault.PauseFailed. After fault.MemoryImageDamaged, it is paused without its memory.
 func (c *Cubelet) Pause(ctx context.Context, id string, generation int64, withMemory bool, reason string) error {
 	c.mu.Lock()
 	s, t, owner, err := c.requestTransitionLocked(id, journal.Pausing, generation, running)
@@ -40,12 +40,16 @@ func (c *Cubelet) pause(ctx context.Context, s *Instance, generation int64, with
 	if err != nil {
 		err = c.revertToRunning(ctx, s, generation, transitionError(ctx, fault.PauseFailed, s, savedstate.OrDiskFault(err)))
 	}
+	lostMemory := err == nil && withMemory && !s.status.Saved.WithMemory
 	s.opMu.Unlock()
 	if err != nil {
 		return err
 	}
 	c.log.InfoContext(ctx, "sandbox paused", slog.String("sandbox_id", s.id), slog.Int64("generation", generation), slog.String("reason", reason))
 	c.releasePaused(s)
+	if lostMemory {
+		return fault.New(fault.MemoryImageDamaged, "sandbox %s is paused with its files only", s.id)
+	}
 	return nil
 }
 
@@ -58,7 +62,9 @@ func (c *Cubelet) saveAndPause(ctx context.Context, s *Instance, generation int6
 	if err := point(ctx, "cubelet.pause.journal"); err != nil {
 		return err
 	}
-	saved, err := s.stateWriter().Save(ctx, c.dir, c.saved.Path(s.box.ID, generation), withMemory)
+	writer := s.stateWriter()
+	writer.MemoryLost = s.endedOnDamage
+	saved, err := writer.Save(ctx, c.dir, c.saved.Path(s.box.ID, generation), withMemory)
 	if err == nil {
 		err = c.checkSavedMemory(s, saved)
 	}

@@ -161,6 +161,7 @@ func TestADamagedImageIsNeverUsed(t *testing.T) {
 	defer f.dropSnapshot(snapshot)
 	reader, saver := f.create(tenantRequest("a", snapshot)).GetSandboxId(), f.create(tenantRequest("a", snapshot)).GetSandboxId()
 	f.changeHeap(saver, 0)
+	check(t, f.write(saver, "/root/work", []byte("work")))
 	rot(t, f.path("snapshots", snapshot, "memory", "pages.img"))
 
 	if got, _ := f.run(&hostpb.ExecStart{SandboxId: reader, Command: []string{"probe", "change-heap", "0"}}, nil); got.out != "" { // it ends with the sandbox
@@ -168,8 +169,12 @@ func TestADamagedImageIsNeverUsed(t *testing.T) {
 	}
 	f.awaitExit(reader, "memory_image_damaged: ")
 	wantFault(t, "a later clone", f.createError(tenantRequest("a", snapshot)), fault.MemoryImageDamaged)
-	if f.pause(saver, 2, true) == nil {
-		t.Error("the damage was saved in a new image")
+	if err := f.pause(saver, 2, true); !errors.Is(err, fault.MemoryImageDamaged) {
+		t.Errorf("the pause of a clone returned %v", err)
+	}
+	check(t, f.resume(saver, 3))
+	if got, err := f.read(saver, "/root/work"); string(got) != "work" {
+		t.Errorf("the clone's file has %q: %v", got, err)
 	}
 
 	check(t, f.pause(parent, 2, true))

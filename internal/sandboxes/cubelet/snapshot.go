@@ -95,7 +95,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 	ctx, cancel := s.WithLifetime(ctx)
 	defer cancel()
 	saved, err = snap.Save(func(draft string) (savedstate.State, error) {
-		if err := c.checkSpare(s, c.measureSandbox(s)); err != nil {
+		if err := c.makeSpare(ctx, s, c.measureSandbox(s)); err != nil {
 			return savedstate.State{}, err
 		}
 		writer := s.stateWriter()
@@ -105,7 +105,7 @@ func (c *Cubelet) writeSnapshot(ctx context.Context, s *Instance, snap *statesto
 		}
 		written, err := writer.Save(ctx, c.dir, draft, snap.WithMemory)
 		if err == nil {
-			err = c.checkSpare(s, 0) // only now is its size known
+			err = c.makeSpare(ctx, s, 0) // only now is its size known
 		}
 		if err == nil {
 			err = point(ctx, "cubelet.snapshot.kept")

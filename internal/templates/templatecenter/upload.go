@@ -234,6 +234,12 @@ func (c *Center) copyLegacy(ctx context.Context, a template.Artifact) error {
 	if err := c.copyImage(ctx, a, data, store); err != nil {
 		return err
 	}
+	// On S3, a shared chunk that is damaged is rewritten only when an image is replaced.
+	if c.artifacts.Chunked && !c.hasIntactData(ctx, a) {
+		if err := c.copyImage(ctx, a, data, store); err != nil {
+			return err
+		}
+	}
 	// Record the new store only after it has the data.
 	if err := c.recordStore(ctx, a.ID, c.artifacts); err != nil {
 		return err

@@ -89,7 +89,13 @@ func (c *changer) operations() map[string]func() error {
 			copy(data[c.IntN(len(data)):], c.bytes(100))
 			return unix.Munmap(data)
 		}),
-		"chmod": func() error { return unix.Chmod(c.existing(), c.Uint32N(0o10000)) },
+		"chmod": func() error {
+			path, mode := c.existing(), c.Uint32N(0o10000)
+			if mode == 0o1000 { // gVisor shows such a FIFO as a device
+				return nil
+			}
+			return unix.Chmod(path, mode)
+		},
 		"chown": func() error {
 			return os.Lchown(c.existing(), pick(c, 0, 1000, 3_000_000), pick(c, 0, 50, 4_000_000_000))
 		},

@@ -24,6 +24,8 @@ type Writer struct {
 	SkipLayer bool
 	// Written, if set, is called when the memory image is complete but not yet synced.
 	Written func() error
+	// MemoryLost, if set, is asked after a failed checkpoint. If it reports true, Save keeps the files alone.
+	MemoryLost func() bool
 
 	FileBytes, MemoryBytes func() int64 // current usage
 	RaiseMemory            func() error // makes room in the sandbox's cgroup for the save
@@ -75,6 +77,11 @@ func (w Writer) Save(ctx context.Context, disk, path string, withMemory bool) (s
 			return saved, fault.Wrap(fault.DataDirUnusable, err, "memory of sandbox %s", w.Spec.ID)
 		}
 		if err := checkpointer.Checkpoint(ctx, w.Box, dir, true); err != nil {
+			if w.MemoryLost != nil && w.MemoryLost() && os.RemoveAll(dir) == nil {
+				saved.WithMemory = false
+				err = savedstate.Commit(&saved, draft, path, &saved)
+				return saved, err
+			}
 			return saved, fault.Wrap(fault.RuntimeFailed, err, "memory of sandbox %s", w.Spec.ID)
 		}
 		if err := writeTenant(dir, w.Spec.Tenant); err != nil {
