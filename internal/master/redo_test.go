@@ -169,6 +169,9 @@ func (r *rig) reported(artifact string, hosts ...*fakeHost) {
 	for _, h := range hosts {
 		eventually(r.t, "host "+string(h.id)+" reports what it holds", func() bool { return r.reports(h, artifact) == 1 })
 	}
+	// A repair round that began before the report may still be copying the artifact again.
+	_, err := r.db.WithLock(r.t.Context(), "paddock_master_repair", time.Minute, func(context.Context) error { return nil })
+	must(r.t, err)
 }
 
 // reports counts an artifact in what the master last heard of a host.
