@@ -22,6 +22,9 @@ func TestRemediesNameWhatExists(t *testing.T) {
 	quoted, flag := regexp.MustCompile("`paddock ([^`]*)`"), regexp.MustCompile(`--[a-z][a-z-]+`)
 	for _, c := range fault.All() {
 		for _, name := range flag.FindAllString(c.Remedy, -1) {
+			if c == fault.NestedNetworks && name == "--network" { // Docker's flag
+				continue
+			}
 			if !slices.ContainsFunc(all, func(c *cobra.Command) bool { return c.Flag(name[2:]) != nil }) {
 				t.Errorf("%s: no command takes %s", c.Name, name)
 			}
