@@ -46,7 +46,7 @@ func main() {
 	only := flags.String("only", "", "measure only one of: "+strings.Join(names, ", "))
 	flags.IntVar(&o.rounds, "n", 5, "rounds of what is timed")
 	flags.IntVar(&o.catalog, "catalog", 1000, "templates of the larger catalog")
-	flags.IntVar(&o.perImage, "per-image", 5, "templates of a catalog that share one image; 1 takes several times as long")
+	flags.IntVar(&o.perImage, "per-image", 1, "templates of a catalog that share one image; more make a trial run quicker")
 	flags.StringVar(&o.work, "work", "", "scratch directory on a real disk, of 10 GB (default: that of temporary files)")
 	flags.StringVar(&o.bin, "bin", "bin", "directory of paddock, paddock-guest and runsc")
 	_ = flags.Parse(os.Args[1:]) // it exits on an error
