@@ -18,9 +18,10 @@ func (c *Cubelet) autosave(ctx context.Context, s *Instance) error {
 	if _, ok := s.driver.(runtime.Differ); !ok || !runs {
 		return nil
 	}
-	growth := c.measureSandbox(s) - c.saved.AutosaveBytes(s.box.ID)
-	if err := c.makeSpare(ctx, s, growth); growth > 0 && err != nil {
-		return err
+	if growth := c.measureSandbox(s) - c.saved.AutosaveBytes(s.box.ID); growth > 0 {
+		if err := c.makeSpare(ctx, s, growth); err != nil {
+			return err
+		}
 	}
 	ctx, stop := s.WithLifetime(ctx)
 	defer stop()

@@ -14,8 +14,8 @@ import (
 const damagedReason = "memory_image_damaged: the memory image that the sandbox started from is corrupt or unreadable"
 
 // mayShare reports whether s may use the pages of its memory image without copying them. Shared
-// pages are a timing channel, so they stay within a tenant. A resume has nobody to share with, and
-// must free the image's disk space.
+// pages are a timing channel, so they stay within a tenant. A resume is the only user of its image, and
+// must free its disk space.
 func (c *Cubelet) mayShare(s *Instance) bool {
 	return c.cfg.Cubelet.ShareMemory && s.status.Phase != journal.Resuming && s.source.BelongsTo(s.spec.Tenant)
 }
@@ -29,7 +29,7 @@ type footprint struct {
 // image estimates the size of a memory image, which includes the files.
 func (f footprint) image() int64 { return f.files + f.memory }
 
-// footprint waits so long for s to say what it still shares, and otherwise overestimates that.
+// footprint measures s. It overestimates the shared part unless s reports it within wait.
 func (s *Instance) footprint(wait time.Duration) (f footprint) {
 	if d, ok := s.driver.(runtime.Sharer); ok {
 		ctx, cancel := context.WithTimeout(context.Background(), wait)
