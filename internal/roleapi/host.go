@@ -24,6 +24,7 @@ type HostRegisterRequest struct {
 	DefaultDriver string            `json:"default_driver,omitempty"` // for sandboxes that specify none
 	VolumeDrivers []string          `json:"volume_drivers,omitempty"` // those of Drivers that can mount volumes
 	TemplateCache bool              `json:"template_cache,omitempty"` // can cache on-demand templates
+	EgressProxy   bool              `json:"egress_proxy,omitempty"`   // can check names and inject headers
 	ClusterLabel  string            `json:"cluster_label,omitempty"`
 	Zone          string            `json:"zone,omitempty"`
 	Labels        map[string]string `json:"labels,omitempty"`
@@ -100,6 +101,10 @@ type HostStatusRequest struct {
 	QuotaRevision int64           `json:"quota_revision,omitempty"` // revision of the quota in effect
 	MetricAgeMS   int64           `json:"metric_age_ms,omitempty"`  // age of the measurements; relative, to avoid clock skew
 	client.HostUsage
+
+	// Secrets has the version of the secrets that the host holds for each running sandbox with injection
+	// rules, by ID. It is 0 if the host has none, as after a restart.
+	Secrets map[string]int64 `json:"secrets,omitempty"`
 }
 
 // UnmarshalJSON also accepts the allocation fields of other cubelet implementations.

@@ -688,6 +688,8 @@ type CreateSandboxRequest struct {
 	Generation int64 `protobuf:"varint,26,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The revision of egress and exposed_ports.
 	NetworkRevision int64 `protobuf:"varint,27,opt,name=network_revision,json=networkRevision,proto3" json:"network_revision,omitempty"`
+	// Required if egress has injection rules.
+	Secrets *EgressSecrets `protobuf:"bytes,70,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// The size of /dev/shm in bytes; 0 means 64 MiB.
 	ShmBytes int64 `protobuf:"varint,28,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	// Sent only to a host that registered with volume_drivers.
@@ -895,6 +897,13 @@ func (x *CreateSandboxRequest) GetNetworkRevision() int64 {
 		return x.NetworkRevision
 	}
 	return 0
+}
+
+func (x *CreateSandboxRequest) GetSecrets() *EgressSecrets {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
 }
 
 func (x *CreateSandboxRequest) GetShmBytes() int64 {
@@ -1388,8 +1397,12 @@ type Egress struct {
 	Deny     []string `protobuf:"bytes,3,rep,name=deny,proto3" json:"deny,omitempty"`
 	// Domain names, such as example.com or *.example.com. The addresses that they
 	// resolve to are allowed or denied for a time based on the DNS response's TTL.
-	AllowNames    []string `protobuf:"bytes,4,rep,name=allow_names,json=allowNames,proto3" json:"allow_names,omitempty"`
-	DenyNames     []string `protobuf:"bytes,5,rep,name=deny_names,json=denyNames,proto3" json:"deny_names,omitempty"`
+	AllowNames []string `protobuf:"bytes,4,rep,name=allow_names,json=allowNames,proto3" json:"allow_names,omitempty"`
+	DenyNames  []string `protobuf:"bytes,5,rep,name=deny_names,json=denyNames,proto3" json:"deny_names,omitempty"`
+	// Check domains by Host and SNI on ports 80 and 443, instead of allowing their
+	// addresses. Sent only to a host that registered with egress_proxy, as is inject.
+	CheckNames    bool          `protobuf:"varint,6,opt,name=check_names,json=checkNames,proto3" json:"check_names,omitempty"`
+	Inject        []*InjectRule `protobuf:"bytes,7,rep,name=inject,proto3" json:"inject,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1459,6 +1472,412 @@ func (x *Egress) GetDenyNames() []string {
 	return nil
 }
 
+func (x *Egress) GetCheckNames() bool {
+	if x != nil {
+		return x.CheckNames
+	}
+	return false
+}
+
+func (x *Egress) GetInject() []*InjectRule {
+	if x != nil {
+		return x.Inject
+	}
+	return nil
+}
+
+// InjectRule sets a header in HTTPS requests. It holds no secret: the value has
+// placeholders, and EgressSecrets has the result.
+type InjectRule struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Domain string                 `protobuf:"bytes,1,opt,name=domain,proto3" json:"domain,omitempty"`
+	Header string                 `protobuf:"bytes,2,opt,name=header,proto3" json:"header,omitempty"`
+	Value  string                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	// Empty means all, in both lists.
+	Methods       []string `protobuf:"bytes,4,rep,name=methods,proto3" json:"methods,omitempty"`
+	Paths         []string `protobuf:"bytes,5,rep,name=paths,proto3" json:"paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InjectRule) Reset() {
+	*x = InjectRule{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InjectRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InjectRule) ProtoMessage() {}
+
+func (x *InjectRule) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InjectRule.ProtoReflect.Descriptor instead.
+func (*InjectRule) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *InjectRule) GetDomain() string {
+	if x != nil {
+		return x.Domain
+	}
+	return ""
+}
+
+func (x *InjectRule) GetHeader() string {
+	if x != nil {
+		return x.Header
+	}
+	return ""
+}
+
+func (x *InjectRule) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *InjectRule) GetMethods() []string {
+	if x != nil {
+		return x.Methods
+	}
+	return nil
+}
+
+func (x *InjectRule) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+// EgressSecrets is what a sandbox's injection rules need. A host keeps it in memory only,
+// and reports its version in each heartbeat.
+type EgressSecrets struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At least 1. It increases when one of the tenant's secrets changes.
+	Version int64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// The tenant's certificate authority, in PEM.
+	CaCert []byte `protobuf:"bytes,2,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
+	CaKey  []byte `protobuf:"bytes,3,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`
+	// The complete header values, by the rule's key. Requests that match a rule without a
+	// value are rejected.
+	Values        map[string]string `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EgressSecrets) Reset() {
+	*x = EgressSecrets{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EgressSecrets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EgressSecrets) ProtoMessage() {}
+
+func (x *EgressSecrets) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EgressSecrets.ProtoReflect.Descriptor instead.
+func (*EgressSecrets) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *EgressSecrets) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *EgressSecrets) GetCaCert() []byte {
+	if x != nil {
+		return x.CaCert
+	}
+	return nil
+}
+
+func (x *EgressSecrets) GetCaKey() []byte {
+	if x != nil {
+		return x.CaKey
+	}
+	return nil
+}
+
+func (x *EgressSecrets) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+type GetEgressLogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SandboxId     string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetEgressLogRequest) Reset() {
+	*x = GetEgressLogRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetEgressLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetEgressLogRequest) ProtoMessage() {}
+
+func (x *GetEgressLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetEgressLogRequest.ProtoReflect.Descriptor instead.
+func (*GetEgressLogRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *GetEgressLogRequest) GetSandboxId() string {
+	if x != nil {
+		return x.SandboxId
+	}
+	return ""
+}
+
+type GetEgressLogResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of last_at.
+	Entries []*EgressLogEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	// The number of events that the log's size limit has displaced.
+	Dropped       int64 `protobuf:"varint,2,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetEgressLogResponse) Reset() {
+	*x = GetEgressLogResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetEgressLogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetEgressLogResponse) ProtoMessage() {}
+
+func (x *GetEgressLogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetEgressLogResponse.ProtoReflect.Descriptor instead.
+func (*GetEgressLogResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *GetEgressLogResponse) GetEntries() []*EgressLogEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *GetEgressLogResponse) GetDropped() int64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+// EgressLogEntry sums up the traffic to one destination with one verdict.
+type EgressLogEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A domain name, or an IPv4 address if no name is known.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// 0 for a DNS query, and for a protocol without ports.
+	Port int32 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
+	// "dns", "tcp", "udp", "icmp" or "other".
+	Protocol string `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	// "allowed", "blocked" or "failed".
+	Verdict string `protobuf:"bytes,4,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// Why the traffic was blocked or failed.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The entry of allowOut that would allow blocked traffic; empty if none would.
+	AllowOut string `protobuf:"bytes,6,opt,name=allow_out,json=allowOut,proto3" json:"allow_out,omitempty"`
+	// The number of connections or DNS queries.
+	Connections   int64 `protobuf:"varint,7,opt,name=connections,proto3" json:"connections,omitempty"`
+	SentBytes     int64 `protobuf:"varint,8,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	ReceivedBytes int64 `protobuf:"varint,9,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	// The names of the secrets that were injected.
+	Secrets       []string               `protobuf:"bytes,10,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	FirstAt       *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=first_at,json=firstAt,proto3" json:"first_at,omitempty"`
+	LastAt        *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EgressLogEntry) Reset() {
+	*x = EgressLogEntry{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EgressLogEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EgressLogEntry) ProtoMessage() {}
+
+func (x *EgressLogEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EgressLogEntry.ProtoReflect.Descriptor instead.
+func (*EgressLogEntry) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *EgressLogEntry) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EgressLogEntry) GetPort() int32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *EgressLogEntry) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *EgressLogEntry) GetVerdict() string {
+	if x != nil {
+		return x.Verdict
+	}
+	return ""
+}
+
+func (x *EgressLogEntry) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *EgressLogEntry) GetAllowOut() string {
+	if x != nil {
+		return x.AllowOut
+	}
+	return ""
+}
+
+func (x *EgressLogEntry) GetConnections() int64 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
+func (x *EgressLogEntry) GetSentBytes() int64 {
+	if x != nil {
+		return x.SentBytes
+	}
+	return 0
+}
+
+func (x *EgressLogEntry) GetReceivedBytes() int64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *EgressLogEntry) GetSecrets() []string {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *EgressLogEntry) GetFirstAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FirstAt
+	}
+	return nil
+}
+
+func (x *EgressLogEntry) GetLastAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastAt
+	}
+	return nil
+}
+
 type Resolver struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Servers       []string               `protobuf:"bytes,1,rep,name=servers,proto3" json:"servers,omitempty"`
@@ -1470,7 +1889,7 @@ type Resolver struct {
 
 func (x *Resolver) Reset() {
 	*x = Resolver{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1901,7 @@ func (x *Resolver) String() string {
 func (*Resolver) ProtoMessage() {}
 
 func (x *Resolver) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[18]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1914,7 @@ func (x *Resolver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolver.ProtoReflect.Descriptor instead.
 func (*Resolver) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{18}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Resolver) GetServers() []string {
@@ -1544,7 +1963,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1556,7 +1975,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[19]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1569,7 +1988,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{19}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Probe) GetHandler() isProbe_Handler {
@@ -1684,7 +2103,7 @@ type HttpGetProbe struct {
 
 func (x *HttpGetProbe) Reset() {
 	*x = HttpGetProbe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +2115,7 @@ func (x *HttpGetProbe) String() string {
 func (*HttpGetProbe) ProtoMessage() {}
 
 func (x *HttpGetProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[20]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +2128,7 @@ func (x *HttpGetProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpGetProbe.ProtoReflect.Descriptor instead.
 func (*HttpGetProbe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{20}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HttpGetProbe) GetPort() int32 {
@@ -1750,7 +2169,7 @@ type HttpHeader struct {
 
 func (x *HttpHeader) Reset() {
 	*x = HttpHeader{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +2181,7 @@ func (x *HttpHeader) String() string {
 func (*HttpHeader) ProtoMessage() {}
 
 func (x *HttpHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[21]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +2194,7 @@ func (x *HttpHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpHeader.ProtoReflect.Descriptor instead.
 func (*HttpHeader) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{21}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HttpHeader) GetName() string {
@@ -1802,7 +2221,7 @@ type TcpSocketProbe struct {
 
 func (x *TcpSocketProbe) Reset() {
 	*x = TcpSocketProbe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +2233,7 @@ func (x *TcpSocketProbe) String() string {
 func (*TcpSocketProbe) ProtoMessage() {}
 
 func (x *TcpSocketProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[22]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +2246,7 @@ func (x *TcpSocketProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TcpSocketProbe.ProtoReflect.Descriptor instead.
 func (*TcpSocketProbe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{22}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TcpSocketProbe) GetPort() int32 {
@@ -1847,7 +2266,7 @@ type ExecProbe struct {
 
 func (x *ExecProbe) Reset() {
 	*x = ExecProbe{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +2278,7 @@ func (x *ExecProbe) String() string {
 func (*ExecProbe) ProtoMessage() {}
 
 func (x *ExecProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[23]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +2291,7 @@ func (x *ExecProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecProbe.ProtoReflect.Descriptor instead.
 func (*ExecProbe) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{23}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecProbe) GetCommand() []string {
@@ -1893,7 +2312,7 @@ type CreateSandboxResponse struct {
 
 func (x *CreateSandboxResponse) Reset() {
 	*x = CreateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +2324,7 @@ func (x *CreateSandboxResponse) String() string {
 func (*CreateSandboxResponse) ProtoMessage() {}
 
 func (x *CreateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[24]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2337,7 @@ func (x *CreateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*CreateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{24}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateSandboxResponse) GetSandbox() *Sandbox {
@@ -1954,7 +2373,7 @@ type HostTruth struct {
 
 func (x *HostTruth) Reset() {
 	*x = HostTruth{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1966,7 +2385,7 @@ func (x *HostTruth) String() string {
 func (*HostTruth) ProtoMessage() {}
 
 func (x *HostTruth) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[25]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1979,7 +2398,7 @@ func (x *HostTruth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTruth.ProtoReflect.Descriptor instead.
 func (*HostTruth) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{25}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HostTruth) GetRevision() int64 {
@@ -2029,7 +2448,7 @@ type DeleteSandboxRequest struct {
 
 func (x *DeleteSandboxRequest) Reset() {
 	*x = DeleteSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2460,7 @@ func (x *DeleteSandboxRequest) String() string {
 func (*DeleteSandboxRequest) ProtoMessage() {}
 
 func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[26]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2473,7 @@ func (x *DeleteSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{26}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteSandboxRequest) GetSandboxId() string {
@@ -2090,7 +2509,7 @@ type DeleteSandboxResponse struct {
 
 func (x *DeleteSandboxResponse) Reset() {
 	*x = DeleteSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2521,7 @@ func (x *DeleteSandboxResponse) String() string {
 func (*DeleteSandboxResponse) ProtoMessage() {}
 
 func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[27]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2534,7 @@ func (x *DeleteSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSandboxResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{27}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteSandboxResponse) GetExisted() bool {
@@ -2141,7 +2560,7 @@ type GetSandboxRequest struct {
 
 func (x *GetSandboxRequest) Reset() {
 	*x = GetSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2153,7 +2572,7 @@ func (x *GetSandboxRequest) String() string {
 func (*GetSandboxRequest) ProtoMessage() {}
 
 func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[28]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2166,7 +2585,7 @@ func (x *GetSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxRequest.ProtoReflect.Descriptor instead.
 func (*GetSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{28}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetSandboxRequest) GetSandboxId() string {
@@ -2185,7 +2604,7 @@ type GetSandboxResponse struct {
 
 func (x *GetSandboxResponse) Reset() {
 	*x = GetSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2616,7 @@ func (x *GetSandboxResponse) String() string {
 func (*GetSandboxResponse) ProtoMessage() {}
 
 func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[29]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2629,7 @@ func (x *GetSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSandboxResponse.ProtoReflect.Descriptor instead.
 func (*GetSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{29}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetSandboxResponse) GetSandbox() *Sandbox {
@@ -2228,7 +2647,7 @@ type ListSandboxesRequest struct {
 
 func (x *ListSandboxesRequest) Reset() {
 	*x = ListSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2659,7 @@ func (x *ListSandboxesRequest) String() string {
 func (*ListSandboxesRequest) ProtoMessage() {}
 
 func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[30]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2672,7 @@ func (x *ListSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*ListSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{30}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
 }
 
 type ListSandboxesResponse struct {
@@ -2267,7 +2686,7 @@ type ListSandboxesResponse struct {
 
 func (x *ListSandboxesResponse) Reset() {
 	*x = ListSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2698,7 @@ func (x *ListSandboxesResponse) String() string {
 func (*ListSandboxesResponse) ProtoMessage() {}
 
 func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[31]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2711,7 @@ func (x *ListSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*ListSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{31}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListSandboxesResponse) GetSandboxes() []*Sandbox {
@@ -2319,7 +2738,7 @@ type VolumeList struct {
 
 func (x *VolumeList) Reset() {
 	*x = VolumeList{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2750,7 @@ func (x *VolumeList) String() string {
 func (*VolumeList) ProtoMessage() {}
 
 func (x *VolumeList) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[32]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2763,7 @@ func (x *VolumeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeList.ProtoReflect.Descriptor instead.
 func (*VolumeList) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{32}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *VolumeList) GetSizes() map[string]int64 {
@@ -2364,7 +2783,7 @@ type GetRecordRequest struct {
 
 func (x *GetRecordRequest) Reset() {
 	*x = GetRecordRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2795,7 @@ func (x *GetRecordRequest) String() string {
 func (*GetRecordRequest) ProtoMessage() {}
 
 func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[33]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2808,7 @@ func (x *GetRecordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordRequest.ProtoReflect.Descriptor instead.
 func (*GetRecordRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{33}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetRecordRequest) GetId() string {
@@ -2413,7 +2832,7 @@ type GetRecordResponse struct {
 
 func (x *GetRecordResponse) Reset() {
 	*x = GetRecordResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2844,7 @@ func (x *GetRecordResponse) String() string {
 func (*GetRecordResponse) ProtoMessage() {}
 
 func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[34]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2857,7 @@ func (x *GetRecordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecordResponse.ProtoReflect.Descriptor instead.
 func (*GetRecordResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{34}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetRecordResponse) GetRecord() []byte {
@@ -2506,7 +2925,7 @@ type Sandbox struct {
 
 func (x *Sandbox) Reset() {
 	*x = Sandbox{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2937,7 @@ func (x *Sandbox) String() string {
 func (*Sandbox) ProtoMessage() {}
 
 func (x *Sandbox) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[35]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2950,7 @@ func (x *Sandbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sandbox.ProtoReflect.Descriptor instead.
 func (*Sandbox) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{35}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Sandbox) GetSandboxId() string {
@@ -2673,7 +3092,7 @@ type StartExit struct {
 
 func (x *StartExit) Reset() {
 	*x = StartExit{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +3104,7 @@ func (x *StartExit) String() string {
 func (*StartExit) ProtoMessage() {}
 
 func (x *StartExit) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[36]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +3117,7 @@ func (x *StartExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartExit.ProtoReflect.Descriptor instead.
 func (*StartExit) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{36}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StartExit) GetExitCode() int32 {
@@ -2732,7 +3151,7 @@ type StatSandboxesRequest struct {
 
 func (x *StatSandboxesRequest) Reset() {
 	*x = StatSandboxesRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2744,7 +3163,7 @@ func (x *StatSandboxesRequest) String() string {
 func (*StatSandboxesRequest) ProtoMessage() {}
 
 func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[37]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2757,7 +3176,7 @@ func (x *StatSandboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesRequest.ProtoReflect.Descriptor instead.
 func (*StatSandboxesRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{37}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StatSandboxesRequest) GetSandboxIds() []string {
@@ -2776,7 +3195,7 @@ type StatSandboxesResponse struct {
 
 func (x *StatSandboxesResponse) Reset() {
 	*x = StatSandboxesResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +3207,7 @@ func (x *StatSandboxesResponse) String() string {
 func (*StatSandboxesResponse) ProtoMessage() {}
 
 func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[38]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +3220,7 @@ func (x *StatSandboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatSandboxesResponse.ProtoReflect.Descriptor instead.
 func (*StatSandboxesResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{38}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StatSandboxesResponse) GetSandboxes() []*SandboxStats {
@@ -2832,7 +3251,7 @@ type SandboxStats struct {
 
 func (x *SandboxStats) Reset() {
 	*x = SandboxStats{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +3263,7 @@ func (x *SandboxStats) String() string {
 func (*SandboxStats) ProtoMessage() {}
 
 func (x *SandboxStats) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[39]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +3276,7 @@ func (x *SandboxStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SandboxStats.ProtoReflect.Descriptor instead.
 func (*SandboxStats) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{39}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SandboxStats) GetSandboxId() string {
@@ -2958,7 +3377,7 @@ type PauseSandboxRequest struct {
 
 func (x *PauseSandboxRequest) Reset() {
 	*x = PauseSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3389,7 @@ func (x *PauseSandboxRequest) String() string {
 func (*PauseSandboxRequest) ProtoMessage() {}
 
 func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[40]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +3402,7 @@ func (x *PauseSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxRequest.ProtoReflect.Descriptor instead.
 func (*PauseSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{40}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PauseSandboxRequest) GetSandboxId() string {
@@ -3024,7 +3443,7 @@ type PauseSandboxResponse struct {
 
 func (x *PauseSandboxResponse) Reset() {
 	*x = PauseSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3455,7 @@ func (x *PauseSandboxResponse) String() string {
 func (*PauseSandboxResponse) ProtoMessage() {}
 
 func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[41]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3468,7 @@ func (x *PauseSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseSandboxResponse.ProtoReflect.Descriptor instead.
 func (*PauseSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{41}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PauseSandboxResponse) GetSandbox() *Sandbox {
@@ -3070,6 +3489,8 @@ type ResumeSandboxRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	SandboxId  string                 `protobuf:"bytes,1,opt,name=sandbox_id,json=sandboxId,proto3" json:"sandbox_id,omitempty"`
 	Generation int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// For a sandbox with injection rules.
+	Secrets *EgressSecrets `protobuf:"bytes,70,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// Start from the saved files and discard the saved memory.
 	FilesOnly     bool `protobuf:"varint,3,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3078,7 +3499,7 @@ type ResumeSandboxRequest struct {
 
 func (x *ResumeSandboxRequest) Reset() {
 	*x = ResumeSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3511,7 @@ func (x *ResumeSandboxRequest) String() string {
 func (*ResumeSandboxRequest) ProtoMessage() {}
 
 func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[42]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3524,7 @@ func (x *ResumeSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxRequest.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{42}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ResumeSandboxRequest) GetSandboxId() string {
@@ -3118,6 +3539,13 @@ func (x *ResumeSandboxRequest) GetGeneration() int64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *ResumeSandboxRequest) GetSecrets() *EgressSecrets {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
 }
 
 func (x *ResumeSandboxRequest) GetFilesOnly() bool {
@@ -3137,7 +3565,7 @@ type ResumeSandboxResponse struct {
 
 func (x *ResumeSandboxResponse) Reset() {
 	*x = ResumeSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3577,7 @@ func (x *ResumeSandboxResponse) String() string {
 func (*ResumeSandboxResponse) ProtoMessage() {}
 
 func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[43]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3590,7 @@ func (x *ResumeSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandboxResponse.ProtoReflect.Descriptor instead.
 func (*ResumeSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{43}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ResumeSandboxResponse) GetSandbox() *Sandbox {
@@ -3187,14 +3615,17 @@ type UpdateSandboxRequest struct {
 	Egress       *Egress `protobuf:"bytes,3,opt,name=egress,proto3" json:"egress,omitempty"`
 	ExposedPorts []int32 `protobuf:"varint,4,rep,packed,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
 	// If set, replaces the guest's token, also when revision is the current one.
-	AccessToken   string `protobuf:"bytes,5,opt,name=access_token,json=accessToken,proto3" json:"access_token,omitempty"`
+	AccessToken string `protobuf:"bytes,5,opt,name=access_token,json=accessToken,proto3" json:"access_token,omitempty"`
+	// Required if egress has injection rules. If revision is the current one, they replace
+	// those of the same or a lower version.
+	Secrets       *EgressSecrets `protobuf:"bytes,70,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateSandboxRequest) Reset() {
 	*x = UpdateSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3637,7 @@ func (x *UpdateSandboxRequest) String() string {
 func (*UpdateSandboxRequest) ProtoMessage() {}
 
 func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[44]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3650,7 @@ func (x *UpdateSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{44}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *UpdateSandboxRequest) GetSandboxId() string {
@@ -3257,6 +3688,13 @@ func (x *UpdateSandboxRequest) GetAccessToken() string {
 	return ""
 }
 
+func (x *UpdateSandboxRequest) GetSecrets() *EgressSecrets {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
 type UpdateSandboxResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Sandbox *Sandbox               `protobuf:"bytes,1,opt,name=sandbox,proto3" json:"sandbox,omitempty"`
@@ -3268,7 +3706,7 @@ type UpdateSandboxResponse struct {
 
 func (x *UpdateSandboxResponse) Reset() {
 	*x = UpdateSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3718,7 @@ func (x *UpdateSandboxResponse) String() string {
 func (*UpdateSandboxResponse) ProtoMessage() {}
 
 func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[45]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3731,7 @@ func (x *UpdateSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSandboxResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{45}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UpdateSandboxResponse) GetSandbox() *Sandbox {
@@ -3326,7 +3764,7 @@ type CreateSnapshotRequest struct {
 
 func (x *CreateSnapshotRequest) Reset() {
 	*x = CreateSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3776,7 @@ func (x *CreateSnapshotRequest) String() string {
 func (*CreateSnapshotRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[46]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3789,7 @@ func (x *CreateSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{46}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CreateSnapshotRequest) GetSnapshotId() string {
@@ -3399,7 +3837,7 @@ type CreateSnapshotResponse struct {
 
 func (x *CreateSnapshotResponse) Reset() {
 	*x = CreateSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3849,7 @@ func (x *CreateSnapshotResponse) String() string {
 func (*CreateSnapshotResponse) ProtoMessage() {}
 
 func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[47]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3862,7 @@ func (x *CreateSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{47}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CreateSnapshotResponse) GetSnapshot() *Snapshot {
@@ -3461,7 +3899,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3911,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[48]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3924,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{48}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Snapshot) GetSnapshotId() string {
@@ -3568,7 +4006,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +4018,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[49]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +4031,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{49}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteSnapshotRequest) GetSnapshotId() string {
@@ -3613,7 +4051,7 @@ type DeleteSnapshotResponse struct {
 
 func (x *DeleteSnapshotResponse) Reset() {
 	*x = DeleteSnapshotResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3625,7 +4063,7 @@ func (x *DeleteSnapshotResponse) String() string {
 func (*DeleteSnapshotResponse) ProtoMessage() {}
 
 func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[50]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3638,7 +4076,7 @@ func (x *DeleteSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{50}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeleteSnapshotResponse) GetExisted() bool {
@@ -3663,7 +4101,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +4113,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[51]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +4126,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{51}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
 }
 
 type ListSnapshotsResponse struct {
@@ -3700,7 +4138,7 @@ type ListSnapshotsResponse struct {
 
 func (x *ListSnapshotsResponse) Reset() {
 	*x = ListSnapshotsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +4150,7 @@ func (x *ListSnapshotsResponse) String() string {
 func (*ListSnapshotsResponse) ProtoMessage() {}
 
 func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[52]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +4163,7 @@ func (x *ListSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{52}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListSnapshotsResponse) GetSnapshots() []*Snapshot {
@@ -3746,7 +4184,7 @@ type RollbackSandboxRequest struct {
 
 func (x *RollbackSandboxRequest) Reset() {
 	*x = RollbackSandboxRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3758,7 +4196,7 @@ func (x *RollbackSandboxRequest) String() string {
 func (*RollbackSandboxRequest) ProtoMessage() {}
 
 func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[53]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3771,7 +4209,7 @@ func (x *RollbackSandboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxRequest.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{53}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RollbackSandboxRequest) GetSandboxId() string {
@@ -3805,7 +4243,7 @@ type RollbackSandboxResponse struct {
 
 func (x *RollbackSandboxResponse) Reset() {
 	*x = RollbackSandboxResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +4255,7 @@ func (x *RollbackSandboxResponse) String() string {
 func (*RollbackSandboxResponse) ProtoMessage() {}
 
 func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[54]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +4268,7 @@ func (x *RollbackSandboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackSandboxResponse.ProtoReflect.Descriptor instead.
 func (*RollbackSandboxResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{54}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RollbackSandboxResponse) GetSandbox() *Sandbox {
@@ -3858,7 +4296,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3870,7 +4308,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[55]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3883,7 +4321,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{55}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -3909,7 +4347,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3921,7 +4359,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[56]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3934,7 +4372,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{56}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -3957,7 +4395,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4407,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[57]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4420,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{57}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -4015,7 +4453,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4027,7 +4465,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[58]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4040,7 +4478,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{58}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -4065,7 +4503,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4077,7 +4515,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[59]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4090,7 +4528,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{59}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -4175,7 +4613,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4187,7 +4625,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4200,7 +4638,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -4238,7 +4676,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4688,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4701,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -4337,7 +4775,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4787,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4800,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -4445,7 +4883,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4457,7 +4895,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4470,7 +4908,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -4494,7 +4932,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4944,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4957,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -4563,7 +5001,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +5013,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4588,7 +5026,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -4620,7 +5058,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +5070,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +5083,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 type ResizeTerminalRequest struct {
@@ -4660,7 +5098,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4672,7 +5110,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4685,7 +5123,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -4717,7 +5155,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4729,7 +5167,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4742,7 +5180,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 type ReadFileRequest struct {
@@ -4758,7 +5196,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4770,7 +5208,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4783,7 +5221,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -4827,7 +5265,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +5277,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +5290,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -4890,7 +5328,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +5340,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +5353,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -4964,7 +5402,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4976,7 +5414,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4989,7 +5427,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -5024,7 +5462,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +5474,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +5487,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -5114,7 +5552,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +5564,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +5577,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -5200,7 +5638,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5212,7 +5650,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5225,7 +5663,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -5283,7 +5721,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5295,7 +5733,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5308,7 +5746,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -5345,7 +5783,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5357,7 +5795,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5370,7 +5808,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -5429,7 +5867,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5441,7 +5879,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5454,7 +5892,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -5499,7 +5937,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5949,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5962,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -5592,7 +6030,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5604,7 +6042,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5617,7 +6055,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -5673,8 +6111,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x15RemoveArtifactRequest\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\"\x18\n" +
-	"\x16RemoveArtifactResponse\"\xdb\n" +
-	"\n" +
+	"\x16RemoveArtifactResponse\"\x95\v\n" +
 	"\x14CreateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -5709,7 +6146,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x1a \x01(\x03R\n" +
 	"generation\x12)\n" +
-	"\x10network_revision\x18\x1b \x01(\x03R\x0fnetworkRevision\x12\x1b\n" +
+	"\x10network_revision\x18\x1b \x01(\x03R\x0fnetworkRevision\x128\n" +
+	"\asecrets\x18F \x01(\v2\x1e.paddock.host.v1.EgressSecretsR\asecrets\x12\x1b\n" +
 	"\tshm_bytes\x18\x1c \x01(\x03R\bshmBytes\x126\n" +
 	"\avolumes\x18\x1d \x03(\v2\x1c.paddock.host.v1.VolumeMountR\avolumes\x12%\n" +
 	"\x0epreferred_user\x18\x1e \x01(\tR\rpreferredUser\x12\x16\n" +
@@ -5752,7 +6190,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\tHostMount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1b\n" +
-	"\tread_only\x18\x03 \x01(\bR\breadOnly\"\x8e\x01\n" +
+	"\tread_only\x18\x03 \x01(\bR\breadOnly\"\xe4\x01\n" +
 	"\x06Egress\x12\x1a\n" +
 	"\binternet\x18\x01 \x01(\bR\binternet\x12\x14\n" +
 	"\x05allow\x18\x02 \x03(\tR\x05allow\x12\x12\n" +
@@ -5760,7 +6198,46 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\vallow_names\x18\x04 \x03(\tR\n" +
 	"allowNames\x12\x1d\n" +
 	"\n" +
-	"deny_names\x18\x05 \x03(\tR\tdenyNames\"Z\n" +
+	"deny_names\x18\x05 \x03(\tR\tdenyNames\x12\x1f\n" +
+	"\vcheck_names\x18\x06 \x01(\bR\n" +
+	"checkNames\x123\n" +
+	"\x06inject\x18\a \x03(\v2\x1b.paddock.host.v1.InjectRuleR\x06inject\"\x82\x01\n" +
+	"\n" +
+	"InjectRule\x12\x16\n" +
+	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x16\n" +
+	"\x06header\x18\x02 \x01(\tR\x06header\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\x12\x18\n" +
+	"\amethods\x18\x04 \x03(\tR\amethods\x12\x14\n" +
+	"\x05paths\x18\x05 \x03(\tR\x05paths\"\xd8\x01\n" +
+	"\rEgressSecrets\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x17\n" +
+	"\aca_cert\x18\x02 \x01(\fR\x06caCert\x12\x15\n" +
+	"\x06ca_key\x18\x03 \x01(\fR\x05caKey\x12B\n" +
+	"\x06values\x18\x04 \x03(\v2*.paddock.host.v1.EgressSecrets.ValuesEntryR\x06values\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
+	"\x13GetEgressLogRequest\x12\x1d\n" +
+	"\n" +
+	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\"k\n" +
+	"\x14GetEgressLogResponse\x129\n" +
+	"\aentries\x18\x01 \x03(\v2\x1f.paddock.host.v1.EgressLogEntryR\aentries\x12\x18\n" +
+	"\adropped\x18\x02 \x01(\x03R\adropped\"\x91\x03\n" +
+	"\x0eEgressLogEntry\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04port\x18\x02 \x01(\x05R\x04port\x12\x1a\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x18\n" +
+	"\averdict\x18\x04 \x01(\tR\averdict\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
+	"\tallow_out\x18\x06 \x01(\tR\ballowOut\x12 \n" +
+	"\vconnections\x18\a \x01(\x03R\vconnections\x12\x1d\n" +
+	"\n" +
+	"sent_bytes\x18\b \x01(\x03R\tsentBytes\x12%\n" +
+	"\x0ereceived_bytes\x18\t \x01(\x03R\rreceivedBytes\x12\x18\n" +
+	"\asecrets\x18\n" +
+	" \x03(\tR\asecrets\x125\n" +
+	"\bfirst_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\afirstAt\x123\n" +
+	"\alast_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x06lastAt\"Z\n" +
 	"\bResolver\x12\x18\n" +
 	"\aservers\x18\x01 \x03(\tR\aservers\x12\x1a\n" +
 	"\bsearches\x18\x02 \x03(\tR\bsearches\x12\x18\n" +
@@ -5904,25 +6381,27 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"|\n" +
 	"\x14PauseSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"t\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xae\x01\n" +
 	"\x14ResumeSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x03R\n" +
-	"generation\x12\x1d\n" +
+	"generation\x128\n" +
+	"\asecrets\x18F \x01(\v2\x1e.paddock.host.v1.EgressSecretsR\asecrets\x12\x1d\n" +
 	"\n" +
 	"files_only\x18\x03 \x01(\bR\tfilesOnly\"}\n" +
 	"\x15ResumeSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xca\x01\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\x84\x02\n" +
 	"\x14UpdateSandboxRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12/\n" +
 	"\x06egress\x18\x03 \x01(\v2\x17.paddock.host.v1.EgressR\x06egress\x12#\n" +
 	"\rexposed_ports\x18\x04 \x03(\x05R\fexposedPorts\x12!\n" +
-	"\faccess_token\x18\x05 \x01(\tR\vaccessToken\"r\n" +
+	"\faccess_token\x18\x05 \x01(\tR\vaccessToken\x128\n" +
+	"\asecrets\x18F \x01(\v2\x1e.paddock.host.v1.EgressSecretsR\asecrets\"r\n" +
 	"\x15UpdateSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x12%\n" +
 	"\x0erotates_tokens\x18\x02 \x01(\bR\rrotatesTokens\"\xa8\x01\n" +
@@ -6118,7 +6597,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x14SANDBOX_STATE_EXITED\x10\x05\x12\x19\n" +
 	"\x15SANDBOX_STATE_PAUSING\x10\x06\x12\x1a\n" +
 	"\x16SANDBOX_STATE_RESUMING\x10\a\x12\x1e\n" +
-	"\x1aSANDBOX_STATE_ROLLING_BACK\x10\b2\xb1\x13\n" +
+	"\x1aSANDBOX_STATE_ROLLING_BACK\x10\b2\x8e\x14\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -6131,7 +6610,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\rStatSandboxes\x12%.paddock.host.v1.StatSandboxesRequest\x1a&.paddock.host.v1.StatSandboxesResponse\x12[\n" +
 	"\fPauseSandbox\x12$.paddock.host.v1.PauseSandboxRequest\x1a%.paddock.host.v1.PauseSandboxResponse\x12^\n" +
 	"\rResumeSandbox\x12%.paddock.host.v1.ResumeSandboxRequest\x1a&.paddock.host.v1.ResumeSandboxResponse\x12^\n" +
-	"\rUpdateSandbox\x12%.paddock.host.v1.UpdateSandboxRequest\x1a&.paddock.host.v1.UpdateSandboxResponse\x12a\n" +
+	"\rUpdateSandbox\x12%.paddock.host.v1.UpdateSandboxRequest\x1a&.paddock.host.v1.UpdateSandboxResponse\x12[\n" +
+	"\fGetEgressLog\x12$.paddock.host.v1.GetEgressLogRequest\x1a%.paddock.host.v1.GetEgressLogResponse\x12a\n" +
 	"\x0eCreateSnapshot\x12&.paddock.host.v1.CreateSnapshotRequest\x1a'.paddock.host.v1.CreateSnapshotResponse\x12a\n" +
 	"\x0eDeleteSnapshot\x12&.paddock.host.v1.DeleteSnapshotRequest\x1a'.paddock.host.v1.DeleteSnapshotResponse\x12^\n" +
 	"\rListSnapshots\x12%.paddock.host.v1.ListSnapshotsRequest\x1a&.paddock.host.v1.ListSnapshotsResponse\x12R\n" +
@@ -6163,7 +6643,7 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
 	(*ErrorDetail)(nil),             // 1: paddock.host.v1.ErrorDetail
@@ -6184,195 +6664,211 @@ var file_paddock_host_v1_host_proto_goTypes = []any{
 	(*Privileges)(nil),              // 16: paddock.host.v1.Privileges
 	(*HostMount)(nil),               // 17: paddock.host.v1.HostMount
 	(*Egress)(nil),                  // 18: paddock.host.v1.Egress
-	(*Resolver)(nil),                // 19: paddock.host.v1.Resolver
-	(*Probe)(nil),                   // 20: paddock.host.v1.Probe
-	(*HttpGetProbe)(nil),            // 21: paddock.host.v1.HttpGetProbe
-	(*HttpHeader)(nil),              // 22: paddock.host.v1.HttpHeader
-	(*TcpSocketProbe)(nil),          // 23: paddock.host.v1.TcpSocketProbe
-	(*ExecProbe)(nil),               // 24: paddock.host.v1.ExecProbe
-	(*CreateSandboxResponse)(nil),   // 25: paddock.host.v1.CreateSandboxResponse
-	(*HostTruth)(nil),               // 26: paddock.host.v1.HostTruth
-	(*DeleteSandboxRequest)(nil),    // 27: paddock.host.v1.DeleteSandboxRequest
-	(*DeleteSandboxResponse)(nil),   // 28: paddock.host.v1.DeleteSandboxResponse
-	(*GetSandboxRequest)(nil),       // 29: paddock.host.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),      // 30: paddock.host.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),    // 31: paddock.host.v1.ListSandboxesRequest
-	(*ListSandboxesResponse)(nil),   // 32: paddock.host.v1.ListSandboxesResponse
-	(*VolumeList)(nil),              // 33: paddock.host.v1.VolumeList
-	(*GetRecordRequest)(nil),        // 34: paddock.host.v1.GetRecordRequest
-	(*GetRecordResponse)(nil),       // 35: paddock.host.v1.GetRecordResponse
-	(*Sandbox)(nil),                 // 36: paddock.host.v1.Sandbox
-	(*StartExit)(nil),               // 37: paddock.host.v1.StartExit
-	(*StatSandboxesRequest)(nil),    // 38: paddock.host.v1.StatSandboxesRequest
-	(*StatSandboxesResponse)(nil),   // 39: paddock.host.v1.StatSandboxesResponse
-	(*SandboxStats)(nil),            // 40: paddock.host.v1.SandboxStats
-	(*PauseSandboxRequest)(nil),     // 41: paddock.host.v1.PauseSandboxRequest
-	(*PauseSandboxResponse)(nil),    // 42: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 43: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 44: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 45: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 46: paddock.host.v1.UpdateSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 47: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 48: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 49: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 50: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 51: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 52: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 53: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 54: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 55: paddock.host.v1.RollbackSandboxResponse
-	(*ExportRootRequest)(nil),       // 56: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 57: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 58: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 59: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 60: paddock.host.v1.ExecRequest
-	(*TerminalSize)(nil),            // 61: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 62: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 63: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 64: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 65: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 66: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 67: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 68: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 69: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 70: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 71: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 72: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 73: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 74: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 75: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 76: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 77: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 78: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 79: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 80: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 81: paddock.host.v1.ForwardOpened
-	nil,                             // 82: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 83: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 84: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 85: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 86: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 87: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 88: google.protobuf.Timestamp
+	(*InjectRule)(nil),              // 19: paddock.host.v1.InjectRule
+	(*EgressSecrets)(nil),           // 20: paddock.host.v1.EgressSecrets
+	(*GetEgressLogRequest)(nil),     // 21: paddock.host.v1.GetEgressLogRequest
+	(*GetEgressLogResponse)(nil),    // 22: paddock.host.v1.GetEgressLogResponse
+	(*EgressLogEntry)(nil),          // 23: paddock.host.v1.EgressLogEntry
+	(*Resolver)(nil),                // 24: paddock.host.v1.Resolver
+	(*Probe)(nil),                   // 25: paddock.host.v1.Probe
+	(*HttpGetProbe)(nil),            // 26: paddock.host.v1.HttpGetProbe
+	(*HttpHeader)(nil),              // 27: paddock.host.v1.HttpHeader
+	(*TcpSocketProbe)(nil),          // 28: paddock.host.v1.TcpSocketProbe
+	(*ExecProbe)(nil),               // 29: paddock.host.v1.ExecProbe
+	(*CreateSandboxResponse)(nil),   // 30: paddock.host.v1.CreateSandboxResponse
+	(*HostTruth)(nil),               // 31: paddock.host.v1.HostTruth
+	(*DeleteSandboxRequest)(nil),    // 32: paddock.host.v1.DeleteSandboxRequest
+	(*DeleteSandboxResponse)(nil),   // 33: paddock.host.v1.DeleteSandboxResponse
+	(*GetSandboxRequest)(nil),       // 34: paddock.host.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),      // 35: paddock.host.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),    // 36: paddock.host.v1.ListSandboxesRequest
+	(*ListSandboxesResponse)(nil),   // 37: paddock.host.v1.ListSandboxesResponse
+	(*VolumeList)(nil),              // 38: paddock.host.v1.VolumeList
+	(*GetRecordRequest)(nil),        // 39: paddock.host.v1.GetRecordRequest
+	(*GetRecordResponse)(nil),       // 40: paddock.host.v1.GetRecordResponse
+	(*Sandbox)(nil),                 // 41: paddock.host.v1.Sandbox
+	(*StartExit)(nil),               // 42: paddock.host.v1.StartExit
+	(*StatSandboxesRequest)(nil),    // 43: paddock.host.v1.StatSandboxesRequest
+	(*StatSandboxesResponse)(nil),   // 44: paddock.host.v1.StatSandboxesResponse
+	(*SandboxStats)(nil),            // 45: paddock.host.v1.SandboxStats
+	(*PauseSandboxRequest)(nil),     // 46: paddock.host.v1.PauseSandboxRequest
+	(*PauseSandboxResponse)(nil),    // 47: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 48: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 49: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 50: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 51: paddock.host.v1.UpdateSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 52: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 53: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 54: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 55: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 56: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 57: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 58: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 59: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 60: paddock.host.v1.RollbackSandboxResponse
+	(*ExportRootRequest)(nil),       // 61: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 62: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 63: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 64: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 65: paddock.host.v1.ExecRequest
+	(*TerminalSize)(nil),            // 66: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 67: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 68: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 69: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 70: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 71: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 72: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 73: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 74: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 75: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 76: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 77: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 78: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 79: paddock.host.v1.DirectoryEntry
+	(*WriteFileRequest)(nil),        // 80: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 81: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 82: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 83: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 84: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 85: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 86: paddock.host.v1.ForwardOpened
+	nil,                             // 87: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 88: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 89: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 90: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 91: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 92: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 93: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 94: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
 	2,  // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	82, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	83, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	87, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	88, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
 	18, // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	19, // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
-	20, // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
+	24, // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
+	25, // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
 	16, // 6: paddock.host.v1.CreateSandboxRequest.privileges:type_name -> paddock.host.v1.Privileges
 	17, // 7: paddock.host.v1.CreateSandboxRequest.mounts:type_name -> paddock.host.v1.HostMount
-	13, // 8: paddock.host.v1.CreateSandboxRequest.volumes:type_name -> paddock.host.v1.VolumeMount
-	12, // 9: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
-	26, // 10: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
-	21, // 11: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
-	23, // 12: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
-	24, // 13: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
-	22, // 14: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
-	36, // 15: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	26, // 16: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	2,  // 17: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
-	2,  // 18: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
-	26, // 19: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	36, // 20: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	36, // 21: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
-	33, // 22: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	84, // 23: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	85, // 24: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,  // 25: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	2,  // 26: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	88, // 27: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	86, // 28: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	37, // 29: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	88, // 30: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	40, // 31: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	88, // 32: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	36, // 33: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	26, // 34: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	36, // 35: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	26, // 36: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	18, // 37: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	36, // 38: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	49, // 39: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	26, // 40: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	88, // 41: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	2,  // 42: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	26, // 43: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	49, // 44: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	36, // 45: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	26, // 46: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	62, // 47: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	87, // 48: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	61, // 49: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	64, // 50: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	65, // 51: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	61, // 52: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	74, // 53: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	88, // 54: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	76, // 55: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	79, // 56: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	81, // 57: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	3,  // 58: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	5,  // 59: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	7,  // 60: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	9,  // 61: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	27, // 62: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	29, // 63: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	31, // 64: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	38, // 65: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	41, // 66: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	43, // 67: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	45, // 68: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	47, // 69: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	50, // 70: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	52, // 71: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	34, // 72: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	14, // 73: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	54, // 74: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	56, // 75: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	58, // 76: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	60, // 77: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	66, // 78: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	68, // 79: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	10, // 80: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	70, // 81: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	75, // 82: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	72, // 83: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	78, // 84: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	4,  // 85: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	6,  // 86: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	8,  // 87: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	25, // 88: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	28, // 89: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	30, // 90: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	32, // 91: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	39, // 92: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	42, // 93: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	44, // 94: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	46, // 95: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	48, // 96: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	51, // 97: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	53, // 98: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	35, // 99: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	15, // 100: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	55, // 101: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	57, // 102: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	59, // 103: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	63, // 104: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	67, // 105: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	69, // 106: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	11, // 107: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	71, // 108: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	77, // 109: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	73, // 110: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	80, // 111: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	85, // [85:112] is the sub-list for method output_type
-	58, // [58:85] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	20, // 8: paddock.host.v1.CreateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	13, // 9: paddock.host.v1.CreateSandboxRequest.volumes:type_name -> paddock.host.v1.VolumeMount
+	12, // 10: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
+	31, // 11: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
+	19, // 12: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
+	89, // 13: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	23, // 14: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
+	94, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	94, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	26, // 17: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
+	28, // 18: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
+	29, // 19: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
+	27, // 20: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
+	41, // 21: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	31, // 22: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	2,  // 23: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
+	2,  // 24: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
+	31, // 25: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	41, // 26: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	41, // 27: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
+	38, // 28: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
+	90, // 29: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	91, // 30: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,  // 31: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	2,  // 32: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	94, // 33: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	92, // 34: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	42, // 35: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	94, // 36: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	45, // 37: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	94, // 38: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	41, // 39: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	31, // 40: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	20, // 41: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	41, // 42: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	31, // 43: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	18, // 44: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	20, // 45: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	41, // 46: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	54, // 47: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	31, // 48: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	94, // 49: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	2,  // 50: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	31, // 51: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	54, // 52: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	41, // 53: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	31, // 54: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	67, // 55: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	93, // 56: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	66, // 57: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	69, // 58: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	70, // 59: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	66, // 60: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	79, // 61: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	94, // 62: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	81, // 63: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	84, // 64: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	86, // 65: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	3,  // 66: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	5,  // 67: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	7,  // 68: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	9,  // 69: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	32, // 70: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	34, // 71: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	36, // 72: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	43, // 73: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	46, // 74: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	48, // 75: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	50, // 76: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	21, // 77: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	52, // 78: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	55, // 79: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	57, // 80: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	39, // 81: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	14, // 82: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	59, // 83: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	61, // 84: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	63, // 85: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	65, // 86: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	71, // 87: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	73, // 88: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	10, // 89: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	75, // 90: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	80, // 91: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	77, // 92: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	83, // 93: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	4,  // 94: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	6,  // 95: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	8,  // 96: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	30, // 97: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	33, // 98: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	35, // 99: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	37, // 100: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	44, // 101: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	47, // 102: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	49, // 103: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	51, // 104: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	22, // 105: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	53, // 106: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	56, // 107: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	58, // 108: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	40, // 109: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	15, // 110: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	60, // 111: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	62, // 112: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	64, // 113: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	68, // 114: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	72, // 115: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	74, // 116: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	11, // 117: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	76, // 118: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	82, // 119: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	78, // 120: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	85, // 121: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	94, // [94:122] is the sub-list for method output_type
+	66, // [66:94] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -6380,34 +6876,34 @@ func file_paddock_host_v1_host_proto_init() {
 	if File_paddock_host_v1_host_proto != nil {
 		return
 	}
-	file_paddock_host_v1_host_proto_msgTypes[19].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[24].OneofWrappers = []any{
 		(*Probe_HttpGet)(nil),
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[59].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[64].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[62].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[67].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_Exited)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[70].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[74].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[75].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[79].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[75].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[77].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[80].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[82].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[79].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[84].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -6418,7 +6914,7 @@ func file_paddock_host_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   87,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -32,6 +32,7 @@ const (
 	HostService_PauseSandbox_FullMethodName    = "/paddock.host.v1.HostService/PauseSandbox"
 	HostService_ResumeSandbox_FullMethodName   = "/paddock.host.v1.HostService/ResumeSandbox"
 	HostService_UpdateSandbox_FullMethodName   = "/paddock.host.v1.HostService/UpdateSandbox"
+	HostService_GetEgressLog_FullMethodName    = "/paddock.host.v1.HostService/GetEgressLog"
 	HostService_CreateSnapshot_FullMethodName  = "/paddock.host.v1.HostService/CreateSnapshot"
 	HostService_DeleteSnapshot_FullMethodName  = "/paddock.host.v1.HostService/DeleteSnapshot"
 	HostService_ListSnapshots_FullMethodName   = "/paddock.host.v1.HostService/ListSnapshots"
@@ -95,6 +96,8 @@ type HostServiceClient interface {
 	// UpdateSandbox changes the egress policy and exposed ports of a running or paused
 	// sandbox. The higher revision wins.
 	UpdateSandbox(ctx context.Context, in *UpdateSandboxRequest, opts ...grpc.CallOption) (*UpdateSandboxResponse, error)
+	// GetEgressLog returns the record of a sandbox's outbound traffic.
+	GetEgressLog(ctx context.Context, in *GetEgressLogRequest, opts ...grpc.CallOption) (*GetEgressLogResponse, error)
 	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
 	// sandbox continues to run. It is idempotent by snapshot_id.
 	CreateSnapshot(ctx context.Context, in *CreateSnapshotRequest, opts ...grpc.CallOption) (*CreateSnapshotResponse, error)
@@ -268,6 +271,16 @@ func (c *hostServiceClient) UpdateSandbox(ctx context.Context, in *UpdateSandbox
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UpdateSandboxResponse)
 	err := c.cc.Invoke(ctx, HostService_UpdateSandbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *hostServiceClient) GetEgressLog(ctx context.Context, in *GetEgressLogRequest, opts ...grpc.CallOption) (*GetEgressLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetEgressLogResponse)
+	err := c.cc.Invoke(ctx, HostService_GetEgressLog_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -518,6 +531,8 @@ type HostServiceServer interface {
 	// UpdateSandbox changes the egress policy and exposed ports of a running or paused
 	// sandbox. The higher revision wins.
 	UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error)
+	// GetEgressLog returns the record of a sandbox's outbound traffic.
+	GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error)
 	// CreateSnapshot saves a copy of a running or paused sandbox's state; a running
 	// sandbox continues to run. It is idempotent by snapshot_id.
 	CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error)
@@ -610,6 +625,9 @@ func (UnimplementedHostServiceServer) ResumeSandbox(context.Context, *ResumeSand
 }
 func (UnimplementedHostServiceServer) UpdateSandbox(context.Context, *UpdateSandboxRequest) (*UpdateSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateSandbox not implemented")
+}
+func (UnimplementedHostServiceServer) GetEgressLog(context.Context, *GetEgressLogRequest) (*GetEgressLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetEgressLog not implemented")
 }
 func (UnimplementedHostServiceServer) CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreateSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateSnapshot not implemented")
@@ -867,6 +885,24 @@ func _HostService_UpdateSandbox_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(HostServiceServer).UpdateSandbox(ctx, req.(*UpdateSandboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _HostService_GetEgressLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetEgressLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).GetEgressLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_GetEgressLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).GetEgressLog(ctx, req.(*GetEgressLogRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1140,6 +1176,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateSandbox",
 			Handler:    _HostService_UpdateSandbox_Handler,
+		},
+		{
+			MethodName: "GetEgressLog",
+			Handler:    _HostService_GetEgressLog_Handler,
 		},
 		{
 			MethodName: "CreateSnapshot",
