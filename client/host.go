@@ -110,7 +110,7 @@ func (c *Client) GetHost(ctx context.Context, id string) (*Host, error) {
 
 // RemoveHost deregisters a host that is cordoned and empty. With force, it
 // instead requires that the host has stopped sending heartbeats, and it marks
-// the host's sandboxes as lost. Otherwise the error code is "state_conflict".
+// whatever is not durable as lost. Otherwise the error code is "state_conflict".
 func (c *Client) RemoveHost(ctx context.Context, id string, force bool) error {
 	return c.call(ctx, http.MethodDelete, query{}.flag("force", force).on(hostPath(id)), nil, nil)
 }
@@ -179,6 +179,9 @@ type HostDrainRequest struct {
 	RequestID       string `json:"requestID"`
 	DeadlineSeconds int64  `json:"deadline_seconds,omitempty"` // 0 means no deadline, or immediately with Force
 	Force           bool   `json:"force,omitempty"`            // terminate the sandboxes that remain at the deadline
+	// Move moves sandboxes, snapshots and volumes to other hosts. Running sandboxes are paused for
+	// the move and then resumed. It excludes Force.
+	Move bool `json:"move,omitempty"`
 }
 
 // HostDrain is the progress of a drain.
@@ -196,6 +199,18 @@ type HostDrain struct {
 	Quarantined int `json:"quarantined_left,omitempty"`
 	// Deletes lists, in the response that starts a forced drain, what it deletes at the deadline.
 	Deletes []HostItem `json:"deletes,omitempty"`
+	// Move is nil unless the drain moves the host's contents.
+	Move *HostMove `json:"move,omitempty"`
+}
+
+// HostMove is the progress of a drain that moves a host's contents.
+type HostMove struct {
+	Total   int `json:"total"`   // sandboxes, snapshots and volumes at the start of the drain
+	Pending int `json:"pending"` // those that are moving, or waiting for their turn
+	// Blocked lists up to 100 items that cannot move now. They stay usable, and the drain retries them.
+	Blocked []HostItem `json:"blocked,omitempty"`
+	// NotResumed lists up to 100 sandboxes that the drain paused and failed to resume.
+	NotResumed []HostItem `json:"not_resumed,omitempty"`
 }
 
 // Left describes what remains on the host, such as "2 sandboxes, 3 volumes left".

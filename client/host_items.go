@@ -21,12 +21,15 @@ type HostItem struct {
 	Tenant    string `json:"tenant,omitempty"`
 	State     string `json:"state,omitempty"`
 	SizeBytes int64  `json:"size_bytes,omitempty"` // of the saved state or the volume
+	Reason    string `json:"reason,omitempty"`     // why a drain did not move or resume it
 }
 
 // HostItemsResponse contains the items that a call listed or changed.
 type HostItemsResponse struct {
 	Envelope
 	Data []HostItem `json:"data"`
+	// Kept lists the durable items that outlive a removed host. Data then lists the lost ones.
+	Kept []HostItem `json:"kept,omitempty"`
 }
 
 func (c *Client) callForItems(ctx context.Context, method, path string) ([]HostItem, error) {
@@ -37,6 +40,12 @@ func (c *Client) callForItems(ctx context.Context, method, path string) ([]HostI
 // DeregisterHost is RemoveHost, and also returns what was lost with the host.
 func (c *Client) DeregisterHost(ctx context.Context, id string, force bool) ([]HostItem, error) {
 	return c.callForItems(ctx, http.MethodDelete, query{}.flag("force", force).on(hostPath(id)))
+}
+
+// RemoveHostWithReport is RemoveHost, and also returns what outlives the host and what was lost.
+func (c *Client) RemoveHostWithReport(ctx context.Context, id string, force bool) (kept, lost []HostItem, err error) {
+	resp, err := callFor[HostItemsResponse](ctx, c, http.MethodDelete, query{}.flag("force", force).on(hostPath(id)), nil)
+	return resp.Kept, resp.Data, err
 }
 
 // ListQuarantined returns the sandboxes, snapshots and volumes that a host has and the database lacks.

@@ -46,6 +46,8 @@ type Sandbox struct {
 	SavedBytes int64             `json:"kept_bytes,omitempty"`  // size of its saved state while it is paused
 	Network    *NetworkConfig    `json:"cube_network_config,omitempty"`
 	Ports      []int32           `json:"exposed_ports,omitempty"`
+	// Moving is set while a drain has paused the sandbox to resume it on another host.
+	Moving bool `json:"moving,omitempty"`
 	// NamedVolumes are the volumes that it was created with.
 	NamedVolumes []NamedVolumeMount `json:"named_volumes,omitempty"`
 	// AccessToken authenticates to the guest API, and TrafficToken to the proxy.

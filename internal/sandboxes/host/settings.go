@@ -9,6 +9,7 @@ type Settings struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	Quota  Quota             `json:"quota,omitzero"`
 	Drain  Drain             `json:"drain,omitzero"`
+	Moves  MoveReport        `json:"moves,omitzero"`
 	// Quarantined counts the sandboxes, snapshots and volumes that await an operator's decision.
 	Quarantined int `json:"quarantined,omitempty"`
 	// Version counts the changes of these settings and of the cordon.
@@ -44,6 +45,16 @@ type Drain struct {
 	Deadline    time.Time `json:"deadline,omitzero"` // zero: none
 	// Force deletes the sandboxes that remain at the deadline.
 	Force bool `json:"force,omitempty"`
+	// Move moves the host's sandboxes, snapshots and volumes to other hosts.
+	Move bool `json:"move,omitempty"`
+}
+
+// MoveReport holds the outcome so far of a drain that moves. Its maps give reasons by ID.
+type MoveReport struct {
+	Total      int               `json:"total,omitempty"` // items at the start
+	Blocked    map[string]string `json:"blocked,omitempty"`
+	Unlisted   int               `json:"unlisted,omitempty"` // blocked items beyond the size limit of Blocked
+	NotResumed map[string]string `json:"not_resumed,omitempty"`
 }
 
 // Requested reports whether a drain was requested.

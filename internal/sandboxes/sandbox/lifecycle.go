@@ -55,6 +55,19 @@ type Transition struct {
 	Failures        int        `json:"tries,omitempty"`      // consecutive failed idle pauses
 	CountedFailures int        `json:"strikes,omitempty"`    // the failures that count towards deleting the sandbox
 	RetryUS         int64      `json:"retry_us,omitempty"`   // the expiry set by the last failure, in Unix microseconds
+
+	Move Move `json:"move,omitzero"`
+}
+
+// Move marks a sandbox that a drain has paused and must resume. It lasts until the sandbox runs again.
+type Move struct {
+	From      string        `json:"from"`                // ID of the drained host
+	Remaining time.Duration `json:"remaining,omitempty"` // of the sandbox's timeout at the pause
+}
+
+// Moving reports whether a drain must resume the sandbox.
+func (s Sandbox) Moving() bool {
+	return s.Lifecycle.Pending.Move.From != "" && (s.State == Pausing || s.State == Paused || s.State == Resuming)
 }
 
 // TimedOut returns the transition for the pause that became due at expiry. Earlier failures count only if
