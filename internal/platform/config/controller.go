@@ -32,6 +32,8 @@ type Controller struct {
 	ModelRetryTime   time.Duration `yaml:"model_retry_time" env:"PADDOCK_CONTROLLER_MODEL_RETRY_TIME" doc:"how long a model that is rate limited or failing is retried before its run fails"`
 	SilenceTimeout   time.Duration `yaml:"silence_timeout" env:"PADDOCK_CONTROLLER_SILENCE_TIMEOUT" doc:"longest time that an agent may be silent in a turn, unless the run sets it; the run then fails and saves its work"`
 	SetupTimeout     time.Duration `yaml:"setup_timeout" env:"PADDOCK_CONTROLLER_SETUP_TIMEOUT" doc:"longest time that the setup script of a run may take"`
+	AutosaveInterval time.Duration `yaml:"autosave_interval" env:"PADDOCK_CONTROLLER_AUTOSAVE_INTERVAL" doc:"time between autosaves of a run's work, which is also saved after each turn; 0: only the end of a run saves it"`
+	AttemptWait      time.Duration `yaml:"attempt_wait" env:"PADDOCK_CONTROLLER_ATTEMPT_WAIT" doc:"longest time that parallel attempts at one task wait for the setup and the checkpoint of the first; 0: they do not wait"`
 	MaxCreates       int           `yaml:"max_creates" env:"PADDOCK_CONTROLLER_MAX_CREATES" doc:"maximum number of sandboxes that are being created at once; others wait their turn, so that a burst of runs does not time out together"`
 	MaxOperations    int           `yaml:"max_operations" env:"PADDOCK_CONTROLLER_MAX_OPERATIONS" doc:"maximum number of Workspace operations in progress; agent sessions do not count"`
 }
@@ -41,6 +43,7 @@ func defaultController() Controller {
 		Lease: LeaseAuto, Listen: "127.0.0.1:8092", Template: "base",
 		CPUMillis: 1000, MemoryMiB: 2048, VolumeMiB: 4096, ModelTimeout: 5 * time.Minute, MaxCreates: 8, MaxOperations: 256,
 		ModelRetryTime: 3 * time.Minute, SilenceTimeout: 30 * time.Minute, SetupTimeout: time.Hour,
+		AutosaveInterval: 2 * time.Minute, AttemptWait: 3 * time.Minute,
 	}
 }
 
@@ -77,6 +80,8 @@ func (c Controller) check(k *checker) {
 	k.positive("controller.model_retry_time", c.ModelRetryTime)
 	k.positive("controller.silence_timeout", c.SilenceTimeout)
 	k.positive("controller.setup_timeout", c.SetupTimeout)
+	k.require(c.AutosaveInterval >= 0, "controller.autosave_interval", formatDuration(c.AutosaveInterval), "must not be negative")
+	k.require(c.AttemptWait >= 0 && c.AttemptWait <= time.Hour, "controller.attempt_wait", formatDuration(c.AttemptWait), "must be between 0 and 1h")
 	k.between("controller.max_creates", c.MaxCreates, 1, 1000)
 	k.between("controller.max_operations", c.MaxOperations, 1, 1000)
 }
