@@ -22,6 +22,8 @@ type HostItem struct {
 	State     string `json:"state,omitempty"`
 	SizeBytes int64  `json:"size_bytes,omitempty"` // of the saved state or the volume
 	Reason    string `json:"reason,omitempty"`     // why a drain did not move or resume it
+	// Durable describes its copy in the object store. It is nil if there is none.
+	Durable *Durability `json:"durable,omitempty"`
 }
 
 // HostItemsResponse contains the items that a call listed or changed.

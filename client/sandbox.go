@@ -60,6 +60,8 @@ type Sandbox struct {
 	StartExit *StartExit `json:"start_exit,omitempty"`
 	// E2B holds the options of its create. Only Client.GetSandbox sets it.
 	E2B *E2BOptions `json:"e2b,omitempty"`
+	// Durable describes its copy in the object store. It is nil if there is none.
+	Durable *Durability `json:"durable,omitempty"`
 }
 
 // StartExit is the result of a sandbox's start command.

@@ -14,6 +14,9 @@ type PauseRequest struct {
 	// Memory saves memory as well as files, so that processes continue after a
 	// resume. Nil means true if the runtime supports it.
 	Memory *bool `json:"memory,omitempty"`
+	// Durable waits until the saved state is in the object store, also if the sandbox
+	// was already paused. After "not_durable" the sandbox is paused on its host.
+	Durable bool `json:"durable,omitempty"`
 }
 
 // PauseSandbox saves a sandbox to its host's disk and releases its CPU and
@@ -31,6 +34,9 @@ type ResumeRequest struct {
 	Reason          string `json:"reason,omitempty"`    // "traffic" resumes the sandbox only if it has AutoResume
 	// FilesOnly starts the sandbox from its saved files and discards its saved memory.
 	FilesOnly bool `json:"files_only,omitempty"`
+	// AllowOutdated lets a sandbox whose host was lost resume from a copy that is older
+	// than its latest writes. Its volumes return to the same time.
+	AllowOutdated bool `json:"allow_outdated,omitempty"`
 }
 
 // ResumeSandbox resumes a paused sandbox and waits until it is ready for use. It

@@ -19,14 +19,17 @@ type Snapshot struct {
 	SizeBytes  int64  `json:"size_bytes"`
 	Error      string `json:"error,omitempty"`
 	CreatedAt  string `json:"created_at"`
+	// Durable describes its copy in the object store. It is nil if there is none.
+	Durable *Durability `json:"durable,omitempty"`
 }
 
 // SnapshotRequest takes a snapshot of a sandbox.
 type SnapshotRequest struct {
 	RequestID string `json:"requestID"`
 	SandboxID string `json:"sandbox_id" api:"required"`
-	Name      string `json:"name,omitempty"`   // for display
-	Memory    *bool  `json:"memory,omitempty"` // see PauseRequest.Memory
+	Name      string `json:"name,omitempty"`    // for display
+	Memory    *bool  `json:"memory,omitempty"`  // see PauseRequest.Memory
+	Durable   bool   `json:"durable,omitempty"` // see PauseRequest.Durable
 }
 
 // SnapshotResponse contains one snapshot.

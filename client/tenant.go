@@ -47,7 +47,7 @@ type TenantQuota struct {
 	MemoryBytes      int64 `json:"memory_bytes"`
 	DiskBytes        int64 `json:"disk_bytes"`
 	CreatesPerSecond int64 `json:"creates_per_second"`
-	StorageBytes     int64 `json:"storage_bytes"` // of templates, uploads and Revisions
+	StorageBytes     int64 `json:"storage_bytes"` // of templates, durable state, uploads and Revisions
 }
 
 // TenantCreateRequest creates a tenant.

@@ -25,7 +25,7 @@ type TenantHoldings struct {
 	CPUMillis    int64 `json:"cpu_millis"`    // of those that are not paused
 	MemoryBytes  int64 `json:"memory_bytes"`  // of those that are not paused
 	DiskBytes    int64 `json:"disk_bytes"`    // of all sandboxes, snapshots and volumes
-	StorageBytes int64 `json:"storage_bytes"` // of templates, uploads and Revisions
+	StorageBytes int64 `json:"storage_bytes"` // of templates, durable state, uploads and Revisions
 }
 
 // TenantUsageQuery selects a usage report. The zero value covers the last 30 days

@@ -14,7 +14,8 @@ const (
 )
 
 // NamedVolume is a disk with a size limit that outlives sandboxes. It is placed
-// with the first sandbox that mounts it, and later sandboxes run on that host.
+// with the first sandbox that mounts it, and later sandboxes run on that host
+// unless it is durable.
 type NamedVolume struct {
 	Name      string `json:"name"`                // unique within its tenant
 	Tenant    string `json:"tenant,omitempty"`    // name of its owner
@@ -24,6 +25,8 @@ type NamedVolume struct {
 	HostID    string `json:"host_id,omitempty"`    // empty until a sandbox has mounted it
 	SandboxID string `json:"sandbox_id,omitempty"` // the sandbox that holds it
 	CreatedAt string `json:"created_at"`
+	// Durable describes its copy in the object store. It is nil if there is none.
+	Durable *Durability `json:"durable,omitempty"`
 }
 
 // NamedVolumeMount mounts a [NamedVolume] in a sandbox. Its top directory starts

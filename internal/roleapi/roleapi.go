@@ -71,6 +71,9 @@ const (
 	PathSnapshots        = "/cube/snapshots"
 	PathSnapshot         = "/cube/snapshot" // GET ?snapshot_id=, DELETE
 	PathSnapshotRoot     = "/cube/snapshot/root"
+	PathSnapshotPersist  = "/cube/snapshot/persist"
+	PathVolumePersist    = "/cube/volume/persist"
+	PathVolumeRestore    = "/cube/volume/restore"
 	PathSchedule         = "/cube/schedule"
 	PathScheduleTrace    = "/cube/schedule/trace"
 	PathScheduleFleet    = "/cube/schedule/fleet"

@@ -74,6 +74,9 @@ const (
 	ActionRequestRevoke   = "request.revoke"
 	ActionVolumeCreate    = "volume.create"
 	ActionVolumeDelete    = "volume.delete"
+	ActionVolumeRestore   = "volume.restore"
+	ActionStatePersist    = "state.persist"
+	ActionStateMove       = "state.move"
 
 	ActionOrphanRemove     = "orphan.remove"
 	ActionOrphanQuarantine = "orphan.quarantine"

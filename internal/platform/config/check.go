@@ -97,6 +97,8 @@ func (c *Config) checkMaster(k *checker) {
 	k.positive("master.host_stale_after", m.HostStaleAfter)
 	k.positive("master.create_timeout", m.CreateTimeout)
 	k.positive("master.fetch_timeout", m.FetchTimeout)
+	k.oneOf("master.durable_state", m.DurableState, "auto", "on", "off")
+	k.positive("master.durable_timeout", m.DurableTimeout)
 	k.positive("master.transition_timeout", m.TransitionTimeout)
 	k.positive("master.distribute_timeout", m.DistributeTimeout)
 	k.positive("master.sweep_interval", m.SweepInterval)

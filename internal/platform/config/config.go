@@ -113,6 +113,8 @@ type Master struct {
 	DistributeTimeout  time.Duration `yaml:"distribute_timeout" env:"PADDOCK_DISTRIBUTE_TIMEOUT" doc:"timeout for distributing one artifact to one host"`
 	DistributeWorkers  int           `yaml:"distribute_workers" env:"PADDOCK_DISTRIBUTE_WORKERS" doc:"number of hosts that receive an artifact concurrently"`
 	FetchTimeout       time.Duration `yaml:"fetch_timeout" env:"PADDOCK_FETCH_TIMEOUT" doc:"how long a create waits for its host to fetch an on-demand template, in addition to create_timeout"`
+	DurableState       string        `yaml:"durable_state" env:"PADDOCK_DURABLE_STATE" doc:"whether paused sandboxes, snapshots, autosaves and free volumes are copied to the object store in the background: on, off, or auto, which is on with two or more hosts unless the database is from 0.2.0 or earlier"`
+	DurableTimeout     time.Duration `yaml:"durable_timeout" env:"PADDOCK_DURABLE_TIMEOUT" doc:"time limit of one upload of saved state, or of its move to another host"`
 	SweepInterval      time.Duration `yaml:"sweep_interval" env:"PADDOCK_SWEEP_INTERVAL" doc:"interval between sweeps for stuck jobs and sandboxes"`
 	HealRebuild        bool          `yaml:"heal_rebuild" env:"PADDOCK_HEAL_REBUILD" doc:"automatically rebuild an artifact that is missing from the artifact store, if its image needs no credentials"`
 	BuiltStaleAfter    time.Duration `yaml:"built_stale_after" env:"CUBE_MASTER_BUILT_STALE_AFTER" doc:"time after which a built job whose distribution has stalled is resumed"`

@@ -37,6 +37,8 @@ func Default() Config {
 			DistributeTimeout: 10 * time.Minute,
 			DistributeWorkers: 4,
 			FetchTimeout:      30 * time.Minute,
+			DurableState:      "auto",
+			DurableTimeout:    time.Hour,
 			SweepInterval:     5 * time.Second,
 			HealRebuild:       true,
 			BuiltStaleAfter:   time.Minute,

@@ -65,6 +65,8 @@ const (
 	OnRolledBack         Event = "rolled_back"
 	OnRollbackFailed     Event = "rollback_void"
 	OnRollbackPaused     Event = "rollback_kept"
+	OnMoved              Event = "moved"
+	OnHostLost           Event = "host_lost"
 	OnTerminateRequested Event = "end_asked"
 	OnGone               Event = "gone"
 )
@@ -91,6 +93,8 @@ var Machine = fsm.Must(fsm.Spec[State, Event, fsm.None]{
 		{On: OnRolledBack, From: []State{RollingBack}, To: Running},
 		{On: OnRollbackFailed, From: []State{RollingBack}, To: Running, Why: "the operation failed; the sandbox is still running"},
 		{On: OnRollbackPaused, From: []State{RollingBack}, To: Paused, Why: "the snapshot's state was restored, but the sandbox failed to start from it"},
+		{On: OnMoved, From: []State{Paused}, To: Paused, Why: "another host has installed its durable copy"},
+		{On: OnHostLost, From: []State{Running, Pausing, Paused, Resuming, RollingBack}, To: Paused, Why: "its host was removed or has lost it, and it has a durable copy"},
 		{On: OnTerminateRequested, From: []State{Allocating, Starting, Running, Pausing, Paused, Resuming, RollingBack, Terminating}, To: Terminating, Why: "requested, or a transitional state timed out"},
 		{On: OnGone, From: []State{Terminating}, To: Terminated},
 	},
@@ -101,7 +105,7 @@ type Sandbox struct {
 	ID         ID
 	Tenant     string // its owner; empty: the operator's tenant
 	TemplateID template.ID
-	HostID     host.ID // empty until a host is chosen
+	HostID     host.ID // empty until a host is chosen, and while only its durable copy exists
 	State      State
 	Version    int64
 	Resources  host.Resources // allocated on the host

@@ -52,6 +52,7 @@ const (
 	OnVolumeCreated         VolumeEvent = "created"
 	OnVolumeHostRemoved     VolumeEvent = "host_removed"
 	OnVolumeHostReturned    VolumeEvent = "host_returned"
+	OnVolumeMoved           VolumeEvent = "moved"
 	OnVolumeDeleteRequested VolumeEvent = "delete_requested"
 	OnVolumeRemoved         VolumeEvent = "removed"
 )
@@ -69,6 +70,7 @@ var VolumeMachine = fsm.Must(fsm.Spec[VolumeState, VolumeEvent, fsm.None]{
 		{On: OnVolumeCreated, From: []VolumeState{VolumeCreating}, To: VolumeReady, Why: "its first sandbox runs"},
 		{On: OnVolumeHostRemoved, From: []VolumeState{VolumeReady}, To: VolumeLost, Why: "an operator forced the removal of its host, or the host lacks its data"},
 		{On: OnVolumeHostReturned, From: []VolumeState{VolumeLost}, To: VolumeReady, Why: "its host registered again"},
+		{On: OnVolumeMoved, From: []VolumeState{VolumeReady, VolumeLost}, To: VolumeReady, Why: "its durable copy replaces the data on its host"},
 		{
 			On: OnVolumeDeleteRequested, From: []VolumeState{VolumeUnplaced, VolumeCreating, VolumeReady, VolumeLost, VolumeDeleting}, To: VolumeDeleting,
 			Why: "requested while no sandbox holds it",
@@ -82,7 +84,7 @@ type Volume struct {
 	Tenant  string
 	Name    string   // unique within its tenant
 	ID      VolumeID // empty while unplaced
-	HostID  host.ID  // empty while unplaced
+	HostID  host.ID  // empty while unplaced, and while only its durable copy exists
 	Bytes   int64
 	State   VolumeState
 	Version int64

@@ -129,6 +129,7 @@ func (c *cycle) placementError(d *Decision) error {
 	if c.req.Pin != "" {
 		reasons += "; its volumes are on host " + string(c.req.Pin)
 	}
+	reasons += c.unfitReasons()
 	hosts := "hosts"
 	if d.Considered == 1 {
 		hosts = "host"
@@ -186,4 +187,17 @@ func (c *cycle) nearest() *Nearest {
 		}
 	}
 	return best
+}
+
+// unfitReasons explains the first few hosts that cannot restore the request's saved state.
+func (c *cycle) unfitReasons() string {
+	var reasons []string
+	for k, p := range c.view.pages {
+		c.setPage(k)
+		for m := unfit(c, p.live); m != 0 && len(reasons) < 3; m &= m - 1 {
+			f := p.hosts[bits.TrailingZeros64(m)]
+			reasons = append(reasons, fmt.Sprintf("; host %s: %s", f.ID, c.req.Unfit(f)))
+		}
+	}
+	return strings.Join(reasons, "")
 }

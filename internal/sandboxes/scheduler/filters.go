@@ -48,8 +48,10 @@ var filters = map[string]filter{
 	},
 	"health": {direct: true, pass: healthy, why: whyUnhealthy, subcause: &cause{"cordon", onlyCordoned}},
 	"scope": {
-		direct: true,
+		direct:   true,
+		subcause: &cause{"saved_state", unfit},
 		pass: func(c *cycle, m uint64) uint64 {
+			m &^= unfit(c, m)
 			if c.req.Pin != "" {
 				m &= c.pinned.at(c.k)
 			}
@@ -61,6 +63,9 @@ var filters = map[string]filter{
 		why: func(c *cycle, i int) string {
 			if c.req.Pin != "" && c.req.Pin != c.p.hosts[i].ID {
 				return "the sandbox's volumes are on host " + string(c.req.Pin)
+			}
+			if unfit(c, 1<<i) != 0 {
+				return c.req.Unfit(c.p.hosts[i])
 			}
 			return "not in the requested scope"
 		},
@@ -159,6 +164,14 @@ func filterLanes(m uint64, ok func(i int) bool) uint64 {
 		}
 	}
 	return m
+}
+
+// unfit returns the hosts in m that cannot restore the request's saved state.
+func unfit(c *cycle, m uint64) uint64 {
+	if c.req.Unfit == nil {
+		return 0
+	}
+	return filterLanes(m, func(i int) bool { return c.req.Unfit(c.p.hosts[i]) != "" })
 }
 
 // fetchers returns the hosts in m that may fetch the request's artifact.

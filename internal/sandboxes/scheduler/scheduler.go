@@ -41,6 +41,8 @@ type Request struct {
 	Pin          host.ID   // the host that has the volumes' data; unlike Direct, all filters apply
 	Exclude      []host.ID // hosts where this request already failed
 	Breakers     *Breakers // may be nil
+	// Unfit returns why a host cannot restore the saved state that the sandbox starts from, or "". It may be nil.
+	Unfit func(*host.Record) string `json:"-"`
 	// External holds optional external scores, 0..100, for the hosts that Best returned.
 	External map[host.ID]float64
 	// Direct targets one host, for debugging. Only essential filters such as health and capacity apply, and
