@@ -69,7 +69,11 @@ type NetworkConfig struct {
 	// addresses and CIDR blocks. Private addresses must be listed explicitly.
 	AllowOut []string `json:"allowOut,omitempty"`
 	DenyOut  []string `json:"denyOut,omitempty"`
-	Rules    []any    `json:"rules,omitempty"` // not supported; the server rejects it
+	// Inject sets headers on HTTPS requests. Templates and builds cannot have such rules.
+	Inject []InjectRule `json:"inject,omitempty"`
+	// Rules is CubeSandbox's list. The server translates it to Inject, and rejects
+	// rules that have no exact equivalent.
+	Rules []any `json:"rules,omitempty"`
 	// AllowPublicTraffic lets anyone reach the sandbox's ports through the proxy.
 	// The default is true. If it is false, the proxy requires the sandbox's
 	// TrafficToken, and the guest API requires its AccessToken.

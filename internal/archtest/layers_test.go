@@ -31,7 +31,7 @@ var layers = map[string][][]string{
 	},
 	"internal/master": {
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
-		{"audit", "grants", "quota", "hostconn", "outbox", "retention"},
+		{"audit", "grants", "quota", "hostconn", "masterkey", "outbox", "retention"},
 		{"placement", "routing", "tenants"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},

@@ -29,6 +29,7 @@ import (
 	"github.com/paddock-dev/paddock/internal/master/hosts"
 	"github.com/paddock-dev/paddock/internal/master/lifecycle"
 	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/master/masterkey"
 	"github.com/paddock-dev/paddock/internal/master/outbox"
 	"github.com/paddock-dev/paddock/internal/master/overview"
 	"github.com/paddock-dev/paddock/internal/master/placement"
@@ -66,6 +67,7 @@ type Master struct {
 	progress  io.Closer // nil unless the master opened the progress cache itself
 
 	db          *masterdb.DB
+	keys        *masterkey.Keys
 	tasks       *background.Group
 	sweeper     *sweep.Sweeper
 	audit       *audit.Log
@@ -109,6 +111,7 @@ func New(d Deps) (m *Master, err error) {
 	}
 
 	m.db = &masterdb.DB{Store: d.Store, Operator: tenant.Operator(c.WorkspaceAPI.Tenant)}
+	m.keys = masterkey.New(m.db, c.WorkspaceAPI.EncryptionKey)
 	m.tasks = background.NewGroup()
 	m.sweeper = sweep.New(d.Store, d.Log, c.Master.SweepInterval)
 	m.audit = audit.NewLog(m.db, d.Log)

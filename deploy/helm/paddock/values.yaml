@@ -26,7 +26,7 @@ auth:
   apiKey: "" # e2b_ followed by at least 16 lowercase hex digits
   hostToken: ""
   callbackToken: ""
-  encryptionKey: "" # encrypts stored model keys and Git credentials; never change it
+  encryptionKey: "" # encrypts secrets, durable state, model keys and Git credentials; never change it
   joinToken: "" # lets a cubelet request its certificate
 
 # TLS between roles and on every listener, from one certificate authority.

@@ -53,6 +53,8 @@ const (
 	ActionTenantCreate = "tenant.create"
 	ActionTenantUpdate = "tenant.update"
 	ActionTenantDelete = "tenant.delete"
+	ActionSecretSet    = "secret.set"
+	ActionSecretDelete = "secret.delete"
 	ActionKeyCreate    = "key.create"
 	ActionKeyRevoke    = "key.revoke"
 

@@ -52,6 +52,19 @@ func CreateAuthority(files Files, subject pkix.Name, now time.Time) error {
 	return files.write(func(key crypto.Signer) (*x509.Certificate, error) { return create(c, c, key.Public(), key) })
 }
 
+// NewAuthority returns a new self-signed CA and its key as PEM.
+func NewAuthority(subject pkix.Name, notBefore, notAfter time.Time) (certPEM, keyPEM []byte, _ error) {
+	key, keyPEM, err := NewKey()
+	if err != nil {
+		return nil, nil, err
+	}
+	c := &x509.Certificate{Subject: subject, IsCA: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign, NotBefore: notBefore, NotAfter: notAfter}
+	if c, err = create(c, c, key.Public(), key); err != nil {
+		return nil, nil, err
+	}
+	return EncodeCertificates(c.Raw), keyPEM, nil
+}
+
 // Issue returns a certificate for key with the subject, names and extended key usages of template.
 // It expires after lifetime, or with ca if that is earlier.
 func Issue(ca *tls.Certificate, template *x509.Certificate, key crypto.PublicKey, now time.Time, lifetime time.Duration) (*x509.Certificate, error) {

@@ -107,6 +107,7 @@ func (c *Config) checkMaster(k *checker) {
 	k.require(m.SupersededRetention >= 0, "master.superseded_retention", formatDuration(m.SupersededRetention), "must not be negative")
 	k.positive("master.audit_retention", m.AuditRetention)
 	k.optionalPath("master.scheduler_config", m.SchedulerConfig)
+	k.oneOf("master.domain_filter", m.DomainFilter, "auto", "names", "addresses")
 	k.between("master.pause_attempts", m.PauseAttempts, 0, 10_000)
 	k.between("master.distribute_workers", m.DistributeWorkers, 1, 256)
 }

@@ -120,6 +120,7 @@ type Master struct {
 	BuiltStaleAfter    time.Duration `yaml:"built_stale_after" env:"CUBE_MASTER_BUILT_STALE_AFTER" doc:"time after which a built job whose distribution has stalled is resumed"`
 	ArtifactGCAfter    time.Duration `yaml:"artifact_gc_after" env:"PADDOCK_ARTIFACT_GC_AFTER" doc:"time after which an unreferenced artifact is garbage collected from the hosts and the store"`
 	SchedulerConfig    string        `yaml:"scheduler_config" env:"PADDOCK_SCHEDULER_CONFIG" doc:"path of the scheduler's rules file (see guides/scheduling.md), which is reloaded when it changes; empty: the default rules"`
+	DomainFilter       string        `yaml:"domain_filter" env:"PADDOCK_DOMAIN_FILTER" doc:"how new network policies enforce domains: names (by Host and SNI, on ports 80 and 443), addresses (resolved addresses, on all ports), or auto: addresses if the database was upgraded from 0.2.0 or earlier, otherwise names"`
 	AuditRetention     time.Duration `yaml:"audit_kept" env:"PADDOCK_AUDIT_KEPT" preferred:"audit_retention,PADDOCK_AUDIT_RETENTION" doc:"retention period of audit log entries"`
 
 	SupersededRetention time.Duration `yaml:"superseded_retention" env:"PADDOCK_SUPERSEDED_RETENTION" doc:"time after which a template that lost its last alias or tag to another template is deleted, unless it is shared or in use; 0: never"`

@@ -33,6 +33,7 @@ func Default() Config {
 			HostStaleAfter:    10 * time.Second,
 			CreateTimeout:     time.Minute,
 			TransitionTimeout: 3 * time.Minute,
+			DomainFilter:      "auto",
 			PauseAttempts:     10,
 			DistributeTimeout: 10 * time.Minute,
 			DistributeWorkers: 4,

@@ -9,7 +9,7 @@ type WorkspaceAPI struct {
 	Keys   []string `yaml:"keys" env:"PADDOCK_WORKSPACE_KEYS" doc:"additional API keys, each as DIGEST:TENANT:USER, where DIGEST is the key's SHA-256 in hex"`
 	JWT    JWT      `yaml:"jwt"`
 
-	EncryptionKey Secret `yaml:"encryption_key" env:"PADDOCK_ENCRYPTION_KEY" doc:"random text of at least 32 bytes that encrypts stored model keys and Git credentials; every Cloud process needs the same one; empty: generated in secrets/encryption-key in the data directory"`
+	EncryptionKey Secret `yaml:"encryption_key" env:"PADDOCK_ENCRYPTION_KEY" doc:"random text of at least 32 bytes that encrypts secrets, durable state, model keys and Git credentials; every master and cloud process needs the same one; empty: generated in secrets/encryption-key in the data directory"`
 }
 
 // JWT configures which JSON Web Tokens are trusted. By default none are.

@@ -166,7 +166,7 @@ func (d *Dir) Secrets(a config.Auth) (config.Auth, error) {
 	return a, nil
 }
 
-// EncryptionKey returns the key that encrypts the cloud role's stored secrets, and generates it
+// EncryptionKey returns the key that encrypts what the master and the cloud role store, and generates it
 // if the directory has none.
 func (d *Dir) EncryptionKey() (config.Secret, error) {
 	v, err := d.secret("encryption-key", func() string { return id.Secret("", 32) })

@@ -18,9 +18,10 @@ const keySize, idSize = 32, 8
 
 // Key encrypts and authenticates the secrets of one purpose. It is safe for concurrent use.
 type Key struct {
-	aead cipher.AEAD
-	mac  []byte
-	id   string
+	aead  cipher.AEAD
+	fixed cipher.AEAD // takes its nonce from the caller
+	mac   []byte
+	id    string
 }
 
 // Derive returns the key for a purpose. root must be random text, not a password. The keys of
@@ -38,7 +39,11 @@ func Derive(root config.Secret, purpose string) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Key{aead: aead, mac: derived[keySize : 2*keySize], id: hex.EncodeToString(derived[2*keySize:])}, nil
+	fixed, err := cipher.NewGCM(block)
+	if err != nil {
+		return nil, err
+	}
+	return &Key{aead: aead, fixed: fixed, mac: derived[keySize : 2*keySize], id: hex.EncodeToString(derived[2*keySize:])}, nil
 }
 
 // ID returns the key's public name, 16 hex digits.
@@ -48,6 +53,14 @@ func (k *Key) ID() string { return k.id }
 // should name the secret's owner and use.
 func (k *Key) Seal(secret, binding string) []byte {
 	return k.aead.Seal(nil, nil, []byte(secret), []byte(binding))
+}
+
+// SealDeterministic is Seal with a nonce derived from its arguments, so the results reveal which
+// calls had equal ones.
+func (k *Key) SealDeterministic(secret, binding string) []byte {
+	n := k.fixed.NonceSize()
+	nonce := k.MAC(fmt.Sprintf("nonce %d %s%s", len(binding), binding, secret))[:n:n]
+	return k.fixed.Seal(nonce, nonce, []byte(secret), []byte(binding))
 }
 
 // Open decrypts the result of Seal. ok is false if it was altered, or has another key or binding.

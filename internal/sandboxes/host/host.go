@@ -46,6 +46,7 @@ type Registration struct {
 	Drivers       []string // see OfferedDrivers
 	DefaultDriver string   // used when a request names no driver
 	VolumeDrivers []string `json:",omitempty"` // those of Drivers that can mount volumes; none on an older cubelet
+	EgressProxy   bool     `json:",omitempty"` // can check names and inject headers
 	TemplateCache bool     `json:",omitempty"` // can cache on-demand templates; an older cubelet cannot
 	Capacity      Resources
 	Allocatable   Resources

@@ -23,8 +23,14 @@ func ToProto(c *client.NetworkConfig) *hostpb.Egress {
 	}
 	e.Allow, e.AllowNames = splitEntries(c.AllowOut)
 	e.Deny, e.DenyNames = splitEntries(c.DenyOut)
+	for _, r := range c.Inject {
+		e.Inject = append(e.Inject, &hostpb.InjectRule{Domain: r.Domain, Header: r.Header, Value: r.Value, Methods: r.Methods, Paths: r.Paths})
+	}
 	return e
 }
+
+// NeedsProxy reports whether only a host with the egress proxy can enforce e.
+func NeedsProxy(e *hostpb.Egress) bool { return e.GetCheckNames() || len(e.GetInject()) > 0 }
 
 // ToConfig is the inverse of ToProto.
 func ToConfig(e *hostpb.Egress) *client.NetworkConfig {
@@ -35,7 +41,16 @@ func ToConfig(e *hostpb.Egress) *client.NetworkConfig {
 		AllowInternetAccess: new(e.GetInternet()),
 		AllowOut:            slices.Concat(e.GetAllow(), e.GetAllowNames()),
 		DenyOut:             slices.Concat(e.GetDeny(), e.GetDenyNames()),
+		Inject:              InjectionsOf(e),
 	}
+}
+
+// InjectionsOf returns the injection rules of e.
+func InjectionsOf(e *hostpb.Egress) (rules []client.InjectRule) {
+	for _, r := range e.GetInject() {
+		rules = append(rules, client.InjectRule{Domain: r.GetDomain(), Header: r.GetHeader(), Value: r.GetValue(), Methods: r.GetMethods(), Paths: r.GetPaths()})
+	}
+	return rules
 }
 
 func splitEntries(entries []string) (networks, names []string) {
@@ -75,7 +90,14 @@ func FromProto(r *hostpb.Egress) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	policy := &Policy{Internet: r.GetInternet(), Allow: allow, Deny: deny}
+	policy := &Policy{Internet: r.GetInternet(), Allow: allow, Deny: deny, CheckNames: r.GetCheckNames()}
+	rules, err := normalizeInjects(InjectionsOf(r))
+	if err != nil {
+		return nil, err
+	}
+	for _, rule := range rules {
+		policy.Inject = append(policy.Inject, Rule(rule))
+	}
 	if policy.AllowNames, err = parseDomains(r.GetAllowNames()); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ func Merge(base, over *client.NetworkConfig) *client.NetworkConfig {
 	all.AllowPublicTraffic = cmp.Or(over.AllowPublicTraffic, base.AllowPublicTraffic)
 	all.MaskRequestHost = cmp.Or(over.MaskRequestHost, base.MaskRequestHost)
 	all.AllowOut, all.DenyOut = slices.Concat(base.AllowOut, over.AllowOut), slices.Concat(base.DenyOut, over.DenyOut)
+	all.Inject = slices.Concat(base.Inject, over.Inject)
 	return &all
 }
 
@@ -39,7 +40,7 @@ func ForSetup(agent, setup *client.NetworkConfig) *client.NetworkConfig {
 	if HasInternet(setup) { // this entry only turns the agent's policy into an allow list
 		base.DenyOut = slices.DeleteFunc(slices.Clone(base.DenyOut), func(entry string) bool { return entry == "0.0.0.0/0" })
 	}
-	return Merge(&base, &client.NetworkConfig{AllowInternetAccess: setup.AllowInternetAccess, AllowOut: setup.AllowOut, DenyOut: setup.DenyOut})
+	return Merge(&base, &client.NetworkConfig{AllowInternetAccess: setup.AllowInternetAccess, AllowOut: setup.AllowOut, DenyOut: setup.DenyOut, Inject: setup.Inject})
 }
 
 // DefaultToInternet gives a request E2B's default of internet access, unless the request or its
@@ -67,6 +68,9 @@ func InheritEgress(from, request *client.NetworkConfig) *client.NetworkConfig {
 	}
 	if request.AllowInternetAccess == nil && len(policy.AllowOut)+len(policy.DenyOut) == 0 {
 		policy.AllowOut, policy.DenyOut = from.AllowOut, from.DenyOut
+		if len(policy.Inject) == 0 {
+			policy.Inject = from.Inject
+		}
 	}
 	return &policy
 }

@@ -24,10 +24,7 @@ func Normalize(config *client.NetworkConfig) (_ *client.NetworkConfig, err error
 		return nil, nil
 	}
 	c := *config
-	switch {
-	case len(c.Rules) > 0:
-		return nil, fault.New(fault.Unsupported, "cube_network_config.rules: traffic is not inspected; allow or deny addresses or domains instead")
-	case len(c.MaskRequestHost) > maxMask || !hostMask.MatchString(strings.ReplaceAll(c.MaskRequestHost, "${PORT}", "1")) && c.MaskRequestHost != "":
+	if len(c.MaskRequestHost) > maxMask || !hostMask.MatchString(strings.ReplaceAll(c.MaskRequestHost, "${PORT}", "1")) && c.MaskRequestHost != "" {
 		return nil, fault.New(fault.InvalidInput, "cube_network_config.maskRequestHost %.300q: must be a host with an optional port; ${PORT} stands for the sandbox's port", c.MaskRequestHost)
 	}
 	if c.AllowOut, err = normalizeEntries("allowOut", c.AllowOut); err != nil {
@@ -38,7 +35,15 @@ func Normalize(config *client.NetworkConfig) (_ *client.NetworkConfig, err error
 			return nil, fault.New(fault.InvalidInput, "allowOut %s: sandboxes can never reach loopback, link-local or multicast addresses", a)
 		}
 	}
-	c.DenyOut, err = normalizeEntries("denyOut", c.DenyOut)
+	if c.DenyOut, err = normalizeEntries("denyOut", c.DenyOut); err != nil {
+		return nil, err
+	}
+	translated, err := fromCubeRules(&c)
+	if err != nil {
+		return nil, err
+	}
+	c.Rules = nil
+	c.Inject, err = normalizeInjects(append(translated, c.Inject...))
 	return &c, err
 }
 
@@ -72,4 +77,12 @@ func parseNetwork(s string) (netip.Prefix, bool) {
 	}
 	p, err := netip.ParsePrefix(s)
 	return p, err == nil && !p.Addr().Is4In6()
+}
+
+// IsDestination reports whether s is one domain name or IPv4 address. Only such text from a sandbox
+// may be suggested for a command line.
+func IsDestination(s string) bool {
+	d, named := ParseDomain(s)
+	p, ok := parseNetwork(s)
+	return named && !d.Wildcard() && s[0] != '-' || ok && p.Addr().Is4() && p.IsSingleIP()
 }

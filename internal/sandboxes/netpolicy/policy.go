@@ -27,6 +27,9 @@ type Policy struct {
 	AllowNames []Domain `json:"allow_names,omitempty"`
 	DenyNames  []Domain `json:"deny_names,omitempty"`
 	DNS        DNS      `json:"-"`
+	// CheckNames enforces domains by Host and SNI on ports 80 and 443, instead of by address.
+	CheckNames bool  `json:"check_names,omitempty"`
+	Inject     Rules `json:"inject,omitempty"`
 }
 
 // DNS configures a sandbox's resolver.

@@ -83,13 +83,22 @@ var filters = map[string]filter{
 	},
 	"driver": {
 		direct: true,
+		subcause: &cause{"no_egress_proxy", func(c *cycle, m uint64) uint64 {
+			return filterLanes(m, func(i int) bool { return c.req.EgressProxy && !c.p.hosts[i].EgressProxy })
+		}},
 		pass: func(c *cycle, m uint64) uint64 {
+			if c.req.EgressProxy {
+				m = filterLanes(m, func(i int) bool { return c.p.hosts[i].EgressProxy })
+			}
 			if c.req.Driver == "" && !c.req.Volumes {
 				return m
 			}
 			return m & c.driver.word(c.k)
 		},
-		why: func(c *cycle, _ int) string {
+		why: func(c *cycle, i int) string {
+			if c.req.EgressProxy && !c.p.hosts[i].EgressProxy {
+				return "has no egress proxy, which the network policy needs"
+			}
 			if c.req.Volumes {
 				return "cannot mount volumes with " + driverName(c.req.Driver)
 			}

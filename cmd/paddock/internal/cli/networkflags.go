@@ -14,6 +14,7 @@ type NetworkFlags struct {
 	internet    bool
 	allow, deny []string
 	closed      bool
+	inject      InjectFlag
 	// Separate variables, because the first use of a flag resets its variable.
 	allowCIDR, denyCIDR []string
 }
@@ -28,11 +29,16 @@ func (n *NetworkFlags) AddTo(c *cobra.Command) {
 	f.StringSliceVar(&n.denyCIDR, "deny-out-cidr", nil, "same as --deny-out")
 }
 
+// AddInjectTo adds --inject, which templates do not have.
+func (n *NetworkFlags) AddInjectTo(c *cobra.Command) {
+	n.inject.AddTo(c, "inject", "set a header on HTTPS requests, outside the sandbox; a `RULE` is '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE', with ${secrets.NAME} in VALUE for a stored secret")
+}
+
 // Config returns the network policy, or nil if no network flag was given.
 func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 	given := c.Flags().Changed("allow-internet-access")
 	allow, deny := slices.Concat(n.allow, n.allowCIDR), slices.Concat(n.deny, n.denyCIDR)
-	if !given && len(allow)+len(deny) == 0 && !n.closed {
+	if !given && len(allow)+len(deny)+len(n.inject.Rules) == 0 && !n.closed {
 		return nil
 	}
 	for _, entry := range allow {
@@ -42,6 +48,7 @@ func (n *NetworkFlags) Config(a *App, c *cobra.Command) *client.NetworkConfig {
 		a.warnHostBits("--deny-out", entry)
 	}
 	config := &client.NetworkConfig{AllowOut: allow, DenyOut: deny}
+	config.Inject = append(config.Inject, n.inject.Rules...)
 	if given {
 		config.AllowInternetAccess = &n.internet
 	}

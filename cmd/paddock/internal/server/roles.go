@@ -141,7 +141,7 @@ func runRoles(ctx context.Context, a *cli.App, name string, roles []string) (err
 	if cfg.Auth, err = dir.Secrets(cfg.Auth); err != nil {
 		return err
 	}
-	if api := &cfg.WorkspaceAPI; api.EncryptionKey == "" && slices.Contains(roles, "cloud") {
+	if api := &cfg.WorkspaceAPI; api.EncryptionKey == "" && (slices.Contains(roles, "cloud") || slices.Contains(roles, "master")) {
 		if api.EncryptionKey, err = dir.EncryptionKey(); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ whose health route depends on another server has no LIVE-PATH: an outage must no
 {{- define "paddock.roleSecrets" -}}
 {{- $ := first . -}}
 {{- $role := last . -}}
-{{- $keys := dict "master" "api-key host-token callback-token" "templatecenter" "callback-token" "cloud" "api-key encryption-key" "controller" "api-key" "e2b" "host-token" "proxy" "api-key host-token" -}}
+{{- $keys := dict "master" "api-key host-token callback-token encryption-key" "templatecenter" "callback-token" "cloud" "api-key encryption-key" "controller" "api-key" "e2b" "host-token" "proxy" "api-key host-token" -}}
 {{- range get $keys $role | splitList " " }}
 {{ include "paddock.authEnv" (list $ .) }}
 {{- end }}

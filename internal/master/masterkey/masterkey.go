@@ -1,0 +1,70 @@
+// Package masterkey derives the master's encryption keys from the installation's root key.
+package masterkey
+
+import (
+	"context"
+	"encoding/hex"
+	"sync/atomic"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/masterdb"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/secrets"
+	"github.com/paddock-dev/paddock/internal/store"
+	"github.com/paddock-dev/paddock/internal/store/secretdb"
+)
+
+// Keys derives an independent key for each purpose and tenant. The first use by any master records
+// the root's ID in the database, and a master with another root then gets fault.EncryptionKeyMismatch.
+// Do not call its methods in a transaction.
+type Keys struct {
+	db       *masterdb.DB
+	root     config.Secret
+	verified atomic.Pointer[secrets.Key]
+}
+
+// New returns the keys of a root. It does no I/O.
+func New(db *masterdb.DB, root config.Secret) *Keys { return &Keys{db: db, root: root} }
+
+// Material returns random text for secrets.Derive. It reveals no other key, so a host may have it.
+func (k *Keys) Material(ctx context.Context, purpose, owner string) (config.Secret, error) {
+	root, err := k.verify(ctx)
+	if err != nil {
+		return "", err
+	}
+	return config.Secret(hex.EncodeToString(root.MAC(purpose + "\x00" + owner))), nil
+}
+
+// Key returns the key for a purpose and a tenant.
+func (k *Keys) Key(ctx context.Context, purpose, owner string) (*secrets.Key, error) {
+	material, err := k.Material(ctx, purpose, owner)
+	if err != nil {
+		return nil, err
+	}
+	return secrets.Derive(material, purpose)
+}
+
+func (k *Keys) verify(ctx context.Context) (*secrets.Key, error) {
+	if root := k.verified.Load(); root != nil {
+		return root, nil
+	}
+	if k.root == "" {
+		return nil, fault.New(fault.EncryptionKeyMismatch, "this master has no encryption key")
+	}
+	root, err := secrets.Derive(k.root, "paddock master")
+	if err != nil {
+		return nil, err
+	}
+	err = k.db.UpdateWithRetry(ctx, func(tx *store.Tx) error {
+		pinned, err := secretdb.PinKey(ctx, tx, root.ID())
+		if err == nil && pinned != root.ID() {
+			return fault.New(fault.EncryptionKeyMismatch, "this master's encryption key has ID %s, but the stored data needs key %s", root.ID(), pinned)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	k.verified.Store(root)
+	return root, nil
+}

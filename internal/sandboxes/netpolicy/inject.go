@@ -1,0 +1,134 @@
+package netpolicy
+
+import (
+	"net/textproto"
+	"slices"
+	"strings"
+
+	"github.com/paddock-dev/paddock/client"
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+)
+
+const (
+	maxInjectRules  = 200
+	maxInjectLimits = 16 // methods, and paths, of one rule
+)
+
+var (
+	injectHeader = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]{1,64}$")
+	injectMethod = lazyregexp.New(`^[A-Za-z][A-Za-z-]{0,23}$`)
+	injectPath   = lazyregexp.New(`^/[A-Za-z0-9/._~!$&'()+,=:@-]{0,255}\*?$`)
+
+	// framingHeaders decide where a request goes or ends.
+	framingHeaders = []string{"Host", "Content-Length", "Transfer-Encoding", "Connection", "Upgrade", "Te", "Trailer", "Keep-Alive", "Proxy-Connection"}
+)
+
+// ParseInject reads a rule in the form [METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE.
+// Errors about rules never quote a value, which may be a key.
+func ParseInject(s string) (r client.InjectRule, _ error) {
+	target, value, ok := strings.Cut(s, "=")
+	colon := strings.LastIndexByte(target, ':')
+	if !ok || colon < 0 || strings.Contains(target, "://") {
+		return r, fault.New(fault.InvalidInput, "an injection rule has the form '[METHOD,... ]DOMAIN[/PATH]:HEADER=VALUE', as in 'api.github.com:Authorization=Bearer ${secrets.github}'")
+	}
+	r.Domain, r.Header, r.Value = target[:colon], target[colon+1:], value
+	if methods, rest, ok := strings.Cut(r.Domain, " "); ok {
+		r.Methods, r.Domain = strings.Split(methods, ","), rest
+	}
+	if domain, path, ok := strings.Cut(r.Domain, "/"); ok {
+		r.Domain, r.Paths = domain, []string{"/" + path}
+	}
+	return normalizeInject(r)
+}
+
+// FormatInject returns a rule for display, in the form that ParseInject reads if it has at most one path.
+func FormatInject(r client.InjectRule) string {
+	return strings.TrimPrefix(strings.Join(r.Methods, ",")+" ", " ") + r.Domain + strings.Join(r.Paths, " or ") + ":" + r.Header + "=" + r.Value
+}
+
+func normalizeInjects(rules []client.InjectRule) (all []client.InjectRule, _ error) {
+	if len(rules) > maxInjectRules {
+		return nil, fault.New(fault.InvalidInput, "%d injection rules; the limit is %d", len(rules), maxInjectRules)
+	}
+	for _, r := range rules {
+		r, err := normalizeInject(r)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, r)
+	}
+	return all, nil
+}
+
+func normalizeInject(r client.InjectRule) (client.InjectRule, error) {
+	domain, ok := ParseDomain(r.Domain)
+	if !ok {
+		return client.InjectRule{}, fault.New(fault.InvalidInput, "injection rule for %.64q: must be a domain such as example.com or *.example.com, without a port", r.Domain)
+	}
+	parts, problem := parseValue(r.Value)
+	out := client.InjectRule{Domain: string(domain), Header: textproto.CanonicalMIMEHeaderKey(r.Header), Value: JoinValue(parts), Paths: r.Paths}
+	switch {
+	case !injectHeader.MatchString(r.Header):
+		problem = "the header's name must be an HTTP token of at most 64 characters"
+	case slices.Contains(framingHeaders, out.Header):
+		problem = "the header " + out.Header + " cannot be set"
+	case len(r.Methods) > maxInjectLimits || len(r.Paths) > maxInjectLimits:
+		problem = "at most 16 methods and 16 paths"
+	case slices.ContainsFunc(r.Methods, badInjectMethod):
+		problem = "a method must be a name such as GET, other than TRACE and CONNECT"
+	case slices.ContainsFunc(r.Paths, badInjectPath):
+		problem = "a path starts with / and may end with *; it has at most 256 characters, and no query, escape, semicolon, empty segment or dot segment"
+	}
+	if problem != "" {
+		return client.InjectRule{}, fault.New(fault.InvalidInput, "injection rule for %s: %s", domain, problem)
+	}
+	for _, m := range r.Methods {
+		out.Methods = append(out.Methods, strings.ToUpper(m))
+	}
+	return out, nil
+}
+
+// badInjectMethod also rejects TRACE, whose response repeats the request's headers.
+func badInjectMethod(m string) bool {
+	return !injectMethod.MatchString(m) || strings.EqualFold(m, "TRACE") || strings.EqualFold(m, "CONNECT")
+}
+
+func badInjectPath(p string) bool {
+	return !injectPath.MatchString(p) || strings.Contains(p, "//") || strings.Contains(p+"/", "/./") || strings.Contains(p+"/", "/../")
+}
+
+// Injections returns the injection rules of a policy, which may be nil.
+func Injections(c *client.NetworkConfig) []client.InjectRule {
+	if c == nil {
+		return nil
+	}
+	return c.Inject
+}
+
+// WithoutInjections returns a policy, which may be nil, without its injection rules.
+func WithoutInjections(c *client.NetworkConfig) *client.NetworkConfig {
+	if len(Injections(c)) == 0 {
+		return c
+	}
+	rest := *c
+	rest.Inject = nil
+	return &rest
+}
+
+// CheckSecrets rejects normalized rules that use a missing secret, or would send one outside its
+// domains. bindings has the domains of each existing secret by name.
+func CheckSecrets(rules []client.InjectRule, bindings map[string][]string) error {
+	for _, r := range rules {
+		covers := func(d string) bool { return Domain(r.Domain).In([]Domain{Domain(d)}) }
+		for _, name := range SecretNames(r) {
+			switch domains, exists := bindings[name]; {
+			case !exists:
+				return fault.New(fault.SecretNotFound, "the injection rule for %s uses secret %s, which does not exist", r.Domain, name)
+			case len(domains) > 0 && !slices.ContainsFunc(domains, covers):
+				return fault.New(fault.SecretBound, "secret %s cannot be sent to %s: it is bound to %.300s", name, r.Domain, strings.Join(domains, ", "))
+			}
+		}
+	}
+	return nil
+}
