@@ -1,0 +1,2 @@
+// Package portable tests that sandboxes, snapshots and volumes outlive their hosts.
+package portable
