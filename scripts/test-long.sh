@@ -31,3 +31,9 @@ CGO_ENABLED=1 scripts/test.sh ./test/load
 for target in FuzzJSON FuzzProto FuzzProtoJSON; do
 	quiet "$target" go test -trimpath -vet=off -run '^$' -fuzz "^$target\$" -fuzztime "${inputs}x" ./internal/platform/decode
 done
+# Each fuzzed package is compiled again. The slice leaves these out; `make test` runs their seeds.
+if [ "$1" = long ]; then
+	for target in netpolicy:FuzzPathLimit cubelet/egressproxy:FuzzGreeting; do
+		quiet "${target#*:}" go test -trimpath -vet=off -run '^$' -fuzz "^${target#*:}\$" -fuzztime "${inputs}x" "./internal/sandboxes/${target%:*}"
+	done
+fi

@@ -13,7 +13,7 @@ var layers = map[string][][]string{
 	"internal/sandboxes/cubelet": {
 		{"child", "diskbudget", "durable", "runtime", "guestclient"},
 		{"cgroup", "images", "layer", "mount", "network", "pinning", "readiness", "sandboxlog", "savedstate"},
-		{"sysstat", "volume"},
+		{"egressproxy", "sysstat", "volume"},
 		{"hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},
 		{"jobs", "statestore"},

@@ -1,0 +1,188 @@
+package egressproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+)
+
+const (
+	httpPort, httpsPort = 80, 443
+
+	// headerTimeout bounds a TLS handshake, and the header of a request.
+	headerTimeout = time.Minute
+	// greetingTimeout is the wait for a name that only the log needs. In some protocols the server speaks first.
+	greetingTimeout = 5 * time.Second
+	// authorityTimeout is the wait for the CA, which a restarted cubelet must get from the master.
+	authorityTimeout = 30 * time.Second
+)
+
+// accessDenied is a TLS record with the fatal alert access_denied.
+var accessDenied = []byte{21, 3, 3, 0, 2, 2, 49}
+
+// client is a connection from a sandbox. It counts its bytes.
+type client struct {
+	net.Conn
+	tcp     *net.TCPConn
+	sandbox *sandbox
+	dialed  netip.AddrPort
+	name    netpolicy.Domain // from the ClientHello or the first request; may be empty
+	unread  []byte           // what was read to find name
+	meter   *meter
+
+	releaseLease func()
+	closeOnce    sync.Once
+}
+
+// admit returns nil if the connection was not redirected, or is one too many.
+func (s *sandbox) admit(tcp *net.TCPConn) *client {
+	dialed, err := originalDestination(tcp)
+	if err != nil || dialed.Port() != httpPort && dialed.Port() != httpsPort {
+		return nil
+	}
+	m := s.ledger.open(dialed)
+	if !s.clients.acquire() {
+		m.note("", errLimit)
+		m.close("")
+		return nil
+	}
+	c := &client{Conn: tcp, tcp: tcp, sandbox: s, dialed: dialed, meter: m, releaseLease: func() {}}
+	c.keepWhile(func(*config) bool { return true })
+	return c
+}
+
+// keepWhile replaces the condition under which the connection stays open.
+func (c *client) keepWhile(valid func(*config) bool) {
+	previous := c.releaseLease
+	c.releaseLease = c.sandbox.hold(valid, func() { reset(c.tcp) })
+	previous()
+}
+
+func (c *client) Read(p []byte) (n int, err error) {
+	if len(c.unread) == 0 {
+		n, err = c.tcp.Read(p)
+	} else if n = copy(p, c.unread); n < len(c.unread) {
+		c.unread = c.unread[n:]
+	} else {
+		c.unread = nil
+	}
+	c.meter.sent.Add(int64(n))
+	return n, err
+}
+
+func (c *client) Write(p []byte) (int, error) {
+	c.meter.received.Add(int64(len(p))) // first, so that the log has whatever the sandbox has seen
+	return c.tcp.Write(p)
+}
+
+func (c *client) CloseWrite() error { return c.tcp.CloseWrite() }
+
+func (c *client) Close() error {
+	c.closeOnce.Do(func() {
+		c.releaseLease()
+		c.meter.close(c.name)
+		c.sandbox.clients.release()
+	})
+	return c.tcp.Close()
+}
+
+// serve finds the connection's name, and then refuses it, relays it, or hands it to the HTTP server.
+func (c *client) serve() {
+	wait := headerTimeout
+	if c.sandbox.config.Load().ignoresNames(c.dialed) {
+		wait = greetingTimeout
+	}
+	_ = c.SetReadDeadline(time.Now().Add(wait)) // fails only on a closed connection, as do the calls below
+	g := readGreeting(c.tcp, c.dialed.Port())
+	_ = c.SetReadDeadline(time.Time{})
+	c.name, c.unread = g.name, g.data
+
+	config := c.sandbox.config.Load()
+	if g.http && !config.ignoresNames(c.dialed) {
+		serveHTTP(c.sandbox.server.http, c)
+		return
+	}
+	to, err := config.route(c.name, c.dialed)
+	switch {
+	case err != nil:
+	case config.decrypts(c.name, c.dialed):
+		var decrypted net.Conn
+		if decrypted, err = c.handshake(); err == nil {
+			serveHTTP(c.sandbox.server.http, decrypted)
+			return
+		}
+	default:
+		err = c.passThrough(to, g.http)
+	}
+	if err != nil {
+		c.meter.note(c.name, err)
+		if g.tls && refusalOf(err).verdict == Blocked {
+			_, _ = c.tcp.Write(accessDenied)
+		} else {
+			_ = c.tcp.SetLinger(0)
+		}
+	}
+	_ = c.Close()
+}
+
+// passThrough connects to the server and relays the connection unchanged.
+func (c *client) passThrough(to target, isHTTP bool) error {
+	c.keepWhile(func(next *config) bool {
+		_, err := next.route(c.name, c.dialed)
+		return err == nil && !next.decrypts(c.name, c.dialed) && (!isHTTP || next.ignoresNames(c.dialed))
+	})
+	server, err := c.sandbox.dial(c.sandbox.ctx, to)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	c.meter.note(c.name, nil)
+	c.relay(server)
+	return nil
+}
+
+// handshake answers the ClientHello with a certificate from the sandbox's CA.
+func (c *client) handshake() (net.Conn, error) {
+	c.keepWhile(func(next *config) bool {
+		_, err := next.route(c.name, c.dialed)
+		return err == nil && next.decrypts(c.name, c.dialed)
+	})
+	issuer, err := c.sandbox.awaitIssuer()
+	if err != nil {
+		return nil, err
+	}
+	certificate, err := issuer.certificate(c.name, time.Now())
+	if err != nil {
+		return nil, errNoAuthority
+	}
+	decrypted := tls.Server(c, &tls.Config{
+		Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2", "http/1.1"},
+		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
+	})
+	_ = c.SetDeadline(time.Now().Add(headerTimeout))
+	if decrypted.Handshake() != nil {
+		return nil, errHandshake
+	}
+	return decrypted, c.SetDeadline(time.Time{})
+}
+
+func (s *sandbox) awaitIssuer() (*issuer, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, authorityTimeout)
+	defer cancel()
+	for {
+		c := s.config.Load()
+		if c.issuer != nil {
+			return c.issuer, nil
+		}
+		select {
+		case <-c.replaced:
+		case <-ctx.Done():
+			return nil, errNoAuthority
+		}
+	}
+}

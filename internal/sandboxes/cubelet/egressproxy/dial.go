@@ -1,0 +1,115 @@
+package egressproxy
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/platform/outbound"
+)
+
+const (
+	dialTimeout    = time.Minute     // for all addresses of a name
+	attemptTimeout = 5 * time.Second // for one, if there is another to try
+)
+
+// stream is a connection whose directions end separately.
+type stream interface {
+	net.Conn
+	CloseWrite() error
+}
+
+// serverConn is a connection to a server. It is reset when the policy no longer allows it.
+type serverConn struct {
+	stream  // tcp, or TLS over it to the upstream proxy
+	tcp     *net.TCPConn
+	release func()
+}
+
+func (c *serverConn) Close() error {
+	c.release()
+	return c.stream.Close()
+}
+
+// dial is the only way to a server. It checks the very address that it connects to.
+func (s *sandbox) dial(ctx context.Context, to target) (_ *serverConn, err error) {
+	if !s.servers.acquire() {
+		return nil, errLimit
+	}
+	defer func() {
+		if err != nil {
+			s.servers.release()
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	ips, allows, err := s.config.Load().candidates(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	err = errLookup
+	for i, ip := range ips {
+		if !allows(s.config.Load(), ip) {
+			if err = errPolicy; outbound.Private(ip) {
+				err = errAddress
+			}
+			continue
+		}
+		timeout := attemptTimeout
+		if i == len(ips)-1 {
+			timeout = dialTimeout
+		}
+		var c *serverConn
+		if c, err = s.server.connect(ctx, target{to.name, ip, to.port}, timeout); err == nil {
+			release := s.hold(func(next *config) bool { return allows(next, ip) }, func() { reset(c.tcp) })
+			c.release = sync.OnceFunc(func() { release(); s.servers.release() })
+			return c, nil
+		}
+	}
+	return nil, err
+}
+
+// candidates returns the addresses of a target, and a test of whether this or a later configuration allows one.
+func (c *config) candidates(ctx context.Context, to target) (ips []netip.Addr, allows func(*config, netip.Addr) bool, err error) {
+	if !to.ip.IsValid() {
+		a, err := c.resolver.lookup(to.name)
+		return a.ips, func(next *config, ip netip.Addr) bool { return next.reachesResolved(to.name, a.aliases, ip) }, err
+	}
+	if c.allowsAnyName(to.ip) {
+		return []netip.Addr{to.ip}, (*config).allowsAnyName, nil
+	}
+	allowed, denied := c.Policy.AllowNames, c.Policy.DenyNames
+	return []netip.Addr{to.ip}, func(next *config, ip netip.Addr) bool {
+		return next.Policy.Reaches(ip) && slices.Equal(next.Policy.AllowNames, allowed) && slices.Equal(next.Policy.DenyNames, denied)
+	}, c.checkDenied(ctx, to.ip)
+}
+
+// connect applies the host's fixed rules, and connects directly or through the upstream proxy.
+func (s *server) connect(ctx context.Context, to target, timeout time.Duration) (*serverConn, error) {
+	address := netip.AddrPortFrom(to.ip, to.port)
+	if err := s.checkFixedRules(address); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if proxy := s.upstream(to); proxy != nil {
+		c, err := tunnel(ctx, proxy, s.roots, address)
+		if err != nil {
+			return nil, errUpstream
+		}
+		return c, nil
+	}
+	return dialTCP(ctx, address.String())
+}
+
+func dialTCP(ctx context.Context, address string) (*serverConn, error) {
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, errConnect
+	}
+	tcp := c.(*net.TCPConn)
+	return &serverConn{stream: tcp, tcp: tcp}, nil
+}

@@ -1,0 +1,70 @@
+package egressproxy
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+)
+
+// maxHeader bounds a ClientHello, and the header of a request or a response.
+const maxHeader = 64 << 10
+
+// greeting is the start of a connection.
+type greeting struct {
+	data      []byte // all that was read
+	name      netpolicy.Domain
+	tls, http bool // whether it parsed as a ClientHello, or as a request
+}
+
+// readGreeting reads a ClientHello on the HTTPS port, and otherwise a request's header. Anything else has no name.
+func readGreeting(r io.Reader, port uint16) (g greeting) {
+	var seen bytes.Buffer
+	r = io.TeeReader(io.LimitReader(r, maxHeader), &seen)
+	if port == httpsPort {
+		_ = tls.Server(readOnlyConn{r: r}, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			g.name, g.tls = parseName(hello.ServerName), true
+			return nil, io.EOF // abandons the handshake
+		}}).Handshake()
+	} else {
+		text := bufio.NewReader(r)
+		// A binary protocol may never send the line break that the parser would wait for.
+		if first, err := text.Peek(1); err == nil && 'A' <= first[0] && first[0] <= 'Z' {
+			if request, err := http.ReadRequest(text); err == nil {
+				g.name, g.http = hostName(request.Host, port), true
+			}
+		}
+	}
+	g.data = seen.Bytes()
+	return g
+}
+
+// parseName returns "" unless s is a domain.
+func parseName(s string) netpolicy.Domain {
+	if name, ok := netpolicy.ParseDomain(s); ok && !name.Wildcard() {
+		return name
+	}
+	return ""
+}
+
+// hostName returns the domain of a Host header, or "" if it has none or names another port.
+func hostName(host string, port uint16) netpolicy.Domain {
+	if port == httpsPort {
+		return parseName(strings.TrimSuffix(host, ":443"))
+	}
+	return parseName(strings.TrimSuffix(host, ":80"))
+}
+
+// readOnlyConn has the two methods that crypto/tls needs to parse a ClientHello.
+type readOnlyConn struct {
+	net.Conn
+	r io.Reader
+}
+
+func (c readOnlyConn) Read(p []byte) (int, error) { return c.r.Read(p) }
+func (readOnlyConn) Write([]byte) (int, error)    { return 0, io.ErrClosedPipe }

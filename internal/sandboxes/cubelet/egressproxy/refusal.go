@@ -1,0 +1,47 @@
+package egressproxy
+
+import (
+	"crypto/tls"
+	"errors"
+	"net/http"
+)
+
+// ReasonPolicy is the Reason of an Entry whose destination the sandbox's policy does not allow.
+const ReasonPolicy = "not allowed by the network policy"
+
+// refusal is why traffic did not reach its server. Sandboxes and logs get only these fixed texts,
+// because other errors can quote a request or a response.
+type refusal struct {
+	verdict Verdict
+	status  int
+	reason  string
+}
+
+func (r *refusal) Error() string { return r.reason }
+
+var (
+	errPolicy      = &refusal{Blocked, http.StatusForbidden, ReasonPolicy}
+	errAddress     = &refusal{Blocked, http.StatusForbidden, "the address is private or always blocked"}
+	errHost        = &refusal{Blocked, http.StatusMisdirectedRequest, "the Host header differs from the TLS server name"}
+	errTarget      = &refusal{Blocked, http.StatusBadRequest, "the request's target is not a path"}
+	errSecret      = &refusal{Blocked, http.StatusForbidden, "the rule's secret was deleted or is bound to other domains"}
+	errLimit       = &refusal{Blocked, http.StatusServiceUnavailable, "too many open connections or requests"}
+	errNoAuthority = &refusal{Failed, http.StatusServiceUnavailable, "the host has no valid certificate authority for this sandbox"}
+	errHandshake   = &refusal{Failed, http.StatusBadRequest, "the TLS handshake failed; the program may not trust the sandbox's certificate authority"}
+	errNoRequest   = &refusal{Failed, http.StatusBadRequest, "the program sent no valid request"}
+	errLookup      = &refusal{Failed, http.StatusBadGateway, "the name did not resolve"}
+	errConnect     = &refusal{Failed, http.StatusBadGateway, "the server is unreachable"}
+	errUpstream    = &refusal{Failed, http.StatusBadGateway, "the upstream proxy is unreachable or refused the connection"}
+	errCertificate = &refusal{Failed, http.StatusBadGateway, "the host could not verify the server's certificate"}
+	errResponse    = &refusal{Failed, http.StatusBadGateway, "the server sent no valid response"}
+)
+
+func refusalOf(err error) *refusal {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r
+	}
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return errCertificate
+	}
+	return errResponse
+}

@@ -1,0 +1,84 @@
+package egressproxy
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/paddock-dev/paddock/internal/platform/outbound"
+	"github.com/paddock-dev/paddock/internal/sandboxes/netpolicy"
+)
+
+// target is where the proxy connects: to ip if that is valid, and otherwise to what it resolves name to.
+type target struct {
+	name netpolicy.Domain
+	ip   netip.Addr
+	port uint16
+}
+
+// route returns the target of traffic that the sandbox sent to dialed under name, which may be empty.
+// Whenever the name decides, the sandbox's choice of address is ignored.
+func (c *config) route(name netpolicy.Domain, dialed netip.AddrPort) (target, error) {
+	p := &c.Policy
+	byName, byAddress := target{name: name, port: dialed.Port()}, target{ip: dialed.Addr(), port: dialed.Port()}
+	switch {
+	case c.decrypts(name, dialed):
+		if p.Resolves(name) {
+			return byName, nil
+		}
+	case c.allowsAnyName(dialed.Addr()):
+		return byAddress, nil
+	case name.In(p.AllowNames):
+		return byName, nil
+	case !p.Reaches(dialed.Addr()):
+	case name == "":
+		return byAddress, nil
+	case p.Resolves(name):
+		return byName, nil
+	}
+	return target{}, errPolicy
+}
+
+func (c *config) decrypts(name netpolicy.Domain, dialed netip.AddrPort) bool {
+	return dialed.Port() == httpsPort && c.Policy.Inject.Covers(name)
+}
+
+// allowsAnyName reports whether the address rules allow ip, and no denied domain can override them.
+func (c *config) allowsAnyName(ip netip.Addr) bool {
+	listed := func(n netip.Prefix) bool { return n.Bits() > 0 && n.Contains(ip) } // 0.0.0.0/0 only means the internet
+	return c.Policy.Reaches(ip) && (len(c.Policy.DenyNames) == 0 || slices.ContainsFunc(c.Policy.Allow, listed))
+}
+
+// ignoresNames reports whether all connections to dialed pass unchanged.
+func (c *config) ignoresNames(dialed netip.AddrPort) bool {
+	return c.allowsAnyName(dialed.Addr()) && (dialed.Port() == httpPort || len(c.Policy.Inject) == 0)
+}
+
+// reachesResolved reports whether the policy allows ip, to which name resolved through aliases.
+func (c *config) reachesResolved(name netpolicy.Domain, aliases []netpolicy.Domain, ip netip.Addr) bool {
+	p := &c.Policy
+	if name.In(p.AllowNames) {
+		return netpolicy.Policy{Internet: true, Allow: p.Allow}.Reaches(ip)
+	}
+	return p.Reaches(ip) && !p.Denies(name) && !slices.ContainsFunc(aliases, p.Denies)
+}
+
+// checkFixedRules refuses what no policy can allow, beyond outbound.Blocked: the host, sandboxes and the control plane.
+func (s *server) checkFixedRules(to netip.AddrPort) error {
+	ip := to.Addr()
+	isTarget := func(a netip.AddrPort) bool { return a.Addr().Unmap() == ip && a.Port() == to.Port() }
+	if s.Subnet.Contains(ip) || slices.ContainsFunc(s.Plane, isTarget) || outbound.Intranets.Contains(ip) && slices.Contains(s.ControlPorts, to.Port()) {
+		return errAddress
+	}
+	switch routes, err := netlink.RouteGet(ip.AsSlice()); {
+	case errors.Is(err, unix.ENETUNREACH): // not the host's address, and the upstream proxy may have a route
+	case err != nil || len(routes) == 0:
+		return errConnect
+	case routes[0].Type != unix.RTN_UNICAST:
+		return errAddress
+	}
+	return nil
+}
