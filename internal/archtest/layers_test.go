@@ -16,7 +16,7 @@ var layers = map[string][][]string{
 		{"egressproxy", "sysstat", "volume"},
 		{"hostpolicy", "microvm", "oci", "runsc", "runtime/runtimetest"},
 		{"journal", "probe", "rootdir"},
-		{"jobs", "statestore"},
+		{"jobs", "statefiles", "statestore"},
 		{"."},
 		{"hostgrpc", "leftovers"},
 	},
@@ -32,7 +32,7 @@ var layers = map[string][][]string{
 	"internal/master": {
 		{"background", "httpapi", "masterdb", "spec", "sweep", "fleet"},
 		{"audit", "grants", "quota", "hostconn", "masterkey", "outbox", "retention"},
-		{"placement", "routing", "tenants"},
+		{"placement", "routing", "tenants", "transfer"},
 		{"lifecycle", "templates", "volumes"},
 		{"access", "create", "hosts", "reconcile"},
 		{"builds", "overview"},

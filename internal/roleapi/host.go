@@ -35,6 +35,8 @@ type HostRegisterRequest struct {
 
 	// RunscCapabilities are the capabilities that sandboxes may add under the runsc driver.
 	RunscCapabilities []string `json:"runsc_capabilities,omitempty"`
+	// Restore is set if the host can transfer saved state.
+	Restore *host.Restore `json:"restore,omitempty"`
 }
 
 // UnmarshalJSON also accepts the fields of other cubelet implementations: memory in MiB, and allocatable

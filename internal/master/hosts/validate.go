@@ -47,7 +47,7 @@ func checkRegistration(r roleapi.HostRegisterRequest) error {
 		return fault.New(fault.InvalidInput, "revision %d: must not be negative", r.Revision)
 	}
 	return cmp.Or(host.CheckLabels(r.Labels), host.CheckLabelValue("zone", r.Zone), host.CheckLabelValue("cluster_label", r.ClusterLabel),
-		checkAmounts("capacity", r.Capacity), checkAmounts("allocatable", r.Allocatable))
+		checkAmounts("capacity", r.Capacity), checkAmounts("allocatable", r.Allocatable), r.Restore.Check())
 }
 
 // checkStatus rejects a heartbeat with impossible values.

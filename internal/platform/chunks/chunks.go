@@ -7,6 +7,8 @@
 //	chunks/pending/NAME.ID.draft  the manifest of a file that is being written
 //	chunks/pending/ID.sweep       present while a collector removes chunks
 //
+// A [Sealed] file is encrypted, and its chunks have keyed names in place of SHA-256 sums.
+//
 // Any number of processes may read, write and collect at once. They need no lock, only a store whose
 // listings show every completed write; see [Store.Collect].
 package chunks

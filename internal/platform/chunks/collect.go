@@ -93,14 +93,14 @@ func (c *collection) markDir(ctx context.Context, dir, suffix string) error {
 	}
 	keys := slices.Collect(maps.Keys(unread))
 	return each(ctx, len(keys), func(i int) error {
-		m, err := c.readManifest(ctx, keys[i])
+		sums, err := c.readSums(ctx, keys[i])
 		if err != nil {
 			return ignore.Error(err, c.faults.Missing)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		for _, used := range m {
-			delete(c.garbage, used.sum)
+		for used := range slices.Chunk(sums, len(sum{})) {
+			delete(c.garbage, sum(used))
 		}
 		if info := unread[keys[i]]; listed.Sub(info.Modified) > settledAfter {
 			c.read[keys[i]] = info

@@ -91,21 +91,50 @@ func decodeManifest(b []byte) (m manifest, ok bool) {
 	return m, true
 }
 
-// readManifest reads a manifest or a draft.
+// readManifest reads the manifest of a plain file.
 func (s *Store) readManifest(ctx context.Context, key string) (manifest, error) {
+	b, err := s.readEncoded(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	if m, ok := decodeManifest(b); ok {
+		return m, nil
+	}
+	return nil, s.errManifest(key)
+}
+
+// readSums returns the chunks that a manifest or a draft of either kind uses.
+func (s *Store) readSums(ctx context.Context, key string) (sums []byte, _ error) {
+	b, err := s.readEncoded(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	if names, _, ok := splitSealed(b); ok {
+		return names, nil
+	}
+	m, ok := decodeManifest(b)
+	if !ok {
+		return nil, s.errManifest(key)
+	}
+	for _, c := range m {
+		sums = append(sums, c.sum[:]...)
+	}
+	return sums, nil
+}
+
+func (s *Store) readEncoded(ctx context.Context, key string) ([]byte, error) {
 	data, size, err := s.blobs.Get(ctx, key)
 	if err != nil {
 		return nil, err
 	}
 	defer data.Close()
-	if size <= maxManifest {
-		b := make([]byte, size)
-		if err := s.readFull(ctx, key, data, b); err != nil {
-			return nil, err
-		}
-		if m, ok := decodeManifest(b); ok {
-			return m, nil
-		}
+	if size > maxManifest {
+		return nil, s.errManifest(key)
 	}
-	return nil, fault.New(s.faults.Corrupt, "manifest %s is damaged", s.blobs.Location(key))
+	b := make([]byte, size)
+	return b, s.readFull(ctx, key, data, b)
+}
+
+func (s *Store) errManifest(key string) error {
+	return fault.New(s.faults.Corrupt, "manifest %s is damaged", s.blobs.Location(key))
 }

@@ -15,8 +15,7 @@ const maxCompressed = 16 << 20
 // Put stores size bytes of r as a file, and writes only the chunks that the store lacks. It also reads the
 // other chunks and rewrites the damaged ones, but on S3 only if it replaces a file, which is how one is repaired.
 func (s *Store) Put(ctx context.Context, name string, r io.ReaderAt, size int64) error {
-	key := name + ManifestSuffix
-	replaces, err := s.blobs.Has(ctx, key)
+	replaces, err := s.blobs.Has(ctx, name+ManifestSuffix)
 	if err != nil {
 		return err
 	}
@@ -24,9 +23,14 @@ func (s *Store) Put(ctx context.Context, name string, r io.ReaderAt, size int64)
 	if err != nil {
 		return err
 	}
-	encoded, draft := m.encode(), pendingDir+"/"+name+"."+id.New("")+draftSuffix
+	return s.publish(ctx, name, m.encode(), func() error { return s.putChunks(ctx, r, m, replaces || s.local()) })
+}
+
+// publish stores a manifest after putChunks, and protects its chunks from collectors meanwhile.
+func (s *Store) publish(ctx context.Context, name string, encoded []byte, putChunks func() error) error {
+	key, draft := name+ManifestSuffix, pendingDir+"/"+name+"."+id.New("")+draftSuffix
 	if len(encoded) > maxManifest {
-		return fault.New(fault.InvalidInput, "%s has too many chunks: %d", name, len(m))
+		return fault.New(fault.InvalidInput, "%s has too many chunks", name)
 	}
 	defer s.removePending(ctx, draft)
 	if err := s.blobs.Set(ctx, draft, encoded); err != nil {
@@ -35,7 +39,7 @@ func (s *Store) Put(ctx context.Context, name string, r io.ReaderAt, size int64)
 	if err := s.awaitSweeps(ctx, draft); err != nil {
 		return err
 	}
-	if err := s.putChunks(ctx, r, m, replaces || s.local()); err != nil {
+	if err := putChunks(); err != nil {
 		return err
 	}
 	if err := s.blobs.Set(ctx, key, encoded); err != nil {

@@ -21,7 +21,8 @@ const (
 	readStep = minChunk
 )
 
-type buffer = [maxChunk]byte
+// buffer has room for a chunk and what its encoding adds.
+type buffer = [maxChunk + 64]byte
 
 var (
 	buffers   = sync.Pool{New: func() any { return new(buffer) }}

@@ -78,6 +78,7 @@ func (c *Config) checkStore(k *checker) {
 	k.oneOf("artifact_store.layout", c.ArtifactStore.Layout, "auto", "chunks", "whole")
 	if c.ArtifactStore.Backend != "s3" {
 		k.path("artifact_store.dir", c.ArtifactStore.Dir)
+		k.path("artifact_store.state_dir", c.ArtifactStore.StateDir)
 		return
 	}
 	s := c.ArtifactStore.S3

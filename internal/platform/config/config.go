@@ -81,6 +81,8 @@ type ArtifactStore struct {
 	Dir     string `yaml:"dir" env:"CUBE_TEMPLATE_CENTER_ARTIFACT_STORE_DIR" doc:"directory for built artifacts; empty: artifacts/ in the data directory"`
 	Layout  string `yaml:"layout" env:"PADDOCK_ARTIFACT_LAYOUT" doc:"how new images are stored; chunks: data that images share is stored once; whole: one object for each image, to which S3 downloads can be redirected; auto: whole on S3 with presign, otherwise chunks"`
 	S3      S3     `yaml:"s3"`
+
+	StateDir string `yaml:"state_dir" env:"PADDOCK_STATE_DIR" doc:"directory for the durable copies of sandboxes, snapshots and volumes, unless the backend is s3; all masters must share it; empty: saved-state/ in the data directory"`
 }
 
 // S3 configures an S3-compatible bucket.

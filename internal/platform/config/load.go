@@ -226,6 +226,7 @@ func derive(c *Config) {
 		c.ArtifactStore.Backend = "dir" // CubeSandbox's name for it
 	}
 	set := func(s *string, v string) { *s = cmp.Or(*s, v) }
+	set(&c.ArtifactStore.StateDir, filepath.Join(c.DataDir, "saved-state"))
 	set(&c.ArtifactStore.Dir, filepath.Join(c.DataDir, "artifacts"))
 	set(&c.Objects.Dir, filepath.Join(c.DataDir, "objects"))
 	set(&c.TemplateCenter.WorkDir, filepath.Join(c.DataDir, "work"))

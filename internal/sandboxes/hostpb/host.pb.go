@@ -91,6 +91,64 @@ func (SandboxState) EnumDescriptor() ([]byte, []int) {
 	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{0}
 }
 
+type StateKind int32
+
+const (
+	StateKind_STATE_KIND_UNSPECIFIED StateKind = 0
+	// A paused sandbox with its volumes.
+	StateKind_STATE_KIND_SANDBOX StateKind = 1
+	// The files and volumes of a running sandbox. It is installed as a paused one.
+	StateKind_STATE_KIND_AUTOSAVE StateKind = 2
+	StateKind_STATE_KIND_SNAPSHOT StateKind = 3
+	// A volume that no sandbox holds.
+	StateKind_STATE_KIND_VOLUME StateKind = 4
+)
+
+// Enum value maps for StateKind.
+var (
+	StateKind_name = map[int32]string{
+		0: "STATE_KIND_UNSPECIFIED",
+		1: "STATE_KIND_SANDBOX",
+		2: "STATE_KIND_AUTOSAVE",
+		3: "STATE_KIND_SNAPSHOT",
+		4: "STATE_KIND_VOLUME",
+	}
+	StateKind_value = map[string]int32{
+		"STATE_KIND_UNSPECIFIED": 0,
+		"STATE_KIND_SANDBOX":     1,
+		"STATE_KIND_AUTOSAVE":    2,
+		"STATE_KIND_SNAPSHOT":    3,
+		"STATE_KIND_VOLUME":      4,
+	}
+)
+
+func (x StateKind) Enum() *StateKind {
+	p := new(StateKind)
+	*p = x
+	return p
+}
+
+func (x StateKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StateKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_paddock_host_v1_host_proto_enumTypes[1].Descriptor()
+}
+
+func (StateKind) Type() protoreflect.EnumType {
+	return &file_paddock_host_v1_host_proto_enumTypes[1]
+}
+
+func (x StateKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StateKind.Descriptor instead.
+func (StateKind) EnumDescriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{1}
+}
+
 // ErrorDetail describes a failure; see internal/fault.
 type ErrorDetail struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2918,7 +2976,9 @@ type Sandbox struct {
 	// in ListSandboxes.
 	StartExit *StartExit `protobuf:"bytes,17,opt,name=start_exit,json=startExit,proto3" json:"start_exit,omitempty"`
 	// The volumes that the sandbox holds.
-	VolumeIds     []string `protobuf:"bytes,18,rep,name=volume_ids,json=volumeIds,proto3" json:"volume_ids,omitempty"`
+	VolumeIds []string `protobuf:"bytes,18,rep,name=volume_ids,json=volumeIds,proto3" json:"volume_ids,omitempty"`
+	// The time of a running sandbox's latest autosave, if it has one.
+	AutosavedAt   *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=autosaved_at,json=autosavedAt,proto3" json:"autosaved_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3075,6 +3135,13 @@ func (x *Sandbox) GetStartExit() *StartExit {
 func (x *Sandbox) GetVolumeIds() []string {
 	if x != nil {
 		return x.VolumeIds
+	}
+	return nil
+}
+
+func (x *Sandbox) GetAutosavedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AutosavedAt
 	}
 	return nil
 }
@@ -4285,6 +4352,750 @@ func (x *RollbackSandboxResponse) GetTruth() *HostTruth {
 	return nil
 }
 
+// StateFrame is a message of a transfer. The master first sends export or install. The
+// side that has the state then sends its index in parts, followed by state, and answers
+// each want with a chunk, in any order. The other side ends the transfer with done.
+// Both sides send empty frames to show that they are alive.
+type StateFrame struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Message:
+	//
+	//	*StateFrame_Export
+	//	*StateFrame_Install
+	//	*StateFrame_Index
+	//	*StateFrame_State
+	//	*StateFrame_Want
+	//	*StateFrame_Chunk
+	//	*StateFrame_Done
+	Message       isStateFrame_Message `protobuf_oneof:"message"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateFrame) Reset() {
+	*x = StateFrame{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateFrame) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateFrame) ProtoMessage() {}
+
+func (x *StateFrame) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateFrame.ProtoReflect.Descriptor instead.
+func (*StateFrame) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *StateFrame) GetMessage() isStateFrame_Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *StateFrame) GetExport() *StateExport {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Export); ok {
+			return x.Export
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetInstall() *StateInstall {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Install); ok {
+			return x.Install
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetIndex() []byte {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Index); ok {
+			return x.Index
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetState() *SavedState {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_State); ok {
+			return x.State
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetWant() uint32 {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Want); ok {
+			return x.Want
+		}
+	}
+	return 0
+}
+
+func (x *StateFrame) GetChunk() *StateChunk {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Chunk); ok {
+			return x.Chunk
+		}
+	}
+	return nil
+}
+
+func (x *StateFrame) GetDone() *StateDone {
+	if x != nil {
+		if x, ok := x.Message.(*StateFrame_Done); ok {
+			return x.Done
+		}
+	}
+	return nil
+}
+
+type isStateFrame_Message interface {
+	isStateFrame_Message()
+}
+
+type StateFrame_Export struct {
+	Export *StateExport `protobuf:"bytes,1,opt,name=export,proto3,oneof"`
+}
+
+type StateFrame_Install struct {
+	Install *StateInstall `protobuf:"bytes,2,opt,name=install,proto3,oneof"`
+}
+
+type StateFrame_Index struct {
+	// Chunk references, in the encoding of platform/chunks.
+	Index []byte `protobuf:"bytes,3,opt,name=index,proto3,oneof"`
+}
+
+type StateFrame_State struct {
+	State *SavedState `protobuf:"bytes,4,opt,name=state,proto3,oneof"`
+}
+
+type StateFrame_Want struct {
+	// A position in the index.
+	Want uint32 `protobuf:"varint,5,opt,name=want,proto3,oneof"`
+}
+
+type StateFrame_Chunk struct {
+	Chunk *StateChunk `protobuf:"bytes,6,opt,name=chunk,proto3,oneof"`
+}
+
+type StateFrame_Done struct {
+	Done *StateDone `protobuf:"bytes,7,opt,name=done,proto3,oneof"`
+}
+
+func (*StateFrame_Export) isStateFrame_Message() {}
+
+func (*StateFrame_Install) isStateFrame_Message() {}
+
+func (*StateFrame_Index) isStateFrame_Message() {}
+
+func (*StateFrame_State) isStateFrame_Message() {}
+
+func (*StateFrame_Want) isStateFrame_Message() {}
+
+func (*StateFrame_Chunk) isStateFrame_Message() {}
+
+func (*StateFrame_Done) isStateFrame_Message() {}
+
+type StateExport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  StateKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=paddock.host.v1.StateKind" json:"kind,omitempty"`
+	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// The generation that a sandbox must have.
+	Generation int64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The secret from which chunk names are derived. It decrypts nothing.
+	NamingKey     string `protobuf:"bytes,4,opt,name=naming_key,json=namingKey,proto3" json:"naming_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateExport) Reset() {
+	*x = StateExport{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateExport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateExport) ProtoMessage() {}
+
+func (x *StateExport) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateExport.ProtoReflect.Descriptor instead.
+func (*StateExport) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *StateExport) GetKind() StateKind {
+	if x != nil {
+		return x.Kind
+	}
+	return StateKind_STATE_KIND_UNSPECIFIED
+}
+
+func (x *StateExport) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StateExport) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *StateExport) GetNamingKey() string {
+	if x != nil {
+		return x.NamingKey
+	}
+	return ""
+}
+
+type StateInstall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the stored copy, which identifies a retry.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The generation that a sandbox gets. A copy on the host is replaced, unless its
+	// generation is higher.
+	Generation int64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The same for each volume, by ID. A volume that the host created has generation 0.
+	VolumeGenerations map[string]int64 `protobuf:"bytes,3,rep,name=volume_generations,json=volumeGenerations,proto3" json:"volume_generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Leave out a sandbox's memory.
+	FilesOnly     bool `protobuf:"varint,4,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateInstall) Reset() {
+	*x = StateInstall{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateInstall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateInstall) ProtoMessage() {}
+
+func (x *StateInstall) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateInstall.ProtoReflect.Descriptor instead.
+func (*StateInstall) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *StateInstall) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StateInstall) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *StateInstall) GetVolumeGenerations() map[string]int64 {
+	if x != nil {
+		return x.VolumeGenerations
+	}
+	return nil
+}
+
+func (x *StateInstall) GetFilesOnly() bool {
+	if x != nil {
+		return x.FilesOnly
+	}
+	return false
+}
+
+// SavedState describes the content of a transfer. It is also a stored format.
+type SavedState struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Kind            StateKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=paddock.host.v1.StateKind" json:"kind,omitempty"`
+	Id              string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Generation      int64                  `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	NetworkRevision int64                  `protobuf:"varint,4,opt,name=network_revision,json=networkRevision,proto3" json:"network_revision,omitempty"`
+	SavedAt         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=saved_at,json=savedAt,proto3" json:"saved_at,omitempty"`
+	TemplateId      string                 `protobuf:"bytes,6,opt,name=template_id,json=templateId,proto3" json:"template_id,omitempty"`
+	ArtifactId      string                 `protobuf:"bytes,7,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
+	ArtifactSha256  string                 `protobuf:"bytes,8,opt,name=artifact_sha256,json=artifactSha256,proto3" json:"artifact_sha256,omitempty"`
+	Driver          string                 `protobuf:"bytes,9,opt,name=driver,proto3" json:"driver,omitempty"`
+	WithMemory      bool                   `protobuf:"varint,10,opt,name=with_memory,json=withMemory,proto3" json:"with_memory,omitempty"`
+	HostMounts      bool                   `protobuf:"varint,11,opt,name=host_mounts,json=hostMounts,proto3" json:"host_mounts,omitempty"`
+	Arch            string                 `protobuf:"bytes,12,opt,name=arch,proto3" json:"arch,omitempty"`
+	// What a host needs to restore the memory.
+	Runtime     string   `protobuf:"bytes,13,opt,name=runtime,proto3" json:"runtime,omitempty"`
+	CpuFeatures []string `protobuf:"bytes,14,rep,name=cpu_features,json=cpuFeatures,proto3" json:"cpu_features,omitempty"`
+	// The host's record of the sandbox or snapshot, which includes tokens.
+	Record []byte `protobuf:"bytes,15,opt,name=record,proto3" json:"record,omitempty"`
+	// In the order of the index.
+	Files         []*StateFile `protobuf:"bytes,16,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SavedState) Reset() {
+	*x = SavedState{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SavedState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SavedState) ProtoMessage() {}
+
+func (x *SavedState) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
+func (*SavedState) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *SavedState) GetKind() StateKind {
+	if x != nil {
+		return x.Kind
+	}
+	return StateKind_STATE_KIND_UNSPECIFIED
+}
+
+func (x *SavedState) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *SavedState) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *SavedState) GetNetworkRevision() int64 {
+	if x != nil {
+		return x.NetworkRevision
+	}
+	return 0
+}
+
+func (x *SavedState) GetSavedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SavedAt
+	}
+	return nil
+}
+
+func (x *SavedState) GetTemplateId() string {
+	if x != nil {
+		return x.TemplateId
+	}
+	return ""
+}
+
+func (x *SavedState) GetArtifactId() string {
+	if x != nil {
+		return x.ArtifactId
+	}
+	return ""
+}
+
+func (x *SavedState) GetArtifactSha256() string {
+	if x != nil {
+		return x.ArtifactSha256
+	}
+	return ""
+}
+
+func (x *SavedState) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *SavedState) GetWithMemory() bool {
+	if x != nil {
+		return x.WithMemory
+	}
+	return false
+}
+
+func (x *SavedState) GetHostMounts() bool {
+	if x != nil {
+		return x.HostMounts
+	}
+	return false
+}
+
+func (x *SavedState) GetArch() string {
+	if x != nil {
+		return x.Arch
+	}
+	return ""
+}
+
+func (x *SavedState) GetRuntime() string {
+	if x != nil {
+		return x.Runtime
+	}
+	return ""
+}
+
+func (x *SavedState) GetCpuFeatures() []string {
+	if x != nil {
+		return x.CpuFeatures
+	}
+	return nil
+}
+
+func (x *SavedState) GetRecord() []byte {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *SavedState) GetFiles() []*StateFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type StateFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Either a path in the saved state's directory, or the ID of a volume.
+	Path     string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	VolumeId string `protobuf:"bytes,2,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
+	// The number of its references in the index.
+	Chunks        uint32                 `protobuf:"varint,3,opt,name=chunks,proto3" json:"chunks,omitempty"`
+	ModifiedAt    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateFile) Reset() {
+	*x = StateFile{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateFile) ProtoMessage() {}
+
+func (x *StateFile) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateFile.ProtoReflect.Descriptor instead.
+func (*StateFile) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *StateFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *StateFile) GetVolumeId() string {
+	if x != nil {
+		return x.VolumeId
+	}
+	return ""
+}
+
+func (x *StateFile) GetChunks() uint32 {
+	if x != nil {
+		return x.Chunks
+	}
+	return 0
+}
+
+func (x *StateFile) GetModifiedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ModifiedAt
+	}
+	return nil
+}
+
+type StateChunk struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Position uint32                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
+	// Compressed if it is shorter than the chunk.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateChunk) Reset() {
+	*x = StateChunk{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateChunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateChunk) ProtoMessage() {}
+
+func (x *StateChunk) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateChunk.ProtoReflect.Descriptor instead.
+func (*StateChunk) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *StateChunk) GetPosition() uint32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *StateChunk) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type StateDone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The host's usage after an install.
+	Truth         *HostTruth `protobuf:"bytes,1,opt,name=truth,proto3" json:"truth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateDone) Reset() {
+	*x = StateDone{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateDone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateDone) ProtoMessage() {}
+
+func (x *StateDone) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateDone.ProtoReflect.Descriptor instead.
+func (*StateDone) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *StateDone) GetTruth() *HostTruth {
+	if x != nil {
+		return x.Truth
+	}
+	return nil
+}
+
+type DropStateRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of a sandbox or volume.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Generation    int64  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropStateRequest) Reset() {
+	*x = DropStateRequest{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropStateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropStateRequest) ProtoMessage() {}
+
+func (x *DropStateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropStateRequest.ProtoReflect.Descriptor instead.
+func (*DropStateRequest) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *DropStateRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DropStateRequest) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+type DropStateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Truth         *HostTruth             `protobuf:"bytes,1,opt,name=truth,proto3" json:"truth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropStateResponse) Reset() {
+	*x = DropStateResponse{}
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropStateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropStateResponse) ProtoMessage() {}
+
+func (x *DropStateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropStateResponse.ProtoReflect.Descriptor instead.
+func (*DropStateResponse) Descriptor() ([]byte, []int) {
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *DropStateResponse) GetTruth() *HostTruth {
+	if x != nil {
+		return x.Truth
+	}
+	return nil
+}
+
 type ExportRootRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Set either sandbox_id or snapshot_id.
@@ -4296,7 +5107,7 @@ type ExportRootRequest struct {
 
 func (x *ExportRootRequest) Reset() {
 	*x = ExportRootRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +5119,7 @@ func (x *ExportRootRequest) String() string {
 func (*ExportRootRequest) ProtoMessage() {}
 
 func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[60]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +5132,7 @@ func (x *ExportRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootRequest.ProtoReflect.Descriptor instead.
 func (*ExportRootRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{60}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ExportRootRequest) GetSandboxId() string {
@@ -4347,7 +5158,7 @@ type ExportRootResponse struct {
 
 func (x *ExportRootResponse) Reset() {
 	*x = ExportRootResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4359,7 +5170,7 @@ func (x *ExportRootResponse) String() string {
 func (*ExportRootResponse) ProtoMessage() {}
 
 func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[61]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4372,7 +5183,7 @@ func (x *ExportRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRootResponse.ProtoReflect.Descriptor instead.
 func (*ExportRootResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{61}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExportRootResponse) GetData() []byte {
@@ -4395,7 +5206,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4407,7 +5218,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[62]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4420,7 +5231,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{62}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReadLogsRequest) GetSandboxId() string {
@@ -4453,7 +5264,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +5276,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[63]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +5289,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{63}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReadLogsResponse) GetData() []byte {
@@ -4503,7 +5314,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +5326,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[64]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +5339,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{64}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ExecRequest) GetMessage() isExecRequest_Message {
@@ -4613,7 +5424,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +5436,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[65]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +5449,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{65}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TerminalSize) GetColumns() uint32 {
@@ -4676,7 +5487,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +5499,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[66]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +5512,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{66}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ExecStart) GetSandboxId() string {
@@ -4775,7 +5586,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4787,7 +5598,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[67]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4800,7 +5611,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{67}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExecResponse) GetMessage() isExecResponse_Message {
@@ -4883,7 +5694,7 @@ type ExecStarted struct {
 
 func (x *ExecStarted) Reset() {
 	*x = ExecStarted{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +5706,7 @@ func (x *ExecStarted) String() string {
 func (*ExecStarted) ProtoMessage() {}
 
 func (x *ExecStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[68]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5719,7 @@ func (x *ExecStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStarted.ProtoReflect.Descriptor instead.
 func (*ExecStarted) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{68}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ExecStarted) GetPid() uint32 {
@@ -4932,7 +5743,7 @@ type ExecExited struct {
 
 func (x *ExecExited) Reset() {
 	*x = ExecExited{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4944,7 +5755,7 @@ func (x *ExecExited) String() string {
 func (*ExecExited) ProtoMessage() {}
 
 func (x *ExecExited) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[69]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4957,7 +5768,7 @@ func (x *ExecExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecExited.ProtoReflect.Descriptor instead.
 func (*ExecExited) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{69}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExecExited) GetExitCode() int32 {
@@ -5001,7 +5812,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5013,7 +5824,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[70]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5026,7 +5837,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{70}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SignalRequest) GetSandboxId() string {
@@ -5058,7 +5869,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5070,7 +5881,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[71]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5083,7 +5894,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{71}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
 }
 
 type ResizeTerminalRequest struct {
@@ -5098,7 +5909,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5921,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[72]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5934,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{72}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ResizeTerminalRequest) GetSandboxId() string {
@@ -5155,7 +5966,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5167,7 +5978,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[73]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5180,7 +5991,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{73}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
 }
 
 type ReadFileRequest struct {
@@ -5196,7 +6007,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +6019,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[74]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +6032,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{74}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ReadFileRequest) GetSandboxId() string {
@@ -5265,7 +6076,7 @@ type ReadFileResponse struct {
 
 func (x *ReadFileResponse) Reset() {
 	*x = ReadFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +6088,7 @@ func (x *ReadFileResponse) String() string {
 func (*ReadFileResponse) ProtoMessage() {}
 
 func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[75]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5290,7 +6101,7 @@ func (x *ReadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileResponse.ProtoReflect.Descriptor instead.
 func (*ReadFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{75}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReadFileResponse) GetData() []byte {
@@ -5328,7 +6139,7 @@ type ListDirectoryRequest struct {
 
 func (x *ListDirectoryRequest) Reset() {
 	*x = ListDirectoryRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +6151,7 @@ func (x *ListDirectoryRequest) String() string {
 func (*ListDirectoryRequest) ProtoMessage() {}
 
 func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[76]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +6164,7 @@ func (x *ListDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*ListDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{76}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ListDirectoryRequest) GetSandboxId() string {
@@ -5402,7 +6213,7 @@ type ListDirectoryResponse struct {
 
 func (x *ListDirectoryResponse) Reset() {
 	*x = ListDirectoryResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5414,7 +6225,7 @@ func (x *ListDirectoryResponse) String() string {
 func (*ListDirectoryResponse) ProtoMessage() {}
 
 func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[77]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5427,7 +6238,7 @@ func (x *ListDirectoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDirectoryResponse.ProtoReflect.Descriptor instead.
 func (*ListDirectoryResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{77}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ListDirectoryResponse) GetEntries() []*DirectoryEntry {
@@ -5462,7 +6273,7 @@ type DirectoryEntry struct {
 
 func (x *DirectoryEntry) Reset() {
 	*x = DirectoryEntry{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5474,7 +6285,7 @@ func (x *DirectoryEntry) String() string {
 func (*DirectoryEntry) ProtoMessage() {}
 
 func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[78]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5487,7 +6298,7 @@ func (x *DirectoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectoryEntry.ProtoReflect.Descriptor instead.
 func (*DirectoryEntry) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{78}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DirectoryEntry) GetName() string {
@@ -5552,7 +6363,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5564,7 +6375,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[79]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5577,7 +6388,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{79}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *WriteFileRequest) GetMessage() isWriteFileRequest_Message {
@@ -5638,7 +6449,7 @@ type WriteFileTarget struct {
 
 func (x *WriteFileTarget) Reset() {
 	*x = WriteFileTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5650,7 +6461,7 @@ func (x *WriteFileTarget) String() string {
 func (*WriteFileTarget) ProtoMessage() {}
 
 func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[80]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5663,7 +6474,7 @@ func (x *WriteFileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileTarget.ProtoReflect.Descriptor instead.
 func (*WriteFileTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{80}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *WriteFileTarget) GetSandboxId() string {
@@ -5721,7 +6532,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5733,7 +6544,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[81]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5746,7 +6557,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{81}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *WriteFileResponse) GetWrittenBytes() int64 {
@@ -5783,7 +6594,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5795,7 +6606,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[82]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5808,7 +6619,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{82}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ForwardRequest) GetMessage() isForwardRequest_Message {
@@ -5867,7 +6678,7 @@ type ForwardTarget struct {
 
 func (x *ForwardTarget) Reset() {
 	*x = ForwardTarget{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5879,7 +6690,7 @@ func (x *ForwardTarget) String() string {
 func (*ForwardTarget) ProtoMessage() {}
 
 func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[83]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5892,7 +6703,7 @@ func (x *ForwardTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTarget.ProtoReflect.Descriptor instead.
 func (*ForwardTarget) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{83}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ForwardTarget) GetSandboxId() string {
@@ -5937,7 +6748,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5949,7 +6760,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[84]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5962,7 +6773,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{84}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ForwardResponse) GetMessage() isForwardResponse_Message {
@@ -6030,7 +6841,7 @@ type ForwardOpened struct {
 
 func (x *ForwardOpened) Reset() {
 	*x = ForwardOpened{}
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6042,7 +6853,7 @@ func (x *ForwardOpened) String() string {
 func (*ForwardOpened) ProtoMessage() {}
 
 func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_paddock_host_v1_host_proto_msgTypes[85]
+	mi := &file_paddock_host_v1_host_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6055,7 +6866,7 @@ func (x *ForwardOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOpened.ProtoReflect.Descriptor instead.
 func (*ForwardOpened) Descriptor() ([]byte, []int) {
-	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{85}
+	return file_paddock_host_v1_host_proto_rawDescGZIP(), []int{94}
 }
 
 var File_paddock_host_v1_host_proto protoreflect.FileDescriptor
@@ -6311,7 +7122,7 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\rexposed_ports\x18\x04 \x03(\x05R\fexposedPorts\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x06\n" +
 	"\aSandbox\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -6341,7 +7152,8 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"start_exit\x18\x11 \x01(\v2\x1a.paddock.host.v1.StartExitR\tstartExit\x12\x1d\n" +
 	"\n" +
-	"volume_ids\x18\x12 \x03(\tR\tvolumeIds\x1a9\n" +
+	"volume_ids\x18\x12 \x03(\tR\tvolumeIds\x12=\n" +
+	"\fautosaved_at\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\vautosavedAt\x1a9\n" +
 	"\vStepUsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"w\n" +
@@ -6456,7 +7268,80 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"generation\"\x7f\n" +
 	"\x17RollbackSandboxResponse\x122\n" +
 	"\asandbox\x18\x01 \x01(\v2\x18.paddock.host.v1.SandboxR\asandbox\x120\n" +
-	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"S\n" +
+	"\x05truth\x18\x02 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"\xd4\x02\n" +
+	"\n" +
+	"StateFrame\x126\n" +
+	"\x06export\x18\x01 \x01(\v2\x1c.paddock.host.v1.StateExportH\x00R\x06export\x129\n" +
+	"\ainstall\x18\x02 \x01(\v2\x1d.paddock.host.v1.StateInstallH\x00R\ainstall\x12\x16\n" +
+	"\x05index\x18\x03 \x01(\fH\x00R\x05index\x123\n" +
+	"\x05state\x18\x04 \x01(\v2\x1b.paddock.host.v1.SavedStateH\x00R\x05state\x12\x14\n" +
+	"\x04want\x18\x05 \x01(\rH\x00R\x04want\x123\n" +
+	"\x05chunk\x18\x06 \x01(\v2\x1b.paddock.host.v1.StateChunkH\x00R\x05chunk\x120\n" +
+	"\x04done\x18\a \x01(\v2\x1a.paddock.host.v1.StateDoneH\x00R\x04doneB\t\n" +
+	"\amessage\"\x8c\x01\n" +
+	"\vStateExport\x12.\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x03R\n" +
+	"generation\x12\x1d\n" +
+	"\n" +
+	"naming_key\x18\x04 \x01(\tR\tnamingKey\"\x8c\x02\n" +
+	"\fStateInstall\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\x12c\n" +
+	"\x12volume_generations\x18\x03 \x03(\v24.paddock.host.v1.StateInstall.VolumeGenerationsEntryR\x11volumeGenerations\x12\x1d\n" +
+	"\n" +
+	"files_only\x18\x04 \x01(\bR\tfilesOnly\x1aD\n" +
+	"\x16VolumeGenerationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xae\x04\n" +
+	"\n" +
+	"SavedState\x12.\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1a.paddock.host.v1.StateKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x03 \x01(\x03R\n" +
+	"generation\x12)\n" +
+	"\x10network_revision\x18\x04 \x01(\x03R\x0fnetworkRevision\x125\n" +
+	"\bsaved_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\asavedAt\x12\x1f\n" +
+	"\vtemplate_id\x18\x06 \x01(\tR\n" +
+	"templateId\x12\x1f\n" +
+	"\vartifact_id\x18\a \x01(\tR\n" +
+	"artifactId\x12'\n" +
+	"\x0fartifact_sha256\x18\b \x01(\tR\x0eartifactSha256\x12\x16\n" +
+	"\x06driver\x18\t \x01(\tR\x06driver\x12\x1f\n" +
+	"\vwith_memory\x18\n" +
+	" \x01(\bR\n" +
+	"withMemory\x12\x1f\n" +
+	"\vhost_mounts\x18\v \x01(\bR\n" +
+	"hostMounts\x12\x12\n" +
+	"\x04arch\x18\f \x01(\tR\x04arch\x12\x18\n" +
+	"\aruntime\x18\r \x01(\tR\aruntime\x12!\n" +
+	"\fcpu_features\x18\x0e \x03(\tR\vcpuFeatures\x12\x16\n" +
+	"\x06record\x18\x0f \x01(\fR\x06record\x120\n" +
+	"\x05files\x18\x10 \x03(\v2\x1a.paddock.host.v1.StateFileR\x05files\"\x91\x01\n" +
+	"\tStateFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
+	"\tvolume_id\x18\x02 \x01(\tR\bvolumeId\x12\x16\n" +
+	"\x06chunks\x18\x03 \x01(\rR\x06chunks\x12;\n" +
+	"\vmodified_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"modifiedAt\"<\n" +
+	"\n" +
+	"StateChunk\x12\x1a\n" +
+	"\bposition\x18\x01 \x01(\rR\bposition\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"=\n" +
+	"\tStateDone\x120\n" +
+	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"B\n" +
+	"\x10DropStateRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\"E\n" +
+	"\x11DropStateResponse\x120\n" +
+	"\x05truth\x18\x01 \x01(\v2\x1a.paddock.host.v1.HostTruthR\x05truth\"S\n" +
 	"\x11ExportRootRequest\x12\x1d\n" +
 	"\n" +
 	"sandbox_id\x18\x01 \x01(\tR\tsandboxId\x12\x1f\n" +
@@ -6597,7 +7482,13 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\x14SANDBOX_STATE_EXITED\x10\x05\x12\x19\n" +
 	"\x15SANDBOX_STATE_PAUSING\x10\x06\x12\x1a\n" +
 	"\x16SANDBOX_STATE_RESUMING\x10\a\x12\x1e\n" +
-	"\x1aSANDBOX_STATE_ROLLING_BACK\x10\b2\x8e\x14\n" +
+	"\x1aSANDBOX_STATE_ROLLING_BACK\x10\b*\x88\x01\n" +
+	"\tStateKind\x12\x1a\n" +
+	"\x16STATE_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12STATE_KIND_SANDBOX\x10\x01\x12\x17\n" +
+	"\x13STATE_KIND_AUTOSAVE\x10\x02\x12\x17\n" +
+	"\x13STATE_KIND_SNAPSHOT\x10\x03\x12\x15\n" +
+	"\x11STATE_KIND_VOLUME\x10\x042\xb1\x15\n" +
 	"\vHostService\x12a\n" +
 	"\x0eEnsureArtifact\x12&.paddock.host.v1.EnsureArtifactRequest\x1a'.paddock.host.v1.EnsureArtifactResponse\x12]\n" +
 	"\fReadArtifact\x12$.paddock.host.v1.ReadArtifactRequest\x1a%.paddock.host.v1.ReadArtifactResponse0\x01\x12a\n" +
@@ -6617,7 +7508,9 @@ const file_paddock_host_v1_host_proto_rawDesc = "" +
 	"\rListSnapshots\x12%.paddock.host.v1.ListSnapshotsRequest\x1a&.paddock.host.v1.ListSnapshotsResponse\x12R\n" +
 	"\tGetRecord\x12!.paddock.host.v1.GetRecordRequest\x1a\".paddock.host.v1.GetRecordResponse\x12[\n" +
 	"\fDeleteVolume\x12$.paddock.host.v1.DeleteVolumeRequest\x1a%.paddock.host.v1.DeleteVolumeResponse\x12d\n" +
-	"\x0fRollbackSandbox\x12'.paddock.host.v1.RollbackSandboxRequest\x1a(.paddock.host.v1.RollbackSandboxResponse\x12W\n" +
+	"\x0fRollbackSandbox\x12'.paddock.host.v1.RollbackSandboxRequest\x1a(.paddock.host.v1.RollbackSandboxResponse\x12M\n" +
+	"\rTransferState\x12\x1b.paddock.host.v1.StateFrame\x1a\x1b.paddock.host.v1.StateFrame(\x010\x01\x12R\n" +
+	"\tDropState\x12!.paddock.host.v1.DropStateRequest\x1a\".paddock.host.v1.DropStateResponse\x12W\n" +
 	"\n" +
 	"ExportRoot\x12\".paddock.host.v1.ExportRootRequest\x1a#.paddock.host.v1.ExportRootResponse0\x01\x12Q\n" +
 	"\bReadLogs\x12 .paddock.host.v1.ReadLogsRequest\x1a!.paddock.host.v1.ReadLogsResponse0\x01\x12G\n" +
@@ -6642,233 +7535,262 @@ func file_paddock_host_v1_host_proto_rawDescGZIP() []byte {
 	return file_paddock_host_v1_host_proto_rawDescData
 }
 
-var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
+var file_paddock_host_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_paddock_host_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_paddock_host_v1_host_proto_goTypes = []any{
 	(SandboxState)(0),               // 0: paddock.host.v1.SandboxState
-	(*ErrorDetail)(nil),             // 1: paddock.host.v1.ErrorDetail
-	(*Resources)(nil),               // 2: paddock.host.v1.Resources
-	(*EnsureArtifactRequest)(nil),   // 3: paddock.host.v1.EnsureArtifactRequest
-	(*EnsureArtifactResponse)(nil),  // 4: paddock.host.v1.EnsureArtifactResponse
-	(*ReadArtifactRequest)(nil),     // 5: paddock.host.v1.ReadArtifactRequest
-	(*ReadArtifactResponse)(nil),    // 6: paddock.host.v1.ReadArtifactResponse
-	(*RemoveArtifactRequest)(nil),   // 7: paddock.host.v1.RemoveArtifactRequest
-	(*RemoveArtifactResponse)(nil),  // 8: paddock.host.v1.RemoveArtifactResponse
-	(*CreateSandboxRequest)(nil),    // 9: paddock.host.v1.CreateSandboxRequest
-	(*PreloadRequest)(nil),          // 10: paddock.host.v1.PreloadRequest
-	(*PreloadResponse)(nil),         // 11: paddock.host.v1.PreloadResponse
-	(*CheckpointTerms)(nil),         // 12: paddock.host.v1.CheckpointTerms
-	(*VolumeMount)(nil),             // 13: paddock.host.v1.VolumeMount
-	(*DeleteVolumeRequest)(nil),     // 14: paddock.host.v1.DeleteVolumeRequest
-	(*DeleteVolumeResponse)(nil),    // 15: paddock.host.v1.DeleteVolumeResponse
-	(*Privileges)(nil),              // 16: paddock.host.v1.Privileges
-	(*HostMount)(nil),               // 17: paddock.host.v1.HostMount
-	(*Egress)(nil),                  // 18: paddock.host.v1.Egress
-	(*InjectRule)(nil),              // 19: paddock.host.v1.InjectRule
-	(*EgressSecrets)(nil),           // 20: paddock.host.v1.EgressSecrets
-	(*GetEgressLogRequest)(nil),     // 21: paddock.host.v1.GetEgressLogRequest
-	(*GetEgressLogResponse)(nil),    // 22: paddock.host.v1.GetEgressLogResponse
-	(*EgressLogEntry)(nil),          // 23: paddock.host.v1.EgressLogEntry
-	(*Resolver)(nil),                // 24: paddock.host.v1.Resolver
-	(*Probe)(nil),                   // 25: paddock.host.v1.Probe
-	(*HttpGetProbe)(nil),            // 26: paddock.host.v1.HttpGetProbe
-	(*HttpHeader)(nil),              // 27: paddock.host.v1.HttpHeader
-	(*TcpSocketProbe)(nil),          // 28: paddock.host.v1.TcpSocketProbe
-	(*ExecProbe)(nil),               // 29: paddock.host.v1.ExecProbe
-	(*CreateSandboxResponse)(nil),   // 30: paddock.host.v1.CreateSandboxResponse
-	(*HostTruth)(nil),               // 31: paddock.host.v1.HostTruth
-	(*DeleteSandboxRequest)(nil),    // 32: paddock.host.v1.DeleteSandboxRequest
-	(*DeleteSandboxResponse)(nil),   // 33: paddock.host.v1.DeleteSandboxResponse
-	(*GetSandboxRequest)(nil),       // 34: paddock.host.v1.GetSandboxRequest
-	(*GetSandboxResponse)(nil),      // 35: paddock.host.v1.GetSandboxResponse
-	(*ListSandboxesRequest)(nil),    // 36: paddock.host.v1.ListSandboxesRequest
-	(*ListSandboxesResponse)(nil),   // 37: paddock.host.v1.ListSandboxesResponse
-	(*VolumeList)(nil),              // 38: paddock.host.v1.VolumeList
-	(*GetRecordRequest)(nil),        // 39: paddock.host.v1.GetRecordRequest
-	(*GetRecordResponse)(nil),       // 40: paddock.host.v1.GetRecordResponse
-	(*Sandbox)(nil),                 // 41: paddock.host.v1.Sandbox
-	(*StartExit)(nil),               // 42: paddock.host.v1.StartExit
-	(*StatSandboxesRequest)(nil),    // 43: paddock.host.v1.StatSandboxesRequest
-	(*StatSandboxesResponse)(nil),   // 44: paddock.host.v1.StatSandboxesResponse
-	(*SandboxStats)(nil),            // 45: paddock.host.v1.SandboxStats
-	(*PauseSandboxRequest)(nil),     // 46: paddock.host.v1.PauseSandboxRequest
-	(*PauseSandboxResponse)(nil),    // 47: paddock.host.v1.PauseSandboxResponse
-	(*ResumeSandboxRequest)(nil),    // 48: paddock.host.v1.ResumeSandboxRequest
-	(*ResumeSandboxResponse)(nil),   // 49: paddock.host.v1.ResumeSandboxResponse
-	(*UpdateSandboxRequest)(nil),    // 50: paddock.host.v1.UpdateSandboxRequest
-	(*UpdateSandboxResponse)(nil),   // 51: paddock.host.v1.UpdateSandboxResponse
-	(*CreateSnapshotRequest)(nil),   // 52: paddock.host.v1.CreateSnapshotRequest
-	(*CreateSnapshotResponse)(nil),  // 53: paddock.host.v1.CreateSnapshotResponse
-	(*Snapshot)(nil),                // 54: paddock.host.v1.Snapshot
-	(*DeleteSnapshotRequest)(nil),   // 55: paddock.host.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotResponse)(nil),  // 56: paddock.host.v1.DeleteSnapshotResponse
-	(*ListSnapshotsRequest)(nil),    // 57: paddock.host.v1.ListSnapshotsRequest
-	(*ListSnapshotsResponse)(nil),   // 58: paddock.host.v1.ListSnapshotsResponse
-	(*RollbackSandboxRequest)(nil),  // 59: paddock.host.v1.RollbackSandboxRequest
-	(*RollbackSandboxResponse)(nil), // 60: paddock.host.v1.RollbackSandboxResponse
-	(*ExportRootRequest)(nil),       // 61: paddock.host.v1.ExportRootRequest
-	(*ExportRootResponse)(nil),      // 62: paddock.host.v1.ExportRootResponse
-	(*ReadLogsRequest)(nil),         // 63: paddock.host.v1.ReadLogsRequest
-	(*ReadLogsResponse)(nil),        // 64: paddock.host.v1.ReadLogsResponse
-	(*ExecRequest)(nil),             // 65: paddock.host.v1.ExecRequest
-	(*TerminalSize)(nil),            // 66: paddock.host.v1.TerminalSize
-	(*ExecStart)(nil),               // 67: paddock.host.v1.ExecStart
-	(*ExecResponse)(nil),            // 68: paddock.host.v1.ExecResponse
-	(*ExecStarted)(nil),             // 69: paddock.host.v1.ExecStarted
-	(*ExecExited)(nil),              // 70: paddock.host.v1.ExecExited
-	(*SignalRequest)(nil),           // 71: paddock.host.v1.SignalRequest
-	(*SignalResponse)(nil),          // 72: paddock.host.v1.SignalResponse
-	(*ResizeTerminalRequest)(nil),   // 73: paddock.host.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),  // 74: paddock.host.v1.ResizeTerminalResponse
-	(*ReadFileRequest)(nil),         // 75: paddock.host.v1.ReadFileRequest
-	(*ReadFileResponse)(nil),        // 76: paddock.host.v1.ReadFileResponse
-	(*ListDirectoryRequest)(nil),    // 77: paddock.host.v1.ListDirectoryRequest
-	(*ListDirectoryResponse)(nil),   // 78: paddock.host.v1.ListDirectoryResponse
-	(*DirectoryEntry)(nil),          // 79: paddock.host.v1.DirectoryEntry
-	(*WriteFileRequest)(nil),        // 80: paddock.host.v1.WriteFileRequest
-	(*WriteFileTarget)(nil),         // 81: paddock.host.v1.WriteFileTarget
-	(*WriteFileResponse)(nil),       // 82: paddock.host.v1.WriteFileResponse
-	(*ForwardRequest)(nil),          // 83: paddock.host.v1.ForwardRequest
-	(*ForwardTarget)(nil),           // 84: paddock.host.v1.ForwardTarget
-	(*ForwardResponse)(nil),         // 85: paddock.host.v1.ForwardResponse
-	(*ForwardOpened)(nil),           // 86: paddock.host.v1.ForwardOpened
-	nil,                             // 87: paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	nil,                             // 88: paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	nil,                             // 89: paddock.host.v1.EgressSecrets.ValuesEntry
-	nil,                             // 90: paddock.host.v1.VolumeList.SizesEntry
-	nil,                             // 91: paddock.host.v1.GetRecordResponse.MetadataEntry
-	nil,                             // 92: paddock.host.v1.Sandbox.StepUsEntry
-	nil,                             // 93: paddock.host.v1.ExecStart.EnvsEntry
-	(*timestamppb.Timestamp)(nil),   // 94: google.protobuf.Timestamp
+	(StateKind)(0),                  // 1: paddock.host.v1.StateKind
+	(*ErrorDetail)(nil),             // 2: paddock.host.v1.ErrorDetail
+	(*Resources)(nil),               // 3: paddock.host.v1.Resources
+	(*EnsureArtifactRequest)(nil),   // 4: paddock.host.v1.EnsureArtifactRequest
+	(*EnsureArtifactResponse)(nil),  // 5: paddock.host.v1.EnsureArtifactResponse
+	(*ReadArtifactRequest)(nil),     // 6: paddock.host.v1.ReadArtifactRequest
+	(*ReadArtifactResponse)(nil),    // 7: paddock.host.v1.ReadArtifactResponse
+	(*RemoveArtifactRequest)(nil),   // 8: paddock.host.v1.RemoveArtifactRequest
+	(*RemoveArtifactResponse)(nil),  // 9: paddock.host.v1.RemoveArtifactResponse
+	(*CreateSandboxRequest)(nil),    // 10: paddock.host.v1.CreateSandboxRequest
+	(*PreloadRequest)(nil),          // 11: paddock.host.v1.PreloadRequest
+	(*PreloadResponse)(nil),         // 12: paddock.host.v1.PreloadResponse
+	(*CheckpointTerms)(nil),         // 13: paddock.host.v1.CheckpointTerms
+	(*VolumeMount)(nil),             // 14: paddock.host.v1.VolumeMount
+	(*DeleteVolumeRequest)(nil),     // 15: paddock.host.v1.DeleteVolumeRequest
+	(*DeleteVolumeResponse)(nil),    // 16: paddock.host.v1.DeleteVolumeResponse
+	(*Privileges)(nil),              // 17: paddock.host.v1.Privileges
+	(*HostMount)(nil),               // 18: paddock.host.v1.HostMount
+	(*Egress)(nil),                  // 19: paddock.host.v1.Egress
+	(*InjectRule)(nil),              // 20: paddock.host.v1.InjectRule
+	(*EgressSecrets)(nil),           // 21: paddock.host.v1.EgressSecrets
+	(*GetEgressLogRequest)(nil),     // 22: paddock.host.v1.GetEgressLogRequest
+	(*GetEgressLogResponse)(nil),    // 23: paddock.host.v1.GetEgressLogResponse
+	(*EgressLogEntry)(nil),          // 24: paddock.host.v1.EgressLogEntry
+	(*Resolver)(nil),                // 25: paddock.host.v1.Resolver
+	(*Probe)(nil),                   // 26: paddock.host.v1.Probe
+	(*HttpGetProbe)(nil),            // 27: paddock.host.v1.HttpGetProbe
+	(*HttpHeader)(nil),              // 28: paddock.host.v1.HttpHeader
+	(*TcpSocketProbe)(nil),          // 29: paddock.host.v1.TcpSocketProbe
+	(*ExecProbe)(nil),               // 30: paddock.host.v1.ExecProbe
+	(*CreateSandboxResponse)(nil),   // 31: paddock.host.v1.CreateSandboxResponse
+	(*HostTruth)(nil),               // 32: paddock.host.v1.HostTruth
+	(*DeleteSandboxRequest)(nil),    // 33: paddock.host.v1.DeleteSandboxRequest
+	(*DeleteSandboxResponse)(nil),   // 34: paddock.host.v1.DeleteSandboxResponse
+	(*GetSandboxRequest)(nil),       // 35: paddock.host.v1.GetSandboxRequest
+	(*GetSandboxResponse)(nil),      // 36: paddock.host.v1.GetSandboxResponse
+	(*ListSandboxesRequest)(nil),    // 37: paddock.host.v1.ListSandboxesRequest
+	(*ListSandboxesResponse)(nil),   // 38: paddock.host.v1.ListSandboxesResponse
+	(*VolumeList)(nil),              // 39: paddock.host.v1.VolumeList
+	(*GetRecordRequest)(nil),        // 40: paddock.host.v1.GetRecordRequest
+	(*GetRecordResponse)(nil),       // 41: paddock.host.v1.GetRecordResponse
+	(*Sandbox)(nil),                 // 42: paddock.host.v1.Sandbox
+	(*StartExit)(nil),               // 43: paddock.host.v1.StartExit
+	(*StatSandboxesRequest)(nil),    // 44: paddock.host.v1.StatSandboxesRequest
+	(*StatSandboxesResponse)(nil),   // 45: paddock.host.v1.StatSandboxesResponse
+	(*SandboxStats)(nil),            // 46: paddock.host.v1.SandboxStats
+	(*PauseSandboxRequest)(nil),     // 47: paddock.host.v1.PauseSandboxRequest
+	(*PauseSandboxResponse)(nil),    // 48: paddock.host.v1.PauseSandboxResponse
+	(*ResumeSandboxRequest)(nil),    // 49: paddock.host.v1.ResumeSandboxRequest
+	(*ResumeSandboxResponse)(nil),   // 50: paddock.host.v1.ResumeSandboxResponse
+	(*UpdateSandboxRequest)(nil),    // 51: paddock.host.v1.UpdateSandboxRequest
+	(*UpdateSandboxResponse)(nil),   // 52: paddock.host.v1.UpdateSandboxResponse
+	(*CreateSnapshotRequest)(nil),   // 53: paddock.host.v1.CreateSnapshotRequest
+	(*CreateSnapshotResponse)(nil),  // 54: paddock.host.v1.CreateSnapshotResponse
+	(*Snapshot)(nil),                // 55: paddock.host.v1.Snapshot
+	(*DeleteSnapshotRequest)(nil),   // 56: paddock.host.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotResponse)(nil),  // 57: paddock.host.v1.DeleteSnapshotResponse
+	(*ListSnapshotsRequest)(nil),    // 58: paddock.host.v1.ListSnapshotsRequest
+	(*ListSnapshotsResponse)(nil),   // 59: paddock.host.v1.ListSnapshotsResponse
+	(*RollbackSandboxRequest)(nil),  // 60: paddock.host.v1.RollbackSandboxRequest
+	(*RollbackSandboxResponse)(nil), // 61: paddock.host.v1.RollbackSandboxResponse
+	(*StateFrame)(nil),              // 62: paddock.host.v1.StateFrame
+	(*StateExport)(nil),             // 63: paddock.host.v1.StateExport
+	(*StateInstall)(nil),            // 64: paddock.host.v1.StateInstall
+	(*SavedState)(nil),              // 65: paddock.host.v1.SavedState
+	(*StateFile)(nil),               // 66: paddock.host.v1.StateFile
+	(*StateChunk)(nil),              // 67: paddock.host.v1.StateChunk
+	(*StateDone)(nil),               // 68: paddock.host.v1.StateDone
+	(*DropStateRequest)(nil),        // 69: paddock.host.v1.DropStateRequest
+	(*DropStateResponse)(nil),       // 70: paddock.host.v1.DropStateResponse
+	(*ExportRootRequest)(nil),       // 71: paddock.host.v1.ExportRootRequest
+	(*ExportRootResponse)(nil),      // 72: paddock.host.v1.ExportRootResponse
+	(*ReadLogsRequest)(nil),         // 73: paddock.host.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),        // 74: paddock.host.v1.ReadLogsResponse
+	(*ExecRequest)(nil),             // 75: paddock.host.v1.ExecRequest
+	(*TerminalSize)(nil),            // 76: paddock.host.v1.TerminalSize
+	(*ExecStart)(nil),               // 77: paddock.host.v1.ExecStart
+	(*ExecResponse)(nil),            // 78: paddock.host.v1.ExecResponse
+	(*ExecStarted)(nil),             // 79: paddock.host.v1.ExecStarted
+	(*ExecExited)(nil),              // 80: paddock.host.v1.ExecExited
+	(*SignalRequest)(nil),           // 81: paddock.host.v1.SignalRequest
+	(*SignalResponse)(nil),          // 82: paddock.host.v1.SignalResponse
+	(*ResizeTerminalRequest)(nil),   // 83: paddock.host.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),  // 84: paddock.host.v1.ResizeTerminalResponse
+	(*ReadFileRequest)(nil),         // 85: paddock.host.v1.ReadFileRequest
+	(*ReadFileResponse)(nil),        // 86: paddock.host.v1.ReadFileResponse
+	(*ListDirectoryRequest)(nil),    // 87: paddock.host.v1.ListDirectoryRequest
+	(*ListDirectoryResponse)(nil),   // 88: paddock.host.v1.ListDirectoryResponse
+	(*DirectoryEntry)(nil),          // 89: paddock.host.v1.DirectoryEntry
+	(*WriteFileRequest)(nil),        // 90: paddock.host.v1.WriteFileRequest
+	(*WriteFileTarget)(nil),         // 91: paddock.host.v1.WriteFileTarget
+	(*WriteFileResponse)(nil),       // 92: paddock.host.v1.WriteFileResponse
+	(*ForwardRequest)(nil),          // 93: paddock.host.v1.ForwardRequest
+	(*ForwardTarget)(nil),           // 94: paddock.host.v1.ForwardTarget
+	(*ForwardResponse)(nil),         // 95: paddock.host.v1.ForwardResponse
+	(*ForwardOpened)(nil),           // 96: paddock.host.v1.ForwardOpened
+	nil,                             // 97: paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	nil,                             // 98: paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	nil,                             // 99: paddock.host.v1.EgressSecrets.ValuesEntry
+	nil,                             // 100: paddock.host.v1.VolumeList.SizesEntry
+	nil,                             // 101: paddock.host.v1.GetRecordResponse.MetadataEntry
+	nil,                             // 102: paddock.host.v1.Sandbox.StepUsEntry
+	nil,                             // 103: paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	nil,                             // 104: paddock.host.v1.ExecStart.EnvsEntry
+	(*timestamppb.Timestamp)(nil),   // 105: google.protobuf.Timestamp
 }
 var file_paddock_host_v1_host_proto_depIdxs = []int32{
-	2,  // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
-	87, // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
-	88, // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
-	18, // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	24, // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
-	25, // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
-	16, // 6: paddock.host.v1.CreateSandboxRequest.privileges:type_name -> paddock.host.v1.Privileges
-	17, // 7: paddock.host.v1.CreateSandboxRequest.mounts:type_name -> paddock.host.v1.HostMount
-	20, // 8: paddock.host.v1.CreateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	13, // 9: paddock.host.v1.CreateSandboxRequest.volumes:type_name -> paddock.host.v1.VolumeMount
-	12, // 10: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
-	31, // 11: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
-	19, // 12: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
-	89, // 13: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
-	23, // 14: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
-	94, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
-	94, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
-	26, // 17: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
-	28, // 18: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
-	29, // 19: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
-	27, // 20: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
-	41, // 21: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	31, // 22: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	2,  // 23: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
-	2,  // 24: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
-	31, // 25: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	41, // 26: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	41, // 27: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
-	38, // 28: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
-	90, // 29: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
-	91, // 30: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
-	0,  // 31: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
-	2,  // 32: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
-	94, // 33: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
-	92, // 34: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
-	42, // 35: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
-	94, // 36: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
-	45, // 37: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
-	94, // 38: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
-	41, // 39: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	31, // 40: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	20, // 41: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	41, // 42: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	31, // 43: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	18, // 44: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
-	20, // 45: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
-	41, // 46: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	54, // 47: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
-	31, // 48: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	94, // 49: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
-	2,  // 50: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
-	31, // 51: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
-	54, // 52: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
-	41, // 53: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
-	31, // 54: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
-	67, // 55: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
-	93, // 56: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
-	66, // 57: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
-	69, // 58: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
-	70, // 59: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
-	66, // 60: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
-	79, // 61: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
-	94, // 62: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
-	81, // 63: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
-	84, // 64: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
-	86, // 65: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
-	3,  // 66: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
-	5,  // 67: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
-	7,  // 68: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
-	9,  // 69: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
-	32, // 70: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
-	34, // 71: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
-	36, // 72: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
-	43, // 73: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
-	46, // 74: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
-	48, // 75: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
-	50, // 76: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
-	21, // 77: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
-	52, // 78: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
-	55, // 79: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
-	57, // 80: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
-	39, // 81: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
-	14, // 82: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
-	59, // 83: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
-	61, // 84: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
-	63, // 85: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
-	65, // 86: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
-	71, // 87: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
-	73, // 88: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
-	10, // 89: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
-	75, // 90: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
-	80, // 91: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
-	77, // 92: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
-	83, // 93: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
-	4,  // 94: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
-	6,  // 95: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
-	8,  // 96: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
-	30, // 97: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
-	33, // 98: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
-	35, // 99: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
-	37, // 100: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
-	44, // 101: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
-	47, // 102: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
-	49, // 103: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
-	51, // 104: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
-	22, // 105: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
-	53, // 106: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
-	56, // 107: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
-	58, // 108: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
-	40, // 109: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
-	15, // 110: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
-	60, // 111: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
-	62, // 112: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
-	64, // 113: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
-	68, // 114: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
-	72, // 115: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
-	74, // 116: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
-	11, // 117: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
-	76, // 118: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
-	82, // 119: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
-	78, // 120: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
-	85, // 121: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
-	94, // [94:122] is the sub-list for method output_type
-	66, // [66:94] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	3,   // 0: paddock.host.v1.CreateSandboxRequest.resources:type_name -> paddock.host.v1.Resources
+	97,  // 1: paddock.host.v1.CreateSandboxRequest.envs:type_name -> paddock.host.v1.CreateSandboxRequest.EnvsEntry
+	98,  // 2: paddock.host.v1.CreateSandboxRequest.metadata:type_name -> paddock.host.v1.CreateSandboxRequest.MetadataEntry
+	19,  // 3: paddock.host.v1.CreateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	25,  // 4: paddock.host.v1.CreateSandboxRequest.resolver:type_name -> paddock.host.v1.Resolver
+	26,  // 5: paddock.host.v1.CreateSandboxRequest.probe:type_name -> paddock.host.v1.Probe
+	17,  // 6: paddock.host.v1.CreateSandboxRequest.privileges:type_name -> paddock.host.v1.Privileges
+	18,  // 7: paddock.host.v1.CreateSandboxRequest.mounts:type_name -> paddock.host.v1.HostMount
+	21,  // 8: paddock.host.v1.CreateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	14,  // 9: paddock.host.v1.CreateSandboxRequest.volumes:type_name -> paddock.host.v1.VolumeMount
+	13,  // 10: paddock.host.v1.CreateSandboxRequest.checkpoint_terms:type_name -> paddock.host.v1.CheckpointTerms
+	32,  // 11: paddock.host.v1.DeleteVolumeResponse.truth:type_name -> paddock.host.v1.HostTruth
+	20,  // 12: paddock.host.v1.Egress.inject:type_name -> paddock.host.v1.InjectRule
+	99,  // 13: paddock.host.v1.EgressSecrets.values:type_name -> paddock.host.v1.EgressSecrets.ValuesEntry
+	24,  // 14: paddock.host.v1.GetEgressLogResponse.entries:type_name -> paddock.host.v1.EgressLogEntry
+	105, // 15: paddock.host.v1.EgressLogEntry.first_at:type_name -> google.protobuf.Timestamp
+	105, // 16: paddock.host.v1.EgressLogEntry.last_at:type_name -> google.protobuf.Timestamp
+	27,  // 17: paddock.host.v1.Probe.http_get:type_name -> paddock.host.v1.HttpGetProbe
+	29,  // 18: paddock.host.v1.Probe.tcp_socket:type_name -> paddock.host.v1.TcpSocketProbe
+	30,  // 19: paddock.host.v1.Probe.exec:type_name -> paddock.host.v1.ExecProbe
+	28,  // 20: paddock.host.v1.HttpGetProbe.headers:type_name -> paddock.host.v1.HttpHeader
+	42,  // 21: paddock.host.v1.CreateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 22: paddock.host.v1.CreateSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	3,   // 23: paddock.host.v1.HostTruth.allocated:type_name -> paddock.host.v1.Resources
+	3,   // 24: paddock.host.v1.HostTruth.allocatable:type_name -> paddock.host.v1.Resources
+	32,  // 25: paddock.host.v1.DeleteSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	42,  // 26: paddock.host.v1.GetSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	42,  // 27: paddock.host.v1.ListSandboxesResponse.sandboxes:type_name -> paddock.host.v1.Sandbox
+	39,  // 28: paddock.host.v1.ListSandboxesResponse.volumes:type_name -> paddock.host.v1.VolumeList
+	100, // 29: paddock.host.v1.VolumeList.sizes:type_name -> paddock.host.v1.VolumeList.SizesEntry
+	101, // 30: paddock.host.v1.GetRecordResponse.metadata:type_name -> paddock.host.v1.GetRecordResponse.MetadataEntry
+	0,   // 31: paddock.host.v1.Sandbox.state:type_name -> paddock.host.v1.SandboxState
+	3,   // 32: paddock.host.v1.Sandbox.resources:type_name -> paddock.host.v1.Resources
+	105, // 33: paddock.host.v1.Sandbox.created_at:type_name -> google.protobuf.Timestamp
+	102, // 34: paddock.host.v1.Sandbox.step_us:type_name -> paddock.host.v1.Sandbox.StepUsEntry
+	43,  // 35: paddock.host.v1.Sandbox.start_exit:type_name -> paddock.host.v1.StartExit
+	105, // 36: paddock.host.v1.Sandbox.autosaved_at:type_name -> google.protobuf.Timestamp
+	105, // 37: paddock.host.v1.StartExit.ended_at:type_name -> google.protobuf.Timestamp
+	46,  // 38: paddock.host.v1.StatSandboxesResponse.sandboxes:type_name -> paddock.host.v1.SandboxStats
+	105, // 39: paddock.host.v1.SandboxStats.at:type_name -> google.protobuf.Timestamp
+	42,  // 40: paddock.host.v1.PauseSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 41: paddock.host.v1.PauseSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	21,  // 42: paddock.host.v1.ResumeSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	42,  // 43: paddock.host.v1.ResumeSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 44: paddock.host.v1.ResumeSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	19,  // 45: paddock.host.v1.UpdateSandboxRequest.egress:type_name -> paddock.host.v1.Egress
+	21,  // 46: paddock.host.v1.UpdateSandboxRequest.secrets:type_name -> paddock.host.v1.EgressSecrets
+	42,  // 47: paddock.host.v1.UpdateSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	55,  // 48: paddock.host.v1.CreateSnapshotResponse.snapshot:type_name -> paddock.host.v1.Snapshot
+	32,  // 49: paddock.host.v1.CreateSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	105, // 50: paddock.host.v1.Snapshot.created_at:type_name -> google.protobuf.Timestamp
+	3,   // 51: paddock.host.v1.Snapshot.resources:type_name -> paddock.host.v1.Resources
+	32,  // 52: paddock.host.v1.DeleteSnapshotResponse.truth:type_name -> paddock.host.v1.HostTruth
+	55,  // 53: paddock.host.v1.ListSnapshotsResponse.snapshots:type_name -> paddock.host.v1.Snapshot
+	42,  // 54: paddock.host.v1.RollbackSandboxResponse.sandbox:type_name -> paddock.host.v1.Sandbox
+	32,  // 55: paddock.host.v1.RollbackSandboxResponse.truth:type_name -> paddock.host.v1.HostTruth
+	63,  // 56: paddock.host.v1.StateFrame.export:type_name -> paddock.host.v1.StateExport
+	64,  // 57: paddock.host.v1.StateFrame.install:type_name -> paddock.host.v1.StateInstall
+	65,  // 58: paddock.host.v1.StateFrame.state:type_name -> paddock.host.v1.SavedState
+	67,  // 59: paddock.host.v1.StateFrame.chunk:type_name -> paddock.host.v1.StateChunk
+	68,  // 60: paddock.host.v1.StateFrame.done:type_name -> paddock.host.v1.StateDone
+	1,   // 61: paddock.host.v1.StateExport.kind:type_name -> paddock.host.v1.StateKind
+	103, // 62: paddock.host.v1.StateInstall.volume_generations:type_name -> paddock.host.v1.StateInstall.VolumeGenerationsEntry
+	1,   // 63: paddock.host.v1.SavedState.kind:type_name -> paddock.host.v1.StateKind
+	105, // 64: paddock.host.v1.SavedState.saved_at:type_name -> google.protobuf.Timestamp
+	66,  // 65: paddock.host.v1.SavedState.files:type_name -> paddock.host.v1.StateFile
+	105, // 66: paddock.host.v1.StateFile.modified_at:type_name -> google.protobuf.Timestamp
+	32,  // 67: paddock.host.v1.StateDone.truth:type_name -> paddock.host.v1.HostTruth
+	32,  // 68: paddock.host.v1.DropStateResponse.truth:type_name -> paddock.host.v1.HostTruth
+	77,  // 69: paddock.host.v1.ExecRequest.start:type_name -> paddock.host.v1.ExecStart
+	104, // 70: paddock.host.v1.ExecStart.envs:type_name -> paddock.host.v1.ExecStart.EnvsEntry
+	76,  // 71: paddock.host.v1.ExecStart.terminal:type_name -> paddock.host.v1.TerminalSize
+	79,  // 72: paddock.host.v1.ExecResponse.started:type_name -> paddock.host.v1.ExecStarted
+	80,  // 73: paddock.host.v1.ExecResponse.exited:type_name -> paddock.host.v1.ExecExited
+	76,  // 74: paddock.host.v1.ResizeTerminalRequest.terminal:type_name -> paddock.host.v1.TerminalSize
+	89,  // 75: paddock.host.v1.ListDirectoryResponse.entries:type_name -> paddock.host.v1.DirectoryEntry
+	105, // 76: paddock.host.v1.DirectoryEntry.modified_at:type_name -> google.protobuf.Timestamp
+	91,  // 77: paddock.host.v1.WriteFileRequest.target:type_name -> paddock.host.v1.WriteFileTarget
+	94,  // 78: paddock.host.v1.ForwardRequest.target:type_name -> paddock.host.v1.ForwardTarget
+	96,  // 79: paddock.host.v1.ForwardResponse.opened:type_name -> paddock.host.v1.ForwardOpened
+	4,   // 80: paddock.host.v1.HostService.EnsureArtifact:input_type -> paddock.host.v1.EnsureArtifactRequest
+	6,   // 81: paddock.host.v1.HostService.ReadArtifact:input_type -> paddock.host.v1.ReadArtifactRequest
+	8,   // 82: paddock.host.v1.HostService.RemoveArtifact:input_type -> paddock.host.v1.RemoveArtifactRequest
+	10,  // 83: paddock.host.v1.HostService.CreateSandbox:input_type -> paddock.host.v1.CreateSandboxRequest
+	33,  // 84: paddock.host.v1.HostService.DeleteSandbox:input_type -> paddock.host.v1.DeleteSandboxRequest
+	35,  // 85: paddock.host.v1.HostService.GetSandbox:input_type -> paddock.host.v1.GetSandboxRequest
+	37,  // 86: paddock.host.v1.HostService.ListSandboxes:input_type -> paddock.host.v1.ListSandboxesRequest
+	44,  // 87: paddock.host.v1.HostService.StatSandboxes:input_type -> paddock.host.v1.StatSandboxesRequest
+	47,  // 88: paddock.host.v1.HostService.PauseSandbox:input_type -> paddock.host.v1.PauseSandboxRequest
+	49,  // 89: paddock.host.v1.HostService.ResumeSandbox:input_type -> paddock.host.v1.ResumeSandboxRequest
+	51,  // 90: paddock.host.v1.HostService.UpdateSandbox:input_type -> paddock.host.v1.UpdateSandboxRequest
+	22,  // 91: paddock.host.v1.HostService.GetEgressLog:input_type -> paddock.host.v1.GetEgressLogRequest
+	53,  // 92: paddock.host.v1.HostService.CreateSnapshot:input_type -> paddock.host.v1.CreateSnapshotRequest
+	56,  // 93: paddock.host.v1.HostService.DeleteSnapshot:input_type -> paddock.host.v1.DeleteSnapshotRequest
+	58,  // 94: paddock.host.v1.HostService.ListSnapshots:input_type -> paddock.host.v1.ListSnapshotsRequest
+	40,  // 95: paddock.host.v1.HostService.GetRecord:input_type -> paddock.host.v1.GetRecordRequest
+	15,  // 96: paddock.host.v1.HostService.DeleteVolume:input_type -> paddock.host.v1.DeleteVolumeRequest
+	60,  // 97: paddock.host.v1.HostService.RollbackSandbox:input_type -> paddock.host.v1.RollbackSandboxRequest
+	62,  // 98: paddock.host.v1.HostService.TransferState:input_type -> paddock.host.v1.StateFrame
+	69,  // 99: paddock.host.v1.HostService.DropState:input_type -> paddock.host.v1.DropStateRequest
+	71,  // 100: paddock.host.v1.HostService.ExportRoot:input_type -> paddock.host.v1.ExportRootRequest
+	73,  // 101: paddock.host.v1.HostService.ReadLogs:input_type -> paddock.host.v1.ReadLogsRequest
+	75,  // 102: paddock.host.v1.HostService.Exec:input_type -> paddock.host.v1.ExecRequest
+	81,  // 103: paddock.host.v1.HostService.Signal:input_type -> paddock.host.v1.SignalRequest
+	83,  // 104: paddock.host.v1.HostService.ResizeTerminal:input_type -> paddock.host.v1.ResizeTerminalRequest
+	11,  // 105: paddock.host.v1.HostService.Preload:input_type -> paddock.host.v1.PreloadRequest
+	85,  // 106: paddock.host.v1.HostService.ReadFile:input_type -> paddock.host.v1.ReadFileRequest
+	90,  // 107: paddock.host.v1.HostService.WriteFile:input_type -> paddock.host.v1.WriteFileRequest
+	87,  // 108: paddock.host.v1.HostService.ListDirectory:input_type -> paddock.host.v1.ListDirectoryRequest
+	93,  // 109: paddock.host.v1.HostService.Forward:input_type -> paddock.host.v1.ForwardRequest
+	5,   // 110: paddock.host.v1.HostService.EnsureArtifact:output_type -> paddock.host.v1.EnsureArtifactResponse
+	7,   // 111: paddock.host.v1.HostService.ReadArtifact:output_type -> paddock.host.v1.ReadArtifactResponse
+	9,   // 112: paddock.host.v1.HostService.RemoveArtifact:output_type -> paddock.host.v1.RemoveArtifactResponse
+	31,  // 113: paddock.host.v1.HostService.CreateSandbox:output_type -> paddock.host.v1.CreateSandboxResponse
+	34,  // 114: paddock.host.v1.HostService.DeleteSandbox:output_type -> paddock.host.v1.DeleteSandboxResponse
+	36,  // 115: paddock.host.v1.HostService.GetSandbox:output_type -> paddock.host.v1.GetSandboxResponse
+	38,  // 116: paddock.host.v1.HostService.ListSandboxes:output_type -> paddock.host.v1.ListSandboxesResponse
+	45,  // 117: paddock.host.v1.HostService.StatSandboxes:output_type -> paddock.host.v1.StatSandboxesResponse
+	48,  // 118: paddock.host.v1.HostService.PauseSandbox:output_type -> paddock.host.v1.PauseSandboxResponse
+	50,  // 119: paddock.host.v1.HostService.ResumeSandbox:output_type -> paddock.host.v1.ResumeSandboxResponse
+	52,  // 120: paddock.host.v1.HostService.UpdateSandbox:output_type -> paddock.host.v1.UpdateSandboxResponse
+	23,  // 121: paddock.host.v1.HostService.GetEgressLog:output_type -> paddock.host.v1.GetEgressLogResponse
+	54,  // 122: paddock.host.v1.HostService.CreateSnapshot:output_type -> paddock.host.v1.CreateSnapshotResponse
+	57,  // 123: paddock.host.v1.HostService.DeleteSnapshot:output_type -> paddock.host.v1.DeleteSnapshotResponse
+	59,  // 124: paddock.host.v1.HostService.ListSnapshots:output_type -> paddock.host.v1.ListSnapshotsResponse
+	41,  // 125: paddock.host.v1.HostService.GetRecord:output_type -> paddock.host.v1.GetRecordResponse
+	16,  // 126: paddock.host.v1.HostService.DeleteVolume:output_type -> paddock.host.v1.DeleteVolumeResponse
+	61,  // 127: paddock.host.v1.HostService.RollbackSandbox:output_type -> paddock.host.v1.RollbackSandboxResponse
+	62,  // 128: paddock.host.v1.HostService.TransferState:output_type -> paddock.host.v1.StateFrame
+	70,  // 129: paddock.host.v1.HostService.DropState:output_type -> paddock.host.v1.DropStateResponse
+	72,  // 130: paddock.host.v1.HostService.ExportRoot:output_type -> paddock.host.v1.ExportRootResponse
+	74,  // 131: paddock.host.v1.HostService.ReadLogs:output_type -> paddock.host.v1.ReadLogsResponse
+	78,  // 132: paddock.host.v1.HostService.Exec:output_type -> paddock.host.v1.ExecResponse
+	82,  // 133: paddock.host.v1.HostService.Signal:output_type -> paddock.host.v1.SignalResponse
+	84,  // 134: paddock.host.v1.HostService.ResizeTerminal:output_type -> paddock.host.v1.ResizeTerminalResponse
+	12,  // 135: paddock.host.v1.HostService.Preload:output_type -> paddock.host.v1.PreloadResponse
+	86,  // 136: paddock.host.v1.HostService.ReadFile:output_type -> paddock.host.v1.ReadFileResponse
+	92,  // 137: paddock.host.v1.HostService.WriteFile:output_type -> paddock.host.v1.WriteFileResponse
+	88,  // 138: paddock.host.v1.HostService.ListDirectory:output_type -> paddock.host.v1.ListDirectoryResponse
+	95,  // 139: paddock.host.v1.HostService.Forward:output_type -> paddock.host.v1.ForwardResponse
+	110, // [110:140] is the sub-list for method output_type
+	80,  // [80:110] is the sub-list for method input_type
+	80,  // [80:80] is the sub-list for extension type_name
+	80,  // [80:80] is the sub-list for extension extendee
+	0,   // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_paddock_host_v1_host_proto_init() }
@@ -6881,29 +7803,38 @@ func file_paddock_host_v1_host_proto_init() {
 		(*Probe_TcpSocket)(nil),
 		(*Probe_Exec)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[64].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[60].OneofWrappers = []any{
+		(*StateFrame_Export)(nil),
+		(*StateFrame_Install)(nil),
+		(*StateFrame_Index)(nil),
+		(*StateFrame_State)(nil),
+		(*StateFrame_Want)(nil),
+		(*StateFrame_Chunk)(nil),
+		(*StateFrame_Done)(nil),
+	}
+	file_paddock_host_v1_host_proto_msgTypes[73].OneofWrappers = []any{
 		(*ExecRequest_Start)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_CloseStdin)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[67].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[76].OneofWrappers = []any{
 		(*ExecResponse_Started)(nil),
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_Exited)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[75].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[79].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[84].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[88].OneofWrappers = []any{
 		(*WriteFileRequest_Target)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[80].OneofWrappers = []any{}
-	file_paddock_host_v1_host_proto_msgTypes[82].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[89].OneofWrappers = []any{}
+	file_paddock_host_v1_host_proto_msgTypes[91].OneofWrappers = []any{
 		(*ForwardRequest_Target)(nil),
 		(*ForwardRequest_Data)(nil),
 	}
-	file_paddock_host_v1_host_proto_msgTypes[84].OneofWrappers = []any{
+	file_paddock_host_v1_host_proto_msgTypes[93].OneofWrappers = []any{
 		(*ForwardResponse_Opened)(nil),
 		(*ForwardResponse_Data)(nil),
 		(*ForwardResponse_Closed)(nil),
@@ -6913,8 +7844,8 @@ func file_paddock_host_v1_host_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_paddock_host_v1_host_proto_rawDesc), len(file_paddock_host_v1_host_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   93,
+			NumEnums:      2,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,6 +39,8 @@ const (
 	HostService_GetRecord_FullMethodName       = "/paddock.host.v1.HostService/GetRecord"
 	HostService_DeleteVolume_FullMethodName    = "/paddock.host.v1.HostService/DeleteVolume"
 	HostService_RollbackSandbox_FullMethodName = "/paddock.host.v1.HostService/RollbackSandbox"
+	HostService_TransferState_FullMethodName   = "/paddock.host.v1.HostService/TransferState"
+	HostService_DropState_FullMethodName       = "/paddock.host.v1.HostService/DropState"
 	HostService_ExportRoot_FullMethodName      = "/paddock.host.v1.HostService/ExportRoot"
 	HostService_ReadLogs_FullMethodName        = "/paddock.host.v1.HostService/ReadLogs"
 	HostService_Exec_FullMethodName            = "/paddock.host.v1.HostService/Exec"
@@ -110,13 +112,23 @@ type HostServiceClient interface {
 	GetRecord(ctx context.Context, in *GetRecordRequest, opts ...grpc.CallOption) (*GetRecordResponse, error)
 	// DeleteVolume removes a volume and its data, and rejects creates of it that are
 	// still in flight. It succeeds if the volume does not exist, and fails with
-	// FAILED_PRECONDITION if a sandbox holds it. No other call removes a volume.
+	// FAILED_PRECONDITION if a sandbox holds it.
 	DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*DeleteVolumeResponse, error)
 	// RollbackSandbox restores a sandbox to one of its snapshots, under the same ID and
 	// in a new generation. If it fails before the old state is discarded, the sandbox
 	// keeps that state. If the snapshot's state is in place but fails to start, the
 	// sandbox is left paused.
 	RollbackSandbox(ctx context.Context, in *RollbackSandboxRequest, opts ...grpc.CallOption) (*RollbackSandboxResponse, error)
+	// TransferState moves saved state out of or into the host; see StateFrame. Only a
+	// host that registered with restore has it.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
+	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
+	TransferState(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StateFrame, StateFrame], error)
+	// DropState removes the host's copy of a sandbox or volume that has moved, and allows
+	// its return. It succeeds if there is none, and fails with stale_generation if the
+	// copy's generation is higher than the request's.
+	DropState(ctx context.Context, in *DropStateRequest, opts ...grpc.CallOption) (*DropStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
 	// template's files and the changes, as one tar archive.
 	ExportRoot(ctx context.Context, in *ExportRootRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportRootResponse], error)
@@ -347,9 +359,32 @@ func (c *hostServiceClient) RollbackSandbox(ctx context.Context, in *RollbackSan
 	return out, nil
 }
 
+func (c *hostServiceClient) TransferState(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StateFrame, StateFrame], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[1], HostService_TransferState_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[StateFrame, StateFrame]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_TransferStateClient = grpc.BidiStreamingClient[StateFrame, StateFrame]
+
+func (c *hostServiceClient) DropState(ctx context.Context, in *DropStateRequest, opts ...grpc.CallOption) (*DropStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DropStateResponse)
+	err := c.cc.Invoke(ctx, HostService_DropState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *hostServiceClient) ExportRoot(ctx context.Context, in *ExportRootRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportRootResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[1], HostService_ExportRoot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[2], HostService_ExportRoot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -368,7 +403,7 @@ type HostService_ExportRootClient = grpc.ServerStreamingClient[ExportRootRespons
 
 func (c *hostServiceClient) ReadLogs(ctx context.Context, in *ReadLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadLogsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[2], HostService_ReadLogs_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[3], HostService_ReadLogs_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -387,7 +422,7 @@ type HostService_ReadLogsClient = grpc.ServerStreamingClient[ReadLogsResponse]
 
 func (c *hostServiceClient) Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[3], HostService_Exec_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[4], HostService_Exec_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -420,7 +455,7 @@ func (c *hostServiceClient) ResizeTerminal(ctx context.Context, in *ResizeTermin
 
 func (c *hostServiceClient) Preload(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PreloadRequest, PreloadResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[4], HostService_Preload_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_Preload_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -433,7 +468,7 @@ type HostService_PreloadClient = grpc.ClientStreamingClient[PreloadRequest, Prel
 
 func (c *hostServiceClient) ReadFile(ctx context.Context, in *ReadFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[5], HostService_ReadFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_ReadFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -452,7 +487,7 @@ type HostService_ReadFileClient = grpc.ServerStreamingClient[ReadFileResponse]
 
 func (c *hostServiceClient) WriteFile(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteFileRequest, WriteFileResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[6], HostService_WriteFile_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_WriteFile_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -475,7 +510,7 @@ func (c *hostServiceClient) ListDirectory(ctx context.Context, in *ListDirectory
 
 func (c *hostServiceClient) Forward(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardRequest, ForwardResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[7], HostService_Forward_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &HostService_ServiceDesc.Streams[8], HostService_Forward_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -545,13 +580,23 @@ type HostServiceServer interface {
 	GetRecord(context.Context, *GetRecordRequest) (*GetRecordResponse, error)
 	// DeleteVolume removes a volume and its data, and rejects creates of it that are
 	// still in flight. It succeeds if the volume does not exist, and fails with
-	// FAILED_PRECONDITION if a sandbox holds it. No other call removes a volume.
+	// FAILED_PRECONDITION if a sandbox holds it.
 	DeleteVolume(context.Context, *DeleteVolumeRequest) (*DeleteVolumeResponse, error)
 	// RollbackSandbox restores a sandbox to one of its snapshots, under the same ID and
 	// in a new generation. If it fails before the old state is discarded, the sandbox
 	// keeps that state. If the snapshot's state is in place but fails to start, the
 	// sandbox is left paused.
 	RollbackSandbox(context.Context, *RollbackSandboxRequest) (*RollbackSandboxResponse, error)
+	// TransferState moves saved state out of or into the host; see StateFrame. Only a
+	// host that registered with restore has it.
+	// buf:lint:ignore RPC_REQUEST_RESPONSE_UNIQUE
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
+	// buf:lint:ignore RPC_RESPONSE_STANDARD_NAME
+	TransferState(grpc.BidiStreamingServer[StateFrame, StateFrame]) error
+	// DropState removes the host's copy of a sandbox or volume that has moved, and allows
+	// its return. It succeeds if there is none, and fails with stale_generation if the
+	// copy's generation is higher than the request's.
+	DropState(context.Context, *DropStateRequest) (*DropStateResponse, error)
 	// ExportRoot streams the root file system of a sandbox or snapshot, both the
 	// template's files and the changes, as one tar archive.
 	ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error
@@ -646,6 +691,12 @@ func (UnimplementedHostServiceServer) DeleteVolume(context.Context, *DeleteVolum
 }
 func (UnimplementedHostServiceServer) RollbackSandbox(context.Context, *RollbackSandboxRequest) (*RollbackSandboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RollbackSandbox not implemented")
+}
+func (UnimplementedHostServiceServer) TransferState(grpc.BidiStreamingServer[StateFrame, StateFrame]) error {
+	return status.Error(codes.Unimplemented, "method TransferState not implemented")
+}
+func (UnimplementedHostServiceServer) DropState(context.Context, *DropStateRequest) (*DropStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropState not implemented")
 }
 func (UnimplementedHostServiceServer) ExportRoot(*ExportRootRequest, grpc.ServerStreamingServer[ExportRootResponse]) error {
 	return status.Error(codes.Unimplemented, "method ExportRoot not implemented")
@@ -1015,6 +1066,31 @@ func _HostService_RollbackSandbox_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HostService_TransferState_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(HostServiceServer).TransferState(&grpc.GenericServerStream[StateFrame, StateFrame]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type HostService_TransferStateServer = grpc.BidiStreamingServer[StateFrame, StateFrame]
+
+func _HostService_DropState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DropStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HostServiceServer).DropState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HostService_DropState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HostServiceServer).DropState(ctx, req.(*DropStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _HostService_ExportRoot_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ExportRootRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1206,6 +1282,10 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _HostService_RollbackSandbox_Handler,
 		},
 		{
+			MethodName: "DropState",
+			Handler:    _HostService_DropState_Handler,
+		},
+		{
 			MethodName: "Signal",
 			Handler:    _HostService_Signal_Handler,
 		},
@@ -1223,6 +1303,12 @@ var HostService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "ReadArtifact",
 			Handler:       _HostService_ReadArtifact_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "TransferState",
+			Handler:       _HostService_TransferState_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 		{
 			StreamName:    "ExportRoot",

@@ -1,0 +1,134 @@
+// Package transfer moves saved state between hosts and the object store. A stored copy is immutable,
+// complete in itself and encrypted for its tenant. The caller records which copy is current.
+package transfer
+
+import (
+	"context"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/platform/atomicfile"
+	"github.com/paddock-dev/paddock/internal/platform/blob"
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
+	"github.com/paddock-dev/paddock/internal/platform/config"
+	"github.com/paddock-dev/paddock/internal/platform/id"
+	"github.com/paddock-dev/paddock/internal/platform/lazyregexp"
+)
+
+// s3Prefix separates the copies from the chunks of templates, which have their own collector.
+const s3Prefix = "saved-state"
+
+var manifestKey = lazyregexp.New(`^[a-z0-9-]{1,128}\.manifest$`)
+
+var namespace = blob.Namespace{
+	Noun: "saved state", DirSetting: "artifact_store.state_dir", Unavailable: fault.StoreUnavailable,
+	CheckKey: func(key string) error {
+		if key == "chunks" || chunks.IsKey(key) || manifestKey.MatchString(key) {
+			return nil
+		}
+		return fault.New(fault.InvalidInput, "saved state key %.200q", key)
+	},
+	Missing: func(key, store string) error {
+		return fault.New(fault.DurableCopyMissing, "%s is not in %s", key, store)
+	},
+}
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Store config.ArtifactStore
+	Hosts *hostconn.Pool
+	// Key returns a secret that is independent for each purpose and tenant.
+	Key func(ctx context.Context, purpose, tenant string) (config.Secret, error)
+}
+
+// Service is safe for concurrent use, also by several masters that share the store.
+type Service struct {
+	cfg Config
+	// A resume never waits for an upload.
+	uploads, installs chan struct{}
+
+	mu    sync.Mutex
+	blobs blob.Store // nil until the first use
+}
+
+// New returns a Service. It does no I/O, so a master starts without its store.
+func New(c Config) *Service {
+	return &Service{cfg: c, uploads: make(chan struct{}, maxTransfers), installs: make(chan struct{}, maxTransfers)}
+}
+
+// NewName returns a name for one upload.
+func NewName() string { return id.New("copy-") }
+
+func (s *Service) open() (blob.Store, *chunks.Store, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.blobs == nil {
+		blobs, err := openBlobs(s.cfg.Store)
+		if err != nil {
+			return nil, nil, fault.Wrap(fault.StoreUnavailable, err, "the store of saved state")
+		}
+		s.blobs = blobs
+	}
+	return s.blobs, chunks.New(s.blobs, chunks.Faults{Missing: fault.DurableCopyMissing, Corrupt: fault.DurableCopyDamaged, Unavailable: fault.StoreUnavailable}), nil
+}
+
+func openBlobs(c config.ArtifactStore) (blob.Store, error) {
+	if c.Backend == "s3" {
+		c.S3.Prefix = path.Join(c.S3.Prefix, s3Prefix)
+		return blob.NewS3(c.S3, namespace)
+	}
+	dir, err := blob.OpenDir(c.StateDir, namespace)
+	if err != nil {
+		return nil, err
+	}
+	if err := dir.EnsureIdentity(); err != nil {
+		return nil, err
+	}
+	return dir, atomicfile.SyncDir(filepath.Dir(filepath.Clean(c.StateDir)))
+}
+
+// Identity returns a name that distinguishes the store from all others.
+func (s *Service) Identity(ctx context.Context) (string, error) {
+	blobs, _, err := s.open()
+	if err != nil {
+		return "", err
+	}
+	return blobs.Identity(ctx)
+}
+
+// Delete removes a copy if it exists. Collect frees its chunks.
+func (s *Service) Delete(ctx context.Context, name string) error {
+	_, store, err := s.open()
+	if err != nil {
+		return err
+	}
+	return store.Remove(ctx, name)
+}
+
+// List calls each for every copy.
+func (s *Service) List(ctx context.Context, each func(name string, stored time.Time) error) error {
+	blobs, _, err := s.open()
+	if err != nil {
+		return err
+	}
+	return blobs.List(ctx, "", func(key string, i blob.Info) error {
+		if name, ok := strings.CutSuffix(key, chunks.ManifestSuffix); ok {
+			return each(name, i.Modified)
+		}
+		return nil
+	})
+}
+
+// Collect removes the chunks that no copy and no upload needs.
+func (s *Service) Collect(ctx context.Context) (chunks.Collected, error) {
+	_, store, err := s.open()
+	if err != nil {
+		return chunks.Collected{}, err
+	}
+	return store.Collect(ctx)
+}

@@ -1,0 +1,142 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/paddock-dev/paddock/internal/fault"
+	"github.com/paddock-dev/paddock/internal/master/hostconn"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/statelink"
+)
+
+const (
+	maxTransfers   = 4 // at once in each direction
+	cleanupTimeout = 5 * time.Second
+)
+
+// Upload selects the state to store.
+type Upload struct {
+	Tenant     string
+	Name       string // from NewName
+	Kind       Kind
+	ID         string
+	Generation int64 // that a sandbox must have on the host
+}
+
+// Upload stores state of a host, and returns when the copy is durable. It fails with
+// fault.StaleGeneration if a resume, a mount or a delete overtakes it.
+func (s *Service) Upload(ctx context.Context, from host.Record, u Upload) (c Copy, _ error) {
+	v, err := s.vault(ctx, u.Tenant)
+	if err != nil {
+		return c, err
+	}
+	naming, err := s.cfg.Key(ctx, namingPurpose, u.Tenant)
+	if err != nil {
+		return c, err
+	}
+	export := &hostpb.StateExport{Kind: protoKinds[u.Kind], Id: u.ID, Generation: u.Generation, NamingKey: naming.Reveal()}
+	err = s.withLink(ctx, from, s.uploads, func(ctx context.Context, link *statelink.Link) error {
+		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Export{Export: export}})
+		state, err := link.Accept()
+		if err != nil {
+			return err
+		}
+		if state.GetKind() != export.GetKind() || state.GetId() != u.ID {
+			return fault.New(fault.StateConflict, "host %s sent other state than %s %s", from.ID, u.Kind, u.ID)
+		}
+		if c, err = v.write(ctx, u.Name, state, link.Fetch); err == nil {
+			link.Done(nil)
+			_, _ = link.Next() // waits for the end of the call, so that the host has released the state
+		}
+		return err
+	})
+	return c, err
+}
+
+// Install selects a copy and its generations on the host; see hostpb.StateInstall.
+type Install struct {
+	Tenant, Name      string
+	Generation        int64
+	VolumeGenerations map[string]int64
+	FilesOnly         bool
+}
+
+// Install puts a copy on a host, which must have its artifact. A sandbox is then paused there. It is idempotent.
+func (s *Service) Install(ctx context.Context, to host.Record, i Install) (truth *hostpb.HostTruth, _ error) {
+	v, err := s.vault(ctx, i.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	install := &hostpb.StateInstall{Name: i.Name, Generation: i.Generation, VolumeGenerations: i.VolumeGenerations, FilesOnly: i.FilesOnly}
+	err = s.withLink(ctx, to, s.installs, func(ctx context.Context, link *statelink.Link) error {
+		state, err := v.read(ctx, i.Name)
+		if err != nil {
+			return err
+		}
+		link.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Install{Install: install}})
+		truth, err = link.Offer(state, statelink.Window, func(position int, use func([]byte) error) error {
+			return v.ReadSealed(ctx, v.key, state.Index[position], use)
+		})
+		return err
+	})
+	return truth, err
+}
+
+// Drop removes a host's copy of a sandbox or volume, unless it has a higher generation.
+func (s *Service) Drop(ctx context.Context, on host.Record, id string, generation int64) (*hostpb.HostTruth, error) {
+	if err := checkHost(on); err != nil {
+		return nil, err
+	}
+	resp, err := hostconn.Call(ctx, s.cfg.Hosts, on, hostpb.HostServiceClient.DropState, &hostpb.DropStateRequest{Id: id, Generation: generation})
+	return resp.GetTruth(), err
+}
+
+func checkHost(h host.Record) error {
+	if why := h.Restore.Lacks(host.Needs{}); why != "" {
+		return &fault.Error{Code: fault.Unsupported, Message: "host " + string(h.ID) + ": " + why, Remedy: "upgrade the host"}
+	}
+	return nil
+}
+
+// withLink waits for one of the slots, and runs a transfer.
+func (s *Service) withLink(ctx context.Context, h host.Record, slots chan struct{}, do func(context.Context, *statelink.Link) error) error {
+	if err := checkHost(h); err != nil {
+		return err
+	}
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	client, err := s.cfg.Hosts.Client(h)
+	if err != nil {
+		return err
+	}
+	call, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := client.TransferState(call)
+	if err != nil {
+		return hostconn.Error(ctx, err, h.ID)
+	}
+	link, linked := statelink.New(call, hostStream{stream, func(err error) error { return hostconn.Error(ctx, err, h.ID) }})
+	return link.Close(do(linked, link))
+}
+
+// hostStream gives the errors of a stream their fault codes.
+type hostStream struct {
+	statelink.Stream
+	classify func(error) error
+}
+
+func (s hostStream) Recv() (*hostpb.StateFrame, error) {
+	frame, err := s.Stream.Recv()
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = s.classify(err)
+	}
+	return frame, err
+}

@@ -1,0 +1,80 @@
+package statelink
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/paddock-dev/paddock/internal/platform/chunks"
+	"github.com/paddock-dev/paddock/internal/sandboxes/host"
+	"github.com/paddock-dev/paddock/internal/sandboxes/hostpb"
+	"github.com/paddock-dev/paddock/internal/sandboxes/sandbox"
+)
+
+const (
+	refsPerFrame = 4096
+	maxFiles     = 256
+)
+
+// State is saved state without the data of its chunks.
+type State struct {
+	*hostpb.SavedState
+	Index chunks.Index
+}
+
+// Needs returns what a host must have to restore s.
+func (s State) Needs() host.Needs {
+	return host.Needs{Arch: s.GetArch(), Runtime: s.GetRuntime(), CPUFeatures: s.GetCpuFeatures()}
+}
+
+// EachFile yields the files with their parts of the index.
+func (s State) EachFile() iter.Seq2[*hostpb.StateFile, chunks.Index] {
+	return func(yield func(*hostpb.StateFile, chunks.Index) bool) {
+		rest := s.Index
+		for _, f := range s.GetFiles() {
+			if !yield(f, rest[:f.GetChunks()]) {
+				return
+			}
+			rest = rest[f.GetChunks():]
+		}
+	}
+}
+
+func (s State) check() error {
+	refs := 0
+	for _, f := range s.GetFiles() {
+		if refs += int(f.GetChunks()); f.GetVolumeId() != "" && sandbox.CheckVolumeID(f.GetVolumeId()) != nil {
+			return errProtocol("an invalid volume ID")
+		}
+	}
+	if refs != len(s.Index) || len(s.GetFiles()) > maxFiles {
+		return errProtocol("the files do not match the index")
+	}
+	return (&host.Restore{Arch: s.GetArch(), Runtimes: []string{s.GetRuntime()}, CPUFeatures: s.GetCpuFeatures()}).Check()
+}
+
+// Offer sends s and then the chunks that the receiver asks for, with that many concurrent calls of read. It
+// returns the argument of the receiver's Done.
+func (l *Link) Offer(s State, readers int, read ReadFunc) (*hostpb.HostTruth, error) {
+	for part := range slices.Chunk(s.Index, refsPerFrame) {
+		l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_Index{Index: part.Encode(nil)}})
+	}
+	l.Send(&hostpb.StateFrame{Message: &hostpb.StateFrame_State{State: s.SavedState}})
+	return l.serve(s.Index, readers, read)
+}
+
+// Accept returns the state that the other side offers.
+func (l *Link) Accept() (s State, _ error) {
+	for {
+		frame, err := l.Next()
+		if err != nil {
+			return s, err
+		}
+		if s.SavedState = frame.GetState(); s.SavedState != nil {
+			return s, s.check()
+		}
+		var ok bool
+		if s.Index, ok = s.Index.AppendEncoded(frame.GetIndex()); !ok || len(frame.GetIndex()) == 0 {
+			return s, errProtocol("the index is invalid or has too many chunks")
+		}
+	}
+}
