@@ -38,7 +38,7 @@ tls:
   names: [] # further names and addresses that clients dial
   publicSecret: "" # your own certificate (tls.crt, tls.key) for the public listeners
 
-# The volume for SQLite and for artifacts. It is not used if both mysql and s3 are set.
+# The volume for SQLite, artifacts and durable state. It is not used if both mysql and s3 are set.
 persistence:
   storageClass: "" # empty: the default class; "-": none
   size: 50Gi
@@ -77,7 +77,7 @@ redis:
     image: {registry: docker.io, repository: library/redis, tag: "7.2"}
     resources: {requests: {cpu: 10m, memory: 32Mi}}
 
-# Without a bucket, artifacts and Revisions are on the volume.
+# Without a bucket, artifacts, durable state and Revisions are on the volume.
 s3:
   bucket: ""
   endpoint: "" # URL

@@ -75,6 +75,8 @@ func TestProductionValues(t *testing.T) {
 	equal(t, "the DSN", master.Database.DSN.Reveal(), "mysql://paddock@tcp(db.example.com:3306)/paddock")
 	equal(t, "the password", master.Database.Password.Reveal(), r.secret(t, secretRef{Name: "own-mysql", Key: "password"}))
 	equal(t, "the S3 key", center.ArtifactStore.S3.SecretKey.Reveal(), r.secret(t, secretRef{Name: "own-s3", Key: "secret-key"}))
+	equal(t, "the master's S3 key", master.ArtifactStore.S3.SecretKey.Reveal(), center.ArtifactStore.S3.SecretKey.Reveal())
+	equal(t, "master.durable_state", master.Master.DurableState, "on")
 	equal(t, "the download URL", master.Master.DownloadBaseURL, "https://master.example.com:8089")
 	equal(t, "console.port_url", master.Console.PortURL, "https://{port}-{sandbox_id}.sandbox.example.com/")
 	equal(t, "the log level", master.Log.Level, "warn")
@@ -107,6 +109,17 @@ func TestTemplateCentersShareAVolume(t *testing.T) {
 	if c.Database.Password == "" || c.Redis.Password == "" {
 		t.Error("a bundled server has no password")
 	}
+}
+
+func TestMastersShareDurableStateOnTheVolume(t *testing.T) {
+	t.Parallel()
+	r := template(t, `{mysql: {bundled: {enabled: true}}, master: {replicas: 2}, config: {master: {durable_state: "off"}}}`)
+	c, w := r.config(t, "master"), r.workload(t, "master")
+	equal(t, "the locked data directory", c.DataDir, "/scratch/data")
+	equal(t, "the state directory", c.ArtifactStore.StateDir, "/srv/paddock/saved-state")
+	equal(t, "master.durable_state", c.Master.DurableState, "off")
+	equal(t, "the strategy", w.Spec.Strategy.Type, "RollingUpdate")
+	w.has(t, `claimName: "paddock-data"`, `{"matchLabels":{"paddock.dev/volume":"paddock"}}`)
 }
 
 func TestComputeOnlyWithoutTLS(t *testing.T) {

@@ -12,6 +12,7 @@
   "proxy" (dict "listen" ":3002" "metrics_listen" ":9997" "domain" $v.proxy.domain)
   "tls" (dict "enabled" $v.tls.enabled)
 -}}
+{{- if not (hasKey ($v.config.master | default dict) "durable_state") }}{{ $_ := set $c.master "durable_state" "on" }}{{ end -}}
 {{- if $v.cloud.enabled }}{{ $_ := set $c "console" (dict "cloud_url" (include "paddock.url" (list . "cloud"))) }}{{ end -}}
 {{- if and $v.ingress.enabled (include "paddock.ingressHosts" . | fromYaml).proxy -}}
   {{- $scheme := ternary "http" "https" (empty (include "paddock.proxySecret" . | default $v.ingress.tlsSecret)) -}}
@@ -42,7 +43,7 @@
 {{- if $v.s3.bucket -}}
   {{- $_ := set $c "artifact_store" (dict "backend" "s3" "s3" (dict "endpoint" $v.s3.endpoint "bucket" $v.s3.bucket "region" $v.s3.region "use_path_style" $v.s3.pathStyle "artifact_prefix" $v.s3.prefix)) -}}
 {{- else -}}
-  {{- $_ := set $c "artifact_store" (dict "backend" "dir" "dir" "/srv/paddock/artifacts") -}}
+  {{- $_ := set $c "artifact_store" (dict "backend" "dir" "dir" "/srv/paddock/artifacts" "state_dir" "/srv/paddock/saved-state") -}}
   {{- $_ = set $c.objects "dir" "/srv/paddock/objects" -}}
 {{- end -}}
 {{- include "paddock.withUserConfig" (list $c (omit $v.config "cubelet")) -}}

@@ -78,7 +78,7 @@ whose health route depends on another server has no LIVE-PATH: an outage must no
 {{- end }}
 {{- end }}
 {{- with $.Values.s3 }}
-{{- if and (has $role (list "templatecenter" "cloud")) (or .accessKey .existingSecret) }}
+{{- if and (has $role (list "master" "templatecenter" "cloud")) (or .accessKey .existingSecret) }}
 {{ include "paddock.secretEnv" (list $ "CUBE_S3_ACCESS_KEY" "s3-access-key" .existingSecret "access-key") }}
 {{ include "paddock.secretEnv" (list $ "CUBE_S3_SECRET_KEY" "s3-secret-key" .existingSecret "secret-key") }}
 {{- end }}

@@ -18,10 +18,10 @@
 {{- $own := get $.Values $role }}
 {{- $v := mergeOverwrite (deepCopy $.Values.control) (deepCopy $own) }}
 {{- $stores := has $role (list "master" "templatecenter" "cloud") }}
-{{- $onVolume := and $stores (or (not $mysql) (and (ne $role "master") (not $.Values.s3.bucket))) }}
+{{- $onVolume := and $stores (not (and $mysql $.Values.s3.bucket)) }}
 {{- $shared := include "paddock.volumeIsShared" $ }}
 {{- /* A role locks its data directory, so only one of its pods can have it on the volume. */}}
-{{- $single := and $onVolume (not (and $shared (eq $role "templatecenter"))) }}
+{{- $single := and $onVolume (not (and $shared (eq $role "templatecenter"))) (not (and $mysql (eq $role "master"))) }}
 {{- if and $onVolume (not $shared) }}
   {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "paddock.dev/volume" $fullname)) }}
   {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
